@@ -1,13 +1,10 @@
-//! The server's global allocator, mimalloc, and the sampling of stacks for heap and CPU profiles.
+//! The server's global allocator, mimalloc, and the sampling of its allocations for heap profiles.
 //!
 //! mimalloc has no heap profiler and no background thread that returns free memory, so this crate supplies both. It
 //! never reads or writes the blocks that it hands out.
 
-mod cpu;
 mod samples;
-mod unwind;
 
-pub use cpu::{CPU_SAMPLE_PERIOD, sample_cpu, stop_before_exec};
 pub use samples::{Sample, live_samples, start_sampling};
 
 use mimalloc::MiMalloc;

@@ -1,7 +1,7 @@
 //! A backend for the `log` crate that writes etcd's (zap's) JSON or console format. Start reading at [`install`].
 //!
 //! `log::warn!(count = 3; "message")` becomes
-//! `{"level":"warn","ts":"…","caller":"host/file.rs:7","msg":"message","count":3}`. Fields keep their order. Numbers are
+//! `{"level":"warn","ts":"…","caller":"reports/slow.rs:7","msg":"message","count":3}`. Fields keep their order. Numbers are
 //! bare, text and `:%` values are quoted, and lists use `:serde`. Errors go under the key `error`. The targets `raft`
 //! and `bbolt` appear as `logger`. Levels from `error` up add `stacktrace`.
 //!

@@ -154,8 +154,8 @@ mod tests {
 
     #[test]
     fn callers_show_one_directory() {
-        assert_eq!(short_path("bin/etcd/src/server.rs"), "etcd/server.rs");
-        assert_eq!(short_path("bin/etcd/src/host/slow.rs"), "host/slow.rs");
+        assert_eq!(short_path("shell/daemon/src/peers.rs"), "daemon/peers.rs");
+        assert_eq!(short_path("shell/daemon/src/reports/slow.rs"), "reports/slow.rs");
         assert_eq!(short_path("src/server.rs"), "src/server.rs");
         assert_eq!(short_path("server.rs"), "server.rs");
     }

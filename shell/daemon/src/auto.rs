@@ -4,16 +4,14 @@ pub mod newcomer;
 pub mod rejoin;
 mod waiting_pages;
 
-use crate::{
-    config::{Auto, Config},
-    host::fault,
-    metrics::Metrics,
-    startup::settings,
-};
 use assembly::{Caretaker, DataDir, Lineage, Step, StepKind, WaitKind};
+use config::{Auto, Config};
 use disk::RealDisk;
+use logging::fault;
 use notation::{Url, hex};
+use startup::settings;
 use std::sync::Arc;
+use telemetry::metrics::Metrics;
 
 pub fn data_dir(config: &Config) -> DataDir {
     DataDir {

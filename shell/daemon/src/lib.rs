@@ -1,32 +1,29 @@
-//! The `etcd` program: HTTP endpoints, metrics, traces, profiles and the production driver of a member. Start
-//! reading at [`run`].
+//! The `etcd` program: HTTP endpoints, traces and the production driver of a member. Start
+//! reading at `run`.
 //!
 //! Replicated state and all decisions about it are in `core`. Messages, their order and exit codes match etcd 3.7.5: 0
 //! for success, otherwise [`EXIT_FAILURE`] or [`EXIT_USAGE`].
 
 mod auto;
+mod damage;
 mod failpoints;
-mod host;
-pub mod metrics;
-mod profiles;
-pub mod server;
-pub mod traces;
-pub mod web;
-
-pub use config::{self, version};
-pub use logging::{self, EXIT_FAILURE, EXIT_USAGE, fatal, panic_line};
-
-/// The steps before the main loop.
-pub mod startup {
-    pub use crate::host::tokens;
-    pub use ::startup::*;
-}
+mod main_loop;
+mod os;
+mod peers;
+mod reports;
+mod tokens;
+mod traces;
+mod web;
+mod workers;
 
 use config::{
     Config, Invalid,
-    flags::{self, ParseError, environment, help},
+    flags::{
+        ParseError, environment, help, {self},
+    },
+    version,
 };
-use logging::Level;
+use logging::{EXIT_FAILURE, EXIT_USAGE, Level};
 use notation::os_context;
 use signal_hook::{consts::SIGPIPE, low_level::emulate_default_handler};
 use std::{ffi::OsString, io, panic::resume_unwind, process::ExitCode, thread};
@@ -57,7 +54,7 @@ pub fn main() -> ExitCode {
 
 /// Runs the program. `arguments` begin with the program's name; `variables` are the environment in the system's
 /// order.
-pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> ExitCode {
+fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> ExitCode {
     if let Err(error) = logging::install(&logging::Settings::default()) {
         write_text(&mut io::stderr(), &format!("error creating logger {error}\n"));
         return ExitCode::from(EXIT_FAILURE);
@@ -67,8 +64,8 @@ pub fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> Exit
     }
     let command = arguments.get(1).map(String::as_str).unwrap_or_default();
     if proxy::COMMANDS.contains(&command) {
-        let ready = || host::init::Init::from_environment().serving();
-        proxy::include_metrics(metrics::render_for_proxy);
+        let ready = || os::init::Init::from_environment().serving();
+        proxy::include_metrics(telemetry::metrics::render_for_proxy);
         return proxy::run(&arguments, proxy::Process { ready, debug: || logging::set_level(Level::Debug) });
     }
     match configure(&arguments, &variables) {
@@ -143,8 +140,8 @@ fn start(mut config: Config) -> ExitCode {
     }
     config.repeat_warnings();
     config.choose_local_address();
-    host::descriptors::raise_limit();
-    if let Err(code) = host::memory::lock(&config) {
+    os::descriptors::raise_limit();
+    if let Err(code) = os::memory::lock(&config) {
         return code;
     }
     if let Err(error) = failpoints::start() {
@@ -154,8 +151,8 @@ fn start(mut config: Config) -> ExitCode {
     if config.http.profiles {
         allocator::start_sampling();
     }
-    match host::descriptors::for_clients() {
-        Some(connections_max) => server::run(config, connections_max),
+    match os::descriptors::for_clients() {
+        Some(connections_max) => main_loop::run(config, connections_max),
         None => ExitCode::from(EXIT_FAILURE),
     }
 }

@@ -13,11 +13,11 @@ mod thread;
 pub use otlp::messages;
 
 use crate::{
-    config::Config,
-    host::stages::ResultSender,
     web::http::{Deferred, Headers},
+    workers::stages::ResultSender,
 };
 use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, ResponsePart, Status, code};
+use config::Config;
 use context::{Context, Sampler};
 use std::{
     collections::HashSet,

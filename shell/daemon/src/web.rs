@@ -8,17 +8,14 @@ mod operator;
 use self::http::{
     Deferred, Handled, Headers, HealthCheck, MemberStatus, Port, Progress, RaftStatus, ReadResults,
 };
-use crate::{
-    config::{Config, Listen},
-    metrics::Metrics,
-    startup,
-};
 use ::rpc::{ListenOptions, Server};
 use api::{Context, Probe};
 use call::{CallId, HttpRequest, Origin};
+use config::{Config, Listen};
 use member::{Member, raft::Role};
 use proto::etcdserverpb::AlarmType;
 use std::{collections::HashMap, sync::Arc};
+use telemetry::metrics::Metrics;
 
 /// The tag that marks requests from a metrics listener. Client listeners have tag 0.
 const METRICS_LISTENER_TAG: u8 = 1;

@@ -21,8 +21,9 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
-const LAYERS: [Layer; 46] = [
+const LAYERS: [Layer; 48] = [
     layer("allocator", "lib/allocator", &[]),
+    layer("sampler", "lib/sampler", &[]),
     layer("call", "core/call", &[]),
     layer("notation", "core/notation", &[]),
     layer("seeded", "core/seeded", &[]),
@@ -125,6 +126,11 @@ const LAYERS: [Layer; 46] = [
             "wal",
         ],
     ),
+    layer(
+        "telemetry",
+        "shell/telemetry",
+        &["allocator", "sampler", "call", "config", "logging", "notation", "rpc"],
+    ),
     layer("proxy", "net/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
     layer(
         "daemon",
@@ -154,6 +160,8 @@ const LAYERS: [Layer; 46] = [
             "config",
             "startup",
             "allocator",
+            "sampler",
+            "telemetry",
         ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),

@@ -5,12 +5,14 @@
 
 use super::waiting_pages::WaitingPages;
 use crate::{
-    config::{Auto, Config},
-    host::{clock::Clock, init::Init, peers, tokens::tokens},
-    startup::{self, Remote, Start, discovery::source::Lookups},
+    os::{clock::Clock, init::Init},
+    peers,
+    tokens::tokens,
 };
 use assembly::{Action, Addresses, Beginning, Newcomer, WaitKind};
+use config::{Auto, Config};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
+use startup::{Remote, Start, discovery::source::Lookups};
 use std::{
     io,
     sync::{Arc, mpsc},

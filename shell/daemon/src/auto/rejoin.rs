@@ -3,8 +3,9 @@
 //! The process executes itself again. That frees all threads, memory and files, and keeps the PID, so neither systemd
 //! nor a container runtime sees an exit.
 
-use crate::{config::Config, host::fault};
 use assembly::Rejoin;
+use config::Config;
+use logging::fault;
 use std::{env, fs, os::unix::process::CommandExt, path::Path, process::Command};
 
 /// The running program, even if an upgrade has replaced or deleted its file.
@@ -24,7 +25,7 @@ pub fn set_aside(config: &Config, reason: Rejoin) {
 
 /// Restarts the program with the same arguments and environment.
 pub fn start_over() -> ! {
-    allocator::stop_before_exec().unwrap_or_else(|error| fault::die(&error));
+    sampler::stop_before_exec().unwrap_or_else(|error| fault::die(&error));
     log::logger().flush();
     let mut arguments = env::args_os();
     let error = Command::new(PROGRAM).arg0(arguments.next().unwrap_or_default()).args(arguments).exec();

@@ -3,20 +3,19 @@
 //! Only the listeners of `--listen-metrics-urls` are open. On the client port, an accepted connection would keep clients and
 //! load balancers from trying another endpoint.
 
-use crate::{
-    config::Config,
-    host::memory,
-    metrics::{self, Metrics},
-    startup::{security, settings},
-    web,
-};
+use crate::{os::memory, web};
 use assembly::WaitKind;
 use call::{
     Budget, Event, HttpRequest, HttpResponse, Outbox,
     http::{declared_text, json_text, method_not_allowed, not_found, plain, text_error},
 };
+use config::Config;
 use mio::Waker;
+use startup::{security, settings};
 use std::{io, sync::Arc, time::Duration};
+use telemetry::metrics::{
+    Metrics, {self},
+};
 
 /// Maximum number of connections. Only probes and scrapers connect.
 const CONNECTIONS_MAX: usize = 256;

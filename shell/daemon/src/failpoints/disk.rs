@@ -3,7 +3,9 @@
 use super::points::{pass, return_value};
 use ::disk::{Disk, File, OpenMode, RealDisk};
 use std::{
-    io::{self, ErrorKind},
+    io::{
+        ErrorKind, {self},
+    },
     path::Path,
     sync::Arc,
 };

@@ -1,11 +1,15 @@
 //! gofail's HTTP protocol, which reads, arms and disarms failpoints.
 
-use super::points::{self, FailpointError};
+use super::points::{
+    FailpointError, {self},
+};
 use bytes::BytesMut;
 use call::{HttpRequest, http::plain};
 use link::http1::{Body, ResponseMode, put_response, request_head};
 use std::{
-    io::{self, Read, Write},
+    io::{
+        Read, Write, {self},
+    },
     net::{TcpListener, TcpStream},
     thread,
 };

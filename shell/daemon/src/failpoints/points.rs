@@ -147,7 +147,7 @@ fn evaluate(point: &'static str) -> Option<Effect> {
             let _alive = keep_alive();
             write_text(&mut stderr(), &format!("panic: failpoint panic: {text}\n\n{point}\n"));
             // The exit code of a Go panic.
-            exit(i32::from(crate::EXIT_USAGE));
+            exit(i32::from(logging::EXIT_USAGE));
         }
         Action::Print => write_text(&mut stdout(), &format!("failpoint print: {point}\n")),
         Action::Break => {

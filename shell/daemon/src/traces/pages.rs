@@ -4,8 +4,9 @@
 //! Requests are formatted as in the log, without values, passwords or tokens.
 
 use super::{EventKind, Message};
-use crate::{host::requests, logging::time_text, web::http::Deferred};
+use crate::{reports::requests, web::http::Deferred};
 use call::CallId;
+use logging::time_text;
 use notation::path::query_values;
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},

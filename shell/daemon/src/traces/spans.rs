@@ -5,7 +5,9 @@
 use super::{
     EventKind, Started,
     context::{Context, Ids},
-    operation::{self, Operation},
+    operation::{
+        Operation, {self},
+    },
 };
 use call::{CallId, Status, code};
 use notation::Url;

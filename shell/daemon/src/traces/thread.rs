@@ -2,17 +2,17 @@
 //! instead of waiting.
 
 use super::{EventKind, TraceEvent, pages::Pages, spans::Spans};
-use crate::{
-    config::{Config, Tracing},
-    host::stages::{Done, ResultSender},
-};
+use crate::workers::stages::{Done, ResultSender};
 use call::http::{plain, with_headers};
+use config::{Config, Tracing};
 use notation::Url;
 use otlp::{Collector, messages::ScopeSpans};
 use std::{
     io,
     sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
-    thread::{self, JoinHandle},
+    thread::{
+        JoinHandle, {self},
+    },
     time::{Duration, Instant},
 };
 

@@ -14,11 +14,6 @@ pub use health::{HealthCheck, ReadResults};
 pub use vars::{Progress, RaftStatus};
 pub use wrapper::Headers;
 
-use crate::{
-    config,
-    metrics::{self, Metrics, Process},
-    profiles::{self, ProfileKind, Route},
-};
 use call::{
     HttpRequest, HttpResponse, Origin,
     http::{json, method_not_allowed, plain, redirect, with_headers},
@@ -26,6 +21,14 @@ use call::{
 };
 use member::restart::recover::Survivor;
 use proto::etcdserverpb::AlarmMember;
+use telemetry::{
+    metrics::{
+        Metrics, Process, {self},
+    },
+    profiles::{
+        ProfileKind, Route, {self},
+    },
+};
 
 /// The port on which a request arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,15 +1,15 @@
 //! Serves the endpoints under `/quorate/`, which etcd lacks: stop reservations, notes on members, rivals, and the end of the log.
 
 use super::http::{Headers, OperatorRoute, Port};
-use crate::config::Config;
-use ::server::Server;
 use assembly::{StopAction, Verdict};
 use call::{
     CallId, HttpRequest, HttpResponse, Origin, Outbox, code,
     http::{json, text_error, with_headers},
 };
+use config::Config;
 use member::{Member, restart::recover::Survivor};
 use notation::path::query_values;
+use server::Server;
 use std::{collections::HashMap, path::Path};
 
 /// Tracks the requests that wait for the leader's verdict. The server limits their number, and answers each exactly once.

@@ -1,11 +1,11 @@
 //! Decides which requests on the client port go to the JSON gateway.
 
 use super::wrapper;
-use crate::config::Http;
 use call::{
     HttpRequest, HttpResponse, Origin,
     http::{redirect, text_error, with_headers},
 };
+use config::Http;
 use notation::path;
 
 #[derive(Debug)]

@@ -1,7 +1,6 @@
 //! The health endpoints: `/health`, `/livez`, `/readyz`, and the paths of single checks, such as `/readyz/non_learner`.
 
 use super::{Handled, MemberStatus};
-use crate::metrics::Metrics;
 use call::{
     HttpRequest, HttpResponse,
     http::{declared_text, json_text, method_not_allowed, not_found, sniffed_text, text_error, with_headers},
@@ -10,6 +9,7 @@ use notation::{path::query_values, quote};
 use proto::etcdserverpb::{AlarmMember, AlarmType};
 use serde::Serialize;
 use std::collections::BTreeSet;
+use telemetry::metrics::Metrics;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Check {

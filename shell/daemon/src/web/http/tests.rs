@@ -1,8 +1,8 @@
 //! Compares responses with those of etcd 3.7.4 (`curl -i`, without the date, length and transfer headers).
 
 use super::*;
-use crate::config::flags::gates::Gates;
 use bytes::Bytes;
+use config::flags::gates::Gates;
 use proto::etcdserverpb::AlarmType;
 
 /// The inputs that a test can vary.

@@ -1,12 +1,12 @@
 //! Renders `/debug/vars`: the command line, the file descriptor limit, the resident memory and the raft status.
 
 use super::MemberStatus;
-use crate::metrics::Process;
 use call::{
     HttpResponse,
     http::{json_text, plain},
 };
 use serde_json::{Map, Value, json};
+use telemetry::metrics::Process;
 
 /// The content of the variable `raft.status`. IDs are shown in hexadecimal.
 #[derive(Clone, Debug, Default)]

@@ -1,7 +1,7 @@
 //! The host whitelist and the CORS headers of the client port.
 
-use crate::config::Http;
 use call::{HttpRequest, HttpResponse, Origin, http::text_error};
+use config::Http;
 
 pub type Headers = Vec<(&'static str, String)>;
 

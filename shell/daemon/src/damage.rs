@@ -1,0 +1,65 @@
+//! The I/O of a repair. `core/upkeep` makes the decisions.
+//!
+//! A fault may strike on any thread, with the state half changed. So a damaged member does not wind down: it marks the
+//! damage and executes itself again, and the next start repairs it.
+
+use crate::auto::rejoin;
+use logging::fault;
+use notation::hex;
+use server::{Fault, Server};
+use std::sync::Mutex;
+use telemetry::metrics::Metrics;
+use upkeep::repair::{Files, Progress, Step};
+
+/// The member's files, and whether a stop signal has arrived. The lock also lets only one thread handle a fault.
+static MEMBER: Mutex<(Option<Files>, bool)> = Mutex::new((None, false));
+
+fn lock() -> std::sync::MutexGuard<'static, (Option<Files>, bool)> {
+    MEMBER.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}
+
+pub fn set_files(files: Files) {
+    lock().0 = Some(files);
+}
+
+/// From now on, damage is left to the next start that an operator makes.
+pub fn set_stopping() {
+    lock().1 = true;
+}
+
+/// Ends this run of the member. After damage, the next one follows at once.
+pub fn stop(error: impl Into<Fault>) -> ! {
+    let (error, member) = (error.into(), lock());
+    let (Some(files), is_stopping) = &*member else { fault::die(&error) };
+    let Some(damage) = files.damage(&error) else { fault::die(&error) };
+    match files.record(damage.clone()) {
+        Ok(true) if !is_stopping => {
+            log::error!(part:% = damage.part, error = damage.evidence; "found damage; no longer serving, and starting again");
+            rejoin::start_over()
+        }
+        Ok(_) => fault::die(&damage),
+        Err(error) => fault::die(&format!("{damage}; failed to mark it: {error}")),
+    }
+}
+
+pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
+    if matches!(progress, Progress::Repaired(_)) {
+        metrics.last_repair.with([]).set((unix_ms / 1000) as i64);
+    }
+    if let Some(files) = &lock().0 {
+        files.advance(progress, unix_ms).unwrap_or_else(|error| fault::die(&error));
+    }
+}
+
+/// Updates the gauges before a scrape. The member's own series always exist.
+pub fn observe(server: &Server, metrics: &Metrics) {
+    metrics.last_repair.with([]);
+    metrics.hash_comparisons.with([]);
+    metrics.hash_mismatches.with([]);
+    metrics.repairing.clear();
+    let own = hex(server.member().settings().member_id);
+    Step::ALL.iter().for_each(|step| metrics.repairing.with([&own, step.label()]).set(0));
+    for (id, step) in server.upkeep().repair_steps(server.member()) {
+        metrics.repairing.with([&hex(id), step.label()]).set(1);
+    }
+}

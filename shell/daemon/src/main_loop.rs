@@ -1,0 +1,46 @@
+//! The main loop of a member: waits for input, gives the [`Server`] a turn, and repeats until the server exits.
+//!
+//! `core/server` makes every decision. [`Shell`] carries them out with threads, sockets and files.
+
+mod defragment;
+mod shell;
+mod start;
+
+use self::shell::Shell;
+use crate::{damage, os::signals::Signals};
+use config::Config;
+use logging::fault;
+use server::Server;
+use std::process::ExitCode;
+
+/// Starts the member, serves until it stops, and returns the exit code.
+pub fn run(config: Config, connections_max: usize) -> ExitCode {
+    match start_and_serve(config, connections_max) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            // Go etcd calls every failed start "discovery failed", and scripts search the log for that.
+            logging::fatal!(error:% = error, "etcd-message" = "discovery failed"; "cannot start: {error}");
+            ExitCode::from(logging::EXIT_FAILURE)
+        }
+    }
+}
+
+fn start_and_serve(config: Config, connections_max: usize) -> Result<(), String> {
+    fault::set_data_dir(&config.member.data_dir);
+    let signals = Signals::with_default_handlers().map_err(|error| error.to_string())?;
+    let (mut server, mut shell): (Server, Shell) = start::start(config, connections_max, signals)?;
+    loop {
+        let waited =
+            shell.wait_until(server.wake_ms()).map_err(notation::os_context("wait for network events"));
+        waited.unwrap_or_else(|error| fault::die(&error));
+        if !server.is_shutting_down() && shell.announce_stop_signal(&mut server) {
+            server.shut_down();
+        }
+        let exit = server.turn(&mut shell).unwrap_or_else(|error| damage::stop(error));
+        shell.end_turn();
+        if let Some(exit) = exit {
+            shell.close(exit, server.outbox());
+            return Ok(());
+        }
+    }
+}

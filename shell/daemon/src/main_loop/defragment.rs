@@ -1,0 +1,66 @@
+//! Defragmentation at startup (`--bootstrap-defrag-threshold-megabytes`).
+
+use crate::reports::notices;
+use config::Config;
+use member::restart::Opened;
+use notation::si_size;
+use std::time::Instant;
+
+/// Defragments the database if its free space reaches the threshold. An error aborts startup.
+pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
+    let Some(threshold) = config.storage.defragment_from_bytes else { return Ok(()) };
+    let (size, in_use) = (opened.state.root().size(), opened.state.root().size_in_use());
+    if !state::space::defragments_at_start(size, in_use, threshold) {
+        log::info!(
+            "current-db-size-bytes" = size, "current-db-size":% = si_size(size),
+            "current-db-size-in-use-bytes" = in_use, "current-db-size-in-use":% = si_size(in_use),
+            "bootstrap-defrag-threshold-bytes" = threshold, "bootstrap-defrag-threshold":% = si_size(threshold);
+            "Skipping defragmentation"
+        );
+        return Ok(());
+    }
+    notices::defragment_started(config, opened.state.root());
+    let started = Instant::now();
+    let root = opened.committer.defragment().map_err(|error| error.to_string())?;
+    let root = root.ok_or_else(|| {
+        format!("defragment {}: no space left on device", config.member.backend_path().display())
+    })?;
+    notices::defragment_finished(&root, started.elapsed());
+    opened.state.defragmented(root);
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use backend::{Batch, Bucket};
+    use disk::{Disk, sim::SimDisk};
+    use member::restart::{Bootstrap, open};
+    use startup::settings;
+    use std::sync::Arc;
+
+    #[test]
+    fn a_database_with_enough_free_space_is_defragmented() {
+        for (threshold, rewritten) in [("0", false), ("1", true), ("1000", false)] {
+            let flag = format!("--bootstrap-defrag-threshold-megabytes={threshold}");
+            let flags = config::flags::parse(&[flag]).expect("readable").flags;
+            let config = config::configure(flags, &[]).expect("no variable is shadowed").expect("valid");
+            let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+            let (layout, begin) =
+                (settings::layout(&config), || Ok(Bootstrap::Join { member_id: 1, cluster_id: 1 }));
+            let mut opened = open(&disk, &layout, bolt::Options::default(), state::Options::default(), begin)
+                .expect("a new member");
+            let (mut full, mut empty) = (Batch::default(), Batch::default());
+            full.put(Bucket::Alarm, "k".into(), vec![7; 2 << 20].into());
+            empty.delete(Bucket::Alarm, "k".into());
+            for batch in [&full, &empty] {
+                let root = opened.committer.commit(batch).expect("committed");
+                opened.state.defragmented(root);
+            }
+            let before = opened.state.root().size();
+            at_start(&config, &mut opened).expect("there is room");
+            assert_eq!(opened.state.root().size() < before, rewritten, "{threshold}");
+            assert_eq!(opened.committer.reader().size(), opened.state.root().size());
+        }
+    }
+}

@@ -1,0 +1,364 @@
+//! The production driver of a [`Server`]: client connections, the peer transport, the worker threads, logs and metrics.
+
+mod failpoints;
+mod long_entry;
+mod results;
+
+use crate::{
+    auto::{
+        rejoin, {self},
+    },
+    damage,
+    failpoints::ON as FAILPOINTS,
+    os::{clock::Clock, init::Init, signals::Signals},
+    peers::Peers,
+    reports::{
+        advice, notices, observe,
+        slow::{
+            TurnTimer, {self},
+        },
+    },
+    traces::Tracer,
+    web::{Web, http::Deferred},
+    workers::{
+        gateway::Gateway,
+        profiler::Profiler,
+        readers::Readers,
+        scraper::Scraper,
+        secrets::Secrets,
+        stages::{Done, Stages},
+    },
+};
+use call::{CallId, Event, HttpRequest, Origin, Outbox};
+use config::Config;
+use logging::fault;
+use member::{LongEntry, LongEntryApplied, Member, Notice};
+use prefetch_index::prefetch_index;
+use server::{Driver, Exit, JobResult, LeaderNotice, Output, PeerEvent, Phase, RaftOnly, Server};
+use startup::{clone_marker, force_new_cluster::DroppedMembers};
+use std::{
+    collections::VecDeque,
+    io,
+    sync::{Arc, mpsc},
+    time::Duration,
+};
+use telemetry::metrics::Metrics;
+
+/// How many client events ahead the main loop prefetches into the CPU cache. An event may have been written on another
+/// core, so reading it would otherwise miss the cache.
+const PREFETCH_DISTANCE: usize = 4;
+
+pub struct Shell {
+    pub config: Config,
+    pub clock: Clock,
+    pub clients: Clients,
+    pub peers: Peers,
+    pub workers: Workers,
+    pub metrics: Arc<Metrics>,
+    pub timer: TurnTimer,
+    pub init: Init,
+    pub signals: Signals,
+    /// The members that `--force-new-cluster` removed at this start, kept until they are logged. `None` if the flag did
+    /// not act.
+    pub dropped_members: Option<DroppedMembers>,
+}
+
+/// The client side of the shell: the RPC server, plain HTTP, the JSON gateway and tracing.
+pub struct Clients {
+    pub rpc: rpc::Server,
+    /// Events that the server has not yet taken.
+    pub events: Vec<Event>,
+    /// Plain HTTP requests that are not yet served.
+    pub http: Vec<(CallId, Origin, HttpRequest)>,
+    pub web: Web,
+    /// `None` if the JSON gateway is disabled.
+    pub gateway: Option<Gateway>,
+    /// `None` if calls are not traced.
+    pub traces: Option<Tracer>,
+}
+
+impl Clients {
+    pub fn new(rpc: rpc::Server, gateway: Option<Gateway>, traces: Option<Tracer>) -> Clients {
+        Clients { rpc, events: Vec::new(), http: Vec::new(), web: Web::new(), gateway, traces }
+    }
+}
+
+/// The threads that run blocking jobs, and their results.
+pub struct Workers {
+    pub stages: Stages,
+    pub readers: Readers,
+    pub secrets: Secrets,
+    pub scraper: Scraper,
+    pub profiler: Profiler,
+    pub results: mpsc::Receiver<Done>,
+    /// Results that were set aside while a long entry (one that touches many keys) was applied. They are older than
+    /// those in `results`.
+    pub deferred: VecDeque<Done>,
+}
+
+impl Shell {
+    /// Sleeps until an input arrives, or until the clock shows `wake_ms`.
+    pub fn wait_until(&mut self, wake_ms: u64) -> io::Result<()> {
+        let wake_ms = self.init.wake_ms().unwrap_or(u64::MAX).min(wake_ms);
+        let timeout = Duration::from_millis(wake_ms.saturating_sub(self.clock.now_ms()));
+        self.clients.rpc.poll(Some(timeout), &mut self.clients.events)
+    }
+
+    /// If SIGINT or SIGTERM has arrived and the member may stop, logs that, tells the init system and returns true.
+    pub fn announce_stop_signal(&mut self, server: &mut Server) -> bool {
+        let Some(signal) = self.signals.received() else { return false };
+        damage::set_stopping();
+        if !self.signals.is_repeated() && !server.request_stop() {
+            return false;
+        }
+        notices::stopping(signal, &self.config);
+        self.init.stopping();
+        true
+    }
+
+    pub fn end_turn(&mut self) {
+        self.init.turn(self.clock.now_ms());
+        self.timer.round();
+    }
+
+    /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd
+    /// does. Otherwise [`Exit::Rejoin`] and [`Exit::Restart`] restart the program.
+    pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
+        if exit == Exit::Cloned {
+            clone_marker::write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
+            fault::die(&clone_marker::reason(&self.config));
+        }
+        if exit == Exit::Removed {
+            notices::removed();
+            advice::removed(&self.config);
+        }
+        if let Some(gateway) = self.clients.gateway.take() {
+            gateway.stop(self.workers.deferred.drain(..).chain(self.workers.results.try_iter()), outbox);
+            self.deliver(outbox);
+        }
+        notices::stopping_peers(&self.config, || self.peers.stop());
+        self.workers.stages.stop();
+        if let Some(traces) = self.clients.traces {
+            traces.stop();
+        }
+        if exit == Exit::ShutDown {
+            notices::stopped(&self.config);
+        }
+        // Closing the listeners removes their Unix socket files.
+        drop(self.clients.rpc);
+        if let Exit::Rejoin(reason) = exit {
+            rejoin::set_aside(&self.config, reason);
+        }
+        if matches!(exit, Exit::Rejoin(_) | Exit::Restart) && self.signals.received().is_none() {
+            rejoin::start_over();
+        }
+        self.signals.raise_again();
+    }
+
+    fn client_event(&mut self, event: Event, server: &mut Server) {
+        if let Some(traces) = &mut self.clients.traces {
+            traces.record_event(&event);
+        }
+        let http = match &mut self.clients.gateway {
+            // The gateway takes no gRPC requests, and passing them through it would copy them.
+            Some(gateway) if !matches!(event, Event::Call { .. } | Event::Message { .. }) => {
+                let auth = server.member().state().auth().is_enabled();
+                let event = gateway.event(event, &self.config.http, auth, server.outbox());
+                event.and_then(|event| server.on_client_event(event))
+            }
+            _ => server.on_client_event(event),
+        };
+        if let Some(request) = http {
+            self.clients.http.push(request);
+        }
+    }
+
+    fn accept_clients(&mut self) {
+        let waker = self.clients.rpc.waker();
+        let ready = self.clients.rpc.accept().and_then(|()| self.signals.take_over(waker?));
+        ready.unwrap_or_else(|error| fault::die(&error));
+        notices::serving(&self.config);
+        self.init.serving();
+    }
+}
+
+impl Driver for Shell {
+    fn now_ms(&self) -> u64 {
+        self.clock.now_ms()
+    }
+
+    fn unix_ms(&self) -> u64 {
+        self.clock.unix_ms()
+    }
+
+    fn peer_events(&mut self) -> Vec<PeerEvent> {
+        if self.clients.rpc.take_external_ready() {
+            self.peers.poll();
+        }
+        self.peers.events(&self.metrics)
+    }
+
+    fn client_events(&mut self, server: &mut Server) {
+        let mut events = std::mem::take(&mut self.clients.events);
+        let count = events.len();
+        self.timer.begin();
+        let mut remaining = events.drain(..);
+        while let Some(event) = remaining.next() {
+            prefetch_index(remaining.as_slice(), PREFETCH_DISTANCE);
+            self.client_event(event, server);
+        }
+        drop(remaining);
+        self.timer.served(count);
+        self.clients.events = events;
+    }
+
+    fn job_result(&mut self, server: &mut Server) -> Option<JobResult> {
+        let done = self.workers.deferred.pop_front().or_else(|| self.workers.results.try_recv().ok())?;
+        Some(self.record_result(done, server))
+    }
+
+    fn http_requests(&mut self, server: &mut Server) {
+        let Shell { clients, workers, peers, metrics, config, .. } = self;
+        if clients.http.is_empty() {
+            return;
+        }
+        observe::peers(metrics, server.member(), &peers.totals(), peers.heartbeats.late);
+        observe::gauges(metrics, server.member(), &clients.rpc, config);
+        metrics.db_verified_age.with([]).set((server.upkeep().scrub_age_ms() / 1000) as i64);
+        observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
+        auto::observe(server.caretaker(), metrics);
+        damage::observe(server, metrics);
+        observe::handovers(metrics, server.upkeep().handover());
+        observe::calls(metrics, server.api(), self.timer.slow_applies);
+        for (call, origin, request) in clients.http.drain(..) {
+            let later = clients.web.request((call, &origin), &request, config, metrics, server);
+            match (later, &mut clients.traces) {
+                (Some((Deferred::Scrape, headers)), _) => workers.scraper.scrape(call, headers, &request),
+                (Some((Deferred::Profile(wanted), headers)), _) => {
+                    workers.profiler.begin(call, wanted, headers)
+                }
+                (Some((page, headers)), Some(traces)) => traces.page(call, page, headers, request),
+                _ => {}
+            }
+        }
+    }
+
+    fn execute(&mut self, output: Output) {
+        let Workers { stages, readers, secrets, .. } = &self.workers;
+        match output {
+            Output::Log(job) => stages.log(job),
+            Output::Commit(batch) => stages.commit(batch),
+            Output::Install(job) => {
+                self.metrics.snapshot_apply_in_progress.set(1);
+                stages.install(job);
+            }
+            Output::Defragment { requested, root } => {
+                if requested {
+                    notices::defragmenting(&self.config, &root);
+                }
+                self.metrics.defrag_inflight.set(1);
+                stages.defragment(requested);
+            }
+            Output::Read(job) => readers.submit(job),
+            Output::Secret(job) => secrets.submit(job),
+            Output::Purge { installing } => {
+                let limit = |files: u64| if files == 0 { usize::MAX } else { files as usize };
+                stages.purge(
+                    limit(self.config.storage.wals_max),
+                    limit(self.config.storage.snapshots_max),
+                    installing,
+                );
+            }
+            Output::Messages(messages) => self.peers.send(messages),
+            Output::Snapshot(job) => self.peers.send_snapshot(job),
+            Output::Request(request) => self.peers.request(request),
+            Output::Response(id, response) => self.peers.respond(id, response),
+            Output::Assembly(assembly::Event::LookUp) => self.peers.look_up(),
+            Output::Assembly(assembly::Event::Introduce(members)) => self.peers.introduce(members),
+            Output::Assembly(assembly::Event::Redirect { id, urls }) => self.peers.redirect(id, urls),
+            Output::Assembly(assembly::Event::Record { cluster_id, lineage }) => {
+                auto::write_lineage(&self.config, cluster_id, lineage)
+            }
+            Output::Assembly(assembly::Event::Step(step)) => auto::record_step(&step, &self.metrics),
+            Output::Assembly(assembly::Event::Verdict { token, verdict }) => {
+                self.clients.web.operator.answer(token, verdict)
+            }
+            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {
+                self.metrics.hash_comparisons.with([]).add(compared as u64);
+                self.metrics.hash_mismatches.with([]).set(differing as i64);
+            }
+            Output::Upkeep(upkeep::Event::MeasureDisks) => stages.measure_disks(),
+            Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),
+            Output::Upkeep(upkeep::Event::Introduce(members)) => self.peers.introduce(members),
+            Output::Upkeep(upkeep::Event::Repair(progress)) => {
+                damage::advance(progress, self.clock.unix_ms(), &self.metrics)
+            }
+            Output::AcceptClients => self.accept_clients(),
+            Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
+        }
+    }
+
+    fn notify(&mut self, notice: Notice, member: &Member) {
+        match notice {
+            Notice::Published => {
+                if let Some(dropped) = self.dropped_members.take() {
+                    dropped.log(member.state().revision(), &self.config);
+                }
+            }
+            Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. } => {
+                self.peers.set_members(member.state().members());
+            }
+            _ => {}
+        }
+        observe::notice(&self.metrics, &notice, self.timer.applying);
+        notices::write(&notice, member, &self.config);
+    }
+
+    fn notify_leader(&mut self, notice: LeaderNotice) {
+        advice::leader(&notice, &self.metrics);
+    }
+
+    fn deliver(&mut self, outbox: &mut Outbox) {
+        self.clients.web.operator.deliver(outbox);
+        if FAILPOINTS {
+            failpoints::before_delivery(outbox);
+        }
+        if let Some(traces) = &mut self.clients.traces {
+            traces.record_responses(outbox);
+        }
+        if let Some(gateway) = &self.clients.gateway {
+            gateway.deliver(outbox);
+        }
+        self.clients.rpc.deliver(outbox);
+        self.clients.rpc.flush();
+    }
+
+    fn apply_long_entry(
+        &mut self,
+        entry: LongEntry<'_>,
+        raft: RaftOnly<'_>,
+    ) -> Result<LongEntryApplied, state::Error> {
+        self.apply_on_thread(entry, raft)
+    }
+
+    fn drain_connections(&mut self) -> bool {
+        self.clients.rpc.drain()
+    }
+
+    fn observe(&mut self, phase: Phase, server: &mut Server) {
+        match phase {
+            Phase::Ticked => server.with_api(|api, _| slow::calls(api, &self.clock, &self.config)),
+            Phase::BeforeApply => self.timer.begin(),
+            Phase::AfterApply { applied_entries, changed_keys } => {
+                self.timer.applied(server.member_mut(), &self.config, &self.metrics);
+                if FAILPOINTS {
+                    self.failpoints_after_apply(applied_entries, changed_keys, server);
+                }
+            }
+            Phase::Answered { calls } => {
+                self.timer.end(calls, server.member_mut());
+                server.with_api(|api, cx| self.clients.web.probed(api.take_probes(), &self.metrics, cx));
+            }
+        }
+    }
+}

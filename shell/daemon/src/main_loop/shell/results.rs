@@ -1,0 +1,60 @@
+//! Records the results of the worker threads in metrics and logs, on their way to the server.
+
+use super::Shell;
+use crate::{
+    reports::{notices, observe},
+    workers::stages::{Done, LogTiming},
+};
+use server::{JobResult, Server};
+
+impl Shell {
+    pub(super) fn record_result(&mut self, done: Done, server: &mut Server) -> JobResult {
+        match done {
+            Done::Log { done, took } => {
+                self.stall_at("raftAfterSave", server);
+                self.record_log_write(&took);
+                JobResult::Logged(done)
+            }
+            Done::Committed { root, took, open_roots } => {
+                observe::committed(&self.metrics, &took, open_roots);
+                JobResult::Committed(root)
+            }
+            Done::Defragmented { root, took } => {
+                self.metrics.backend_defrag.observe_time(took);
+                self.metrics.defrag_inflight.set(0);
+                notices::defragmented(&root, took, server.api().is_defragmenting());
+                JobResult::Defragmented(root)
+            }
+            Done::Installed(state) => {
+                self.stall_at("raftAfterApplySnap", server);
+                self.stall_at("raftAfterWALRelease", server);
+                self.metrics.snapshot_apply_in_progress.set(0);
+                JobResult::Installed(state)
+            }
+            Done::Read { done, took } => {
+                observe::read(&self.metrics, &done, took);
+                JobResult::Read(done)
+            }
+            Done::DiskSpace(measured) => JobResult::DiskSpace(measured),
+            Done::Secret { ticket, result } => JobResult::Secret { ticket, result },
+            Done::Purged(names) => {
+                notices::purged(&names);
+                JobResult::HandledByDriver
+            }
+            Done::Gateway(turn) => {
+                let events = self.clients.gateway.as_mut().map(|gateway| gateway.take(turn, server.outbox()));
+                events.into_iter().flatten().for_each(|event| self.client_event(event, server));
+                JobResult::HandledByDriver
+            }
+            Done::HttpResponse { call, response } => {
+                server.outbox().http(call, response);
+                JobResult::HandledByDriver
+            }
+        }
+    }
+
+    pub(super) fn record_log_write(&self, took: &LogTiming) {
+        observe::logged(&self.metrics, took);
+        notices::synced(took.sync);
+    }
+}

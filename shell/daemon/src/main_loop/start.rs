@@ -1,0 +1,170 @@
+//! Builds a server and its shell in etcd's order: binds the addresses, opens the data directory, starts the threads.
+//!
+//! Client connections wait in the listen queue until the member has joined its cluster.
+
+use super::shell::{
+    Shell, Workers, {self},
+};
+use crate::{
+    auto, damage, failpoints,
+    main_loop::defragment,
+    os::{clock::Clock, init::Init, memory, signals::Signals},
+    peers::{
+        Peers, {self},
+    },
+    reports::{notices, slow::TurnTimer},
+    tokens::tokens,
+    traces::Tracer,
+    web,
+    workers::{
+        gateway::{
+            Gateway, {self},
+        },
+        profiler::Profiler,
+        readers::Readers,
+        scraper::Scraper,
+        secrets::Secrets,
+        stages::{Backend, ResultSender, Stages},
+    },
+};
+use ::rpc::{Limits, ListenOptions};
+use call::Budget;
+use config::Config;
+use disk::Disk;
+use member::{log_writer::LogWriter, restart::Opened};
+use peer::Dialer;
+use server::Server;
+use startup::{
+    Remote, Start, discovery,
+    force_new_cluster::{
+        DroppedMembers, {self},
+    },
+    security::{
+        Clients, {self},
+    },
+    settings,
+};
+use std::{
+    collections::VecDeque,
+    sync::{Arc, mpsc},
+};
+use telemetry::metrics::Metrics;
+use upkeep::repair::{Files, Plan};
+
+pub(super) fn start(
+    mut config: Config,
+    connections_max: usize,
+    signals: Signals,
+) -> Result<(Server, Shell), String> {
+    let text = |error: std::io::Error| error.to_string();
+    let clock = Clock::start();
+    discovery::prepare(&mut config)?;
+    let members = security::for_peers(&config)?;
+    let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
+    let start = auto::newcomer::wait_for_cluster(&config, &mut peer_sockets, &members.dialer)?;
+    let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
+    let limits = settings::limits(&config, connections_max, &budget);
+    let gateway_limits = gateway::limits(&limits);
+    let (mut rpc, clients) = listen(&config, limits)?;
+    let certificates = security::expiry_monitor(&members, &clients);
+    let disk = failpoints::disk();
+    let (opened, repair, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
+    let dropped_members = DroppedMembers::find(&opened);
+
+    let (sender, results) = mpsc::channel();
+    let waker = rpc.waker().map_err(text)?;
+    let to_main = ResultSender::new(sender, waker);
+    let readers = Readers::start(&to_main).map_err(text)?;
+    let (tokens, secret_settings) = tokens(&config)?;
+    let secrets = Secrets::start(&secret_settings, &to_main).map_err(text)?;
+    let gateway = config.http.gateway.then(|| Gateway::start(&mut rpc, gateway_limits, &to_main));
+    let gateway = gateway.transpose().map_err(text)?;
+    let traces = Tracer::start(&config, &budget, &to_main).map_err(text)?;
+    let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
+    let backend = Backend {
+        committer: opened.committer,
+        disk: disk.clone(),
+        layout: settings::layout(&config),
+        options: settings::bolt_options(&config),
+    };
+    let stages = Stages::start(disk, log_writer, backend, &to_main).map_err(text)?;
+
+    let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
+    let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
+    let caretaker = auto::caretaker_settings(&config, opened.cluster_id);
+    let mut settings =
+        settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
+    settings.upkeep.repair = repair;
+    let server =
+        Server::new(settings, opened.log, opened.state, clock.now_ms()).map_err(|e| e.to_string())?;
+    let peers =
+        Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc).map_err(text)?;
+    notices::started(&config, id, alone);
+    web::listen_for_metrics(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
+    let extensive = config.observe.extensive_metrics;
+    let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
+    let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone()).map_err(text)?;
+    let profiler = Profiler::new(to_main);
+    let shell = Shell {
+        clients: shell::Clients::new(rpc, gateway, traces),
+        peers,
+        workers: Workers { stages, readers, secrets, scraper, profiler, results, deferred: VecDeque::new() },
+        timer: TurnTimer::new(extensive.then(|| metrics.rounds.with(["state"]))),
+        metrics,
+        init: Init::from_environment(),
+        signals,
+        dropped_members,
+        clock,
+        config,
+    };
+    Ok((server, shell))
+}
+
+/// Binds the client listeners. Also returns their TLS acceptors.
+fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), String> {
+    let mut server = rpc::Server::new(api::table(), limits).map_err(|error| error.to_string())?;
+    notices::listening(config);
+    let clients = security::for_clients(config)?;
+    for listener in startup::client_listeners(&config.listen)? {
+        let options = ListenOptions {
+            protocols: listener.protocols,
+            security: listener.security(clients.acceptor.as_ref()),
+            reuse_port: config.listen.reuse_port,
+            ..ListenOptions::default()
+        };
+        startup::bind(&mut server, &listener, options)?;
+    }
+    Ok((server, clients))
+}
+
+/// Opens the data directory or bootstraps a new member. When joining a cluster, also returns its other members.
+fn open(
+    config: &mut Config,
+    start: Option<Start>,
+    dialer: &Dialer,
+    disk: &Arc<dyn Disk>,
+    clock: Clock,
+) -> Result<(Opened, Option<Plan>, Vec<Remote>), String> {
+    config::log_summary(config, startup::is_initialized(&config.member))?;
+    config.log_limits();
+    startup::prepare_directories(&config.member)?;
+    startup::wait_for_database(&config.member.backend_path());
+    startup::clone_marker::check(config, &**disk)?;
+    force_new_cluster::check_marker(config, &**disk).map_err(|error| error.to_string())?;
+    damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) });
+    let (mut opened, repair, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
+        .map_err(|error| {
+            log::error!(error:err = error; "bootstrap failed");
+            error.to_string()
+        })?;
+    force_new_cluster::write_marker(config, &**disk).map_err(|error| error.to_string())?;
+    assembly::finish_start(&auto::data_dir(config)).map_err(|error| error.to_string())?;
+    defragment::at_start(config, &mut opened)?;
+    config.log_quota();
+    notices::opened(config, &opened);
+    config.log_replacements();
+    if opened.restarted && repair.is_none() && config.features.initial_corrupt_check {
+        startup::check_initial_hashes(&mut opened, dialer, config.timing.request_timeout())?;
+    }
+    Ok((opened, repair, remotes))
+}

@@ -1,0 +1,314 @@
+//! Connects the peer transport to the server: starts it, keeps its list of members current, and translates its events.
+
+use crate::{
+    os::descriptors,
+    reports::{heartbeats::Heartbeats, observe},
+};
+use config::{Auto, Config};
+use disk::{Disk, RealDisk};
+use member::{Cause, Fault, Member, SnapshotJob, restart};
+use notation::hex;
+use peer::{Dialer, Event, Image, Listener, Mode, Request, RequestId, Socket, Transport};
+use proto::raftpb::{Message, MessageType};
+use server::PeerEvent;
+use startup::{Remote, discovery::source::Lookups, settings};
+use state::Membership;
+use std::{
+    collections::BTreeMap,
+    io::{
+        Read, {self},
+    },
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::SeqCst},
+        mpsc,
+    },
+    time::Duration,
+};
+use telemetry::metrics::Metrics;
+
+pub struct Peers {
+    transport: Transport,
+    pub heartbeats: Heartbeats,
+    inbox: mpsc::Receiver<Vec<Event>>,
+    /// `None` without `auto`.
+    lookups: Option<Lookups>,
+    addresses: mpsc::Receiver<assembly::Addresses>,
+    /// True during [`Peers::poll`], whose events need not wake the main loop.
+    polling: Arc<AtomicBool>,
+    /// Events that [`Peers::messages`] has set aside.
+    deferred: Vec<Event>,
+    /// The local member's ID.
+    own: u64,
+    /// The peers and their URLs, as the transport knows them.
+    known: BTreeMap<u64, Vec<String>>,
+}
+
+/// Binds the peer URLs; connections wait until the transport starts.
+pub fn listen(config: &Config, acceptor: Option<&Arc<tls::Acceptor>>) -> Result<Vec<Listener>, String> {
+    let bind = |listener: &startup::Listener| {
+        let socket = Socket::bind(&listener.address, config.listen.reuse_port);
+        let socket = socket.map_err(|error| listener.bind_error(&error))?;
+        Ok(Listener { socket, acceptor: acceptor.filter(|_| listener.secure).cloned() })
+    };
+    startup::peer_listeners(&config.listen)?.iter().map(bind).collect()
+}
+
+/// Returns the other members' URLs from `--initial-cluster`. While the transport knows no other member, it fetches the
+/// member list from these URLs. That happens when a joining member restarts before it has learned the membership.
+fn introducers(config: &Config) -> Vec<String> {
+    let members = config.cluster.initial_members();
+    members.map(|members| members.urls_without(&config.member.name)).unwrap_or_default()
+}
+
+pub fn transport_config(config: &Config, member_id: u64, cluster_id: u64, dialer: Dialer) -> peer::Config {
+    peer::Config {
+        member_id,
+        cluster_id,
+        mode: if config.cluster.auto().is_some() { Mode::Auto } else { Mode::Manual },
+        server_version: config.cluster.release.to_string(),
+        peer_urls: config.advertise.peer_urls.iter().map(|url| url.as_str().to_owned()).collect(),
+        dial_timeout: Duration::from_secs(1) + config.timing.election_timeout(),
+        snap_dir: config.member.snap_dir(),
+        sync_snap_dir: crate::failpoints::sync_snap_dir,
+        seed_urls: introducers(config),
+        non_member_connections_max: descriptors::for_non_members(),
+        dialer,
+        read_timeout: config.timing.peer_read_timeout,
+        write_timeout: config.timing.peer_write_timeout,
+    }
+}
+
+/// Returns a function that queues a value for the main loop and wakes it.
+fn to_main_loop<T>(sink: mpsc::Sender<T>, waker: Arc<mio::Waker>) -> impl Fn(T) {
+    move |value| {
+        // Sending fails only after the main loop has ended.
+        if sink.send(value).is_ok()
+            && let Err(error) = waker.wake()
+        {
+            logging::fault::die(&error);
+        }
+    }
+}
+
+fn database_check(config: &Config, member: &Member) -> peer::DatabaseCheck {
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk);
+    let (bolt, options) = (settings::bolt_options(config), member.state().options().clone());
+    Arc::new(move |path, message| {
+        restart::check_received(&disk, path, bolt.clone(), &options, message)
+            .map_err(|error| error.to_string())
+    })
+}
+
+impl Peers {
+    /// Starts the transport with the members in `member`'s state. When this member is joining a running cluster,
+    /// `remotes` lists that cluster's other members.
+    pub fn start(
+        config: &Config,
+        member: &Member,
+        remotes: &[Remote],
+        listeners: Vec<Listener>,
+        dialer: Dialer,
+        rpc: &::rpc::Server,
+    ) -> io::Result<Peers> {
+        let settings = member.settings();
+        let (sink, inbox) = mpsc::channel();
+        let transport_config = transport_config(config, settings.member_id, settings.cluster_id, dialer);
+        let (waker, polling) = (rpc.waker()?, Arc::new(AtomicBool::new(false)));
+        let (found, addresses) = mpsc::channel();
+        let start_lookups =
+            |auto: &Auto| Lookups::start(auto.source.clone(), to_main_loop(found, waker.clone()));
+        let lookups = config.cluster.auto().map(start_lookups).transpose()?;
+        let (main_loop_polls, send_and_wake) = (polling.clone(), to_main_loop(sink.clone(), waker));
+        let events = Box::new(move |events| match main_loop_polls.load(SeqCst) {
+            true => drop(sink.send(events)),
+            false => send_and_wake(events),
+        });
+        let transport =
+            Transport::start(transport_config, listeners, events, database_check(config, member))?;
+        // A main loop that serves the client connections itself also serves the peers.
+        if !rpc.has_worker_threads() {
+            rpc.register_external(transport.run_inline())?;
+        }
+        for remote in remotes {
+            transport.add_remote(remote.id, remote.peer_urls.clone());
+        }
+        let mut peers = Peers {
+            transport,
+            inbox,
+            lookups,
+            addresses,
+            polling,
+            deferred: Vec::new(),
+            own: settings.member_id,
+            known: BTreeMap::new(),
+            heartbeats: Heartbeats::new(config.timing.heartbeat),
+        };
+        peers.set_members(member.state().members());
+        Ok(peers)
+    }
+
+    /// Reads the peers' input if the transport runs on this thread. The caller must take the events next.
+    pub fn poll(&self) {
+        self.polling.store(true, SeqCst);
+        self.transport.poll();
+        self.polling.store(false, SeqCst);
+    }
+
+    /// Returns the events for the server, oldest first, and records the transport's timings.
+    pub fn events(&mut self, metrics: &Metrics) -> Vec<PeerEvent> {
+        let events = std::mem::take(&mut self.deferred).into_iter().chain(self.inbox.try_iter().flatten());
+        // Collect all events before translating any. Translating a batch of messages frees room in the transport's
+        // backlog, so the transport queues more events. A single loop that did both might never end.
+        let events: Vec<Event> = events.collect();
+        let events = events.into_iter().filter_map(|event| self.translate(event, metrics));
+        events.chain(self.addresses.try_recv().map(PeerEvent::Addresses)).collect()
+    }
+
+    /// Asks the configured source where the hosts are. The result is a [`PeerEvent::Addresses`].
+    pub fn look_up(&self) {
+        if let Some(lookups) = &self.lookups {
+            lookups.request();
+        }
+    }
+
+    /// Dials a member at other URLs than the local state lists.
+    pub fn redirect(&self, id: u64, urls: Vec<String>) {
+        self.transport.update_peer(id, urls);
+    }
+
+    /// Lets the transport exchange messages with members that the local state does not list yet.
+    pub fn introduce(&self, members: Vec<call::peer::Member>) {
+        members.into_iter().for_each(|member| self.transport.add_remote(member.id, member.peer_urls));
+    }
+
+    fn translate(&self, event: Event, metrics: &Metrics) -> Option<PeerEvent> {
+        Some(match event {
+            Event::Messages(batch) => PeerEvent::Messages(batch.take()),
+            Event::Refused(id) => PeerEvent::Refused(id),
+            Event::Unreachable(id) => PeerEvent::Unreachable(id),
+            Event::SnapshotSent { to, delivered, took } => {
+                if delivered {
+                    observe::snapshot_sent(metrics, to, took);
+                }
+                PeerEvent::SnapshotSent { to, delivered }
+            }
+            Event::SnapshotReceived { message, request_id: answer } => {
+                PeerEvent::SnapshotReceived { id: answer, message }
+            }
+            Event::Removed => PeerEvent::Removed,
+            Event::Active(id) => PeerEvent::Connected(id),
+            Event::Inactive { id, .. } => PeerEvent::Disconnected(id),
+            Event::TermTags { id, honored } => PeerEvent::TermTags { id, honored },
+            Event::Http { id, request } => PeerEvent::Request { id, request },
+            Event::Response { token, result } => PeerEvent::Response { token, result },
+            Event::SnapshotAccepted { from, took } => {
+                observe::snapshot_accepted(metrics, from, took, &self.totals());
+                return None;
+            }
+            Event::RoundTrip { id, smoothed } => {
+                metrics.peer_round_trip.with([&hex(id)]).observe_time(smoothed);
+                return None;
+            }
+        })
+    }
+
+    /// Returns the raft messages of the `wanted` types, and keeps all other events for [`Peers::events`].
+    pub fn messages(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
+        self.transport.poll();
+        let mut messages = Vec::new();
+        for mut event in self.inbox.try_iter().flatten() {
+            if let Event::Messages(batch) = &mut event {
+                messages.extend(batch.take_matching(&wanted));
+                if batch.is_empty() {
+                    continue;
+                }
+            }
+            self.deferred.push(event);
+        }
+        messages
+    }
+
+    /// Updates the transport's peers to match the membership.
+    pub fn set_members(&mut self, members: &Membership) {
+        let gone: Vec<u64> = self.known.keys().copied().filter(|id| members.get(*id).is_none()).collect();
+        for id in gone {
+            self.known.remove(&id);
+            self.transport.remove_peer(id);
+        }
+        self.transport.mark_removed(members.removed().collect());
+        for member in members.iter().filter(|member| member.id != self.own) {
+            match self.known.insert(member.id, member.peer_urls.clone()) {
+                None => self.transport.add_peer(member.id, member.peer_urls.clone()),
+                Some(before) if before != member.peer_urls => {
+                    self.transport.update_peer(member.id, member.peer_urls.clone());
+                }
+                Some(_) => {}
+            }
+        }
+    }
+
+    pub fn send(&mut self, messages: Vec<Message>) {
+        self.heartbeats.observe(&messages);
+        self.transport.send(messages);
+    }
+
+    pub fn send_snapshot(&self, job: SnapshotJob) {
+        let image = job.root.image();
+        let image = Image {
+            bytes: image.remaining(),
+            reader: Box::new(SnapshotBody { image, rest: Vec::new(), at: 0 }),
+        };
+        self.transport.send_snapshot(job.message, image);
+    }
+
+    pub fn respond(&self, id: RequestId, response: ::rpc::HttpResponse) {
+        self.transport.respond(id, response);
+    }
+
+    pub fn totals(&self) -> peer::Totals {
+        self.transport.totals()
+    }
+
+    pub fn request(&self, request: Request) {
+        self.transport.request(request);
+    }
+
+    pub fn stop(self) {
+        self.transport.stop();
+    }
+}
+
+/// A database image as a stream of bytes, for the transport's snapshot thread.
+struct SnapshotBody {
+    image: bolt::Image,
+    /// The chunk last read from `image`.
+    rest: Vec<u8>,
+    /// The offset of the first unread byte in `rest`.
+    at: usize,
+}
+
+/// Bytes read from the file at a time.
+const IMAGE_READ_BYTES: usize = 256 << 10;
+
+/// Treats damage as this member's fault. Any other error fails only the transfer, which raft repeats.
+fn failed_read(error: bolt::Error) -> io::Error {
+    let fault = Fault::from(error);
+    if matches!(fault.cause(), Cause::Damage(_)) {
+        crate::damage::stop(fault);
+    }
+    io::Error::other(fault.to_string())
+}
+
+impl Read for SnapshotBody {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        if self.at == self.rest.len() {
+            self.rest = self.image.read(IMAGE_READ_BYTES).map_err(failed_read)?.to_vec();
+            self.at = 0;
+        }
+        let n = out.len().min(self.rest.len() - self.at);
+        out[..n].copy_from_slice(&self.rest[self.at..self.at + n]);
+        self.at += n;
+        Ok(n)
+    }
+}

@@ -1,0 +1,283 @@
+//! Updates the metrics. Values that other components keep are copied when a plain HTTP request, such as a scrape,
+//! arrives. The rest are recorded when the member reports an event or a job finishes.
+
+use crate::workers::stages::{CommitTiming, LogTiming};
+use ::rpc::Server;
+use api::{Api, table};
+use config::Config;
+use member::{Member, Notice, raft::Role, reader::ReadDone, times::Histogram as Times};
+use notation::hex;
+use proto::etcdserverpb::AlarmType;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use telemetry::metrics::{Counter, Histogram, Metrics};
+
+/// The gRPC codes that end a stream when a client's message is too large (8, `ResourceExhausted`) or cannot be decoded
+/// (13, `Internal`).
+const UNREADABLE_MESSAGE_CODES: [usize; 2] = [8, 13];
+
+/// Sets every gauge that mirrors state.
+pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Config) {
+    metrics.count_dropped_lines();
+    rpcs(metrics, server);
+    totals(metrics, member);
+    times(metrics, member.times());
+    let (state, standing) = (member.state(), member.consensus().status());
+    metrics.has_leader.set(i64::from(standing.leader != 0));
+    metrics.is_leader.set(i64::from(standing.role == Role::Leader));
+    let learner = state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner);
+    metrics.is_learner.set(i64::from(learner));
+    metrics.proposals_committed.set(standing.commit as i64);
+    metrics.proposals_applied.set(member.applied_index() as i64);
+    metrics.quota_backend_bytes.set(config.storage.quota_bytes.map_or(0, |bytes| bytes as i64));
+    metrics.db_size.set(state.root().size() as i64);
+    metrics.db_size_in_use.set(state.root().size_in_use() as i64);
+    metrics.db_unchecked_pages.with([]).set(state.root().unchecked_pages() as i64);
+    metrics.keys.set(state.mvcc().keys_live() as i64);
+    metrics.current_revision.set(state.revision());
+    metrics.compact_revision.set(state.mvcc().compact_revision());
+    metrics.auth_revision.set(state.auth().revision() as i64);
+    metrics.watch_streams.set(member.hub().stream_count() as i64);
+    metrics.watchers.set(member.hub().watcher_count() as i64);
+    metrics.slow_watchers.set(member.hub().slow_count() as i64);
+    if let Some(version) = state.members().version() {
+        metrics.set_cluster_version(&format!("{}.{}", version.major, version.minor));
+    }
+    metrics.alarms.each(|gauge| gauge.set(0));
+    for alarm in state.alarms().list(AlarmType::None as i32) {
+        metrics.alarms.with([alarm.alarm().as_str_name(), &hex(alarm.member_id)]).set(1);
+    }
+}
+
+/// Sets the gauges of the database's parts and of the disks. A disk of unknown size has 0 bytes.
+pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: u64) {
+    let usage = space.usage(member, now_ms);
+    for (part, bytes) in
+        [("data", usage.data_bytes), ("history", usage.history_bytes), ("free", usage.free_bytes)]
+    {
+        metrics.db_part_bytes.with([part]).set(bytes as i64);
+    }
+    metrics.db_full_in.with([]).set(usage.full_in_ms.map_or(-1, |ms| (ms / 1000) as i64));
+    for volume in upkeep::Volume::ALL {
+        let (free, total) =
+            space.disks().space(volume).map_or((0, 0), |disk| (disk.free_bytes, disk.total_bytes));
+        metrics.disk_free_bytes.with([volume.name()]).set(free as i64);
+        metrics.disk_size_bytes.with([volume.name()]).set(total as i64);
+    }
+}
+
+pub fn handovers(metrics: &Metrics, handover: &upkeep::Handover) {
+    raise(&metrics.handovers.with([]), handover.attempts());
+    for reason in upkeep::Reason::ALL {
+        metrics.unfit_to_lead.with([reason.label()]).set(i64::from(handover.reason() == Some(reason)));
+    }
+}
+
+/// Updates the metrics of client calls. `slow_applies` is the number of main loop iterations that were slow to apply
+/// their entries.
+pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
+    raise(&metrics.slow_apply, api.slow_reads() + slow_applies);
+    raise(&metrics.slow_read_indexes, api.reads_timed_out());
+    for calls in api.client_calls() {
+        for (kind, count) in [("unary", calls.unary), ("stream", calls.streams)] {
+            if count > 0 {
+                raise(&metrics.client_requests.with([&calls.version, kind]), count);
+            }
+        }
+    }
+    metrics.pending_events.set(api.pending_events() as i64);
+    raise(&metrics.learner_promote_successes, api.promotions().succeeded);
+    for (reason, count) in &api.promotions().failed {
+        raise(&metrics.learner_promote_failures.with([reason]), *count);
+    }
+    let figures = api.proposal_counts();
+    metrics.proposals_pending.set(figures.pending as i64);
+    raise(&metrics.proposals_failed, figures.failed);
+}
+
+/// Records the timing of one batch of the log writer.
+pub fn logged(metrics: &Metrics, took: &LogTiming) {
+    metrics.wal_write_bytes.set(took.bytes as i64);
+    metrics.wal_fsync.observe_time(took.sync);
+    if took.saved {
+        metrics.snap_marshal.observe_time(took.encode);
+        metrics.snap_save.observe_time(took.write);
+        metrics.snap_fsync.observe_time(took.write - took.encode);
+    } else if took.records > 0 {
+        metrics.wal_write.observe_times(took.write.as_secs_f64() / took.records as f64, took.records);
+    }
+}
+
+/// Records the timing of a backend commit. `open_roots` is the number of database versions that readers hold, including
+/// the new one.
+pub fn committed(metrics: &Metrics, took: &CommitTiming, open_roots: usize) {
+    let [rebalance, spill, write] = took.until_phase;
+    metrics.backend_commit.observe_time(took.whole);
+    metrics.backend_rebalance.observe_time(spill - rebalance);
+    metrics.backend_spill.observe_time(write - spill);
+    metrics.backend_write.observe_time(took.whole - write);
+    // Do not count the previous version: the state machine still holds it, but is about to switch to the new one.
+    metrics.db_open_reads.set((open_roots as i64 - 1).max(1));
+}
+
+pub fn snapshot_sent(metrics: &Metrics, to: u64, took: Duration) {
+    metrics.backend_snapshot.observe_time(took);
+    metrics.snapshot_send.with([&hex(to)]).observe_time(took);
+}
+
+pub fn snapshot_accepted(metrics: &Metrics, from: u64, took: Duration, totals: &peer::Totals) {
+    if let Some(sender) = totals.peers.get(&from) {
+        metrics.snap_db_fsync.observe_time(sender.snapshot_sync);
+    }
+    metrics.snap_db_save.observe_time(took);
+    metrics.snapshot_receive.with([&hex(from)]).observe_time(took);
+}
+
+/// Records the duration of a hash job.
+pub fn read(metrics: &Metrics, done: &ReadDone, took: Duration) {
+    match done {
+        ReadDone::Hash { .. } => metrics.mvcc_hash.observe_time(took),
+        ReadDone::HashKv { .. } => metrics.mvcc_hash_rev.observe_time(took),
+        _ => {}
+    }
+}
+
+/// Updates the metrics that `notice` affects. `applying` is the duration of the apply phase that produced the notice.
+pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
+    match notice {
+        Notice::RaftStatusChanged { before, now } if now.leader != 0 && now.leader != before.leader => {
+            metrics.leader_changes.increment();
+        }
+        Notice::CompactionScheduled { .. } => {
+            metrics.index_compaction.observe(applying.as_millis() as f64);
+        }
+        Notice::CompactionFinished { removed, took_ms, .. } => {
+            metrics.compaction_total.observe(*took_ms as f64);
+            metrics.compaction_keys.add(*removed);
+            let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs());
+            metrics.compaction_last.set(now as i64);
+        }
+        Notice::LeasesExpired { count } => metrics.lease_expired.add(*count as u64),
+        _ => {}
+    }
+}
+
+/// Updates the metrics of the peer transport and the known members.
+pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_heartbeats: u64) {
+    raise(&metrics.heartbeat_send_failures, late_heartbeats);
+    let own = hex(member.settings().member_id);
+    metrics.known_peers.each(|gauge| gauge.set(0));
+    for member in member.state().members().iter() {
+        metrics.known_peers.with([&own, &hex(member.id)]).set(1);
+    }
+    for (id, figures) in &totals.peers {
+        one_peer(metrics, &own, &hex(*id), figures);
+    }
+    for (remote, count) in &totals.malformed_requests {
+        raise(&metrics.peer_received_failures.with([remote]), *count);
+    }
+    if totals.snapshot_receive_failures_unknown > 0 {
+        let failures = metrics.snapshot_receive_failures.with(["UNKNOWN_SNAPSHOT_SENDER"]);
+        raise(&failures, totals.snapshot_receive_failures_unknown);
+    }
+}
+
+/// Updates the metrics of the peer `id`; `own` is the local member's ID. A series is created only once there is
+/// something to report.
+fn one_peer(metrics: &Metrics, own: &str, id: &str, figures: &peer::PeerTotals) {
+    if let Some(active) = figures.active {
+        metrics.active_peers.with([own, id]).set(i64::from(active));
+    }
+    if figures.disconnects > 0 {
+        raise(&metrics.disconnected_peers.with([own, id]), figures.disconnects);
+    }
+    for (family, total) in [
+        (&metrics.peer_sent_bytes, figures.sent_bytes),
+        (&metrics.peer_received_bytes, figures.received_bytes),
+        (&metrics.peer_sent_failures, figures.sent_failures),
+        (&metrics.peer_received_failures, figures.received_failures),
+        (&metrics.snapshot_send_success, figures.snapshots_sent),
+        (&metrics.snapshot_send_failures, figures.snapshot_send_failures),
+        (&metrics.snapshot_receive_success, figures.snapshots_received),
+        (&metrics.snapshot_receive_failures, figures.snapshot_receive_failures),
+    ] {
+        if total > 0 {
+            raise(&family.with([id]), total);
+        }
+    }
+    for (family, now) in [
+        (&metrics.snapshots_sending, figures.snapshots_sending),
+        (&metrics.snapshots_receiving, figures.snapshots_receiving),
+    ] {
+        if let Some(now) = now {
+            family.with([id]).set(now as i64);
+        }
+    }
+}
+
+/// Brings a counter up to a total counted elsewhere.
+fn raise(counter: &Counter, total: u64) {
+    counter.add(total.saturating_sub(counter.value()));
+}
+
+fn totals(metrics: &Metrics, member: &Member) {
+    let totals = member.totals();
+    let operations = member.operations();
+    raise(&metrics.mvcc_range, operations.ranges);
+    raise(&metrics.mvcc_put, operations.puts);
+    raise(&metrics.mvcc_delete, operations.deletes);
+    raise(&metrics.mvcc_txn, operations.txns);
+    metrics.put_size.set(operations.put_bytes as i64);
+    raise(&metrics.read_indexes_failed, totals.reads_cut_off);
+    raise(&metrics.proposals_repeated.with([]), member.consensus().repeated_proposals());
+    metrics.lease_ttl.raise(&totals.lease_ttls, totals.lease_seconds as f64);
+    raise(&metrics.lease_granted, totals.leases_granted);
+    raise(&metrics.lease_revoked, totals.leases_revoked);
+    raise(&metrics.lease_renewed, totals.leases_renewed);
+}
+
+/// Copies the member's duration histograms. The durations are estimates: the member divides the time of a main loop
+/// iteration among the operations handled in it.
+fn times(metrics: &Metrics, times: &member::times::Times) {
+    let text = |good| if good { "true" } else { "false" };
+    for (op, good, took) in times.applies() {
+        raise_times(&metrics.apply_duration.with([op.name(), text(good), "v3"]), took);
+    }
+    for (op, good, took) in times.requests() {
+        raise_times(&metrics.request_duration.with([text(good), op.name()]), took);
+    }
+    for (took, good) in times.ranges().iter().zip([false, true]).filter(|(took, _)| !took.is_empty()) {
+        raise_times(&metrics.range_duration.with([text(good)]), took);
+    }
+    let watches = times.watches();
+    raise(&metrics.events, watches.events.counts.iter().sum());
+    raise_times(&metrics.watch_send_stream, &watches.responses);
+    raise_times(&metrics.watch_send_event, &watches.events);
+    raise_times(&metrics.watch_send_control, &watches.controls);
+    raise_times(&metrics.watch_send_progress, &watches.sweeps);
+}
+
+fn raise_times<const FIRST: u64, const BUCKETS: usize>(to: &Histogram, times: &Times<FIRST, BUCKETS>) {
+    to.raise(&times.counts, times.sum_us as f64 / 1e6);
+}
+
+/// Copies the RPC server's call totals into the gRPC metrics. The server identifies a method by its index in [`table`].
+fn rpcs(metrics: &Metrics, server: &Server) {
+    let (mut sent, mut received) = (0, 0);
+    for (index, method) in table().iter().enumerate() {
+        let Some(figures) = metrics.grpc.method(method.path) else { continue };
+        let totals = server.totals(index);
+        raise(&figures.started, totals.started);
+        raise(&figures.received, totals.received);
+        raise(&figures.sent, totals.sent);
+        figures.raise_handled(&totals);
+        let unreadable = UNREADABLE_MESSAGE_CODES.iter().map(|code| totals.handled[*code]).sum();
+        if method.client_stream && unreadable > 0 {
+            let api = if method.path.ends_with("/Watch") { "watch" } else { "lease-keepalive" };
+            raise(&metrics.stream_failures.with([api, "receive"]), unreadable);
+        }
+        sent += totals.sent_bytes;
+        received += totals.received_bytes;
+    }
+    raise(&metrics.client_sent_bytes, sent);
+    raise(&metrics.client_received_bytes, received);
+}

@@ -1,0 +1,132 @@
+//! The thread `commit`: commits batches, installs databases received as snapshots, and defragments between those jobs.
+//!
+//! Defragmentation copies the database in chunks, so a batch waits for at most one chunk. The old file is then freed in
+//! steps.
+
+use super::{CommitTiming, Done, ResultSender};
+use crate::{damage, failpoints::pass};
+use backend::{Batch, Committer};
+use disk::Disk;
+use member::{
+    InstallJob,
+    restart::{
+        Layout, {self},
+    },
+};
+use std::{
+    io::ErrorKind,
+    sync::{
+        Arc,
+        mpsc::{Receiver, RecvTimeoutError},
+    },
+    time::{Duration, Instant},
+};
+
+/// The longest pause between two defragmentation chunks. It is also the fixed pause between two steps of freeing the
+/// old database file.
+const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// The committer, and the settings needed to reopen it on a received database.
+#[derive(Debug)]
+pub struct Backend {
+    pub committer: Committer,
+    pub disk: Arc<dyn Disk>,
+    pub layout: Layout,
+    pub options: bolt::Options,
+}
+
+#[derive(Debug)]
+pub(super) enum Work {
+    Batch(Batch),
+    /// Starts a defragmentation. `requested` is true if a client asked for it. An automatic defragmentation is
+    /// abandoned if the free disk space is less than twice the size of the copy.
+    Defragment {
+        requested: bool,
+    },
+    Install(InstallJob),
+    Stop,
+}
+
+pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &ResultSender) {
+    let mut defragmenting_since: Option<Instant> = None;
+    let mut is_automatic = false;
+    // When to copy the next defragmentation chunk, or to free the next part of the old database file.
+    let mut due: Option<Instant> = None;
+    loop {
+        let work = match due {
+            Some(due) => queue.recv_timeout(due.saturating_duration_since(Instant::now())),
+            None => queue.recv().map_err(|_| RecvTimeoutError::Disconnected),
+        };
+        match work {
+            Ok(Work::Batch(batch)) => commit(&mut backend.committer, &batch, to_main),
+            Ok(Work::Defragment { requested }) => {
+                is_automatic = !requested;
+                backend.committer.begin_defragmentation(is_automatic);
+                (defragmenting_since, due) = (Some(Instant::now()), Some(Instant::now()));
+            }
+            Ok(Work::Install(job)) => {
+                backend = install(backend, job, to_main);
+                if defragmenting_since.is_some() {
+                    backend.committer.begin_defragmentation(is_automatic);
+                }
+            }
+            Ok(Work::Stop) => return backend.committer.abandon_defragmentation(),
+            Err(RecvTimeoutError::Timeout) => {}
+            Err(RecvTimeoutError::Disconnected) => return,
+        }
+        if due.is_some_and(|due| Instant::now() >= due) {
+            let next = defragmenting_since
+                .and_then(|started| defragment_chunk(&mut backend.committer, started, to_main));
+            defragmenting_since = defragmenting_since.filter(|_| next.is_some());
+            let more = backend.committer.shrink_replaced_file();
+            due = next.or_else(|| more.then(|| Instant::now() + PAUSE_MAX));
+        }
+    }
+}
+
+fn commit(committer: &mut Committer, batch: &Batch, to_main: &ResultSender) {
+    let started = Instant::now();
+    let before = [
+        "beforeStartDBTxn",
+        "afterStartDBTxn",
+        "commitBeforePreCommitHook",
+        "commitAfterPreCommitHook",
+        "beforeCommit",
+    ];
+    before.into_iter().for_each(pass);
+    let mut took = CommitTiming::default();
+    let root = committer
+        .commit_observed(batch, &mut |phase| took.until_phase[phase as usize] = started.elapsed())
+        .unwrap_or_else(|error| damage::stop(error));
+    pass("afterCommit");
+    took.whole = started.elapsed();
+    to_main.send(Done::Committed { root, took, open_roots: committer.open_roots() });
+}
+
+fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend {
+    let Backend { mut committer, disk, layout, options } = backend;
+    committer.abandon_defragmentation();
+    pass("applyBeforeOpenSnapshot");
+    let (committer, state) = restart::install(&disk, &layout, committer, options.clone(), job)
+        .unwrap_or_else(|error| damage::stop(error));
+    log::info!("applySnapshot: opened snapshot backend");
+    pass("applyAfterOpenSnapshot");
+    to_main.send(Done::Installed(Box::new(state)));
+    Backend { committer, disk, layout, options }
+}
+
+/// Copies one chunk. Returns the time at which the next chunk is due, or `None` if the defragmentation has ended. The
+/// pause between chunks leaves time for other work. It is as long as this chunk took, but at most [`PAUSE_MAX`].
+fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
+    let chunk_start = Instant::now();
+    let end = committer.defragment_step().unwrap_or_else(|error| damage::stop(error));
+    let Some(end) = end else { return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX)) };
+    let root = end.map_err(|reason| match reason {
+        backend::Error::Io(error) if error.kind() == ErrorKind::StorageFull => {
+            "no space left on device".to_owned()
+        }
+        reason => reason.to_string(),
+    });
+    to_main.send(Done::Defragmented { root, took: started.elapsed() });
+    None
+}

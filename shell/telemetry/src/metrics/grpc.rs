@@ -1,0 +1,271 @@
+//! gRPC metrics by service, method, type and status code. The method list is fixed, so an update needs no lookup. All
+//! series exist from startup, except those of [`SHOWN_WHEN_USED`].
+
+use super::{
+    family::{head, label_text},
+    value::{Counter, Histogram, Value},
+};
+use call::code;
+use rpc::{MethodTotals, TIME_BOUNDS};
+use std::sync::Arc;
+
+/// Each service with its methods and their types.
+const SERVICES: &[(&str, &[(&str, &str)])] = &[
+    (
+        "etcdserverpb.Auth",
+        &[
+            ("AuthDisable", UNARY),
+            ("AuthEnable", UNARY),
+            ("AuthStatus", UNARY),
+            ("Authenticate", UNARY),
+            ("RoleAdd", UNARY),
+            ("RoleDelete", UNARY),
+            ("RoleGet", UNARY),
+            ("RoleGrantPermission", UNARY),
+            ("RoleList", UNARY),
+            ("RoleRevokePermission", UNARY),
+            ("UserAdd", UNARY),
+            ("UserChangePassword", UNARY),
+            ("UserDelete", UNARY),
+            ("UserGet", UNARY),
+            ("UserGrantRole", UNARY),
+            ("UserList", UNARY),
+            ("UserRevokeRole", UNARY),
+        ],
+    ),
+    (
+        "etcdserverpb.Cluster",
+        &[
+            ("MemberAdd", UNARY),
+            ("MemberList", UNARY),
+            ("MemberPromote", UNARY),
+            ("MemberRemove", UNARY),
+            ("MemberUpdate", UNARY),
+        ],
+    ),
+    (
+        "etcdserverpb.KV",
+        &[
+            ("Compact", UNARY),
+            ("DeleteRange", UNARY),
+            ("Put", UNARY),
+            ("Range", UNARY),
+            ("RangeStream", SERVER_STREAM),
+            ("Txn", UNARY),
+        ],
+    ),
+    (
+        "etcdserverpb.Lease",
+        &[
+            ("LeaseGrant", UNARY),
+            ("LeaseKeepAlive", BIDI_STREAM),
+            ("LeaseLeases", UNARY),
+            ("LeaseRevoke", UNARY),
+            ("LeaseTimeToLive", UNARY),
+        ],
+    ),
+    (
+        "etcdserverpb.Maintenance",
+        &[
+            ("Alarm", UNARY),
+            ("Defragment", UNARY),
+            ("Downgrade", UNARY),
+            ("Hash", UNARY),
+            ("HashKV", UNARY),
+            ("MoveLeader", UNARY),
+            ("Snapshot", SERVER_STREAM),
+            ("Status", UNARY),
+        ],
+    ),
+    ("etcdserverpb.Watch", &[("Watch", BIDI_STREAM)]),
+    ("grpc.health.v1.Health", &[("Check", UNARY), ("List", UNARY), ("Watch", SERVER_STREAM)]),
+];
+/// Services whose series appear only after their first use. etcd behaves this way because it registers these services
+/// after it initializes its counters.
+const SHOWN_WHEN_USED: &[(&str, &[(&str, &str)])] = &[
+    (
+        "v3electionpb.Election",
+        &[
+            ("Campaign", UNARY),
+            ("Leader", UNARY),
+            ("Observe", SERVER_STREAM),
+            ("Proclaim", UNARY),
+            ("Resign", UNARY),
+        ],
+    ),
+    ("v3lockpb.Lock", &[("Lock", UNARY), ("Unlock", UNARY)]),
+];
+const UNARY: &str = "unary";
+const SERVER_STREAM: &str = "server_stream";
+const BIDI_STREAM: &str = "bidi_stream";
+
+const LABELS: [&str; 3] = ["grpc_method", "grpc_service", "grpc_type"];
+
+/// The metrics of one method.
+#[derive(Debug)]
+pub struct MethodMetrics {
+    service: &'static str,
+    method: &'static str,
+    kind: &'static str,
+    shown_when_used: bool,
+    pub started: Counter,
+    pub received: Counter,
+    pub sent: Counter,
+    /// The number of finished calls, by gRPC status code.
+    handled: [Counter; code::COUNT],
+    /// The durations of calls. `None` without `--metrics=extensive`.
+    handling: Option<Histogram>,
+}
+
+impl MethodMetrics {
+    /// Updates the status counters and the duration histogram to match the RPC server's cumulative totals.
+    pub fn raise_handled(&self, totals: &MethodTotals) {
+        for (counter, total) in self.handled.iter().zip(&totals.handled) {
+            counter.add(total.saturating_sub(counter.value()));
+        }
+        if let Some(handling) = &self.handling {
+            handling.raise(&totals.times, totals.time.as_secs_f64());
+        }
+    }
+
+    fn shows(&self, counter: &Counter) -> bool {
+        !self.shown_when_used || counter.value() > 0
+    }
+
+    fn labels(&self) -> String {
+        label_text(&LABELS, &[self.method, self.service, self.kind])
+    }
+}
+
+#[derive(Debug)]
+pub struct GrpcMetrics {
+    /// Sorted by method, service and type, which is the output order.
+    methods: Vec<Arc<MethodMetrics>>,
+}
+
+impl GrpcMetrics {
+    pub(super) fn new(extensive: bool) -> GrpcMetrics {
+        let bounds: Arc<[f64]> = Arc::from(TIME_BOUNDS);
+        let method = |service, (method, kind): &(&'static str, &'static str)| {
+            Arc::new(MethodMetrics {
+                service,
+                method,
+                kind,
+                shown_when_used: SHOWN_WHEN_USED.iter().any(|(name, _)| *name == service),
+                started: Counter::default(),
+                received: Counter::default(),
+                sent: Counter::default(),
+                handled: std::array::from_fn(|_| Counter::default()),
+                handling: extensive.then(|| Histogram::new(&bounds)),
+            })
+        };
+        let mut methods: Vec<_> = SERVICES
+            .iter()
+            .chain(SHOWN_WHEN_USED)
+            .flat_map(|(service, list)| list.iter().map(move |row| method(service, row)))
+            .collect();
+        methods.sort_unstable_by_key(|method| (method.method, method.service, method.kind));
+        GrpcMetrics { methods }
+    }
+
+    /// Looks up a method by a path such as `/etcdserverpb.KV/Put`. Returns `None` if it has no metrics.
+    pub fn method(&self, path: &str) -> Option<Arc<MethodMetrics>> {
+        let (service, method) = path.strip_prefix('/')?.split_once('/')?;
+        self.methods.iter().find(|known| known.service == service && known.method == method).cloned()
+    }
+
+    pub(super) fn texts(&self) -> Vec<(&'static str, String)> {
+        let mut texts = vec![
+            self.counters("grpc_server_started_total", "Calls begun.", |method| &method.started),
+            self.counters("grpc_server_msg_received_total", "Messages received.", |method| &method.received),
+            self.counters("grpc_server_msg_sent_total", "Messages sent.", |method| &method.sent),
+            self.handled(),
+        ];
+        texts.extend(self.handling());
+        texts
+    }
+
+    fn counters(
+        &self,
+        name: &'static str,
+        help: &str,
+        pick: impl Fn(&MethodMetrics) -> &Counter,
+    ) -> (&'static str, String) {
+        let mut out = String::new();
+        head(&mut out, name, help, Counter::KIND);
+        for method in self.methods.iter().filter(|method| method.shows(pick(method))) {
+            pick(method).write(name, &method.labels(), &mut out);
+        }
+        (name, out)
+    }
+
+    fn handled(&self) -> (&'static str, String) {
+        const NAME: &str = "grpc_server_handled_total";
+        let mut out = String::new();
+        head(&mut out, NAME, "Calls ended, by status code.", Counter::KIND);
+        let mut codes: Vec<(usize, &str)> = code::GO_NAMES.into_iter().enumerate().collect();
+        codes.sort_unstable_by_key(|(_, name)| *name);
+        for (code, code_name) in codes {
+            for method in self.methods.iter().filter(|method| method.shows(&method.handled[code])) {
+                let labels = format!("{},{}", label_text(&["grpc_code"], &[code_name]), method.labels());
+                method.handled[code].write(NAME, &labels, &mut out);
+            }
+        }
+        (NAME, out)
+    }
+
+    fn handling(&self) -> Option<(&'static str, String)> {
+        const NAME: &str = "grpc_server_handling_seconds";
+        let mut out = String::new();
+        for method in self.methods.iter().filter(|method| method.shows(&method.started)) {
+            method.handling.as_ref()?.write(NAME, &method.labels(), &mut out);
+        }
+        let mut text = String::new();
+        head(&mut text, NAME, "Time of a call.", Histogram::KIND);
+        Some((NAME, text + &out))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::time::Duration;
+
+    #[test]
+    fn calls_are_counted_by_method_and_code() {
+        let grpc = GrpcMetrics::new(false);
+        let put = grpc.method("/etcdserverpb.KV/Put").expect("counted");
+        put.started.increment();
+        let mut totals = MethodTotals::default();
+        (totals.handled[0], totals.handled[2]) = (1, 1);
+        put.raise_handled(&totals);
+        put.raise_handled(&totals);
+        assert!(grpc.method("/nothing.Nothing/Put").is_none() && grpc.method("Put").is_none());
+        grpc.method("/v3lockpb.Lock/Lock").expect("counted").started.increment();
+        let all: String = grpc.texts().into_iter().map(|(_, text)| text).collect();
+        let labels = "grpc_method=\"Put\",grpc_service=\"etcdserverpb.KV\",grpc_type=\"unary\"";
+        for line in [
+            format!("\ngrpc_server_started_total{{{labels}}} 1\n"),
+            format!("\ngrpc_server_handled_total{{grpc_code=\"OK\",{labels}}} 1\n"),
+            format!("\ngrpc_server_handled_total{{grpc_code=\"Unknown\",{labels}}} 1\n"),
+            format!("\ngrpc_server_handled_total{{grpc_code=\"Internal\",{labels}}} 0\n"),
+        ] {
+            assert!(all.contains(&line), "{line}");
+        }
+        assert!(!all.contains("handling_seconds"));
+        assert_eq!(all.matches("v3lockpb.Lock").count(), 1, "nothing else of it has counted");
+    }
+
+    #[test]
+    fn extensive_metrics_time_every_call() {
+        let grpc = GrpcMetrics::new(true);
+        let mut totals = MethodTotals { time: Duration::from_millis(7), ..MethodTotals::default() };
+        totals.times[1] = 1;
+        grpc.method("/etcdserverpb.KV/Range").expect("counted").raise_handled(&totals);
+        let (_, text) = grpc.texts().pop().expect("the histogram is last");
+        assert!(text.contains(
+            "grpc_server_handling_seconds_bucket{grpc_method=\"Range\",grpc_service=\"etcdserverpb.KV\",\
+             grpc_type=\"unary\",le=\"0.01\"} 1\n"
+        ));
+    }
+}
