@@ -7,7 +7,7 @@ use member::{Settings, auto_compaction::Policy, corruption::Intervals, raft::Nod
 pub struct Config {
     pub member: Settings,
     pub api: api::Config,
-    pub assembly: assembly::Config,
+    pub caretaker: auto::Config,
     pub upkeep: upkeep::Config,
     pub raft: NodeConfig,
     pub auto_compaction: Option<Policy>,
@@ -70,7 +70,7 @@ impl Config {
         Config {
             member,
             api,
-            assembly: assembly::Config::default(),
+            caretaker: auto::Config::default(),
             upkeep: upkeep::Config::default(),
             raft: NodeConfig { id: member_id, election_ticks: 10, pre_vote: true, seed: member_id },
             auto_compaction: None,

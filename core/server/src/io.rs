@@ -44,8 +44,8 @@ pub enum Output {
     Response(RequestId, HttpResponse),
     /// A raft message was dropped because a correct member would not send it.
     MessageRefused(Refused),
-    /// [`assembly::Event::LookUp`] is reported with [`PeerEvent::Addresses`].
-    Assembly(assembly::Event),
+    /// [`auto::Event::LookUp`] is reported with [`PeerEvent::Addresses`].
+    Auto(auto::Event),
     /// [`upkeep::Event::MeasureDisks`] is reported with [`JobResult::DiskSpace`].
     Upkeep(upkeep::Event),
     /// The cluster knows this member's name and URLs, and its data can be trusted. This is output once.
@@ -99,7 +99,7 @@ pub enum PeerEvent {
     },
     /// A peer reports that the cluster has removed the local member.
     Removed,
-    Addresses(assembly::Addresses),
+    Addresses(auto::Addresses),
     /// An HTTP request on the peer port that is not part of raft.
     Request {
         id: RequestId,
@@ -137,6 +137,6 @@ pub enum Exit {
     Cloned,
     /// The member's repair goes on after another start.
     Restart,
-    /// The member runs under `auto`, and must start over as a newcomer. See [`assembly::set_aside`].
-    Rejoin(assembly::Rejoin),
+    /// The member runs under `auto`, and must start over as a newcomer. See [`auto::set_aside`].
+    Rejoin(auto::Rejoin),
 }

@@ -17,7 +17,7 @@ use crate::{
     timers::Timers,
 };
 use api::{Api, Context};
-use assembly::{Caretaker, MemberNote, Rejoin, StopAction};
+use auto::{Caretaker, MemberNote, Rejoin, StopAction};
 use call::Outbox;
 use member::{
     Fault, Member, Outputs,
@@ -68,10 +68,10 @@ impl Server {
         if is_only_voter && !upkeep.is_suspended(&member) {
             member.campaign_once_applied();
         }
-        if config.assembly.auto.is_some() {
+        if config.caretaker.auto.is_some() {
             member.publish_as_auto();
         }
-        let caretaker = Caretaker::new(config.assembly, &mut member, now_ms);
+        let caretaker = Caretaker::new(config.caretaker, &mut member, now_ms);
         Ok(Server {
             member,
             api: Api::new(config.api, config.budget, unix_ms ^ id, config.hash_secret),
@@ -158,7 +158,7 @@ impl Server {
     }
 
     /// Asks whether a member is safe to stop. `name` is a name or an ID in hex; `None` means this member. Exactly one
-    /// [`assembly::Event::Verdict`] with this token follows.
+    /// [`auto::Event::Verdict`] with this token follows.
     pub fn ask_stoppable(&mut self, token: u64, name: Option<&str>, action: StopAction) {
         self.caretaker.ask_stoppable(token, name, action, &self.member, self.now_ms);
     }

@@ -1,10 +1,10 @@
-//! The I/O of `--initial-cluster-state=auto`. `core/assembly` makes the decisions.
+//! The I/O of `--initial-cluster-state=auto`. `core/auto` makes the decisions.
 
 pub mod newcomer;
 pub mod rejoin;
 mod waiting_pages;
 
-use assembly::{Caretaker, DataDir, Lineage, Step, StepKind, WaitKind};
+use auto::{Caretaker, DataDir, Lineage, Step, StepKind, WaitKind};
 use config::{Auto, Config};
 use disk::RealDisk;
 use logging::fault;
@@ -21,10 +21,10 @@ pub fn data_dir(config: &Config) -> DataDir {
     }
 }
 
-fn host_settings(config: &Config, auto: &Auto) -> assembly::Auto {
+fn host_settings(config: &Config, auto: &Auto) -> auto::Auto {
     let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(Url::to_string).collect();
     peer_urls.dedup();
-    assembly::Auto {
+    auto::Auto {
         name: config.member.name.clone(),
         peer_urls,
         token: config.cluster.token.clone(),
@@ -37,8 +37,8 @@ fn host_settings(config: &Config, auto: &Auto) -> assembly::Auto {
 }
 
 /// Builds the caretaker's settings, also for a member without `auto`. Call this after the data directory is opened.
-pub fn caretaker_settings(config: &Config, cluster_id: u64) -> assembly::Config {
-    assembly::Config {
+pub fn caretaker_settings(config: &Config, cluster_id: u64) -> auto::Config {
+    auto::Config {
         auto: config.cluster.auto().map(|auto| host_settings(config, auto)),
         stop_reservation_ms: config.cluster.stop_reservation.as_millis() as u64,
         stop_wait_ms: config.cluster.stop_wait.as_millis() as u64,

@@ -33,7 +33,7 @@ pub struct Peers {
     inbox: mpsc::Receiver<Vec<Event>>,
     /// `None` without `auto`.
     lookups: Option<Lookups>,
-    addresses: mpsc::Receiver<assembly::Addresses>,
+    addresses: mpsc::Receiver<auto::Addresses>,
     /// True during [`Peers::poll`], whose events need not wake the main loop.
     polling: Arc<AtomicBool>,
     /// Events that [`Peers::messages`] has set aside.

@@ -110,13 +110,13 @@ pub fn server_config(
     config: &Config,
     (member_id, cluster_id): (u64, u64),
     api: api::Config,
-    assembly: assembly::Config,
+    caretaker: auto::Config,
     budget: Budget,
     outbox_batches: usize,
 ) -> Result<server::Config, String> {
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(server::Config {
-        assembly,
+        caretaker,
         upkeep: upkeep::Config {
             process: process(config)?,
             hash_check_ms: positive_ms(config.corruption.hash_check),

@@ -7,8 +7,8 @@
 mod api;
 mod arguments;
 mod audit;
+mod autoscaling;
 mod cluster;
-mod group;
 mod load;
 mod member;
 mod network;

@@ -43,7 +43,7 @@ pub struct Boot {
     /// The member's and the cluster's IDs as the other members would tell them, and those members' peer URLs.
     pub ids: (u64, u64),
     pub seeds: Vec<Vec<String>>,
-    pub assembly: assembly::Config,
+    pub caretaker: auto::Config,
     /// How much faster than simulated time the clock runs, in parts per million.
     pub fast_ppm: i64,
     pub snapshot_entries: u64,
@@ -95,12 +95,12 @@ impl Boot {
                 process: upkeep::Process {
                     number: seed,
                     peer_urls: self
-                        .assembly
+                        .caretaker
                         .auto
                         .as_ref()
                         .map(|auto| auto.peer_urls.clone())
                         .unwrap_or_default(),
-                    is_auto: self.assembly.auto.is_some(),
+                    is_auto: self.caretaker.auto.is_some(),
                     build: String::new(),
                     has_corruption_checks: self
                         .corruption_checks
@@ -111,7 +111,7 @@ impl Boot {
                 repair: None,
                 space: self.features.space,
             },
-            assembly: self.assembly.clone(),
+            caretaker: self.caretaker.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },
             corruption_checks: self.corruption_checks,
             auto_compaction: self.features.auto_compaction,

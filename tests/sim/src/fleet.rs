@@ -39,7 +39,7 @@ use crate::{
     trace::{Print, Trace},
     transfer::Transfer,
 };
-use assembly::{Addresses, StepKind};
+use auto::{Addresses, StepKind};
 use call::peer::{Request, RequestId};
 use proto::raftpb;
 use seeded::Rng;

@@ -2,7 +2,7 @@
 //!
 //! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed
 //! fails. `--lying VOTERS` makes the disks lie. `--liveness` lets faults stay, and demands progress of the healthy
-//! members. `--assembly` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
+//! members. `--auto` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
 
 use sim::{Ending, Print, Report, fleet, lie::Lie, liveness::Ailment, plan::FaultKind, plant::Bug};
 use std::{
@@ -25,7 +25,7 @@ struct Arguments {
     to: u64,
     jobs: usize,
     print: Print,
-    is_assembly: bool,
+    is_auto: bool,
     is_liveness: bool,
     lying_voters: Option<usize>,
     bug: Option<String>,
@@ -38,7 +38,7 @@ fn arguments() -> Result<Arguments, String> {
         to: 100,
         jobs: 2,
         print: Print::Nothing,
-        is_assembly: false,
+        is_auto: false,
         is_liveness: false,
         lying_voters: None,
         bug: None,
@@ -60,19 +60,19 @@ fn arguments() -> Result<Arguments, String> {
                 let (from, to) = range.split_once("..").ok_or(format!("{range} is no range"))?;
                 (parsed.from, parsed.to) = (number(from)?, number(to)?);
             }
-            "--assembly" => parsed.is_assembly = true,
+            "--auto" => parsed.is_auto = true,
             "--liveness" => parsed.is_liveness = true,
             "--lying" => match number(&value()?)? {
                 voters @ 3..=7 => parsed.lying_voters = Some(voters as usize),
                 voters => return Err(format!("--lying takes 3 to 7 voters, not {voters}")),
             },
             "--bug" => parsed.bug = Some(value()?),
-            "--scenario" => (parsed.is_assembly, parsed.scenario) = (true, Some(value()?)),
+            "--scenario" => (parsed.is_auto, parsed.scenario) = (true, Some(value()?)),
             _ => return Err(format!("unknown flag {flag}")),
         }
     }
-    if parsed.is_liveness && (parsed.is_assembly || parsed.lying_voters.is_some()) {
-        return Err("--liveness excludes --assembly and --lying".into());
+    if parsed.is_liveness && (parsed.is_auto || parsed.lying_voters.is_some()) {
+        return Err("--liveness excludes --auto and --lying".into());
     }
     Ok(parsed)
 }
@@ -176,7 +176,7 @@ impl LivenessTotals {
     }
 }
 
-/// The totals of `--assembly`.
+/// The totals of `--auto`.
 #[derive(Debug, Default)]
 struct FleetTotals {
     writable_after_ms_max: u64,
@@ -199,7 +199,7 @@ fn run_seeds<T: Debug + Default + Send>(
     arguments: &Arguments,
     run: impl Fn(u64, &Mutex<T>) -> Option<String> + Sync,
 ) -> bool {
-    let mut replay = format!("{REPLAY}{}", if arguments.is_assembly { " --assembly" } else { "" });
+    let mut replay = format!("{REPLAY}{}", if arguments.is_auto { " --auto" } else { "" });
     replay.extend(arguments.is_liveness.then_some(" --liveness"));
     replay.extend(arguments.scenario.iter().map(|name| format!(" --scenario {name}")));
     replay.extend(arguments.lying_voters.iter().map(|voters| format!(" --lying {voters}")));
@@ -231,7 +231,7 @@ fn run_seeds<T: Debug + Default + Send>(
 }
 
 fn simulate(arguments: &Arguments) -> Result<bool, String> {
-    if arguments.is_assembly {
+    if arguments.is_auto {
         let bug = named(arguments.bug.as_deref(), &fleet::Bug::ALL)?;
         let scenario = named(arguments.scenario.as_deref(), &fleet::Scenario::ALL)?;
         return Ok(run_seeds(arguments, |seed, totals: &Mutex<FleetTotals>| {

@@ -74,7 +74,7 @@ pub enum Effect {
     PeerRequest(peer::Request),
     Respond(RequestId, HttpResponse),
     Notice(Notice),
-    Assembly(assembly::Event),
+    Auto(auto::Event),
     /// The member reports that its keys differ from a peer's.
     HashMismatch,
     /// The server has exited. This is always the last effect of a process.

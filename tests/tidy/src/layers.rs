@@ -45,8 +45,8 @@ const LAYERS: [Layer; 48] = [
         &["seeded", "member", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation", "call"],
     ),
     layer(
-        "assembly",
-        "core/assembly",
+        "auto",
+        "core/auto",
         &["seeded", "api", "member", "state", "wal", "disk", "proto", "notation", "call"],
     ),
     layer(
@@ -57,7 +57,7 @@ const LAYERS: [Layer; 48] = [
     layer(
         "server",
         "core/server",
-        &["upkeep", "assembly", "api", "member", "state", "mvcc", "backend", "proto", "notation", "call"],
+        &["upkeep", "auto", "api", "member", "state", "mvcc", "backend", "proto", "notation", "call"],
     ),
     layer("dns", "net/dns", &["notation"]),
     layer("tls", "net/tls", &["dns", "notation"]),
@@ -104,7 +104,7 @@ const LAYERS: [Layer; 48] = [
         "shell/startup",
         &[
             "api",
-            "assembly",
+            "auto",
             "upkeep",
             "bolt",
             "call",
@@ -136,7 +136,7 @@ const LAYERS: [Layer; 48] = [
         "daemon",
         "shell/daemon",
         &[
-            "assembly",
+            "auto",
             "upkeep",
             "member",
             "state",
@@ -173,7 +173,7 @@ const LAYERS: [Layer; 48] = [
         "sim",
         "tests/sim",
         &[
-            "seeded", "server", "assembly", "upkeep", "api", "call", "member", "state", "mvcc", "backend",
+            "seeded", "server", "auto", "upkeep", "api", "call", "member", "state", "mvcc", "backend",
             "bolt", "wal", "disk", "proto", "history",
         ],
     ),

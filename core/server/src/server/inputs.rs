@@ -7,7 +7,7 @@ use crate::{
     peer_requests::Completed,
 };
 use api::Api;
-use assembly::{Caretaker, Rejoin};
+use auto::{Caretaker, Rejoin};
 use call::{
     CallId, Event, HttpRequest, Origin,
     http::{json, method_not_allowed, plain, redirect, text_error},

@@ -5,7 +5,7 @@ use super::{
     driver::{Driver, dispatch_raft},
 };
 use crate::io::Output;
-use assembly::Rejoin;
+use auto::Rejoin;
 use member::Notice;
 use std::{collections::BTreeMap, mem::take};
 
@@ -54,7 +54,7 @@ impl Server {
         if let Some((requests, responses, events)) = self.caretaker.take_outputs() {
             requests.into_iter().for_each(|request| self.requests.queue_for_caretaker(request));
             self.outbox.responses.extend(responses);
-            events.into_iter().for_each(|event| driver.execute(Output::Assembly(event)));
+            events.into_iter().for_each(|event| driver.execute(Output::Auto(event)));
         }
         let upkeep = self.upkeep.outputs();
         if !upkeep.is_empty() {

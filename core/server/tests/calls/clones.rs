@@ -1,7 +1,7 @@
 //! Two processes with one member ID.
 
 use crate::hosts::{Host, Hosts, like_go, new_cluster, url};
-use assembly::Rejoin;
+use auto::Rejoin;
 use disk::sim::SimDisk;
 use member::{Cause, Part};
 use server::{Config, Exit};
@@ -23,7 +23,7 @@ fn exit_of(host: &Host) -> Option<Exit> {
 
 fn with_auto(config: &mut Config) {
     config.upkeep.process.is_auto = true;
-    config.assembly.auto = Some(assembly::Auto {
+    config.caretaker.auto = Some(auto::Auto {
         name: "x".into(),
         peer_urls: config.upkeep.process.peer_urls.clone(),
         token: "t".into(),

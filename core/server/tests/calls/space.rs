@@ -1,7 +1,7 @@
 //! Databases and disks that fill up.
 
 use crate::hosts::{Host, Hosts, like_go, url};
-use assembly::protocol::{self, Query, Report};
+use auto::protocol::{self, Query, Report};
 use call::{HttpRequest, peer::RequestId};
 use proto::etcdserverpb::{self as pb, AlarmType, alarm_request::AlarmAction};
 use server::{Config, JobResult, Output, PeerEvent};
@@ -240,7 +240,7 @@ fn a_learner_over_its_quota_stops_no_write() {
 }
 
 fn with_auto(config: &mut Config) {
-    config.assembly.auto = Some(assembly::Auto {
+    config.caretaker.auto = Some(auto::Auto {
         name: "a".into(),
         peer_urls: vec![url("a")],
         token: String::new(),

@@ -9,7 +9,7 @@ use crate::{
     peers,
     tokens::tokens,
 };
-use assembly::{Action, Addresses, Beginning, Newcomer, WaitKind};
+use auto::{Action, Addresses, Beginning, Newcomer, WaitKind};
 use config::{Auto, Config};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
 use startup::{Remote, Start, discovery::source::Lookups};
@@ -38,7 +38,7 @@ pub fn wait_for_cluster(
 ) -> Result<Option<Start>, String> {
     let Some(auto) = config.cluster.auto() else { return Ok(None) };
     startup::wait_for_database(&config.member.backend_path());
-    if assembly::has_data(&super::data_dir(config)).map_err(|error| error.to_string())? {
+    if auto::has_data(&super::data_dir(config)).map_err(|error| error.to_string())? {
         return Ok(None);
     }
     check_settings(config)?;

@@ -3,7 +3,7 @@
 //! The process executes itself again. That frees all threads, memory and files, and keeps the PID, so neither systemd
 //! nor a container runtime sees an exit.
 
-use assembly::Rejoin;
+use auto::Rejoin;
 use config::Config;
 use logging::fault;
 use std::{env, fs, os::unix::process::CommandExt, path::Path, process::Command};
@@ -15,8 +15,7 @@ const PROCESS_NAME: &str = "/proc/self/comm";
 
 /// Moves the member's data aside. The threads that write it must have stopped.
 pub fn set_aside(config: &Config, reason: Rejoin) {
-    let path =
-        assembly::set_aside(&super::data_dir(config), reason).unwrap_or_else(|error| fault::die(&error));
+    let path = auto::set_aside(&super::data_dir(config), reason).unwrap_or_else(|error| fault::die(&error));
     log::warn!(
         reason:%, path:% = path.display(), see = "docs/errors.md";
         "set this member's data aside; starting over without data"

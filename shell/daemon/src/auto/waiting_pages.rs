@@ -4,7 +4,7 @@
 //! load balancers from trying another endpoint.
 
 use crate::{os::memory, web};
-use assembly::WaitKind;
+use auto::WaitKind;
 use call::{
     Budget, Event, HttpRequest, HttpResponse, Outbox,
     http::{declared_text, json_text, method_not_allowed, not_found, plain, text_error},

@@ -273,14 +273,14 @@ impl Driver for Shell {
             Output::Snapshot(job) => self.peers.send_snapshot(job),
             Output::Request(request) => self.peers.request(request),
             Output::Response(id, response) => self.peers.respond(id, response),
-            Output::Assembly(assembly::Event::LookUp) => self.peers.look_up(),
-            Output::Assembly(assembly::Event::Introduce(members)) => self.peers.introduce(members),
-            Output::Assembly(assembly::Event::Redirect { id, urls }) => self.peers.redirect(id, urls),
-            Output::Assembly(assembly::Event::Record { cluster_id, lineage }) => {
+            Output::Auto(::auto::Event::LookUp) => self.peers.look_up(),
+            Output::Auto(::auto::Event::Introduce(members)) => self.peers.introduce(members),
+            Output::Auto(::auto::Event::Redirect { id, urls }) => self.peers.redirect(id, urls),
+            Output::Auto(::auto::Event::Record { cluster_id, lineage }) => {
                 auto::write_lineage(&self.config, cluster_id, lineage)
             }
-            Output::Assembly(assembly::Event::Step(step)) => auto::record_step(&step, &self.metrics),
-            Output::Assembly(assembly::Event::Verdict { token, verdict }) => {
+            Output::Auto(::auto::Event::Step(step)) => auto::record_step(&step, &self.metrics),
+            Output::Auto(::auto::Event::Verdict { token, verdict }) => {
                 self.clients.web.operator.answer(token, verdict)
             }
             Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {

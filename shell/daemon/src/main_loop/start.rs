@@ -158,7 +158,7 @@ fn open(
             error.to_string()
         })?;
     force_new_cluster::write_marker(config, &**disk).map_err(|error| error.to_string())?;
-    assembly::finish_start(&auto::data_dir(config)).map_err(|error| error.to_string())?;
+    ::auto::finish_start(&auto::data_dir(config)).map_err(|error| error.to_string())?;
     defragment::at_start(config, &mut opened)?;
     config.log_quota();
     notices::opened(config, &opened);

@@ -1,7 +1,7 @@
 //! Serves the endpoints under `/quorate/`, which etcd lacks: stop reservations, notes on members, rivals, and the end of the log.
 
 use super::http::{Headers, OperatorRoute, Port};
-use assembly::{StopAction, Verdict};
+use auto::{StopAction, Verdict};
 use call::{
     CallId, HttpRequest, HttpResponse, Origin, Outbox, code,
     http::{json, text_error, with_headers},

@@ -2,7 +2,7 @@
 //!
 //! One invalid entry fails the whole list, because a partial list could hide a cluster.
 
-use assembly::{Addresses, Urls};
+use auto::{Addresses, Urls};
 use notation::{Url, quote};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,7 +2,7 @@
 
 use super::{command, host_list};
 use crate::discovery;
-use assembly::{Addresses, Urls};
+use auto::{Addresses, Urls};
 use client::srv;
 use config::{PeerSource, bracketed};
 use initial_cluster::InitialMembers;

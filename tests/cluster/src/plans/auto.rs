@@ -3,7 +3,7 @@
 
 use crate::Failure;
 use crate::arguments::Arguments;
-use crate::group::{Group, peer_url};
+use crate::autoscaling::{Group, peer_url};
 use std::path::Path;
 use tokio::time::Instant;
 

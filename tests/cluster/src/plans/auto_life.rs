@@ -3,7 +3,7 @@
 
 use crate::Failure;
 use crate::arguments::Arguments;
-use crate::group::Group;
+use crate::autoscaling::Group;
 use std::path::Path;
 
 const ADDRESSES: usize = 9;

@@ -6,7 +6,7 @@
 
 use crate::Failure;
 use crate::arguments::Arguments;
-use crate::group::{Group, REPLACE_AFTER};
+use crate::autoscaling::{Group, REPLACE_AFTER};
 use proto::etcdserverpb as pb;
 use std::path::Path;
 

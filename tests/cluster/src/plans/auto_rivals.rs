@@ -3,8 +3,8 @@
 
 use crate::Failure;
 use crate::arguments::Arguments;
+use crate::autoscaling::Group;
 use crate::cluster::{http_get, revision, status};
-use crate::group::Group;
 use crate::network::Network;
 use std::path::Path;
 

@@ -8,7 +8,7 @@ use crate::{
     rpc::{CallId, Frame, Request, call_id},
     schedule::{MS, Micros},
 };
-use assembly::{StopAction, Verdict};
+use auto::{StopAction, Verdict};
 use bytes::Bytes;
 use proto::{Message, etcdserverpb as pb};
 use std::{collections::BTreeMap, sync::LazyLock};

@@ -5,7 +5,7 @@ use crate::{
     network::LinkQuality,
     schedule::{MS, Micros},
 };
-use assembly::StepKind;
+use auto::StepKind;
 
 /// The time after the last fault within which a write must succeed. Like all limits, it excludes copying snapshots.
 const WRITABLE_WITHIN: Micros = 20 * ELECTION;

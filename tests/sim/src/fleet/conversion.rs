@@ -4,7 +4,7 @@
 
 use super::{ELECTION, Event, Fleet, hosts::Presence, safety::ensure};
 use crate::{boot, schedule::MS};
-use assembly::Beginning;
+use auto::Beginning;
 use backend::{Bucket, Buffer, Committer};
 use member::{
     Member,

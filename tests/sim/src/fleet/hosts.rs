@@ -1,4 +1,4 @@
-//! Starts and stops the program on a host, in the order that the `assembly` crate demands of a driver.
+//! Starts and stops the program on a host, in the order that the `auto` crate demands of a driver.
 
 use super::{Count, ELECTION, Event, Fleet, Input, peers::Transport};
 use crate::{
@@ -8,7 +8,7 @@ use crate::{
     process::{Cx, Due, Effect, Process},
     schedule::{MS, Micros, SECOND},
 };
-use assembly::{Action, Addresses, Auto, Beginning, DataDir, Newcomer, Rejoin, Urls};
+use auto::{Action, Addresses, Auto, Beginning, DataDir, Newcomer, Rejoin, Urls};
 use disk::sim::{Crash, SimDisk};
 use member::{Member, Notice, raft::Role, restart::Bootstrap};
 use server::{Exit, Fault, PeerEvent};
@@ -156,7 +156,7 @@ impl Fleet {
     fn try_start(&mut self, slot: usize) -> Result<(), StartError> {
         self.hosts[slot].size = self.plan.size;
         let dir = self.hosts[slot].data_dir();
-        if assembly::has_data(&dir).map_err(Fault::from)? {
+        if auto::has_data(&dir).map_err(Fault::from)? {
             // A member with a log ignores the bootstrap.
             let bootstrap = Bootstrap::Join { member_id: 0, cluster_id: 0 };
             return self.start_member(slot, Beginning { bootstrap, remotes: Vec::new() });
@@ -176,7 +176,7 @@ impl Fleet {
             beginning: beginning.bootstrap,
             ids: (0, 0),
             seeds: Vec::new(),
-            assembly: assembly::Config {
+            caretaker: auto::Config {
                 auto: (!self.hosts[slot].lacks_auto).then(|| self.auto(slot)),
                 stop_reservation_ms: self.plan.stop_reservation / MS,
                 stop_wait_ms: STOP_WAIT / MS,
@@ -193,7 +193,7 @@ impl Fleet {
         let mut cx =
             Cx { now: self.now, draw: &mut self.draw, plant: &mut Plant::default(), effects: Vec::new() };
         let process = Process::start(&dir.disk, &boot, &mut cx)?;
-        assembly::finish_start(&dir)?;
+        auto::finish_start(&dir)?;
         let (effects, settings) = (cx.effects, process.member().settings());
         let (cluster, member) = (settings.cluster_id, settings.member_id);
         self.tell(format_args!("h{slot} starts as member {member:x} of cluster {cluster:x}."));
@@ -352,25 +352,25 @@ impl Fleet {
                 Effect::Respond(id, response) => self.respond(slot, id, response),
                 Effect::HashMismatch => self.check(Err(format!("h{slot} reports a hash mismatch"))),
                 Effect::Notice(notice) => self.notice(slot, &notice),
-                Effect::Assembly(event) => self.assembly_event(slot, event),
+                Effect::Auto(event) => self.auto_event(slot, event),
                 Effect::Exit(exit) => self.exited(slot, exit),
             }
         }
     }
 
-    fn assembly_event(&mut self, slot: usize, event: assembly::Event) {
+    fn auto_event(&mut self, slot: usize, event: auto::Event) {
         match event {
-            assembly::Event::LookUp => self.look_up(slot),
-            assembly::Event::Introduce(members) => self.hosts[slot]
+            auto::Event::LookUp => self.look_up(slot),
+            auto::Event::Introduce(members) => self.hosts[slot]
                 .transport
                 .introduce(members.iter().map(|member| (member.id, &member.peer_urls))),
-            assembly::Event::Redirect { id, urls } => self.hosts[slot].transport.redirect(id, &urls),
-            assembly::Event::Record { cluster_id, lineage } => {
+            auto::Event::Redirect { id, urls } => self.hosts[slot].transport.redirect(id, &urls),
+            auto::Event::Record { cluster_id, lineage } => {
                 if let Err(error) = self.hosts[slot].data_dir().write_lineage(cluster_id, lineage) {
                     self.failed(slot, &error);
                 }
             }
-            assembly::Event::Step(step) => {
+            auto::Event::Step(step) => {
                 self.tell(format_args!(
                     "h{slot} has {}: {} ({:x}).",
                     step.kind.texts().1,
@@ -380,9 +380,7 @@ impl Fleet {
                 self.count(Count::Step(step.kind));
                 self.trigger(slot);
             }
-            assembly::Event::Verdict { token, verdict } => {
-                self.on_verdict(token, self.plant_verdict(verdict))
-            }
+            auto::Event::Verdict { token, verdict } => self.on_verdict(token, self.plant_verdict(verdict)),
         }
     }
 
@@ -421,7 +419,7 @@ impl Fleet {
                 Count::SetAside
             });
             self.trigger_before_writing(slot, 16);
-            if let Err(error) = assembly::set_aside(&self.hosts[slot].data_dir(), reason) {
+            if let Err(error) = auto::set_aside(&self.hosts[slot].data_dir(), reason) {
                 return self.failed(slot, &error);
             }
         }

@@ -9,7 +9,7 @@ use super::{
     safety::ensure,
 };
 use crate::boot;
-use assembly::Rejoin;
+use auto::Rejoin;
 use disk::Disk;
 use member::restart::recover;
 use std::sync::Arc;

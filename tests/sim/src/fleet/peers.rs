@@ -1,7 +1,7 @@
 //! The peers that one member's transport knows.
 
 use crate::schedule::Micros;
-use assembly::Urls;
+use auto::Urls;
 use std::collections::BTreeMap;
 
 #[derive(Debug, Default)]

@@ -2,7 +2,7 @@
 //! boundary.
 
 use super::{Fleet, Input, hosts::Program};
-use assembly::{Auto, Newcomer, Rejoin, Verdict};
+use auto::{Auto, Newcomer, Rejoin, Verdict};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use server::Exit;
 

@@ -2,7 +2,7 @@
 
 use super::{Count, ELECTION, Event, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::schedule::MS;
-use assembly::StepKind;
+use auto::StepKind;
 
 impl Fleet {
     /// True if the cluster is whole and has finished its last change of size.

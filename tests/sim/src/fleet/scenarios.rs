@@ -3,7 +3,7 @@
 
 use super::{Bug, Count, ELECTION, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::schedule::Micros;
-use assembly::{StepKind, StopAction};
+use auto::{StepKind, StopAction};
 
 /// The time that a script waits for its next cue.
 const CUE_WITHIN: Micros = 60 * ELECTION;

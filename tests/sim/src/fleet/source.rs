@@ -2,7 +2,7 @@
 
 use super::{Fleet, Input};
 use crate::schedule::{MS, SECOND};
-use assembly::Urls;
+use auto::Urls;
 
 impl Fleet {
     fn true_list(&self) -> Vec<Urls> {

@@ -63,12 +63,12 @@ impl Driver for SimDriver<'_, '_> {
             Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
-            Output::Assembly(event) => cx.effects.push(Effect::Assembly(event)),
+            Output::Auto(event) => cx.effects.push(Effect::Auto(event)),
             Output::Upkeep(upkeep::Event::HashesCompared { differing, .. }) => {
                 cx.effects.extend((differing > 0).then_some(Effect::HashMismatch));
             }
             Output::Upkeep(upkeep::Event::Introduce(members)) => {
-                cx.effects.push(Effect::Assembly(assembly::Event::Introduce(members)))
+                cx.effects.push(Effect::Auto(auto::Event::Introduce(members)))
             }
             Output::Upkeep(upkeep::Event::Repair(progress)) => {
                 host.fault = host.files.advance(progress, host.clock.unix_ms(cx.now)).err().map(Into::into)

@@ -39,7 +39,7 @@ impl World {
             beginning,
             ids: (0, 0),
             seeds: Vec::new(),
-            assembly: assembly::Config::default(),
+            caretaker: auto::Config::default(),
             fast_ppm: 0,
             snapshot_entries: self.plan.snapshot_entries,
             catchup_entries: self.plan.catchup_entries,
@@ -299,8 +299,8 @@ impl World {
                 Effect::PeerRequest(request) => self.send_peer_request(slot, request),
                 Effect::Respond(id, response) => self.respond(slot, id, response),
                 // This network knows all members.
-                Effect::Assembly(assembly::Event::Introduce(_)) => {}
-                Effect::Assembly(event) => panic!("{event:?} without auto"),
+                Effect::Auto(auto::Event::Introduce(_)) => {}
+                Effect::Auto(event) => panic!("{event:?} without auto"),
                 Effect::HashMismatch => {
                     self.evidence.report_violation(format!("m{slot} reports a hash mismatch"))
                 }

@@ -1,6 +1,6 @@
 //! Runs seeds, scenarios and planted bugs of clusters that assemble themselves.
 
-use assembly::StepKind;
+use auto::StepKind;
 use sim::{
     Print,
     fleet::{Bug, Count, Exemption, Fault, Report, Scenario, run},
@@ -11,7 +11,7 @@ const SEEDS: u64 = 200;
 
 fn sound(seed: u64, scenario: Option<Scenario>) -> Report {
     let report = run(seed, scenario, None, Print::Nothing);
-    let flag = scenario.map_or("--assembly".into(), |scenario| format!("--scenario {scenario:?}"));
+    let flag = scenario.map_or("--auto".into(), |scenario| format!("--scenario {scenario:?}"));
     assert_eq!(
         report.violation, None,
         "replay: cargo run --profile test -p sim -- {flag} --seed {seed} --story"
