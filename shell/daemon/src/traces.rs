@@ -10,8 +10,6 @@ mod pages;
 mod spans;
 mod thread;
 
-pub use otlp::messages;
-
 use crate::{
     web::http::{Deferred, Headers},
     workers::stages::ResultSender,
