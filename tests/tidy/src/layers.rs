@@ -21,7 +21,9 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
-const LAYERS: [Layer; 48] = [
+const LAYERS: [Layer; 50] = [
+    layer("arguments", "tests/arguments", &[]),
+    layer("kit", "tests/kit", &["arguments"]),
     layer("allocator", "lib/allocator", &[]),
     layer("sampler", "lib/sampler", &[]),
     layer("call", "core/call", &[]),
@@ -185,10 +187,10 @@ const LAYERS: [Layer; 48] = [
             "rpc", "state", "tls",
         ],
     ),
-    layer("e2e", "tests/e2e", &["call", "seeded", "client", "tls", "proto", "history"]),
-    layer("cluster", "tests/cluster", &["seeded", "client", "proto", "history"]),
-    layer("hostile", "tests/hostile", &["link", "tls", "proto"]),
-    layer("bench", "bench", &["notation", "seeded", "link", "tls", "proto"]),
+    layer("e2e", "tests/e2e", &["arguments", "kit", "call", "seeded", "client", "tls", "proto", "history"]),
+    layer("cluster", "tests/cluster", &["arguments", "kit", "seeded", "client", "proto", "history"]),
+    layer("hostile", "tests/hostile", &["arguments", "kit", "link", "tls", "proto"]),
+    layer("bench", "bench", &["arguments", "kit", "notation", "seeded", "link", "tls", "proto"]),
     layer("tidy", "tests/tidy", &[]),
 ];
 

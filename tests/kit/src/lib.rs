@@ -1,0 +1,35 @@
+//! Launches members for all tests and for `bench`. A member is any program with etcd's flags: Quorate, or Go etcd 3.4
+//! to 3.7.
+//!
+//! | a test needs | it uses |
+//! |---|---|
+//! | members that serve | [`Cluster`], from a [`Setup`] |
+//! | one member, or its own names and URLs | [`Member`] |
+//! | an exact command line | [`Invocation`] |
+//! | cut, lossy or slow links | [`Network`], inside the [`sandbox`] |
+//! | options of its own | the crate `arguments` |
+//!
+//! Every process is a [`Process`], which ends with its owner, and every wait has a limit. The kit blocks the calling
+//! thread, and imports none of the server's crates: it observes members from outside.
+
+mod certificates;
+mod cluster;
+mod error;
+pub mod http;
+mod invocation;
+mod member;
+pub mod network;
+pub mod ports;
+mod process;
+pub mod sandbox;
+pub mod usage;
+pub mod wait;
+
+pub use certificates::{Certificates, Side};
+pub use cluster::{Addresses, Cluster, Setup};
+pub use error::{Error, Result};
+pub use invocation::{Finished, Invocation};
+pub use member::Member;
+pub use network::Network;
+pub use nix::sys::signal::Signal;
+pub use process::Process;

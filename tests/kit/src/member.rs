@@ -1,0 +1,353 @@
+//! One member: its settings, its process and its log.
+
+use crate::{
+    Certificates, Error, Process, Result, Signal,
+    error::About,
+    http::{self, Response},
+    process::SHELL,
+    usage, wait,
+};
+use std::{
+    env,
+    ffi::{OsStr, OsString},
+    fmt::Display,
+    fs::{self, File, OpenOptions},
+    io::{self, Read, Seek, SeekFrom},
+    path::{Path, PathBuf},
+    process::{Command, ExitStatus, Stdio},
+};
+
+/// The number of log lines in a failure message.
+const TAIL_LINES: usize = 12;
+
+/// A member that runs or not. Dropping it kills the process, and keeps the data and the log.
+///
+/// The public fields apply at the next start: to swap the program, set `program` and call [`Member::restart`].
+#[derive(Debug)]
+pub struct Member {
+    pub program: PathBuf,
+    pub name: String,
+    pub data: PathBuf,
+    /// The file to which stdout and stderr are appended.
+    pub log: PathBuf,
+    /// The member listens on all of these URLs, and advertises the first.
+    pub client_urls: Vec<String>,
+    /// The member listens on all of these URLs, and advertises the first.
+    pub peer_urls: Vec<String>,
+    /// The `NAME=URL` entries of `--initial-cluster`. If empty, the member founds a cluster alone.
+    pub initial_cluster: Vec<String>,
+    /// More flags. They follow those of the fields above, and so override them.
+    pub flags: Vec<String>,
+    /// More variables. One such as `ETCD_DATA_DIR` replaces the flag of its field, because etcd refuses to get both.
+    pub environment: Vec<(String, String)>,
+    /// The limit on file descriptors, soft and hard.
+    pub descriptors: Option<usize>,
+    /// A command that prepares the process and then executes its arguments, such as [`crate::network::enter`].
+    pub wrapper: Vec<OsString>,
+    /// The base of relative paths in flags and `unix://` URLs. By default it is that of this process.
+    pub working_directory: Option<PathBuf>,
+    /// The files with which [`Member::request`] calls an `https` URL.
+    pub certificates: Option<Certificates>,
+    process: Option<Process>,
+}
+
+impl Member {
+    /// Describes a member with the data directory `data`, and the log `data.log` beside it. Starts nothing.
+    pub fn new(program: &Path, name: &str, data: &Path, client_url: String, peer_url: String) -> Member {
+        let mut log = data.as_os_str().to_owned();
+        log.push(".log");
+        Member {
+            program: program.to_owned(),
+            name: name.to_owned(),
+            data: data.to_owned(),
+            log: log.into(),
+            client_urls: vec![client_url],
+            peer_urls: vec![peer_url],
+            initial_cluster: Vec::new(),
+            flags: Vec::new(),
+            environment: Vec::new(),
+            descriptors: None,
+            wrapper: Vec::new(),
+            working_directory: None,
+            certificates: None,
+            process: None,
+        }
+    }
+
+    /// Like [`Member::new`], with plain HTTP for clients on `port`, and for peers on the next port.
+    pub fn on_loopback(program: &Path, name: &str, data: &Path, port: u16) -> Member {
+        let [client, peer] = [port, port + 1].map(|port| format!("http://127.0.0.1:{port}"));
+        Member::new(program, name, data, client, peer)
+    }
+
+    pub fn client_url(&self) -> &str {
+        &self.client_urls[0]
+    }
+
+    pub fn peer_url(&self) -> &str {
+        &self.peer_urls[0]
+    }
+
+    /// This member's entry in `--initial-cluster`.
+    pub fn entry(&self) -> String {
+        format!("{}={}", self.name, self.peer_url())
+    }
+
+    /// Removes the data directory and the log, if they exist. The member must not run.
+    pub fn erase(&self) -> Result<()> {
+        for (path, removed) in
+            [(&self.data, fs::remove_dir_all(&self.data)), (&self.log, fs::remove_file(&self.log))]
+        {
+            if removed.as_ref().is_err_and(|error| error.kind() != io::ErrorKind::NotFound) {
+                return removed.about(path.display());
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the process on the data that exists. Does not wait until the member serves.
+    pub fn start(&mut self) -> Result<()> {
+        if self.is_running() {
+            return Err(Error(format!("member {} runs already", self.name)));
+        }
+        let open = || {
+            self.log.parent().map_or(Ok(()), fs::create_dir_all)?;
+            let log = OpenOptions::new().create(true).append(true).open(&self.log)?;
+            io::Result::Ok((log.try_clone()?, log))
+        };
+        let (stdout, stderr) = open().about(self.log.display())?;
+        let process = Process::spawn(self.command().stdin(Stdio::null()).stdout(stdout).stderr(stderr));
+        self.process = Some(self.named(process)?);
+        Ok(())
+    }
+
+    fn command(&self) -> Command {
+        let mut words = self.wrapper.clone();
+        if let Some(limit) = self.descriptors {
+            words.extend(
+                [SHELL, "-c", &format!(r#"ulimit -n {limit} && exec "$0" "$@""#)].map(OsString::from),
+            );
+        }
+        words.push(self.program.clone().into());
+        let mut command = Command::new(&words[0]);
+        command.args(&words[1..]);
+        let initial =
+            if self.initial_cluster.is_empty() { self.entry() } else { self.initial_cluster.join(",") };
+        let settings: [(&str, OsString); 7] = [
+            ("name", self.name.clone().into()),
+            ("data-dir", self.data.clone().into()),
+            ("listen-client-urls", self.client_urls.join(",").into()),
+            ("advertise-client-urls", self.client_url().into()),
+            ("listen-peer-urls", self.peer_urls.join(",").into()),
+            ("initial-advertise-peer-urls", self.peer_url().into()),
+            ("initial-cluster", initial.into()),
+        ];
+        for (flag, value) in settings {
+            let variable = format!("ETCD_{}", flag.to_uppercase().replace('-', "_"));
+            if self.environment.iter().all(|(name, _)| *name != variable) {
+                command.arg(format!("--{flag}")).arg(value);
+            }
+        }
+        command.args(&self.flags);
+        command.env_clear().envs(env::vars_os().filter(|(name, _)| is_inherited(name)));
+        command.envs(self.environment.iter().cloned());
+        if let Some(directory) = &self.working_directory {
+            command.current_dir(directory);
+        }
+        command
+    }
+
+    /// The ID of the last process that was started.
+    pub fn pid(&self) -> Result<u32> {
+        self.started().map(Process::id)
+    }
+
+    pub fn is_running(&mut self) -> bool {
+        self.process.as_mut().is_some_and(|process| process.exited().is_none())
+    }
+
+    /// Returns the exit status if the last process has exited, without blocking.
+    pub fn exited(&mut self) -> Option<ExitStatus> {
+        self.process.as_mut()?.exited()
+    }
+
+    /// See [`Process::signal`].
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        self.named(self.started()?.signal(signal))
+    }
+
+    /// Sends SIGTERM and waits for the exit, if the member runs.
+    pub fn stop(&mut self) -> Result<()> {
+        let stopped = self.process.as_mut().map(Process::stop).transpose();
+        self.named(stopped).map(drop)
+    }
+
+    /// Sends SIGKILL and waits for the exit, if the member runs.
+    pub fn kill(&mut self) {
+        self.process.as_mut().map(Process::kill);
+    }
+
+    /// Stops the member if it runs, and starts it with the current fields.
+    pub fn restart(&mut self) -> Result<()> {
+        self.stop()?;
+        self.start()
+    }
+
+    /// See [`Process::pause`].
+    pub fn pause(&self) -> Result<()> {
+        self.named(self.started()?.pause())
+    }
+
+    pub fn resume(&self) -> Result<()> {
+        self.signal(Signal::SIGCONT)
+    }
+
+    /// See [`Process::is_paused`].
+    pub fn is_paused(&self) -> bool {
+        self.process.as_ref().is_some_and(Process::is_paused)
+    }
+
+    /// Waits until the process exits by itself.
+    pub fn wait_for_exit(&mut self) -> Result<ExitStatus> {
+        self.started()?;
+        let status = wait::until(|| self.exited().ok_or("the process does not exit"));
+        self.named(status)
+    }
+
+    /// Like [`wait::until`], but fails as soon as the member does not run.
+    pub fn wait_for<T, E: Display>(
+        &mut self,
+        mut attempt: impl FnMut(&Member) -> std::result::Result<T, E>,
+    ) -> Result<T> {
+        self.started()?;
+        let outcome = wait::until(|| {
+            // The attempt follows, so that it sees everything that the member did before its exit.
+            let exited = self.exited();
+            match (attempt(self), exited) {
+                (Err(missing), Some(status)) => Ok(Err(Error(format!("ended with {status}: {missing}")))),
+                (result, _) => result.map(Ok),
+            }
+        });
+        self.named(outcome.and_then(|result| result))
+    }
+
+    /// Waits until `/health` reports a leader and no alarm, and the answer comes from this member's process.
+    pub fn wait_healthy(&mut self) -> Result<()> {
+        self.wait_for(|member| {
+            member.check_owns_port()?;
+            let Response { status, body } = member.request("GET /health")?;
+            body.contains(r#""health":"true""#)
+                .then_some(())
+                .ok_or(Error(format!("/health: {status} {body}")))
+        })
+    }
+
+    /// Checks that the client port, if it is a TCP port, belongs to this member and not to some other process.
+    pub fn check_owns_port(&self) -> Result<()> {
+        let url = self.client_url();
+        let port =
+            url.rsplit(':').next().and_then(|port| port.parse().ok()).filter(|_| url.starts_with("http"));
+        match port {
+            Some(port) if !usage::listens_on(self.pid()?, port) => {
+                Err(Error(format!("the member's process does not listen on port {port}")))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends a request such as `GET /metrics` to the advertised client URL.
+    pub fn request(&self, request: &str) -> Result<Response> {
+        match self.client_url().strip_prefix("unix://") {
+            Some(name) => {
+                http::request_unix(self.working_directory.as_deref().unwrap_or(Path::new(".")), name, request)
+            }
+            None => http::request(self.client_url(), request, self.certificates.as_ref()),
+        }
+    }
+
+    /// Waits until the log, of this start or an earlier one, contains `text`.
+    pub fn wait_for_log(&mut self, text: &str) -> Result<()> {
+        self.wait_for(|member| {
+            member.has_logged(text).then_some(()).ok_or(format!("{text:?} is not in the log"))
+        })
+    }
+
+    pub fn has_logged(&self, text: &str) -> bool {
+        self.logged_from(0).contains(text)
+    }
+
+    /// Returns the log from byte `offset` on.
+    pub fn logged_from(&self, offset: usize) -> String {
+        let mut bytes = Vec::new();
+        // A member that has never started has no log.
+        _ = File::open(&self.log).and_then(|mut log| {
+            log.seek(SeekFrom::Start(offset as u64))?;
+            log.read_to_end(&mut bytes)
+        });
+        String::from_utf8_lossy(&bytes).into_owned()
+    }
+
+    /// Returns the last lines of the log.
+    pub fn tail(&self) -> String {
+        let text = self.logged_from(0);
+        let lines: Vec<&str> = text.lines().collect();
+        lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
+    }
+
+    fn started(&self) -> Result<&Process> {
+        self.process.as_ref().ok_or_else(|| Error(format!("member {} has not been started", self.name)))
+    }
+
+    /// Adds the member's name and the end of its log to an error.
+    fn named<T>(&self, result: Result<T>) -> Result<T> {
+        let log = self.log.display();
+        result.map_err(|error| {
+            Error(format!("member {}: {error}\n{log} ends with:\n{}", self.name, self.tail()))
+        })
+    }
+}
+
+/// Whether a member gets this variable of its owner. Those of runtimes and profilers pass. Settings of etcd, the socket
+/// of an init system and HTTP proxies do not: they are meant for something else than a test's members.
+fn is_inherited(name: &OsStr) -> bool {
+    let name = name.to_string_lossy().to_uppercase();
+    let is_setting = name.starts_with("ETCD_") && name != "ETCD_UNSUPPORTED_ARCH";
+    !(is_setting || name == "NOTIFY_SOCKET" || name.starts_with("WATCHDOG_") || name.ends_with("_PROXY"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a member whose program is a shell script.
+    fn scripted(directory: &Path, script: &str) -> Member {
+        let mut member = Member::on_loopback(Path::new("program"), "a", &directory.join("a"), 1);
+        member.wrapper = [SHELL, "-c", script].map(OsString::from).into();
+        member
+    }
+
+    #[test]
+    fn a_variable_replaces_its_flag_and_more_flags_come_last() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut member = scripted(directory.path(), r#"echo "$ETCD_DATA_DIR" "$@""#);
+        member.environment.push(("ETCD_DATA_DIR".into(), "elsewhere".into()));
+        member.client_urls.push("unix://b:1".into());
+        member.flags.push("--name=b".into());
+        member.start().unwrap();
+        assert!(member.wait_for_exit().unwrap().success());
+        let expected = "elsewhere --name a --listen-client-urls http://127.0.0.1:1,unix://b:1 \
+            --advertise-client-urls http://127.0.0.1:1 --listen-peer-urls http://127.0.0.1:2 \
+            --initial-advertise-peer-urls http://127.0.0.1:2 --initial-cluster a=http://127.0.0.1:2 --name=b";
+        assert_eq!(member.tail(), expected);
+    }
+
+    #[test]
+    fn a_wait_for_a_member_that_has_ended_shows_its_log() {
+        let directory = tempfile::tempdir().unwrap();
+        let mut member = scripted(directory.path(), "echo no such flag >&2; exit 2");
+        member.start().unwrap();
+        let error = member.wait_healthy().unwrap_err().to_string();
+        assert!(error.contains("exit status: 2") && error.ends_with("no such flag"), "{error}");
+        member.wait_for_log("no such flag").unwrap();
+    }
+}
