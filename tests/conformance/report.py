@@ -7,7 +7,7 @@ It runs no test, and exits with 0 whatever the results are. It reads these tab-s
 
     STEP/outcome        commit, release, result, detail; replaced by each run of the step
     suites/SUITE.tests  the names of all tests of the suite
-    suites/SUITE.tsv    commit, release, test, result, skipped subtests, skip reason; one line is appended per attempt
+    suites/SUITE.tsv    commit, release, test, result, skipped subtests, reason; one line is appended per attempt
 
 A test counts with its attempts at the commit on which it ran last. So shards may run separately or concurrently, and
 repeating a test does not hide its failure.
@@ -24,6 +24,8 @@ ROOT = HERE.parents[1]
 RESULTS = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "conformance"
 SUITES = ("common", "e2e", "common-proxy", "e2e-proxy", "robustness")
 VERDICTS = ("passed", "passed on retry", "failed", "skipped", "left out", "not run")
+# The most characters of a program's output in one cell.
+CELL_MAX = 200
 
 Attempt = collections.namedtuple("Attempt", "commit release test result skipped_subtests reason")
 Outcome = collections.namedtuple("Outcome", "commit release result detail")
@@ -35,9 +37,10 @@ checkout of Quorate that was tested, with `-dirty` if it had uncommitted changes
 
 ## etcd's own test suites
 
-These are etcd's Go tests, run unchanged against Quorate's programs. The numbers count top-level tests; a test passes if
-none of its subtests fails. The `-proxy` suites go through `etcd grpc-proxy`. A failed test is retried once, except in
-`robustness`, where every round counts. "Skipped" is the suite's own decision, and "left out" is ours.
+These are etcd's Go tests, run unchanged against Quorate's programs. They come from the newest release of etcd's `tests`
+module, which can lag behind the server's. The numbers count top-level tests; a test passes if none of its subtests
+fails. The `-proxy` suites go through `etcd grpc-proxy`. A failed test is retried once, except in `robustness`, where
+every round counts. "Skipped" is the suite's own decision, and "left out" is ours.
 
 {suites}
 
@@ -47,7 +50,7 @@ none of its subtests fails. The `-proxy` suites go through `etcd grpc-proxy`. A 
 
 ## Comparisons and clients
 
-Steps: {totals}. A step passes if all its checks pass. The summary is the last line of its output.
+Steps: {totals}. A step passes if all its checks pass.
 The comparisons permit the [intended differences](../tests/conformance/README.md#intended-differences).
 
 {steps}
@@ -59,11 +62,8 @@ run takes hours.
 
 ```console
 rm -rf target/conformance
-tests/conformance/run.sh files requests tools clients pages once common e2e:0/3 e2e:1/3 e2e:2/3
-programs=$(tests/programs.sh --features etcd/failpoints)
-for suite in common-proxy e2e-proxy robustness; do
-    tests/conformance/suites/run.sh "$programs" target/conformance/suite-$suite $suite
-done
+tests/conformance/run.sh files requests tools clients pages once
+tests/conformance/run.sh common e2e:0/1 common-proxy e2e-proxy robustness
 tests/conformance/report.py
 ```
 """
@@ -77,7 +77,14 @@ def lines(path):
 def plain(output):
     """Makes a program's output fit a table cell, without this machine's directories."""
     output = re.sub(r"(?<![\w/.:])/(?:[^\s/]+/)+", "…/", " ".join(output.split()))
-    return re.sub(r"([|<*`\[\]])", r"\\\1", output[:200])
+    if len(output) > CELL_MAX:
+        output = output[:CELL_MAX].rsplit(" ", 1)[0] + " …"
+    return re.sub(r"([|<*`\[\]])", r"\\\1", output)
+
+
+def step_summary(name, last_line):
+    """Returns a step's last line without the name or the path with which it begins."""
+    return plain(re.sub(rf"^({re.escape(name)}|/\S+): ", "", last_line))
 
 
 def table(header, rows):
@@ -108,13 +115,32 @@ def verdict(attempts):
     return "passed" if results[-1] == "ok" else "skipped"
 
 
+def listed(suite, file):
+    """Returns the suite's tests and reasons in exceptions.txt or skips.txt."""
+    rows = (line.split(" ", 2) for line in lines(HERE / "suites" / file))
+    return {test: reason for name, test, reason in rows if name == suite.removesuffix("-proxy")}
+
+
+def remark(suite, attempts):
+    """Says why a test or its subtests failed or were skipped; empty if all of it passed."""
+    failures = [attempt for attempt in attempts if attempt.result == "failed"]
+    last = attempts[-1]
+    if failures:
+        reason = plain(failures[-1].reason) or "see the test's log"
+        return reason if last.result == "failed" else f"first attempt: {reason}"
+    stated = (reason for pattern, reason in listed(suite, "skips.txt").items() if re.fullmatch(pattern, last.test))
+    reason = plain(last.reason) or next(stated, "**no reason: add one to suites/skips.txt**")
+    if last.result == "skipped":
+        return reason
+    return f"skips {last.skipped_subtests} of its subtests: {reason}" if int(last.skipped_subtests) else ""
+
+
 def suite_rows(suite):
     """Returns the suite's summary row, and a row for each test that needs a remark."""
     tests = latest_attempts(suite)
     if not tests:
         return [suite, "", *[""] * (len(VERDICTS) - 1), "**all**", "", ""], []
-    exceptions = (line.split(" ", 2) for line in lines(HERE / "suites/exceptions.txt"))
-    left_out = {test: reason for name, test, reason in exceptions if name == suite.removesuffix("-proxy")}
+    left_out = listed(suite, "exceptions.txt")
     results, last_attempts = [], []
     for test in sorted({*lines(RESULTS / "suites" / f"{suite}.tests"), *tests}):
         if test in left_out:
@@ -124,7 +150,7 @@ def suite_rows(suite):
         else:
             # Robustness rounds are random, so a later round is not a retry of an earlier one.
             for attempts in [[attempt] for attempt in tests[test]] if suite == "robustness" else [tests[test]]:
-                results.append((test, verdict(attempts), plain(attempts[-1].reason)))
+                results.append((test, verdict(attempts), remark(suite, attempts)))
                 last_attempts.append(attempts[-1])
     counts = collections.Counter(result for _, result, _ in results)
     summary = [
@@ -134,8 +160,7 @@ def suite_rows(suite):
         sum(int(attempt.skipped_subtests) for attempt in last_attempts),
         ", ".join(sorted({attempt.commit for attempt in last_attempts})),
     ]
-    remarkable = (row for row in results if row[1] not in ("passed", "not run"))
-    return summary, [[suite, test, highlight(result), reason] for test, result, reason in remarkable]
+    return summary, [[suite, test, highlight(result), reason] for test, result, reason in results if reason]
 
 
 def step_rows():
@@ -145,11 +170,11 @@ def step_rows():
         # Preparations, control runs against Go etcd, and the suites reported above matter here only if they go wrong.
         auxiliary = name.endswith(("-build", "-install", "-go")) or name.startswith("suite-")
         if not auxiliary or outcomes[name].result != "passed":
-            steps.append([name, "", "a control run against Go etcd" if name.endswith("-go") else ""])
-    for name, counterpart, description in steps:
+            steps.append([name, "", "", "a control run against Go etcd" if name.endswith("-go") else ""])
+    for name, _, counterpart, description in steps:
         outcome = outcomes.get(name, Outcome("", "", "not run", ""))
         counterpart = counterpart.format(etcd=f"etcd {outcome.release}".strip())
-        yield [name, description, counterpart, highlight(outcome.result), plain(outcome.detail), outcome.commit]
+        yield [name, description, counterpart, highlight(outcome.result), step_summary(name, outcome.detail), outcome.commit]
 
 
 def main(output=ROOT / "docs/conformance.md"):
@@ -157,7 +182,7 @@ def main(output=ROOT / "docs/conformance.md"):
     steps = list(step_rows())
     totals = collections.Counter(row[3] for row in steps)
     page = PAGE.format(
-        suites=table(["suite", "release", *VERDICTS, "skipped subtests", "commit"], [summary for summary, _ in suites]),
+        suites=table(["suite", "tests of etcd", *VERDICTS, "skipped subtests", "commit"], [summary for summary, _ in suites]),
         tests=table(["suite", "test", "result", "reason"], [row for _, rows in suites for row in rows]),
         totals=", ".join(f"{count} {result}" for result, count in totals.most_common()),
         steps=table(["step", "subject", "counterpart", "result", "summary", "commit"], steps),

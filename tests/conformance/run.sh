@@ -3,11 +3,17 @@
 # time limit. A step leaves its `log`, and its `outcome` for report.py, in target/conformance/NAME. The run continues
 # after a failed step, and then exits with 1. A step is skipped, with a message, if the machine lacks a tool for it.
 #
-#   run.sh [GROUP...]   files, requests, tools, clients, pages, once, common, e2e or e2e:SHARD/SHARDS; all by default
+#   run.sh [NAME...]   a group, a step of steps.tsv, or one of etcd's suites, as SUITE or SUITE:SHARD/SHARDS
+#
+#   groups   files, requests, tools, clients, pages, once
+#   suites   common, e2e, common-proxy, e2e-proxy, robustness
+#
+# Without a name it runs all groups, common and e2e. Without a shard, e2e is the third that the commit hash selects.
 #
 #   QUORATE_ORACLE     the directory for Go's programs (oracles.sh); target/oracle by default
 #   QUORATE_PORT       the first of a hundred ports; concurrent runs need different ranges
-#   QUORATE_PROGRAMS   a directory with this commit's programs, to use instead of building them; e2e needs failpoints
+#   QUORATE_PROGRAMS   a directory with this commit's programs, to use instead of building them; e2e, e2e-proxy and
+#                      robustness need a server with failpoints
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 root=$(cd "$here/../.." && pwd)
@@ -17,9 +23,10 @@ oracle=${QUORATE_ORACLE:-$target/oracle}
 port=${QUORATE_PORT:-21600}
 logs=$target/conformance
 failed=() skipped=()
-groups=("$@")
-[ $# != 0 ] || groups=(files requests tools clients pages once common e2e)
+[ $# != 0 ] || set -- files requests tools clients pages once common e2e
 child=
+# The one step of a group to run, or empty for all of them.
+only=
 stamp=$("$here/stamp.sh")
 
 # How many lines from the end of a failed step's log are shown.
@@ -34,6 +41,17 @@ stop() {
 trap stop EXIT
 
 have() { command -v "$1" >/dev/null; }
+have_venv() { have python3 && python3 -c 'import ensurepip, venv' 2>/dev/null; }
+
+# wanted STEP: a single step runs with its preparation and its control run against Go etcd.
+wanted() { [[ -z $only || $1 =~ ^"$only"(-build|-install|-go)?$ ]]; }
+
+# group_of NAME: prints the group of a step or of a group, or `suite`.
+group_of() {
+    if [[ $1 =~ ^(common|e2e|common-proxy|e2e-proxy|robustness)(:[0-9]+/[1-9][0-9]*)?$ ]]; then echo suite; return; fi
+    awk -F '\t' -v name="$1" '!/^#/ && ($1 == name || $2 == name) { print $2; found = 1; exit } END { exit !found }' \
+        "$here/steps.tsv"
+}
 
 # fetch_kubeadm RELEASE: installs it from conda-forge.
 fetch_kubeadm() {
@@ -50,6 +68,7 @@ record() {
 last_line() { awk 'NF { last = $0 } END { print last }' "$1"; }
 
 skip() {
+    wanted "$1" || return 0
     skipped+=("$1")
     record "$1" skipped "$2"
     printf 'SKIPPED %-20s %s\n' "$1" "$2"
@@ -60,6 +79,7 @@ step() {
     local name=$1 limit=$2 begun=$SECONDS status=0
     local directory=$logs/$name
     shift 2
+    wanted "$name" || return 0
     rm -rf "$directory"
     record "$name" "not finished" ""
     # The step runs in the background so that an interrupt can stop it; `timeout` forwards the signal to its children.
@@ -114,6 +134,10 @@ install() {
     { apt-get -q install -y "$2" || { apt-get -q update && apt-get -q install -y "$2"; }; } >"$logs/$2.log" 2>&1
 }
 
+groups=()
+for name; do
+    groups+=("$(group_of "$name")") || { echo "conformance: $name is no group, step or suite" >&2; exit 2; }
+done
 mkdir -p "$logs"
 bin=${QUORATE_PROGRAMS:-$(flock "$logs/build.lock" "$here/../programs.sh")}
 bin=$(realpath "$bin")
@@ -131,7 +155,8 @@ esac
 files() {
     # Database files, checked with Go's bbolt.
     if have go; then
-        step bolt 900 cargo test --locked -p bolt --test it -- --ignored
+        step bolt 900 bash -c 'cargo test --locked -p bolt --test it -- --ignored && echo "$0"' \
+            "bbolt accepts Quorate's files, and Quorate accepts its changes"
     else
         skip bolt "no Go"
     fi
@@ -180,7 +205,7 @@ requests() {
     fi
 
     # Bootstrapping by discovery.
-    if [ -x "$oracle/etcd" ] && [ "$(id -u)" = 0 ] && install dnsmasq dnsmasq-base; then
+    if wanted discovery && [ -x "$oracle/etcd" ] && [ "$(id -u)" = 0 ] && install dnsmasq dnsmasq-base; then
         step discovery 300 "$here/discovery.sh" "$oracle/etcd" "$bin/etcd" "$oracle/etcdctl" '{}'
     else
         skip discovery "no Go etcd, no root or no dnsmasq"
@@ -240,7 +265,7 @@ clients() {
     fi
 
     # Clients in other languages.
-    if install protoc protobuf-compiler; then
+    if wanted rust-client && install protoc protobuf-compiler; then
         local built=$logs/rust-client-target
         rust=(--manifest-path "$here/rust-client/Cargo.toml")
         step rust-client-build 600 env CARGO_TARGET_DIR="$built" \
@@ -249,7 +274,7 @@ clients() {
     else
         skip rust-client "no protoc, which building etcd-client needs"
     fi
-    if have python3 && python3 -c 'import ensurepip, venv' 2>/dev/null; then
+    if have_venv; then
         venv=$logs/venv
         step python-install 300 bash -c 'python3 -m venv "$0" && "$0/bin/pip" install --no-input -q -r "$1" && echo installed' \
             "$venv" "$here/python/requirements.txt"
@@ -258,7 +283,7 @@ clients() {
         skip python "no Python with venv"
     fi
     # Kubernetes keeps running while its members are migrated.
-    if [ -x "$oracle/etcd" ] && have openssl && have python3 && have micromamba \
+    if { wanted kubernetes || wanted kubernetes-full; } && [ -x "$oracle/etcd" ] && have openssl && have python3 && have micromamba \
         && timeout 600 micromamba create -q -y -p "$logs/kubernetes-programs" -c conda-forge kubernetes-server=1.34.3 \
             >"$logs/kubernetes-install.log" 2>&1; then
         step kubernetes 600 python3 "$here/kubernetes/kubernetes.py" "$oracle" "$bin" "$logs/kubernetes-programs/bin" "$port" '{}'
@@ -268,14 +293,15 @@ clients() {
         skip kubernetes-full "as for kubernetes"
     fi
     # A member starts from the static pods of kubeadm.
-    if have python3 && have ip && unshare --map-root-user --net true && fetch_kubeadm 1.33.4 && fetch_kubeadm 1.34.3; then
+    if wanted kubeadm && have python3 && have ip && unshare --map-root-user --net true \
+        && fetch_kubeadm 1.33.4 && fetch_kubeadm 1.34.3; then
         step kubeadm 600 unshare --map-root-user --net python3 "$here/kubernetes/kubeadm.py" "$bin" '{}' \
             "$logs"/kubeadm-{1.33.4,1.34.3}/bin/kubeadm
     else
         skip kubeadm "no Python, no network namespaces, or no micromamba that has kubeadm"
     fi
     # Patroni elects the PostgreSQL primary through the cluster.
-    if [ -d "$logs/venv" ] && have openssl && install pg_lsclusters postgresql; then
+    if wanted patroni && have_venv && have openssl && install pg_lsclusters postgresql; then
         venv=$logs/venv-patroni
         step patroni-install 300 bash -c 'python3 -m venv "$0" && "$0/bin/pip" install --no-input -q -r "$1" && echo installed' \
             "$venv" "$here/patroni/requirements.txt"
@@ -290,7 +316,7 @@ clients() {
 
 # The examples and the alerting rules in docs/.
 pages() {
-    if have python3 && [ "$(id -u)" = 0 ] && install ip iproute2 && install curl curl && install openssl openssl; then
+    if wanted docs && have python3 && [ "$(id -u)" = 0 ] && install ip iproute2 && install curl curl && install openssl openssl; then
         step docs 600 python3 "$here/docs/docs.py" "$bin" '{}/pages'
     else
         skip docs "needs root, Python, ip, curl and OpenSSL"
@@ -304,28 +330,21 @@ pages() {
 
 # Writes happen at most once, whatever Go's client library repeats.
 once() {
-    if ! have go; then skip once "no Go"; return; fi
+    if ! have go; then skip once "no Go"; skip once-proxy "no Go"; return; fi
     local run=(env CGO_ENABLED=0 go -C "$here" run -mod=mod ./once -server "$bin/etcd" -port "$port" -dir '{}')
     step once 1200 "${run[@]}"
     step once-proxy 600 "${run[@]}" -proxy -timeouts 20000
 }
 
-# etcd's own tests.
-common() {
-    if have go; then
-        step suite-common 1800 "$here/suites/run.sh" "$bin" '{}/tests' common
-    else
-        skip suite-common "no Go"
-    fi
-}
-
-# e2e [SHARD/SHARDS]: the whole suite takes an hour, so by default the commit hash selects a third of it. Some tests
-# need a server with failpoints, which normal builds lack.
-e2e() {
-    local shard=${1:-$((16#$(git rev-parse HEAD | cut -c7-12) % 3))/3}
-    local name=suite-e2e-${shard/\//-of-} programs=$bin
+# suite SUITE[:SHARD/SHARDS]: etcd's own tests. All of e2e takes an hour, so by default the commit hash selects a third
+# of it. Some tests of e2e and robustness need a server with failpoints, which normal builds lack.
+suite() {
+    local suite=${1%:*} shard=0/1 programs=$bin seconds=5400
+    [ "$suite" != e2e ] || shard=$((16#$(git rev-parse HEAD | cut -c7-12) % 3))/3
+    [[ $1 != *:* ]] || shard=${1#*:}
+    local name=suite-$suite-${shard/\//-of-}
     if ! have go; then skip "$name" "no Go"; return; fi
-    if [ -z "${QUORATE_PROGRAMS:-}" ]; then
+    if [ -z "${QUORATE_PROGRAMS:-}" ] && [[ $suite != common* ]]; then
         programs=$target/failpoints/$name
         mkdir -p "$programs"
         # The lock keeps a concurrent run from rebuilding the programs without failpoints before they are copied.
@@ -336,14 +355,21 @@ e2e() {
             "$here/../programs.sh" >/dev/null
         } 9>"$logs/build.lock"
     fi
-    step "$name" $((600 + 5400 / ${shard#*/})) "$here/suites/run.sh" "$programs" '{}/tests' e2e "$shard"
+    case $suite in
+        common*) seconds=2400 ;;
+        robustness) seconds=$((1500 * (${QUORATE_ROUNDS:-20} + 1))) ;;
+    esac
+    step "$name" $((600 + seconds / ${shard#*/})) "$here/suites/run.sh" "$programs" '{}/tests' "$suite" "$shard"
 }
 
 for group in "${groups[@]}"; do
+    only=
     case $group in
-        e2e:*/*) e2e "${group#*:}" ;;
-        *) $group ;;
+        suite) suite "$1" ;;
+        "$1") $group ;;
+        *) only=$1; $group ;;
     esac
+    shift
 done
 
 [ ${#skipped[@]} = 0 ] || echo "conformance: skipped: ${skipped[*]}"

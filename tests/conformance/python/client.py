@@ -213,9 +213,11 @@ def main():
     host, port = sys.argv[1].rsplit(":", 1)
     # The client is never closed, because its watch thread would then report an error.
     client = etcd3.client(host=host, port=int(port), timeout=WAIT_SECONDS_MAX)
-    for part in (puts_and_gets, ranges, transactions, watches, leases, locks, maintenance, refusals):
+    parts = (puts_and_gets, ranges, transactions, watches, leases, locks, maintenance, refusals)
+    for part in parts:
         part(client)
         print(f"python: {part.__name__} as expected", flush=True)
+    print(f"python: all {len(parts)} groups of calls are answered as expected")
 
 
 main()

@@ -256,6 +256,7 @@ def main():
         if not rule.used:
             found += 1
             print(f"sides: allowed.txt: no such difference any more, delete it: {rule.reason}")
+    print(f"sides: {len(table)} commands with each of {len(options.client)} clients, {found} differences")
     sys.exit(1 if found else 0)
 
 

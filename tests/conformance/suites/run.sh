@@ -11,7 +11,7 @@
 #   SUITE     common, e2e, common-proxy, e2e-proxy (both through a proxy) or robustness; ../oracles.sh builds them
 #   SHARD     runs the tests whose position modulo SHARDS is SHARD (0/1: all); TEST... runs only the named tests
 #
-# For robustness, QUORATE_ROUNDS is the number of exploratory rounds, and QUORATE_AT_ONCE how many run at a time. A
+# QUORATE_AT_ONCE is how many tests run at a time. For robustness, QUORATE_ROUNDS is the number of exploratory rounds. A
 # round is random, so it is not retried: a second attempt would only hide the failure. In the odd rounds, one member of
 # each cluster of three is Go etcd. It has no failpoints, so those clusters get only the faults that need none.
 set -euo pipefail
@@ -46,12 +46,16 @@ if [ "$suite" = robustness ]; then
         "$(realpath "$oracle/etcd-gofail")" "$programs/etcd" >"$out/beside-go/etcd"
     chmod +x "$out/beside-go/etcd"
 fi
-stamp=$("$here/../stamp.sh")
+stamp=$("$here/../stamp.sh" tests)
 records=$(realpath -m "${CARGO_TARGET_DIR:-$root/target}/conformance/suites")
 # Results of Go's own programs stay out of the report.
 [[ $("$programs/etcd" --version) = *Quorate* ]] || records=$out
 mkdir -p "$records"
 tests=$(cd "$here/.." && go list -mod=mod -m -f '{{.Dir}}' go.etcd.io/etcd/tests/v3)
+client=$(cd "$here/.." && go list -mod=mod -m -f '{{.Dir}}' go.etcd.io/etcd/client/pkg/v3)
+# Go logs the message of a skip like any other line, so only its position in the source tells it apart.
+grep -rnE --include='*.go' '\.Skipf?\(' "$tests"/{"${suite%-proxy}",framework} "$client/testutil" |
+    sed -E 's|^[^:]*/([^/:]+:[0-9]+):.*|    \1: |' >"$out/skip-positions"
 cd "$tests/${suite%-proxy}"
 export EXPECT_DEBUG=true
 
@@ -74,8 +78,8 @@ alone() {
 at_once=1 network=()
 # Robustness tests run one at a time by default, because they need a high request rate to find anything.
 if alone true 2>/dev/null; then
-    at_once=$(nproc) network=(alone)
-    [ "$suite" != robustness ] || at_once=${QUORATE_AT_ONCE:-1}
+    [ "$suite" = robustness ] || at_once=$(nproc)
+    at_once=${QUORATE_AT_ONCE:-$at_once} network=(alone)
 fi
 
 # attempt TEST[.ROUND]: runs the test and prints ok, skipped or failed. The verdict comes from the test's result line,
@@ -101,14 +105,29 @@ attempt() {
     rm -rf "$TMPDIR"
 }
 
+# skip_messages LOG: prints the distinct messages with which the test or its subtests have skipped.
+skip_messages() {
+    grep -aFf "$out/skip-positions" "$1" | sed -n 's/^ *[a-z0-9_]*\.go:[0-9]*: \(.\)/\1/p' | sort -u | sed '$!s/$/;/'
+}
+
+# failure_message LOG: prints the first failed assertion or panic, or else the first subtest that has failed.
+failure_message() {
+    awk '
+        /^ +\t(Error Trace|Test|Messages):/ && found { exit }
+        /^ +\tError:/ { found = 1; sub(/Error:/, "") }
+        found { print; next }
+        /^panic: / { found = 1; print; exit }
+        /^ +--- FAIL: / && !subtest { subtest = $3 }
+        END { if (!found && subtest) print subtest " fails" }' "$1"
+}
+
 # record TEST RESULT: appends an attempt to the suite's records. One short write keeps concurrent runs from mixing lines.
 record() {
-    local log=$out/$1.log reason= subtests
+    local log=$out/$1.log explain=skip_messages reason subtests
     subtests=$(grep -ac '^ \+--- SKIP: ' "$log") || true
-    if [ "$2" = skipped ]; then
-        reason=$(sed -n 's/^ *[a-z0-9_]*\.go:[0-9]*: //p' "$log" | grep -av 'working directory' | tail -n 1) || true
-    fi
-    printf '%s\t%s\t%s\t%s\t%.200s\n' "$stamp" "$1" "$2" "$subtests" "$reason" >>"$records/$suite.tsv"
+    [ "$2" != failed ] || explain=failure_message
+    reason=$($explain "$log" | tr -s '[:space:]' ' ') || true
+    printf '%s\t%s\t%s\t%s\t%.400s\n' "$stamp" "$1" "$2" "$subtests" "$reason" >>"$records/$suite.tsv"
 }
 
 # judge TEST: runs the test, retries it once if it fails, and reports the result.
