@@ -2,7 +2,7 @@
 # Tests bootstrapping through the discovery service (another etcd cluster) and through SRV records on a real name
 # server. The clusters mix Go's members and ours, so each kind reads the other's registrations.
 #
-#   discovery.sh GO_ETCD OUR_ETCD ETCDCTL DIR     needs root and dnsmasq; runs in network and mount namespaces of its own
+#   discovery.sh GO_ETCD OUR_ETCD ETCDCTL DIR     needs root, dnsmasq and kit; runs in network and mount namespaces of its own
 set -euo pipefail
 if [ -z "${IN_NAMESPACE:-}" ]; then
     IN_NAMESPACE=1 exec unshare --net --mount --pid --fork --kill-child "$0" "$@"
@@ -16,7 +16,7 @@ mount -t proc proc /proc
 member() {
     local name=$1 binary=$2 address=$3
     shift 3
-    "$binary" --name "$name" --data-dir "$dir/$name" --listen-peer-urls "http://$address:2380" \
+    kit exact --program "$binary" -- --name "$name" --data-dir "$dir/$name" --listen-peer-urls "http://$address:2380" \
         --initial-advertise-peer-urls "http://$address:2380" --listen-client-urls "http://$address:2379" \
         --advertise-client-urls "http://$address:2379" "$@" >"$dir/$name.log" 2>&1 &
 }

@@ -114,17 +114,20 @@ exchange() {
         --dir '{}' "${@/#/tests/e2e/exchange/}"
 }
 
+# under_kit NAME SECONDS ETCD OPTION... -- COMMAND...: a step that runs under `kit up`, with members of the given program.
+under_kit() { step "$1" "$2" kit up --program "$3" --port "$port" --dir '{}' "${@:4}"; }
+
 # client NAME SECONDS COMMAND...: runs a client test against Go's server, to validate the test, and then against ours.
 # `{}` is the test's directory, and the server is at 127.0.0.1:$port.
 client() {
     local name=$1 limit=$2
     shift 2
     if [ -x "$oracle/etcd" ]; then
-        step "$name-go" "$limit" "$here/serve.sh" "$oracle/etcd" "$port" '{}' "$@"
+        under_kit "$name-go" "$limit" "$oracle/etcd" -- "$@"
     else
         skip "$name-go" "no Go etcd"
     fi
-    step "$name" "$limit" "$here/serve.sh" "$bin/etcd" "$port" '{}' "$@"
+    under_kit "$name" "$limit" "$bin/etcd" -- "$@"
 }
 
 # install COMMAND PACKAGE: installs the Debian package if the command is missing. Fails without root or apt.
@@ -141,6 +144,8 @@ done
 mkdir -p "$logs"
 bin=${QUORATE_PROGRAMS:-$(flock "$logs/build.lock" "$here/../programs.sh")}
 bin=$(realpath "$bin")
+# The scripts start their members through `kit`.
+PATH=$bin:$PATH
 status=0
 case " ${groups[*]} " in
     *" files "* | *" requests "* | *" tools "* | *" clients "*) "$here/oracles.sh" || status=$? ;;
@@ -225,7 +230,7 @@ requests() {
 
     # The JSON gateway.
     if [ -x "$oracle/etcd" ] && have python3; then
-        step gateway 300 python3 "$here/gateway/gateway.py" --reference "$oracle/etcd" --server "$bin/etcd" --port "$port" --dir '{}'
+        under_kit gateway 300 "$oracle/etcd" -- python3 "$here/gateway/gateway.py" --server "$bin/etcd"
     else
         skip gateway "no Go etcd or no Python"
     fi
@@ -240,16 +245,16 @@ tools() {
         skip etcdctl "no Go etcd"
     fi
     if [ -x "$oracle/etcdctl" ] && [ -x "$oracle/3.4/etcdctl" ] && have python3; then
-        step sides 600 python3 "$here/sides/sides.py" --reference "$oracle/etcd" --server "$bin/etcd" \
+        under_kit sides 600 "$oracle/etcd" -- python3 "$here/sides/sides.py" --reference "$oracle/etcd" --server "$bin/etcd" \
             --etcdutl "$oracle/etcdutl" --client "go=$oracle/etcdctl" --client "ours=$bin/etcdctl" \
-            --client "debian=$oracle/3.4/etcdctl" --port "$port" --dir '{}'
+            --client "debian=$oracle/3.4/etcdctl"
     else
         skip sides "no Go etcd, no Debian etcdctl or no Python"
     fi
 
     # Go's etcdutl and ours run on the same files, and both servers start on the results.
     if [ -x "$oracle/etcdutl" ] && have python3; then
-        step etcdutl 900 "$here/utl/run.sh" "$oracle" "$bin/etcdutl" "$bin/etcd" '{}/work' "$port"
+        under_kit etcdutl 900 "$oracle/etcd" -- "$here/utl/run.sh" "$oracle" "$bin/etcdutl" "$bin/etcd"
     else
         skip etcdutl "no Go etcd or no Python"
     fi
@@ -283,13 +288,15 @@ clients() {
         skip python "no Python with venv"
     fi
     # Kubernetes keeps running while its members are migrated.
-    if { wanted kubernetes || wanted kubernetes-full; } && [ -x "$oracle/etcd" ] && have openssl && have python3 && have micromamba \
+    if { wanted kubernetes || wanted kubernetes-full; } && [ -x "$oracle/etcd" ] && have python3 && have micromamba \
         && timeout 600 micromamba create -q -y -p "$logs/kubernetes-programs" -c conda-forge kubernetes-server=1.34.3 \
             >"$logs/kubernetes-install.log" 2>&1; then
-        step kubernetes 600 python3 "$here/kubernetes/kubernetes.py" "$oracle" "$bin" "$logs/kubernetes-programs/bin" "$port" '{}'
-        step kubernetes-full 900 python3 "$here/kubernetes/full.py" "$bin" "$logs/kubernetes-programs/bin" "$port" '{}'
+        local plane=("$logs/kubernetes-programs/bin" $((port + 6)))
+        under_kit kubernetes 600 "$oracle/etcd" --members 3 --tls -- \
+            python3 "$here/kubernetes/kubernetes.py" "$oracle" "$bin" "${plane[@]}"
+        under_kit kubernetes-full 900 "$bin/etcd" --members 3 --tls -- python3 "$here/kubernetes/full.py" "${plane[@]}"
     else
-        skip kubernetes "no Go etcd, no OpenSSL, no Python, or no micromamba that has Kubernetes"
+        skip kubernetes "no Go etcd, no Python, or no micromamba that has Kubernetes"
         skip kubernetes-full "as for kubernetes"
     fi
     # A member starts from the static pods of kubeadm.
@@ -301,16 +308,17 @@ clients() {
         skip kubeadm "no Python, no network namespaces, or no micromamba that has kubeadm"
     fi
     # Patroni elects the PostgreSQL primary through the cluster.
-    if wanted patroni && have_venv && have openssl && install pg_lsclusters postgresql; then
+    if wanted patroni && have_venv && install pg_lsclusters postgresql; then
         venv=$logs/venv-patroni
         step patroni-install 300 bash -c 'python3 -m venv "$0" && "$0/bin/pip" install --no-input -q -r "$1" && echo installed' \
             "$venv" "$here/patroni/requirements.txt"
+        local patroni=(--members 3 --tls -- "$venv/bin/python" "$here/patroni/patroni.py" $((port + 10)))
         if [ -x "$oracle/etcd" ]; then
-            step patroni-go 600 "$venv/bin/python" "$here/patroni/patroni.py" "$oracle" "$port" '{}'
+            under_kit patroni-go 600 "$oracle/etcd" "${patroni[@]}" "$oracle/etcdctl"
         fi
-        step patroni 600 "$venv/bin/python" "$here/patroni/patroni.py" "$bin" "$port" '{}'
+        under_kit patroni 600 "$bin/etcd" "${patroni[@]}" "$bin/etcdctl"
     else
-        skip patroni "no Python with venv, no OpenSSL or no PostgreSQL"
+        skip patroni "no Python with venv or no PostgreSQL"
     fi
 }
 
@@ -331,9 +339,9 @@ pages() {
 # Writes happen at most once, whatever Go's client library repeats.
 once() {
     if ! have go; then skip once "no Go"; skip once-proxy "no Go"; return; fi
-    local run=(env CGO_ENABLED=0 go -C "$here" run -mod=mod ./once -server "$bin/etcd" -port "$port" -dir '{}')
-    step once 1200 "${run[@]}"
-    step once-proxy 600 "${run[@]}" -proxy -timeouts 20000
+    local run=("$bin/etcd" --members 3 --flag --log-level=error -- env CGO_ENABLED=0 go -C "$here" run -mod=mod ./once)
+    under_kit once 1200 "${run[@]}"
+    under_kit once-proxy 600 "${run[@]}" -proxy "127.0.0.1:$((port + 6))" -timeouts 20000
 }
 
 # suite SUITE[:SHARD/SHARDS]: etcd's own tests. All of e2e takes an hour, so by default the commit hash selects a third

@@ -26,7 +26,7 @@ import (
 
 var (
 	port     = flag.Int("port", 21600, "the first of three ports")
-	programs = flag.String("programs", "", "the absolute path of a directory with etcd and etcdctl")
+	programs = flag.String("programs", "", "the absolute path of a directory with etcd, etcdctl and kit")
 	roles    = []string{"pair", "client", "member", "server"}
 	// The parts of an error that depend on the day or on the machine.
 	unstable = regexp.MustCompile(`current time \S+ | \(lookup .*`)

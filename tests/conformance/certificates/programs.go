@@ -5,7 +5,6 @@ import (
 	"bufio"
 	"crypto/tls"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -52,7 +51,7 @@ func compare() bool {
 	return wrong == 0
 }
 
-func start(command *exec.Cmd) (stop func()) {
+func start(command *exec.Cmd, signal os.Signal) (stop func()) {
 	check(command.Start())
 	timer := time.AfterFunc(patience, func() {
 		command.Process.Kill()
@@ -60,7 +59,7 @@ func start(command *exec.Cmd) (stop func()) {
 	})
 	return func() {
 		timer.Stop()
-		command.Process.Kill()
+		command.Process.Signal(signal)
 	}
 }
 
@@ -84,16 +83,12 @@ func (t *testCase) askServer(client *tls.Config, asMember bool) map[string]bool 
 	if t.allowedCN != "" {
 		arguments = append(arguments, "--peer-cert-allowed-cn="+t.allowedCN)
 	}
-	server := exec.Command(*programs+"/etcd", arguments...)
-	log := must(server.StderrPipe())
+	server := exec.Command(*programs+"/kit", append([]string{"exact", "--"}, arguments...)...)
+	output := bufio.NewScanner(must(server.StdoutPipe()))
 	defer os.RemoveAll("data")
 	defer server.Wait()
-	defer start(server)()
-	ready := false
-	for lines := bufio.NewScanner(log); !ready && lines.Scan(); {
-		ready = strings.Contains(lines.Text(), "ready to serve")
-	}
-	go io.Copy(io.Discard, log)
+	defer start(server, os.Interrupt)()
+	ready := output.Scan()
 	found := map[string]bool{}
 	if t.allowedCN == "" { // Only the peer port has a flag for common names.
 		found["client"] = ready && answers(clientURL, client)
@@ -118,7 +113,7 @@ func askClient(server *tls.Config) bool {
 	server.NextProtos = []string{"h2"}
 	listener := must(tls.Listen("tcp", address(0), server))
 	client := exec.Command(*programs+"/etcdctl", "--endpoints=https://"+address(0), "--cacert=ca", "get", "a")
-	stop, ended := start(client), make(chan bool)
+	stop, ended := start(client, os.Kill), make(chan bool)
 	go func() {
 		client.Wait()
 		listener.Close()

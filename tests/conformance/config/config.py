@@ -13,13 +13,13 @@ import argparse
 import json
 import os
 import re
-import select
 import shlex
 import shutil
-import socket
-import subprocess
 import sys
 import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from kit import Exact  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CASE_SECONDS_MAX = 30
@@ -50,14 +50,8 @@ class Call:
             for flag, value in self.member(urls).items():
                 if flag not in named and "ETCD_" + flag.upper().replace("-", "_") not in variables:
                     arguments = [f"--{flag}={value}"] + arguments
-        self.ready = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
-        # An abstract socket, because the directory's path may be too long for a socket address.
-        ready = f"@quorate-config-{os.getpid()}-{port}"
-        self.ready.bind("\0" + ready[1:])
         self.log = open(os.path.join(directory, "log"), "w+b")
-        environment = variables | {"PATH": os.environ["PATH"], "NOTIFY_SOCKET": ready}
-        self.process = subprocess.Popen([binary] + arguments, cwd=directory, env=environment,
-                                        stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
+        self.program = Exact(binary, arguments, self.log, variables | {"PATH": os.environ["PATH"]}, directory)
 
     def fill(self, text, urls):
         for name, value in (urls | {"$F": os.path.join(self.directory, "file"), "$D": self.directory}).items():
@@ -79,24 +73,14 @@ class Call:
 
     def outcome(self):
         """Returns `starts`, or the exit code and the reason."""
-        ended = os.pidfd_open(self.process.pid)
-        try:
-            found, _, _ = select.select([self.ready, ended], [], [], CASE_SECONDS_MAX)
-        finally:
-            os.close(ended)
-        if self.ready in found:
+        if self.program.is_ready(CASE_SECONDS_MAX):
             verdict = "starts"
         else:
-            verdict = f"exit {self.process.wait()}: {self.reason()}" if found else "neither starts nor ends"
-        self.end()
-        return verdict
-
-    def end(self):
-        if self.process.poll() is None:
-            self.process.kill()
-            self.process.wait()
-        self.ready.close()
+            code = self.program.exit_code()
+            verdict = "neither starts nor ends" if code is None else f"exit {code}: {self.reason()}"
+        self.program.kill()
         self.log.close()
+        return verdict
 
     def reason(self):
         """Returns the first non-JSON log line, else the last `error` field, else the last line's message."""

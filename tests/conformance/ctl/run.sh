@@ -14,16 +14,9 @@ shift $(($# < 3 ? $# : 3))
 here=$(cd "$(dirname "$0")" && pwd)
 [ $# -gt 0 ] || set -- "$here/commands.txt" "$here/cluster.txt" "$here/different.txt"
 work=$(mktemp -d)
-servers=()
-stop() {
-    for server in "${servers[@]}"; do kill "$server" 2>/dev/null; done
-    for server in "${servers[@]}"; do wait "$server" 2>/dev/null; done
-    servers=()
-}
-trap 'stop; rm -rf "$work"' EXIT
+trap 'rm -rf "$work"' EXIT
 
 client() { echo "127.0.0.1:$((port + 2 * $1 - 2))"; }
-peer() { echo "http://127.0.0.1:$((port + 2 * $1 - 1))"; }
 
 # Waits until a command succeeds.
 await() {
@@ -42,22 +35,13 @@ id_of() { ask "$1" endpoint status -w json | sed -E 's/.*"member_id":([0-9]+).*/
 leader_of() { ask "$1" endpoint status -w json | sed -E 's/.*"leader":([0-9]+).*/\1/'; }
 first_leads() { [ "$(leader_of "$(client 1)")" = "$(id_of "$(client 1)")" ]; }
 
-# Starts servers infra1 to infra$2 of the program $1, and makes the first one leader.
-start() {
-    rm -rf "$work"/data* "$work/scratch" && mkdir "$work/scratch"
-    local n initial=
-    for n in $(seq "$2"); do initial+=,infra$n=$(peer "$n"); done
-    for n in $(seq "$2"); do
-        "$1" --name "infra$n" --data-dir "$work/data$n" --listen-client-urls "http://$(client "$n")" \
-            --advertise-client-urls "http://$(client "$n")" --listen-peer-urls "$(peer "$n")" \
-            --initial-advertise-peer-urls "$(peer "$n")" --initial-cluster "${initial#,}" >"$work/server$n.log" 2>&1 &
-        servers+=($!)
-    done
-    for n in $(seq "$2"); do await ask "$(client "$n")" endpoint health; done
-    [ "$2" -gt 1 ] || return
+# Makes the first of several servers leader.
+lead() {
+    local n
+    [ "$members" -gt 1 ] || return 0
     if ! first_leads; then
         local eps=
-        for n in $(seq "$2"); do eps+=,$(client "$n"); done
+        for n in $(seq "$members"); do eps+=,$(client "$n"); done
         ask "${eps#,}" move-leader "$(hex_of "$(client 1)")" >/dev/null
         await first_leads
     fi
@@ -116,17 +100,22 @@ run_table() {
     done <"$2" >"$3"
 }
 
-status=0
+# run_side ETCD ETCDCTL TABLE OUTCOME: runs the table against fresh servers. The tables set etcdctl's variables themselves.
+run_side() {
+    rm -rf "$work/scratch" && mkdir "$work/scratch"
+    kit up --members "$members" --program "$1" --port "$port" --dir "$work" -- env -u ETCDCTL_ENDPOINTS \
+        bash -uc "$(declare -p oracle port here work members; declare -f)"'
+            lead; learn "$members"; run_table "$@"' - "${@:2}" || exit 2
+}
+
+status=0 total=0
 for table; do
     members=1
     [ "$(basename "$table")" != cluster.txt ] || members=3
-    start "$oracle/etcd" "$members" && learn "$members"
-    run_table "$oracle/etcdctl" "$table" "$work/go"
-    stop
-    start "${QUORATE_CTL_SERVER:-$oracle/etcd}" "$members" && learn "$members"
-    run_table "$ours" "$table" "$work/ours"
-    stop
+    run_side "$oracle/etcd" "$oracle/etcdctl" "$table" "$work/go"
+    run_side "${QUORATE_CTL_SERVER:-$oracle/etcd}" "$ours" "$table" "$work/ours"
     lines=$(grep -c '^\$ ' "$work/go")
+    total=$((total + lines))
     if [ -e "${table%.txt}.diff" ]; then
         diff --unchanged-line-format='%L' --old-line-format='go:   %L' --new-line-format='ours: %L' "$work/go" "$work/ours" |
             diff -U 6 --label allowed --label found "${table%.txt}.diff" - || { status=1; continue; }
@@ -137,4 +126,5 @@ for table; do
         status=1
     fi
 done
-exit $status
+[ $status = 0 ] || { echo "the two etcdctl programs differ"; exit 1; }
+echo "$total command lines, only the allowed differences"

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Sends the requests of requests.txt to two servers and compares statuses, headers and bodies.
 
-  gateway.py --reference ETCD --server ETCD [--port P] [--dir D] [--requests FILE]
+  kit up --program REFERENCE -- gateway.py --server ETCD [--requests FILE]
 
 The servers run one after the other, each fresh and at the same addresses, so that their IDs are equal too. Bodies are
 compared as parsed JSON, including the order of fields. Exit code 1 if anything differs.
@@ -13,50 +13,23 @@ import http.client
 import json
 import os
 import re
-import shutil
 import socket
 import struct
-import subprocess
 import sys
-import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from kit import Members  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ANSWER_SECONDS_MAX = 20
-READY_SECONDS_MAX = 60
 # These headers depend on the time, on the body's formatting, or on the client's key.
 HEADERS_IGNORED = {"date", "content-length", "sec-websocket-accept"}
 LINE = re.compile(r"((?:[0-9]+|~\S+|=\w+) )*([A-Z]+) (\S+)((?: \[[A-Za-z-]+: ?[^\]]*\])*) ?(.*)")
 
 
 class Server:
-    def __init__(self, binary, directory, port):
-        shutil.rmtree(directory, ignore_errors=True)
-        os.makedirs(directory)
-        client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{port + 1}"
-        self.port = port
-        self.log = open(os.path.join(directory, "server.log"), "wb")
-        self.process = subprocess.Popen(
-            [binary, "--name", "one", "--data-dir", os.path.join(directory, "data"), "--listen-client-urls", client,
-             "--advertise-client-urls", client, "--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
-             "--initial-cluster", f"one={peer}"],
-            stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
-        begun = time.monotonic()
-        while not self.is_healthy():
-            if self.process.poll() is not None or time.monotonic() - begun > READY_SECONDS_MAX:
-                self.stop()
-                sys.exit(f"gateway: {binary} does not become healthy, see {self.log.name}")
-            time.sleep(0.02)
-
-    def is_healthy(self):
-        try:
-            return b'"true"' in self.ask("GET", "/health", [], "", None)[2]
-        except OSError:
-            return False
-
-    def stop(self):
-        self.process.kill()
-        self.process.wait()
-        self.log.close()
+    def __init__(self, members):
+        self.port = int(members.urls[0].rpartition(":")[2])
 
     def ask(self, method, path, headers, body, lines):
         """Returns the status, the headers, and the whole body or its first lines."""
@@ -120,50 +93,46 @@ def meaning(body, fields):
         return body
 
 
-def run(binary, directory, port, requests):
+def run(server, requests):
     """Returns the server's response to each line."""
-    server, tokens, answers = Server(binary, directory, port), {}, []
-    try:
-        for line in requests:
-            line = re.sub(r"\$(\w+)", lambda found: tokens.get(found[1], found[0]), line)
-            found = LINE.fullmatch(line)
-            if not found:
-                sys.exit(f"gateway: no request: {line}")
-            marks = line[:found.start(2)].split()
-            lines = next((int(mark) for mark in marks if mark.isdigit()), None)
-            fields = {field for mark in marks if mark[0] == "~" for field in mark[1:].split(",")}
-            method, path, headers, body = found[2], found[3], found[4], found[5]
-            headers = [tuple(re.split(": ?", header, maxsplit=1)) for header in re.findall(r"\[([^\]]*)\]", headers)]
-            body = re.sub(r"(?<!\\)\\([nt])(?![0-9a-f]{4})", lambda c: {"n": "\n", "t": "\t"}[c[1]], body)
-            try:
-                if method == "SOCKET":
-                    status, head, read = server.talk(path, headers, body.split(" | "), lines)
-                else:
-                    status, head, read = server.ask(method, path, headers, body, lines)
-            except (OSError, http.client.HTTPException) as error:
-                answers.append(repr(error))
-                continue
-            for name in (mark[1:] for mark in marks if mark[0] == "="):
-                tokens[name] = json.loads(read)["token"]
-            head = sorted((name.lower(), value) for name, value in head if name.lower() not in HEADERS_IGNORED)
-            answers.append((status, head, meaning(read, fields)))
-        return answers
-    finally:
-        server.stop()
+    tokens, answers = {}, []
+    for line in requests:
+        line = re.sub(r"\$(\w+)", lambda found: tokens.get(found[1], found[0]), line)
+        found = LINE.fullmatch(line)
+        if not found:
+            sys.exit(f"gateway: no request: {line}")
+        marks = line[:found.start(2)].split()
+        lines = next((int(mark) for mark in marks if mark.isdigit()), None)
+        fields = {field for mark in marks if mark[0] == "~" for field in mark[1:].split(",")}
+        method, path, headers, body = found[2], found[3], found[4], found[5]
+        headers = [tuple(re.split(": ?", header, maxsplit=1)) for header in re.findall(r"\[([^\]]*)\]", headers)]
+        body = re.sub(r"(?<!\\)\\([nt])(?![0-9a-f]{4})", lambda c: {"n": "\n", "t": "\t"}[c[1]], body)
+        try:
+            if method == "SOCKET":
+                status, head, read = server.talk(path, headers, body.split(" | "), lines)
+            else:
+                status, head, read = server.ask(method, path, headers, body, lines)
+        except (OSError, http.client.HTTPException) as error:
+            answers.append(repr(error))
+            continue
+        for name in (mark[1:] for mark in marks if mark[0] == "="):
+            tokens[name] = json.loads(read)["token"]
+        head = sorted((name.lower(), value) for name, value in head if name.lower() not in HEADERS_IGNORED)
+        answers.append((status, head, meaning(read, fields)))
+    return answers
 
 
 def main():
     parser = argparse.ArgumentParser()
-    parser.add_argument("--reference", required=True)
     parser.add_argument("--server", required=True)
-    parser.add_argument("--port", type=int, default=21600)
-    parser.add_argument("--dir", default="target/conformance/gateway")
     parser.add_argument("--requests", default=os.path.join(HERE, "requests.txt"))
     given = parser.parse_args()
     with open(given.requests, encoding="utf-8") as file:
         requests = [line.rstrip("\n") for line in file if line.strip() and not line.startswith("#")]
-    expected = run(given.reference, os.path.join(given.dir, "reference"), given.port, requests)
-    answers = run(given.server, os.path.join(given.dir, "server"), given.port, requests)
+    members = Members()
+    expected = run(Server(members), requests)
+    members.start_afresh(0, given.server)
+    answers = run(Server(members), requests)
     wrong = 0
     for line, theirs, ours in zip(requests, expected, answers, strict=True):
         if theirs != ours:

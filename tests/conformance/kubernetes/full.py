@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Lets kube-apiserver fill three members to their quota with history.
 
-  full.py SERVER KUBERNETES PORT DIRECTORY
+  kit up --members 3 --tls -- full.py KUBERNETES PORT
 
-SERVER has `etcd` and `etcdctl`, and KUBERNETES has `kube-apiserver` and `kube-controller-manager`. Ten ports from PORT
-on are used. The API server's own compactor runs throughout, but keeps more history than the quota holds.
+KUBERNETES has `kube-apiserver` and `kube-controller-manager`. The API server listens on PORT. Its own compactor runs
+throughout, but keeps more history than the quota holds.
 
 1. With a short `--quorate-reclaim`, three quotas of updates are written, and none is refused.
 2. With a long one, the alarm is raised. Writes go on within two minutes after the history has become old enough.
@@ -19,8 +19,8 @@ import urllib.error
 from pathlib import Path
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from kit import Failure, Members, until
 from kubernetes import OBJECTS, ControlPlane
-from members import Failure, Members, until
 
 QUOTA_BYTES = 32 << 20
 QUOTA_FLAG = f"--quota-backend-bytes={QUOTA_BYTES}"
@@ -46,12 +46,15 @@ def update(plane: ControlPlane, size: int) -> bool:
     return True
 
 
-def restart(members: Members, server: str, plane: ControlPlane, flags: list[str]) -> None:
-    members.flags = [QUOTA_FLAG, *flags]
+def roll(members: Members, flags: list[str]) -> None:
     for n in range(3):
         members.stop(n)
-        members.start(n, server)
+        members.start(n, flags=[QUOTA_FLAG, *flags])
         until("all members are healthy again", members.are_healthy)
+
+
+def restart(members: Members, plane: ControlPlane, flags: list[str]) -> None:
+    roll(members, flags)
     plane.put(f"{OBJECTS}/churn", "PUT", {"metadata": {"name": "churn"}})
 
 
@@ -70,7 +73,7 @@ def wait_for_writes(plane: ControlPlane, seconds: float) -> float:
 
 
 def logs(members: Members) -> str:
-    return "".join(Path(members.directory, f"member{n}.log").read_text(encoding="utf-8") for n in range(3))
+    return "".join(Path(members.directory, f"m{n}.log").read_text(encoding="utf-8") for n in range(3))
 
 
 def compactor_rounds(members: Members) -> int:
@@ -79,7 +82,7 @@ def compactor_rounds(members: Members) -> int:
     return sum(int(pair["version"]) for pair in found.get("kvs", []))
 
 
-def scenario(members: Members, server: str, plane: ControlPlane) -> str:
+def scenario(members: Members, plane: ControlPlane) -> str:
     plane.put("/api/v1/namespaces", "POST", {"metadata": {"name": "books"}})
     plane.put(OBJECTS, "POST", {"metadata": {"name": "churn"}})
     updates = 3 * QUOTA_BYTES // SMALL_BYTES
@@ -91,13 +94,13 @@ def scenario(members: Members, server: str, plane: ControlPlane) -> str:
     if not reclaims or "raising alarm" in logs(members):
         raise Failure(f"{reclaims} compactions by the leader; expected some, and no alarm")
 
-    restart(members, server, plane, [f"--quorate-reclaim={LONG_SECONDS}s"])
+    restart(members, plane, [f"--quorate-reclaim={LONG_SECONDS}s"])
     fill(members, plane)
     by_itself = wait_for_writes(plane, LONG_SECONDS + RECOVERY_SECONDS_MAX)
     rounds = compactor_rounds(members)
     until("the API server compacts again", lambda: compactor_rounds(members) > rounds)
 
-    restart(members, server, plane, [])
+    restart(members, plane, [])
     fill(members, plane)
     until("the log names the command", lambda: '"run `etcdctl compact ' in logs(members))
     time.sleep(STUCK_SECONDS)
@@ -111,22 +114,16 @@ def scenario(members: Members, server: str, plane: ControlPlane) -> str:
 
 
 def main() -> None:
-    server, programs, port = os.path.abspath(sys.argv[1]), os.path.abspath(sys.argv[2]), int(sys.argv[3])
-    directory = os.path.abspath(sys.argv[4])
-    os.makedirs(directory, exist_ok=True)
-    members = plane = None
+    members = Members()
+    plane = ControlPlane(sys.argv[1], int(sys.argv[2]), members)
     try:
-        members = Members(server, port, directory, [QUOTA_FLAG, f"--quorate-reclaim={SHORT_SECONDS}s"])
-        plane = ControlPlane(programs, port + 6, directory, members)
+        roll(members, [f"--quorate-reclaim={SHORT_SECONDS}s"])
         plane.start(members)
-        print(scenario(members, server, plane))
+        print(scenario(members, plane))
     except Failure as failure:
-        sys.exit(f"kubernetes-full: {failure}; see the logs in {directory}")
+        sys.exit(f"kubernetes-full: {failure}; see the logs in {members.directory}")
     finally:
-        if plane:
-            plane.end()
-        for n in range(3 if members else 0):
-            members.kill(n)
+        plane.end()
 
 
 if __name__ == "__main__":

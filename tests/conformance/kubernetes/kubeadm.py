@@ -15,7 +15,7 @@ import urllib.request
 from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-from members import PATIENCE, Failure, until
+from kit import PATIENCE, Exact, Failure, until
 
 ROOT = Path(__file__).resolve().parents[3]
 ADDRESS = "192.0.2.1"
@@ -78,10 +78,10 @@ def check_member(pod: str, programs: Path, directory: Path) -> None:
     program, *flags = re.findall(r"- (.*)", find(r"^  - command:\n((?:    - .*\n)+)", pod))
     log = directory / "member.log"
     with log.open("wb") as output:
-        member = subprocess.Popen([programs / program, *flags], env={}, stdout=output, stderr=output)
+        member = Exact(programs / program, flags, output)
 
     def passes(kind: str) -> bool:
-        if member.poll() is not None:
+        if member.exit_code() is not None:
             raise Failure(f"the member has exited: {log.read_text()}")
         return get(probe_url(pod, kind)) is not None
 
@@ -96,7 +96,6 @@ def check_member(pod: str, programs: Path, directory: Path) -> None:
             "--dial-timeout=60s", "--command-timeout=60s", "put", "key", "value", NO_PROXY="*", no_proxy="*")
     finally:
         member.kill()
-        member.wait()
 
 
 def check_recipe(pod: str, version: str, page: str, programs: Path) -> None:

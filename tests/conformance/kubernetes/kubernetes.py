@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
 """Migrates three members, one at a time, under a running Kubernetes control plane.
 
-  kubernetes.py REFERENCE SERVER KUBERNETES PORT DIRECTORY
+  kit up --members 3 --tls --program REFERENCE/etcd -- kubernetes.py REFERENCE SERVER KUBERNETES PORT
 
 The members start with Go's programs (REFERENCE has `etcd` and `etcdctl`) and switch to those of SERVER; then one
 switches back. Each keeps its data. Meanwhile objects are written, watched and compacted. Every object that the API
 server acknowledged must exist at the end and appear once in every watch, and all members must have the same data.
-KUBERNETES has `kube-apiserver` and `kube-controller-manager`. Ten ports from PORT on are used.
+KUBERNETES has `kube-apiserver` and `kube-controller-manager`. The API server listens on PORT.
 """
 
 import json
@@ -20,7 +20,7 @@ import urllib.error
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from members import Failure, Members, until  # noqa: E402
+from kit import Failure, Members, until  # noqa: E402
 
 TOKEN = "of-no-importance"
 OBJECTS = "/api/v1/namespaces/books/configmaps"
@@ -35,25 +35,24 @@ REQUEST_SECONDS_MAX = 20
 class ControlPlane:
     """An API server that stores its data in `members`, and the controllers for deployments."""
 
-    def __init__(self, programs, port, directory, members):
-        self.programs, self.directory, self.processes = programs, directory, []
+    def __init__(self, programs, port, members):
+        self.programs, self.directory, self.processes = os.path.abspath(programs), members.directory, []
         self.port, self.address = port, f"https://127.0.0.1:{port}"
-        self.context = ssl.create_default_context(cafile=members.certificates.path("ca.crt"))
+        self.context = ssl.create_default_context(cafile=members.ca)
 
     def start(self, members):
-        path = members.certificates.path
         self.write("tokens.csv", f"{TOKEN},admin,admin,system:masters\n")
         self.run("kube-apiserver", [
-            "--etcd-servers=" + ",".join(f"https://{client}" for client in members.clients),
-            f"--etcd-cafile={path('ca.crt')}", f"--etcd-certfile={path('client.crt')}", f"--etcd-keyfile={path('client.key')}",
+            "--etcd-servers=" + ",".join(members.urls),
+            f"--etcd-cafile={members.ca}", f"--etcd-certfile={members.certificate}", f"--etcd-keyfile={members.key}",
             "--etcd-compaction-interval=20s", "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1", f"--secure-port={self.port}",
-            f"--tls-cert-file={path('server.crt')}", f"--tls-private-key-file={path('server.key')}",
+            f"--tls-cert-file={members.certificate}", f"--tls-private-key-file={members.key}",
             "--service-cluster-ip-range=10.0.0.0/24", "--service-account-issuer=https://books.example",
-            f"--service-account-signing-key-file={path('server.key')}", f"--service-account-key-file={path('server.crt')}",
+            f"--service-account-signing-key-file={members.key}", f"--service-account-key-file={members.certificate}",
             f"--token-auth-file={os.path.join(self.directory, 'tokens.csv')}", "--authorization-mode=RBAC",
             "--disable-admission-plugins=ServiceAccount", "--endpoint-reconciler-type=none"])
         until("the API server is ready", lambda: self.get("/readyz", text=True) == "ok")
-        cluster = {"server": self.address, "certificate-authority": path("ca.crt")}
+        cluster = {"server": self.address, "certificate-authority": members.ca}
         self.write("kubeconfig", json.dumps({
             "apiVersion": "v1", "kind": "Config", "current-context": "one",
             "clusters": [{"name": "one", "cluster": cluster}], "users": [{"name": "admin", "user": {"token": TOKEN}}],
@@ -184,7 +183,7 @@ def deploy(plane, replicas):
 
 def exchange(members, n, programs):
     members.stop(n)
-    members.start(n, programs)
+    members.start(n, program=os.path.join(programs, "etcd"))
     until("all members are healthy again", members.are_healthy)
 
 
@@ -223,20 +222,15 @@ def scenario(members, reference, server, plane):
 
 def main():
     reference, server, programs, port = *sys.argv[1:4], int(sys.argv[4])
-    directory = os.path.abspath(sys.argv[5])
-    members = plane = None
+    members = Members(os.path.join(reference, "etcdctl"))
+    plane = ControlPlane(programs, port, members)
     try:
-        members = Members(reference, port, directory)
-        plane = ControlPlane(programs, port + 6, directory, members)
         plane.start(members)
         print(scenario(members, reference, server, plane))
     except Failure as failure:
-        sys.exit(f"kubernetes: {failure}; see the logs in {directory}")
+        sys.exit(f"kubernetes: {failure}; see the logs in {members.directory}")
     finally:
-        if plane:
-            plane.end()
-        for n in range(3 if members else 0):
-            members.kill(n)
+        plane.end()
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 // Command once checks that no put happens twice when clientv3's deadlines run out while the leader is paused.
 //
 // Every put has a key of its own, so a version above 1 is a repeated write. Acknowledged puts must all be there.
+// It runs under `kit up --members 3`.
 package main
 
 import (
@@ -24,20 +25,16 @@ import (
 )
 
 const (
-	members = 3
 	writers = 200
 	// Bounds the run if puts do not time out.
 	pausesMax = 500
 )
 
 var (
-	server   = flag.String("server", "", "the etcd program")
-	dir      = flag.String("dir", "", "directory for data and logs")
-	port     = flag.Int("port", 21600, "the first of seven ports on the loopback address")
 	timeouts = flag.Int64("timeouts", 100_000, "puts that must time out")
-	proxied  = flag.Bool("proxy", false, "write through `etcd grpc-proxy`")
+	proxy    = flag.String("proxy", "", "write through an `etcd grpc-proxy` on this address")
 
-	processes      []*exec.Cmd
+	endpoints      = strings.Split(os.Getenv("ETCDCTL_ENDPOINTS"), ",")
 	sent, timedOut atomic.Int64
 	acknowledged   sync.Map
 )
@@ -49,40 +46,29 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func url(offset int) string { return fmt.Sprintf("http://127.0.0.1:%d", *port+offset) }
-
-func start(name string, args ...string) {
-	command := exec.Command(*server, args...)
-	command.Stderr = must(os.Create(filepath.Join(*dir, name+".log")))
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	processes = append(processes, must(command, command.Start()))
+func kit(action string, member int) {
+	if output, err := exec.Command("kit", action, fmt.Sprint(member)).CombinedOutput(); err != nil {
+		log.Panicf("%v: %s", err, output)
+	}
 }
 
-func startMembers() (endpoints []string) {
-	var cluster []string
-	for n := range members {
-		cluster = append(cluster, fmt.Sprintf("m%d=%s", n, url(members+n)))
-		endpoints = append(endpoints, url(n))
-	}
-	for n := range members {
-		name := fmt.Sprint("m", n)
-		start(name, "--name", name, "--data-dir", filepath.Join(*dir, name), "--log-level=error",
-			"--listen-client-urls", url(n), "--advertise-client-urls", url(n), "--listen-peer-urls", url(members+n),
-			"--initial-advertise-peer-urls", url(members+n), "--initial-cluster", strings.Join(cluster, ","))
-	}
-	return endpoints
+func startProxy() {
+	command := exec.Command("kit", "exact", "--", "grpc-proxy", "start", "--endpoints", strings.Join(endpoints, ","), "--listen-addr", *proxy)
+	command.Stderr = must(os.Create(filepath.Join(os.Getenv("KIT_DIR"), "proxy.log")))
+	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT}
+	must(0, command.Start())
 }
 
 func connect(endpoints ...string) *clientv3.Client {
 	return must(clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop()}))
 }
 
-func leader(ctx context.Context, client *clientv3.Client) *os.Process {
+func leader(ctx context.Context, client *clientv3.Client) int {
 	for {
 		must(client.Get(ctx, "settled"))
-		for n := range members {
-			if status := must(client.Status(ctx, url(n))); status.Leader == status.Header.MemberId {
-				return processes[n].Process
+		for n, endpoint := range endpoints {
+			if status := must(client.Status(ctx, endpoint)); status.Leader == status.Header.MemberId {
+				return n
 			}
 		}
 	}
@@ -119,13 +105,11 @@ func main() {
 	flag.Parse()
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
-	endpoints := startMembers()
 	direct := connect(endpoints...)
 	writer := direct
-	if *proxied {
-		address := strings.TrimPrefix(url(2*members), "http://")
-		start("proxy", "grpc-proxy", "start", "--endpoints", strings.Join(endpoints, ","), "--listen-addr", address)
-		writer = connect(address)
+	if *proxy != "" {
+		startProxy()
+		writer = connect(*proxy)
 	}
 	must(writer.Get(ctx, "ready"))
 	pauses := 0
@@ -136,14 +120,14 @@ func main() {
 			pause *= 3
 		}
 		paused := leader(ctx, direct)
-		must(0, paused.Signal(syscall.SIGSTOP))
+		kit("pause", paused)
 		var group sync.WaitGroup
 		until := time.Now().Add(pause + 100*time.Millisecond)
 		for range writers {
 			group.Go(func() { write(writer, until) })
 		}
 		time.Sleep(pause)
-		must(0, paused.Signal(syscall.SIGCONT))
+		kit("resume", paused)
 		group.Wait()
 	}
 	leader(ctx, direct)

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
 """Runs Patroni with two PostgreSQL servers on a cluster of three members.
 
-  patroni.py PROGRAMS PORT DIRECTORY
+  kit up --members 3 --tls -- patroni.py PORT ETCDCTL
 
 Patroni uses the JSON gateway, with TLS, a client certificate and a password. While members and databases fail, one
-database must be the primary, and no row may be lost. PROGRAMS has `etcd` and `etcdctl`; 20 ports from PORT on are used.
+database must be the primary, and no row may be lost. The databases use four ports from PORT on.
 PostgreSQL refuses to run as root, so under root it runs in a user namespace that maps root to another user.
 """
 
@@ -23,7 +23,7 @@ import psycopg
 import yaml
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
-from members import PATIENCE, Failure, Members, until  # noqa: E402
+from kit import PATIENCE, Failure, Members, until  # noqa: E402
 
 # The time to live of the primary's leader lock.
 LEASE_SECONDS = 30
@@ -39,12 +39,11 @@ SECRET = "of no importance"
 class Database:
     """One PostgreSQL server and the Patroni that runs it."""
 
-    def __init__(self, name, port, directory, members):
+    def __init__(self, name, port, members):
         self.name, self.port = name, port
-        self.directory = os.path.join(directory, name)
+        self.directory = os.path.join(members.directory, name)
         os.makedirs(self.directory)
         self.settings = os.path.join(self.directory, "patroni.yml")
-        path = members.certificates.path
         own = {"authentication": {"superuser": {"username": "postgres", "password": SECRET},
                                   "replication": {"username": "replicator", "password": SECRET}},
                "listen": f"127.0.0.1:{port + 1}", "connect_address": f"127.0.0.1:{port + 1}",
@@ -52,8 +51,8 @@ class Database:
                "pgpass": os.path.join(self.directory, "pgpass"), "use_pg_rewind": True, "remove_data_directory_on_diverged_timelines": True,
                "parameters": {"unix_socket_directories": self.directory, "fsync": "off"},
                "pg_hba": ["host all all 127.0.0.1/32 md5", "host replication replicator 127.0.0.1/32 md5"]}
-        store = {"hosts": members.clients, "protocol": "https", "cacert": path("ca.crt"), "cert": path("client.crt"),
-                 "key": path("client.key"), "username": "patroni", "password": SECRET}
+        store = {"hosts": members.addresses, "protocol": "https", "cacert": members.ca, "cert": members.certificate,
+                 "key": members.key, "username": "patroni", "password": SECRET}
         timing = {"ttl": LEASE_SECONDS, "loop_wait": 2, "retry_timeout": RETRIED_SECONDS, "maximum_lag_on_failover": 1 << 20}
         with open(self.settings, "w", encoding="utf-8") as file:
             yaml.safe_dump({"scope": "books", "name": name, "etcd3": store, "postgresql": own,
@@ -135,7 +134,7 @@ def leaders(members):
     return [n for n, one in enumerate(status) if one["leader"] == one["header"]["member_id"]]
 
 
-def kill_leaders(members: Members, programs: str, primary: Database) -> None:
+def kill_leaders(members: Members, primary: Database) -> None:
     """Kills one leader after another, and restarts each. The primary must keep its role all the time."""
     # A demotion restarts PostgreSQL, so this also reveals one that falls between two checks.
     started = primary.query("SELECT pg_postmaster_start_time()")
@@ -147,13 +146,13 @@ def kill_leaders(members: Members, programs: str, primary: Database) -> None:
             if not primary.is_a("primary"):
                 raise Failure(f"the primary lost its role after kill {kill} of the members' leader")
             time.sleep(0.2)
-        members.start(leader, programs)
+        members.start(leader)
         until("all members are back", lambda: len(members.status("--user", f"root:{SECRET}")) == 3)
     if primary.query("SELECT pg_postmaster_start_time()") != started:
         raise Failure("the primary was restarted while the members' leaders were killed")
 
 
-def scenario(members, programs, one, two):
+def scenario(members, one, two):
     one.start()
     until("the first database leads", lambda: one.is_a("primary"))
     until("it takes a table", lambda: one.does("CREATE TABLE IF NOT EXISTS books (title text PRIMARY KEY)"))
@@ -162,7 +161,7 @@ def scenario(members, programs, one, two):
     one.writes("a")
     until("what was written is on both", lambda: two.has(["a"]))
 
-    kill_leaders(members, programs, one)
+    kill_leaders(members, one)
     one.writes("b")
 
     tool = os.path.join(os.path.dirname(sys.executable), "patronictl")
@@ -180,31 +179,25 @@ def scenario(members, programs, one, two):
     two.start()
     until("the second one follows again, with all", lambda: two.is_a("replica") and two.has([*"abcd"]))
 
-    for n in range(3):
-        members.kill(n)
+    members.kill(0, 1, 2)
     until("nobody leads without the members", lambda: not one.is_a("primary") and not two.is_a("primary"))
-    for n in range(3):
-        members.start(n, programs)
+    members.start(0, 1, 2)
     leads = until("one leads again", lambda: [database for database in (one, two) if database.is_a("primary")])
     leads[0].writes("e")
     until("both have all", lambda: one.has([*"abcde"]) and two.has([*"abcde"]))
 
 
 def main():
-    programs, port, directory = sys.argv[1], int(sys.argv[2]), os.path.abspath(sys.argv[3])
-    members, databases = None, []
+    port, members, databases = int(sys.argv[1]), Members(sys.argv[2]), []
     try:
-        members = Members(programs, port, directory)
         restrict(members)
-        databases = [Database(name, port + 10 + 2 * n, directory, members) for n, name in enumerate(NAMES)]
-        scenario(members, programs, *databases)
+        databases = [Database(name, port + 2 * n, members) for n, name in enumerate(NAMES)]
+        scenario(members, *databases)
     except Failure as failure:
-        sys.exit(f"patroni: {failure}; see the logs in {directory}")
+        sys.exit(f"patroni: {failure}; see the logs in {members.directory}")
     finally:
         for database in databases:
             database.end()
-        for n in range(3 if members else 0):
-            members.kill(n)
     print(f"the primary outlasted {KILLS} kills of the leader, one database led at any time, and nothing was lost")
 
 

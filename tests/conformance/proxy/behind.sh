@@ -1,7 +1,7 @@
 #!/bin/bash
 # Stands in for `etcd`: takes a member's flags, and starts a member behind a gRPC proxy that listens on the client
-# address. QUORATE_MEMBER and QUORATE_PROXY name the two programs, and QUORATE_PROXY_FLAGS are passed to the proxy. The
-# script ends when either program does.
+# address. QUORATE_MEMBER_ETCD and QUORATE_PROXY_ETCD name the two programs, and QUORATE_PROXY_FLAGS are passed to the
+# proxy. The script ends when either program does.
 set -u
 args=()
 while [ $# -gt 0 ]; do
@@ -16,11 +16,11 @@ while [ $# -gt 0 ]; do
     shift
 done
 # If this script is killed, both programs are killed too.
-setpriv --pdeathsig KILL "$QUORATE_MEMBER" "${args[@]}" &
+setpriv --pdeathsig KILL kit exact --program "$QUORATE_MEMBER_ETCD" -- "${args[@]}" &
 member=$!
 # QUORATE_PROXY_FLAGS is split into words on purpose.
 # shellcheck disable=SC2086
-setpriv --pdeathsig KILL "$QUORATE_PROXY" grpc-proxy start --listen-addr "127.0.0.1:$port" --endpoints "127.0.0.1:$((port + 50))" \
+setpriv --pdeathsig KILL "$QUORATE_PROXY_ETCD" grpc-proxy start --listen-addr "127.0.0.1:$port" --endpoints "127.0.0.1:$((port + 50))" \
     --advertise-client-url= ${QUORATE_PROXY_FLAGS:-} &
 proxy=$!
 trap 'kill $proxy $member 2>/dev/null' TERM INT

@@ -1,33 +1,37 @@
 #!/usr/bin/env python3
 """Increments a counter concurrently through three leasing proxies, two of ours and one of Go's, in front of one member.
 
-  owners.py <directory with Go's etcd and etcdctl> <our etcd> <first of five free ports> <directory>
+  kit up -- owners.py <directory with Go's etcd and etcdctl> <our etcd> <first of three free ports>
 
 Every increment is a transaction that compares the value read before. No increment may be lost, and no client may see
 the counter go backwards.
 """
 
+import os
 import random
-import shutil
 import subprocess
 import sys
 import threading
 import time
 
-ORACLE, OURS, PORT, DIRECTORY = sys.argv[1], sys.argv[2], int(sys.argv[3]), sys.argv[4]
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from kit import Exact, Members  # noqa: E402
+
+ORACLE, OURS, PORT = sys.argv[1], sys.argv[2], int(sys.argv[3])
 WORKERS, ROUNDS, READY_SECONDS_MAX = 4, 25, 60
-MEMBER, PEER, PROXIES = PORT, PORT + 1, [PORT + 2, PORT + 3, PORT + 4]
+PROXIES = [PORT, PORT + 1, PORT + 2]
 
 
 def ctl(port, *words, text=None):
-    command = [f"{ORACLE}/etcdctl", "--endpoints", f"127.0.0.1:{port}", *words]
-    done = subprocess.run(command, input=text, capture_output=True, text=True, check=False)
+    variables = os.environ | {"ETCDCTL_ENDPOINTS": f"127.0.0.1:{port}"}
+    done = subprocess.run([f"{ORACLE}/etcdctl", *words], env=variables, input=text, capture_output=True, text=True, check=False)
     return done.stdout.strip(), done.stderr
 
 
-def start(*command):
-    log = open(f"{DIRECTORY}/log", "a", encoding="utf-8")
-    return subprocess.Popen(command, stdout=log, stderr=log)
+def start_proxy(etcd, port, members):
+    with open(f"{members.directory}/proxy-{port}.log", "wb") as log:
+        return Exact(etcd, ["grpc-proxy", "start", f"--listen-addr=127.0.0.1:{port}", f"--endpoints={members.urls[0]}",
+                            "--advertise-client-url=", "--experimental-leasing-prefix=owners/"], log)
 
 
 def wait_for(port):
@@ -53,14 +57,7 @@ def count(steps, errors):
 
 
 def main():
-    shutil.rmtree(f"{DIRECTORY}/data", ignore_errors=True)
-    client, peer = f"http://127.0.0.1:{MEMBER}", f"http://127.0.0.1:{PEER}"
-    programs = [start(f"{ORACLE}/etcd", "--name=m", f"--data-dir={DIRECTORY}/data", f"--listen-client-urls={client}",
-                      f"--advertise-client-urls={client}", f"--listen-peer-urls={peer}",
-                      f"--initial-advertise-peer-urls={peer}", f"--initial-cluster=m={peer}")]
-    for port, etcd in zip(PROXIES, [OURS, OURS, f"{ORACLE}/etcd"]):
-        programs.append(start(etcd, "grpc-proxy", "start", f"--listen-addr=127.0.0.1:{port}", f"--endpoints={client}",
-                              "--advertise-client-url=", "--experimental-leasing-prefix=owners/"))
+    programs = [start_proxy(etcd, port, Members()) for port, etcd in zip(PROXIES, [OURS, OURS, f"{ORACLE}/etcd"])]
     steps, errors = [], []
     try:
         for port in PROXIES:
@@ -74,7 +71,6 @@ def main():
     finally:
         for program in reversed(programs):
             program.kill()
-            program.wait()
     for error in errors:
         print(error)
     print(f"{len(steps)} steps through three owners, which read {values}")

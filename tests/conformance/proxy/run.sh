@@ -31,18 +31,20 @@ while read -r line; do
 done <"$here/lines.txt"
 echo "$lines command lines"
 
-export QUORATE_MEMBER=$oracle QUORATE_PROXY
+export QUORATE_MEMBER_ETCD=$oracle QUORATE_PROXY_ETCD
 cp "$here/watch.txt" "$work/scripts/"
 for name in put range txn compact lease auth maintenance; do
     # Go's proxy crashes on a transaction with an empty operation, so those requests are left out.
     awk -v RS= -v ORS='\n\n' '!/KV\/Txn success \{ (request_txn \{ success \{ \} \} )?\}/' "$scripts/$name.txt" >"$work/scripts/$name.txt"
 done
 run() { "$e2e" --server "$here/behind.sh" --port "$port" --dir "$work/data" "$@" "$work"/scripts/*.txt; }
-QUORATE_PROXY=$oracle
+QUORATE_PROXY_ETCD=$oracle
 run --rewrite >"$work/recorded.log" 2>&1 || { cat "$work/recorded.log"; exit 1; }
-QUORATE_PROXY=$ours
-run || status=1
+QUORATE_PROXY_ETCD=$ours
+run >"$work/compared.log" || status=1
+cat "$work/compared.log"
 if command -v python3 >/dev/null; then
-    python3 "$here/owners.py" "$1" "$ours" "$port" "$work" || status=1
+    kit up --program "$oracle" --port "$port" --dir "$work/owners" -- python3 "$here/owners.py" "$1" "$ours" $((port + 2)) || status=1
 fi
-exit $status
+[ $status = 0 ] || { echo "the proxies differ"; exit 1; }
+echo "$lines command lines and $(awk 'END { print $(NF - 3) }' "$work/compared.log") requests, no difference"

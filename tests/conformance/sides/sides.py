@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs one table of etcdctl commands with several clients against two servers, and compares the output.
 
-  sides.py --reference ETCD --server ETCD --etcdutl ETCDUTL --client NAME=PATH [--client ...] [--port P] [--dir D]
+  kit up -- sides.py --reference ETCD --server ETCD --etcdutl ETCDUTL --client NAME=PATH [--client ...]
 
 Each client's output and exit code on --server must equal those on --reference. IDs, times, sizes and terms are masked,
 and allowed.txt lists the allowed differences. Exit code 1 if anything else differs, or if an allowed difference has
@@ -18,11 +18,12 @@ import signal
 import subprocess
 import sys
 import time
-import urllib.request
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+from kit import Members  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 COMMAND_SECONDS_MAX = 20
-READY_SECONDS_MAX = 60
 SHOWN_MAX = 100
 
 MASKS = [
@@ -49,44 +50,14 @@ STATUS = re.compile(rb'((?:true|false), (?:true|false), )\d+, \d+, \d+(,|$)', re
 TABLE = re.compile(rb'((?:true|false) +\S+ +(?:true|false) +\S+) +\d+ +(\S+) +\d+ +(\S+) +\d+')
 
 
-class Server:
-    def __init__(self, binary, directory, port):
-        self.data = os.path.join(directory, "data")
-        shutil.rmtree(self.data, ignore_errors=True)
-        client, peer = f"http://127.0.0.1:{port}", f"http://127.0.0.1:{port + 1}"
-        self.log = open(os.path.join(directory, "server.log"), "ab")
-        self.process = subprocess.Popen(
-            [binary, "--name", "ctl", "--data-dir", self.data, "--listen-client-urls", client,
-             "--advertise-client-urls", client, "--listen-peer-urls", peer,
-             "--initial-advertise-peer-urls", peer, "--initial-cluster", f"ctl={peer}"],
-            stdin=subprocess.DEVNULL, stdout=self.log, stderr=self.log)
-        begun = time.monotonic()
-        while True:
-            try:
-                with urllib.request.urlopen(client + "/health", timeout=5) as answer:
-                    if b'"true"' in answer.read():
-                        return
-            except OSError:
-                pass
-            if self.process.poll() is not None or time.monotonic() - begun > READY_SECONDS_MAX:
-                self.stop()
-                sys.exit(f"sides: {binary} does not become healthy, see {self.log.name}")
-            time.sleep(0.02)
-
-    def stop(self):
-        self.process.kill()
-        self.process.wait()
-        self.log.close()
-
-
 class Run:
     """Runs one client against one server, and records each command's output."""
 
-    def __init__(self, client, etcdutl, directory, port):
+    def __init__(self, client, etcdutl, directory, address):
         self.scratch = os.path.join(directory, "scratch")
         shutil.rmtree(self.scratch, ignore_errors=True)
         os.makedirs(self.scratch)
-        self.client, self.etcdutl, self.port = client, etcdutl, port
+        self.client, self.etcdutl, self.address = client, etcdutl, address
         self.background = {}
 
     def arguments(self, text):
@@ -95,7 +66,7 @@ class Run:
         if words and words[0] == "$U":
             return [self.etcdutl] + words[1:]
         endpoint = [] if any(word.startswith("--endpoints") for word in words) else [
-            f"--endpoints=127.0.0.1:{self.port}"]
+            f"--endpoints={self.address}"]
         return [self.client] + endpoint + words
 
     def environment(self):
@@ -234,23 +205,19 @@ def main():
     parser.add_argument("--server", required=True)
     parser.add_argument("--etcdutl", required=True)
     parser.add_argument("--client", action="append", required=True)
-    parser.add_argument("--port", type=int, default=21460)
-    parser.add_argument("--dir", default="target/sides")
     options = parser.parse_args()
-    directory = os.path.abspath(options.dir)
-    os.makedirs(directory, exist_ok=True)
+    members = Members()
     table, rules, found = commands(), allowed(), 0
     for client in options.client:
         name, path = client.split("=", 1)
         results = []
         for binary in (options.reference, options.server):
-            server = Server(binary, directory, options.port)
-            run = Run(os.path.abspath(path), os.path.abspath(options.etcdutl), directory, options.port)
+            members.start_afresh(0, binary)
+            run = Run(os.path.abspath(path), os.path.abspath(options.etcdutl), members.directory, members.addresses[0])
             try:
                 results.append([run.command(command) for command in table])
             finally:
                 run.end()
-                server.stop()
         found += compare(name, table, rules, *results)
     for rule in rules:
         if not rule.used:

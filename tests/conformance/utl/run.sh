@@ -2,43 +2,22 @@
 # Compares our etcdutl with Go's. Each runs every line of commands.txt on the same files, and differences in standard
 # output, standard error and exit code are shown. Then both servers start on both tools' results and must respond alike.
 #
-#   run.sh ORACLES OUR_ETCDUTL OUR_ETCD DIRECTORY [first of ten free ports]
+#   kit up -- run.sh ORACLES OUR_ETCDUTL OUR_ETCD
 set -euo pipefail
-oracle=$(realpath "$1") ours=$(realpath "$2") our_etcd=$(realpath "$3") port=${5:-21900}
-mkdir -p "$4"
-work=$(realpath "$4")
+oracle=$(realpath "$1") ours=$(realpath "$2") our_etcd=$(realpath "$3")
+work=$KIT_DIR/work
 here=$(cd "$(dirname "$0")" && pwd)
-client=127.0.0.1:$port peer=http://127.0.0.1:$((port + 1))
-server=
+peer=http://127.0.0.1:$((${ETCDCTL_ENDPOINTS##*:} + 1))
 
-stop() {
-    [ -z "$server" ] || { kill "$server" 2>/dev/null && wait "$server"; } || :
-    server=
-}
-trap stop EXIT
+ask() { "$oracle/etcdctl" "$@"; }
 
-ask() { "$oracle/etcdctl" --endpoints="$client" "$@"; }
-
-# serve ETCD DATA_DIR FLAG...: starts a server and waits until it responds.
-serve() {
-    local tries
-    "$1" --data-dir "$2" --listen-client-urls "http://$client" --advertise-client-urls "http://$client" \
-        --listen-peer-urls "$peer" "${@:3}" >"$work/server.log" 2>&1 &
-    server=$!
-    for ((tries = 100; tries > 0; tries--)); do
-        if ask endpoint health >/dev/null 2>&1; then return; fi
-        kill -0 "$server" 2>/dev/null || break
-        sleep 0.1
-    done
-    echo "$1 does not serve $2:"
-    tail -n 5 "$work/server.log"
-    return 1
-}
+# serve ETCD DATA_DIR OPTION...: starts the member on that directory.
+serve() { kit start 0 --program "$1" --flag "--data-dir=$2" "${@:3}"; }
 
 # fill ETCD DATA_DIR: creates a member with some history, and stops it after its first disk snapshot.
 fill() {
     local n
-    serve "$1" "$2" --name m --initial-advertise-peer-urls "$peer" --initial-cluster "m=$peer" --snapshot-count 20
+    serve "$1" "$2" --flag --snapshot-count=20
     {
         for n in $(seq 30); do ask put "key$n" "value $n"; done
         ask role add reader && ask role grant-permission reader readwrite a z && ask user add u:p && ask user grant-role u reader
@@ -48,7 +27,7 @@ fill() {
         until ask endpoint status -w json | grep -q '"storageVersion":"3.[67]' || [ "$1" != "$oracle/etcd" ]; do sleep 0.2; done
     } >/dev/null
     [ -z "${3:-}" ] || ask snapshot save "$3" >/dev/null 2>&1
-    stop
+    kit stop 0
     # Make the preallocated log files sparse, so that copying them is quick.
     fallocate --dig-holes "$2"/member/wal/*.wal
 }
@@ -106,22 +85,23 @@ run_table() {
 answers() {
     rm -rf "$work/served"
     cp -a --sparse=always "$2" "$work/served"
-    serve "$1" "$work/served" --name m || return 0
+    serve "$1" "$work/served"
     ask member list
     ask get '' --prefix -w fields | grep -v -e RaftTerm
     ask endpoint hashkv -w json | sed -E 's/"raft_term":[0-9]+//'
     ask put after restore
-    stop
+    kit stop 0
 }
 
+kit kill 0
 rm -rf "$work"
 mkdir -p "$work/files"
 prepare "$work/files"
 run_table "$oracle/etcdutl" "$work/go"
 run_table "$ours" "$work/ours"
-status=0
+status=0 lines=$(grep -c '^\$ ' "$work/go") results=0
 if diff -U 6 --label go --label ours "$work/go" "$work/ours"; then
-    echo "$(grep -c '^\$ ' "$work/go") command lines, no difference"
+    echo "$lines command lines, no difference"
 else
     status=1
 fi
@@ -145,9 +125,10 @@ served() {
             fi
         done
     done
-    echo "$name: $(grep -c '"Key"' "$work/first") keys, $(tail -n 2 "$work/first" | head -n 1)"
+    results=$((results + 1))
+    echo "$name: $(grep -c '"Key"' "$work/first") keys"
 }
-alone=(--name m --initial-cluster "m=$peer" --initial-advertise-peer-urls "$peer" --data-dir made)
+alone=(--name m0 --initial-cluster "m0=$peer" --initial-advertise-peer-urls "$peer" --data-dir made)
 etcds="$oracle/etcd $our_etcd"
 made=made served restored snapshot restore saved.db "${alone[@]}"
 made=made served bumped snapshot restore saved.db "${alone[@]}" --bump-revision 1000 --mark-compacted
@@ -159,4 +140,5 @@ if [ -d "$work/files/data35" ]; then
     "$ours" migrate --data-dir "$work/files/data35" --target-version 3.6 2>/dev/null
     made=data35 served "migrated back to 3.5" migrate --data-dir data35 --target-version 3.5
 fi
-exit $status
+[ $status = 0 ] || { echo "the two etcdutl programs differ"; exit 1; }
+echo "$lines command lines, no difference; the results of $results restores, defragmentations and migrations are served alike"
