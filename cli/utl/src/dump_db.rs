@@ -19,8 +19,8 @@ use crate::text::Schema;
 fn open(run: &Invocation) -> Result<(PathBuf, ReadTx), Failure> {
     let given = files::argument(&run.args[0]);
     let path = if run.args[0].ends_with(b"db") { given } else { files::backend(&given) };
-    let root = files::read(&path, files::timeout(&run.flags))?;
-    Ok((path, root))
+    let read_tx = files::read(&path, files::timeout(&run.flags))?;
+    Ok((path, read_tx))
 }
 
 pub fn buckets(run: &Invocation) -> Outcome {
@@ -29,21 +29,21 @@ pub fn buckets(run: &Invocation) -> Outcome {
 }
 
 pub fn hash(run: &Invocation) -> Outcome {
-    let (path, root) = open(run)?;
-    let hash = backend::hash(&root, HashScope::Comparable).map_err(exit::with(exit::ERROR))?;
+    let (path, read_tx) = open(run)?;
+    let hash = backend::hash(&read_tx, HashScope::Comparable).map_err(exit::with(exit::ERROR))?;
     write_line(&format!("db path: {}\nHash: {hash}", path.display()))
 }
 
 pub fn bucket(run: &Invocation) -> Outcome {
-    let (_, root) = open(run)?;
+    let (_, read_tx) = open(run)?;
     let name = run.args[1].as_slice();
-    if !root.buckets().map_err(exit::with(exit::ERROR))?.iter().any(|bucket| bucket == name) {
+    if !read_tx.buckets().map_err(exit::with(exit::ERROR))?.iter().any(|bucket| bucket == name) {
         let text = format!("got nil bucket for {}", String::from_utf8_lossy(name));
         return Err(Failure::new(exit::ERROR, text));
     }
     let known = Bucket::ALL.into_iter().find(|bucket| run.flags.bool("decode") && bucket.name() == name);
     let schema = Schema::new();
-    let mut rows = root.cursor(name).map_err(exit::with(exit::ERROR))?;
+    let mut rows = read_tx.cursor(name).map_err(exit::with(exit::ERROR))?;
     rows.seek_end().map_err(exit::with(exit::ERROR))?;
     let mut left = match run.flags.uint("limit") {
         0 => u64::MAX,

@@ -22,10 +22,10 @@ pub fn run(run: &Invocation) -> Outcome {
 
 fn hash(run: &Invocation) -> Result<HashKv, exit::Failure> {
     let fault = exit::with::<mvcc::Error>;
-    let root = files::read(&files::argument(&run.args[0]), files::timeout(&run.flags))?;
-    let mut buffer = Buffer::new(root);
-    let rows = Indexer::read(buffer.root()).map_err(fault(exit::ERROR))?;
-    let restored = Mvcc::restore(buffer.root(), rows).map_err(fault(exit::ERROR))?;
+    let read_tx = files::read(&files::argument(&run.args[0]), files::timeout(&run.flags))?;
+    let mut buffer = Buffer::new(read_tx);
+    let rows = Indexer::read(buffer.read_tx()).map_err(fault(exit::ERROR))?;
+    let restored = Mvcc::restore(buffer.read_tx(), rows).map_err(fault(exit::ERROR))?;
     let mut mvcc = restored.mvcc;
     if let Some(revision) = restored.resume_compaction {
         // Apply a scheduled compaction in memory, because a member would resume it at startup.

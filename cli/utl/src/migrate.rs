@@ -25,8 +25,8 @@ pub fn run(run: &Invocation) -> Outcome {
     files::must_exist(&path)?;
     let open = || Committer::open(Arc::new(RealDisk), &path, bolt::Options::default());
     let mut backend = files::open(files::timeout(&run.flags), open)?;
-    let root = backend.reader();
-    let Some(current) = current(&root).map_err(exit::with(exit::ERROR))? else {
+    let read_tx = backend.reader();
+    let Some(current) = current(&read_tx).map_err(exit::with(exit::ERROR))? else {
         log::error!(
             "failed to detect storage version. Please make sure you are using data dir from etcd v3.5 and older"
         );
@@ -86,10 +86,10 @@ fn target(text: &str) -> Result<Version, String> {
 
 /// Detects the database's storage version. Returns `None` if the database is older than etcd 3.5, or is from a 3.5
 /// member that has not taken a raft snapshot yet.
-fn current(root: &ReadTx) -> Result<Option<Version>, String> {
-    let row = root.get(Bucket::Meta.name(), meta::STORAGE_VERSION).map_err(|error| error.to_string())?;
+fn current(read_tx: &ReadTx) -> Result<Option<Version>, String> {
+    let row = read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION).map_err(|error| error.to_string())?;
     let row = row.map(|row| Version::parse(&String::from_utf8_lossy(&row))).transpose()?;
-    let term = meta::number(root, meta::TERM).map_err(|error| error.to_string())?;
+    let term = meta::number(read_tx, meta::TERM).map_err(|error| error.to_string())?;
     Ok(detect_storage(row, term))
 }
 

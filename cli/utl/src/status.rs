@@ -33,8 +33,8 @@ pub fn run(run: &Invocation) -> Outcome {
         Err(locked @ bolt::Error::Locked(_)) => Err(locked),
         opened => Ok(opened),
     })?;
-    let root = opened.map_err(unreadable)?;
-    let problems = root.check().map_err(unreadable)?;
+    let read_tx = opened.map_err(unreadable)?;
+    let problems = read_tx.check().map_err(unreadable)?;
     let wrong_checksum = check_trailer(&path).map_err(exit::with(exit::ERROR))?;
     if !problems.is_empty() {
         let (count, list) = (problems.len(), problems.join("\n"));
@@ -45,7 +45,7 @@ pub fn run(run: &Invocation) -> Outcome {
     if let Some(reason) = wrong_checksum {
         return Err(Failure::new(exit::ERROR, damaged(&reason)));
     }
-    show(format, &summary(&root).map_err(unreadable)?)
+    show(format, &summary(&read_tx).map_err(unreadable)?)
 }
 
 /// Returns what is wrong with the checksum at the end of the file, or `None` if it is correct or entirely absent.
@@ -75,12 +75,12 @@ fn unreadable(error: bolt::Error) -> Failure {
     }
 }
 
-/// Computes the values to print. `root` is a read transaction on the database.
-fn summary(root: &ReadTx) -> backend::Result<[Item; 5]> {
-    let hash = backend::hash(root, HashScope::Everything)?;
-    let (revision, keys) = keys(root)?;
-    let size = root.size();
-    let version = root.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.unwrap_or_default();
+/// Computes the values to print. `read_tx` is a read transaction on the database.
+fn summary(read_tx: &ReadTx) -> backend::Result<[Item; 5]> {
+    let hash = backend::hash(read_tx, HashScope::Everything)?;
+    let (revision, keys) = keys(read_tx)?;
+    let size = read_tx.size();
+    let version = read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.unwrap_or_default();
     let version = String::from_utf8_lossy(&version).into_owned();
     Ok([
         Item { cell: format!("{hash:x}"), ..Item::number("hash", "Hash", "hash", i64::from(hash)) },
@@ -98,10 +98,10 @@ fn summary(root: &ReadTx) -> backend::Result<[Item; 5]> {
 }
 
 /// Returns the latest revision and the number of live keys. Holds all live keys in memory while counting.
-fn keys(root: &ReadTx) -> backend::Result<(i64, usize)> {
+fn keys(read_tx: &ReadTx) -> backend::Result<(i64, usize)> {
     let mut revision = 0;
     let mut live: HashSet<Box<[u8]>> = HashSet::new();
-    let mut rows = root.cursor(Bucket::Key.name())?;
+    let mut rows = read_tx.cursor(Bucket::Key.name())?;
     while let Some((row, value)) = rows.next()? {
         let row = RowKey::read(&row)?;
         let key = KeyValueRef::decode(&value)?.key;

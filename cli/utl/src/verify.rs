@@ -17,8 +17,8 @@ const ENABLING_VALUES: [&str; 2] = ["all", "storage_wal"];
 
 pub fn run(run: &Invocation) -> Outcome {
     let data_dir = files::argument(&run.args[0]);
-    let root = files::read(&files::backend(&data_dir), files::timeout(&run.flags))?;
-    report(&data_dir, check(&root, &files::wal(&data_dir), run.flags.bool("exact")))
+    let read_tx = files::read(&files::backend(&data_dir), files::timeout(&run.flags))?;
+    report(&data_dir, check(&read_tx, &files::wal(&data_dir), run.flags.bool("exact")))
 }
 
 /// Checks a newly restored directory if `ETCD_VERIFY` enables the check.
@@ -28,8 +28,8 @@ pub fn restored(data_dir: &Path, wal_dir: &Path) -> Outcome {
         return Ok(());
     }
     log::info!("data-dir":% = data_dir.display(); "verification of persisted state");
-    let root = files::read(&files::backend(data_dir), None)?;
-    report(data_dir, check(&root, wal_dir, true))
+    let read_tx = files::read(&files::backend(data_dir), None)?;
+    report(data_dir, check(&read_tx, wal_dir, true))
 }
 
 fn report(data_dir: &Path, found: Result<(), String>) -> Outcome {
@@ -43,16 +43,16 @@ fn report(data_dir: &Path, found: Result<(), String>) -> Outcome {
     found.map_err(exit::with(exit::ERROR))
 }
 
-/// Checks the database (`root`) against the WAL. The database's consistent index and term must not exceed the WAL's
+/// Checks the database (`read_tx`) against the WAL. The database's consistent index and term must not exceed the WAL's
 /// commit index and term; with `exact`, they must be equal. The consistent index must also be at least the index of the
 /// last snapshot.
-fn check(root: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> {
+fn check(read_tx: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> {
     let text = |error: &dyn std::error::Error| error.to_string();
     let snapshots = Wal::valid_snapshots(&RealDisk, wal).map_err(|error| text(&error))?;
     let snapshot = snapshots.last().cloned().unwrap_or_default();
     let state = Wal::read(&RealDisk, wal, &snapshot).map_err(|error| text(&error))?.hard_state;
-    let index = meta::number(root, meta::CONSISTENT_INDEX).map_err(|error| text(&error))?;
-    let term = meta::number(root, meta::TERM).map_err(|error| text(&error))?;
+    let index = meta::number(read_tx, meta::CONSISTENT_INDEX).map_err(|error| text(&error))?;
+    let term = meta::number(read_tx, meta::TERM).map_err(|error| text(&error))?;
     for (name, stored, logged, log_name) in [
         ("backend.ConsistentIndex", index, state.commit(), "WAL.HardState.commit"),
         ("backend.Term", term, state.term(), "WAL.HardState.term"),

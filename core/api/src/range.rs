@@ -450,8 +450,8 @@ mod tests {
     fn a_stream_is_work_while_its_client_has_room() {
         let disk = Arc::new(SimDisk::new());
         let committer = backend::Committer::open(disk, Path::new("db"), bolt::Options::default());
-        let root = committer.expect("a new file").reader();
-        let mut state = state::State::open(root, state::Options::default()).expect("an empty state");
+        let read_tx = committer.expect("a new file").reader();
+        let mut state = state::State::open(read_tx, state::Options::default()).expect("an empty state");
         let (mut ranges, mut backlogs) = (Ranges::default(), Backlogs::new(1000, KeyedHash::default()));
         assert!(!ranges.has_work());
         let id = CallId { connection: 1, stream: 1 };

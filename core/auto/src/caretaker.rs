@@ -365,7 +365,7 @@ impl Caretaker {
 
 /// Refuses a future voter whose quota cannot hold the database.
 fn check_quota(quota_bytes: Option<u64>, local: &Member) -> Result<(), String> {
-    state::space::check_new_quota(quota_bytes, local.state().root().size(), local.settings().quota_bytes)
+    state::space::check_new_quota(quota_bytes, local.state().read_tx().size(), local.settings().quota_bytes)
 }
 
 fn list_members(member: &Member) -> Vec<peer::Member> {

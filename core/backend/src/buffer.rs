@@ -16,7 +16,7 @@ use std::collections::VecDeque;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
 
-/// Uncommitted changes on top of the *root*, a read transaction of the last commit. The state machine owns the buffer,
+/// Uncommitted changes on top of a read transaction of the last commit. The state machine owns the buffer,
 /// and reads and writes the backend only through it.
 ///
 /// Rows of the `key` bucket stay readable here until they are committed. The other buckets are write-only here, because
@@ -24,7 +24,7 @@ pub struct Ticket(u64);
 #[derive(Debug)]
 pub struct Buffer {
     /// A read transaction of the last commit.
-    root: ReadTx,
+    read_tx: ReadTx,
     /// The batch that takes new changes.
     open: Batch,
     /// For each `meta` key, the position of its last put in `open.ops`. A further put of the key overwrites that op, so
@@ -38,9 +38,9 @@ pub struct Buffer {
 }
 
 impl Buffer {
-    pub fn new(root: ReadTx) -> Buffer {
+    pub fn new(read_tx: ReadTx) -> Buffer {
         Buffer {
-            root,
+            read_tx,
             open: Batch::default(),
             meta_ops: Vec::new(),
             rows: Rows::default(),
@@ -81,11 +81,11 @@ impl Buffer {
         self.open.rewrites.extend(places);
     }
 
-    /// A row of the `key` bucket: from memory if it is not committed yet, else from the root.
+    /// A row of the `key` bucket: from memory if it is not committed yet, else from the file.
     pub fn row(&self, at: RowKey) -> Result<Option<Bytes>> {
         match self.rows.get(at) {
             Some(value) => Ok(Some(value.clone())),
-            None => self.root.get(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES])),
+            None => self.read_tx.get(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES])),
         }
     }
 
@@ -93,7 +93,7 @@ impl Buffer {
     pub fn row_in_memory(&self, at: RowKey) -> Option<Option<Bytes>> {
         match self.rows.get(at) {
             Some(value) => Some(Some(value.clone())),
-            None => self.root.get_in_memory(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES])),
+            None => self.read_tx.get_in_memory(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES])),
         }
     }
 
@@ -102,7 +102,7 @@ impl Buffer {
         match self.rows.get(at) {
             Some(value) => Some(value.clone()),
             None => {
-                self.root.get_without_waiting(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]))?
+                self.read_tx.get_without_waiting(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]))?
             }
         }
     }
@@ -149,32 +149,32 @@ impl Buffer {
         Some(Batch { rows, ..std::mem::take(&mut self.open) })
     }
 
-    /// Records that the oldest sealed batch was committed, with `root` as the result.
-    pub fn committed(&mut self, root: ReadTx) {
+    /// Records that the oldest sealed batch was committed, with `read_tx` as the result.
+    pub fn committed(&mut self, read_tx: ReadTx) {
         let segments = self.sealed.pop_front().expect("every commit is of a sealed batch");
         self.rows.drop_front(segments);
         self.committed_batches += 1;
-        self.root = root;
+        self.read_tx = read_tx;
     }
 
-    /// Switches to the root of the defragmented file, which has the same contents as the current root.
-    pub fn defragmented(&mut self, root: ReadTx) {
-        self.root = root;
+    /// Switches to a read transaction of the defragmented file, which has the same contents as the current one.
+    pub fn defragmented(&mut self, read_tx: ReadTx) {
+        self.read_tx = read_tx;
     }
 
     /// A read transaction of the last commit. It does not see the buffered changes.
-    pub fn root(&self) -> &ReadTx {
-        &self.root
+    pub fn read_tx(&self) -> &ReadTx {
+        &self.read_tx
     }
 
     /// An immutable view for reader threads: the last commit, plus the uncommitted rows of the `key` bucket.
     pub fn view(&mut self) -> View {
-        View::new(self.root.clone(), self.rows.segments())
+        View::new(self.read_tx.clone(), self.rows.segments())
     }
 
     /// A view of the last commit alone.
     pub fn committed_view(&self) -> View {
-        View::new(self.root.clone(), Default::default())
+        View::new(self.read_tx.clone(), Default::default())
     }
 
     fn put_meta(&mut self, key: Bytes, value: Bytes) {

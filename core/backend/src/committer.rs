@@ -62,7 +62,7 @@ impl Committer {
     }
 
     /// Number of commits that can still be read: the newest, and each older commit that a read transaction holds.
-    pub fn open_roots(&mut self) -> usize {
+    pub fn open_commits(&mut self) -> usize {
         self.store.open_txids().len()
     }
 

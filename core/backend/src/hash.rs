@@ -16,12 +16,12 @@ pub enum HashScope {
 }
 
 /// Hashes the committed contents only. Reads the whole file, so call it on a reader thread.
-pub fn hash(root: &ReadTx, scope: HashScope) -> Result<u32> {
+pub fn hash(read_tx: &ReadTx, scope: HashScope) -> Result<u32> {
     let mut hash = 0;
-    for bucket in root.buckets()? {
+    for bucket in read_tx.buckets()? {
         hash = crc32c_append(hash, &bucket);
         let skips = scope == HashScope::Comparable && bucket == Bucket::Meta.name();
-        let mut cursor = root.cursor(&bucket)?;
+        let mut cursor = read_tx.cursor(&bucket)?;
         while let Some((key, value)) = cursor.next()? {
             if skips && [meta::CONSISTENT_INDEX, meta::TERM, meta::STORAGE_VERSION].contains(&&key[..]) {
                 continue;

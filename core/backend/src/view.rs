@@ -11,14 +11,14 @@ use bytes::Bytes;
 #[derive(Clone, Debug)]
 pub struct View {
     /// A read transaction of the last commit before the view was taken.
-    pub root: ReadTx,
-    /// `key` rows not in `root`, ascending.
+    pub read_tx: ReadTx,
+    /// `key` rows not in `read_tx`, ascending.
     segments: Vec<Segment>,
 }
 
 impl View {
-    pub(crate) fn new(root: ReadTx, segments: Vec<Segment>) -> View {
-        View { root, segments }
+    pub(crate) fn new(read_tx: ReadTx, segments: Vec<Segment>) -> View {
+        View { read_tx, segments }
     }
 
     /// One row of the `key` bucket.
@@ -26,16 +26,16 @@ impl View {
         if let Some(value) = rows::find(&self.segments, at) {
             return Ok(Some(value.clone()));
         }
-        self.root.get(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]))
+        self.read_tx.get(Bucket::Key.name(), at.encode(&mut [0; TOMBSTONE_BYTES]))
     }
 
     /// A cursor over the `key` bucket from revision (`main`, `sub`) upwards: committed rows, then uncommitted ones.
     pub fn rows(&self, main: i64, sub: i64) -> Result<RowCursor> {
         let from = RowKey { main, sub, tombstone: false };
-        let mut root = self.root.cursor(Bucket::Key.name())?;
-        root.seek(from.encode(&mut [0; TOMBSTONE_BYTES]))?;
+        let mut committed = self.read_tx.cursor(Bucket::Key.name())?;
+        committed.seek(from.encode(&mut [0; TOMBSTONE_BYTES]))?;
         let (segment, index) = rows::lower_bound(&self.segments, from);
-        Ok(RowCursor { root: Some(root), segments: self.segments.clone(), segment, index })
+        Ok(RowCursor { committed: Some(committed), segments: self.segments.clone(), segment, index })
     }
 }
 
@@ -43,7 +43,7 @@ impl View {
 #[derive(Debug)]
 pub struct RowCursor {
     /// The cursor over the committed rows; `None` once they are exhausted.
-    root: Option<bolt::Cursor>,
+    committed: Option<bolt::Cursor>,
     segments: Vec<Segment>,
     segment: usize,
     index: usize,
@@ -53,11 +53,11 @@ impl RowCursor {
     /// The next row, or `None` at the end.
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<(RowKey, Bytes)>> {
-        if let Some(root) = &mut self.root {
-            if let Some((key, value)) = root.next()? {
+        if let Some(committed) = &mut self.committed {
+            if let Some((key, value)) = committed.next()? {
                 return Ok(Some((RowKey::read(&key)?, value)));
             }
-            self.root = None;
+            self.committed = None;
         }
         while let Some(segment) = self.segments.get(self.segment) {
             if let Some(row) = segment.get(self.index) {

@@ -106,14 +106,14 @@ fn a_meta_key_is_written_once_per_batch() {
     let last = Op::Put { bucket: Bucket::Meta, key: Bytes::from_static(meta::TERM), value: index(3) };
     assert_eq!(batch.ops[3], last);
     buffer.committed(committer.commit(&batch).unwrap());
-    assert_eq!(meta::number(buffer.root(), meta::CONSISTENT_INDEX).unwrap(), 5);
-    assert_eq!(meta::number(buffer.root(), meta::TERM).unwrap(), 3);
-    assert_eq!(meta::compaction_mark(buffer.root(), meta::FINISHED_COMPACT).unwrap(), None);
+    assert_eq!(meta::number(buffer.read_tx(), meta::CONSISTENT_INDEX).unwrap(), 5);
+    assert_eq!(meta::number(buffer.read_tx(), meta::TERM).unwrap(), 3);
+    assert_eq!(meta::compaction_mark(buffer.read_tx(), meta::FINISHED_COMPACT).unwrap(), None);
     meta::put_compaction_mark(&mut buffer, meta::FINISHED_COMPACT, 7);
     let batch = buffer.seal().unwrap();
     buffer.committed(committer.commit(&batch).unwrap());
-    assert_eq!(meta::compaction_mark(buffer.root(), meta::FINISHED_COMPACT).unwrap(), Some(7));
-    assert!(meta::number(buffer.root(), meta::FINISHED_COMPACT).is_err());
+    assert_eq!(meta::compaction_mark(buffer.read_tx(), meta::FINISHED_COMPACT).unwrap(), Some(7));
+    assert!(meta::number(buffer.read_tx(), meta::FINISHED_COMPACT).is_err());
 }
 
 #[test]
@@ -135,9 +135,9 @@ fn defragmentation_keeps_all_buckets_and_rows() {
     }
     let batch = buffer.seal().unwrap();
     buffer.committed(committer.commit(&batch).unwrap());
-    let before = backend::hash(buffer.root(), backend::HashScope::Everything).unwrap();
+    let before = backend::hash(buffer.read_tx(), backend::HashScope::Everything).unwrap();
     buffer.defragmented(committer.defragment().unwrap().unwrap());
-    assert_eq!(backend::hash(buffer.root(), backend::HashScope::Everything).unwrap(), before);
+    assert_eq!(backend::hash(buffer.read_tx(), backend::HashScope::Everything).unwrap(), before);
     assert_eq!(
         mains(&buffer.view(), 0),
         (1..=BATCH_CHANGES_MAX as i64).filter(|m| m % 5 == 0).collect::<Vec<_>>()

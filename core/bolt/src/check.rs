@@ -4,10 +4,10 @@
 
 use crate::{
     Error, Result,
+    commit::{Commit, DEPTH_MAX},
     file::Keep,
     meta::NO_FREELIST,
     page::{BucketRoot, BucketValue, Header, PAGE_HEADER, Page},
-    root::{DEPTH_MAX, Root},
     scan::Used,
 };
 
@@ -15,22 +15,22 @@ use crate::{
 pub const PROBLEMS_MAX: usize = 1000;
 
 /// Returns one line per problem found. Fails only if the file cannot be read.
-pub fn check(root: &Root) -> Result<Vec<String>> {
-    let mut check = Check { root, used: Used::new(root.meta.high_water), problems: Vec::new() };
+pub fn check(commit: &Commit) -> Result<Vec<String>> {
+    let mut check = Check { commit, used: Used::new(commit.meta.high_water), problems: Vec::new() };
     check.mark(0, 2);
-    if root.meta.freelist != NO_FREELIST {
-        check.freelist(root.meta.freelist)?;
+    if commit.meta.freelist != NO_FREELIST {
+        check.freelist(commit.meta.freelist)?;
     }
-    check.tree(root.meta.root, None, None, 0)?;
+    check.tree(commit.meta.root, None, None, 0)?;
     let unreached = check.used.unmarked();
-    if let Some(free) = root.free_pages.filter(|free| check.problems.is_empty() && *free != unreached) {
+    if let Some(free) = commit.free_pages.filter(|free| check.problems.is_empty() && *free != unreached) {
         check.report(format!("{unreached} pages are unreachable, but {free} are known as free"));
     }
     Ok(check.problems)
 }
 
 struct Check<'a> {
-    root: &'a Root,
+    commit: &'a Commit,
     used: Used,
     problems: Vec<String>,
 }
@@ -55,16 +55,16 @@ impl Check<'_> {
 
     fn freelist(&mut self, id: u64) -> Result<()> {
         let mut head = [0; PAGE_HEADER];
-        self.root.file.read_exact(&mut head, id, 0)?;
+        self.commit.file.read_exact(&mut head, id, 0)?;
         self.mark(id, Header::decode(&head).pages());
         Ok(())
     }
 
     /// Reads and marks a page. Reports a problem and returns `None` if the page is unusable.
     fn page(&mut self, id: u64) -> Result<Option<Page>> {
-        match self.root.file.page(id, &self.root.meta, Keep::No) {
+        match self.commit.file.page(id, &self.commit.meta, Keep::No) {
             Ok(page) => {
-                let pages = (page.bytes().len() / self.root.meta.page_size) as u64;
+                let pages = (page.bytes().len() / self.commit.meta.page_size) as u64;
                 Ok(self.mark(id, pages).then_some(page))
             }
             Err(Error::Io(error)) => Err(error.into()),

@@ -7,10 +7,10 @@ mod spill;
 use self::node::{Branch, Child, Item, Leaf, Node, Sources};
 use crate::{
     Error, Result,
+    commit::Commit,
     file::{LARGE_BYTES, corrupt},
     freelist::Extent,
     page::{KEY_MAX, Page, VALUE_MAX},
-    root::Root,
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -26,9 +26,9 @@ pub const KEYS_PER_PAGE_MIN: usize = 2;
 #[derive(Debug)]
 pub struct Edit {
     /// The last committed state, from which the transaction starts.
-    pub base: Arc<Root>,
+    pub base: Arc<Commit>,
     pub sources: Sources,
-    /// Pages of the base root that the transaction replaces.
+    /// Pages of the base commit that the transaction replaces.
     pub freed: Vec<Extent>,
     /// Number of the replaced pages that lack a checksum.
     pub freed_unchecked: u64,
@@ -49,7 +49,7 @@ pub enum Opened<'a> {
 }
 
 impl Edit {
-    pub fn new(base: Arc<Root>) -> Edit {
+    pub fn new(base: Arc<Commit>) -> Edit {
         Edit { base, sources: Sources::default(), freed: Vec::new(), freed_unchecked: 0 }
     }
 

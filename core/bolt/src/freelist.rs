@@ -1,11 +1,11 @@
-//! The freelist: pages that are free, and freed pages that are *blocked* because an open root may still reach them. A
-//! root is the tree as of one commit, and it is open while a reader or the store holds it.
+//! The freelist: pages that are free, and freed pages that are *blocked* because an open commit may still reach them. A
+//! commit is open while a reader or the store holds it.
 //!
-//! A page allocated by transaction A and freed by transaction T is visible to the roots of transactions A..T (excluding
-//! T). The page is reusable once none of those roots is open, even if an older root is still open.
+//! A page allocated by transaction A and freed by transaction T is visible to the commits of transactions A..T (excluding
+//! T). The page is reusable once none of those commits is open, even if an older commit is still open.
 //!
 //! Invariants: free extents (runs of consecutive pages) neither overlap nor touch; a blocked page is listed under
-//! exactly one of the open roots that may reach it.
+//! exactly one of the open commits that may reach it.
 
 use rustc_hash::FxHashMap;
 use std::collections::{BTreeMap, BTreeSet};
@@ -35,25 +35,25 @@ pub struct FreePages {
     extents: BTreeMap<u64, u64>,
     /// The free extents as (length, start), for best-fit allocation.
     by_len: BTreeSet<(u64, u64)>,
-    /// Freed extents that cannot be reused yet. The map's key is the transaction ID of the open root that blocks them.
+    /// Freed extents that cannot be reused yet. The map's key is the transaction ID of the open commit that blocks them.
     blocked: BTreeMap<u64, Vec<Blocked>>,
     /// Number of pages in `extents`.
     free: u64,
     /// Number of pages in `blocked`.
     waiting: u64,
-    /// Maps the first page of an allocation to its transaction ID; kept only while an older root is open.
+    /// Maps the first page of an allocation to its transaction ID; kept only while an older commit is open.
     allocated_by: FxHashMap<u64, u64>,
     /// The highest transaction ID that was recorded in `allocated_by`.
     newest_allocation: u64,
 }
 
 impl FreePages {
-    /// Number of free pages, including those that an open root still blocks.
+    /// Number of free pages, including those that an open commit still blocks.
     pub fn count(&self) -> u64 {
         self.free + self.waiting
     }
 
-    /// Adds pages that no root reaches.
+    /// Adds pages that no commit reaches.
     pub fn insert(&mut self, extent: Extent) {
         let Extent { mut start, mut len } = extent;
         self.free += len;
@@ -101,9 +101,9 @@ impl FreePages {
     }
 
     /// Records that transaction `txid` allocated the pages that begin at `start`. `open` lists the transaction IDs of
-    /// the open roots, ascending.
+    /// the open commits, ascending.
     pub fn allocated(&mut self, start: u64, txid: u64, open: &[u64]) {
-        // The record is useful only while a reader holds a root older than the last committed root.
+        // The record is useful only while a reader holds a commit older than the last one.
         let matters = open.first().is_some_and(|oldest| oldest + 1 < txid);
         if matters && self.allocated_by.len() < TRACKED_ALLOCATIONS_MAX {
             self.allocated_by.insert(start, txid);
@@ -115,7 +115,7 @@ impl FreePages {
     }
 
     /// Takes the extents that the committed transaction `txid` has freed. Each becomes free at once, or is blocked if
-    /// an open root may reach it. `open` lists the transaction IDs of the earlier open roots, ascending.
+    /// an open commit may reach it. `open` lists the transaction IDs of the earlier open commits, ascending.
     pub fn release(&mut self, freed: impl IntoIterator<Item = Extent>, txid: u64, open: &[u64]) {
         for extent in freed {
             let allocated_txid = self.allocated_by.remove(&extent.start).unwrap_or(0);
@@ -123,7 +123,7 @@ impl FreePages {
         }
     }
 
-    /// Re-examines the extents whose blocking root is no longer in `open`. Each becomes free, unless another open root
+    /// Re-examines the extents whose blocking commit is no longer in `open`. Each becomes free, unless another open commit
     /// may reach it.
     pub fn unblock(&mut self, open: &[u64]) {
         let closed: Vec<u64> =
@@ -140,7 +140,7 @@ impl FreePages {
     }
 
     fn free_or_block(&mut self, blocked: Blocked, open: &[u64]) {
-        // Block on the oldest root that may reach the extent. That root probably stays open longest, so the extent is
+        // Block on the oldest commit that may reach the extent. That commit probably stays open longest, so the extent is
         // re-examined least often.
         let at = open.partition_point(|txid| *txid < blocked.allocated_txid);
         match open.get(at) {
@@ -191,9 +191,9 @@ mod tests {
         free.insert(extent(12, 1));
     }
 
-    /// Root 3 stays open and blocks the pages it reaches. Pages allocated after it are blocked by newer roots only.
+    /// Commit 3 stays open and blocks the pages it reaches. Pages allocated after it are blocked by newer commits only.
     #[test]
-    fn reuse_waits_for_the_roots_that_reach_the_page() {
+    fn reuse_waits_for_the_commits_that_reach_the_page() {
         let mut free = FreePages::default();
         free.allocated(100, 5, &[3, 4]);
         free.release([extent(50, 1)], 5, &[3, 4]);
@@ -213,6 +213,6 @@ mod tests {
         free.allocated(100, 9, &[3]);
         free.allocated(100, 10, &[9]);
         free.release([extent(100, 1)], 12, &[5]);
-        assert_eq!(free.pages(), [], "root 5 may reach it");
+        assert_eq!(free.pages(), [], "commit 5 may reach it");
     }
 }

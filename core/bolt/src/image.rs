@@ -5,10 +5,10 @@
 
 use crate::{
     Result,
+    commit::{Commit, DEPTH_MAX},
     file::{Keep, check_number, corrupt},
     meta::Meta,
     page::{BucketRoot, BucketValue, Header, Page},
-    root::{DEPTH_MAX, Root},
     scan::Used,
 };
 use bytes::Bytes;
@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct Image {
-    root: Arc<Root>,
+    commit: Arc<Commit>,
     /// The first page of each branch and leaf. The first read of the file finds them.
     heads: Option<Used>,
     /// Verified bytes that have not been returned yet.
@@ -26,16 +26,16 @@ pub struct Image {
 }
 
 impl Image {
-    pub(crate) fn new(root: Arc<Root>) -> Image {
-        let meta = root.meta;
+    pub(crate) fn new(commit: Arc<Commit>) -> Image {
+        let meta = commit.meta;
         let mut metas = meta.encode(0);
         metas.extend_from_slice(&Meta { txid: meta.txid.wrapping_sub(1), ..meta }.encode(1));
-        Image { root, heads: None, ready: metas.into(), next: 2 }
+        Image { commit, heads: None, ready: metas.into(), next: 2 }
     }
 
     /// Bytes not yet returned.
     pub fn remaining(&self) -> u64 {
-        let meta = &self.root.meta;
+        let meta = &self.commit.meta;
         (meta.high_water - self.next) * meta.page_size as u64 + self.ready.len() as u64
     }
 
@@ -49,10 +49,10 @@ impl Image {
 
     /// Reads and verifies whole pages of about `wanted` bytes, and the overflow pages of the last.
     fn fill(&mut self, wanted: usize) -> Result<()> {
-        let Root { file, meta, .. } = &*self.root;
+        let Commit { file, meta, .. } = &*self.commit;
         let heads = match &mut self.heads {
             Some(heads) => heads,
-            none => none.insert(heads(&self.root)?),
+            none => none.insert(heads(&self.commit)?),
         };
         let (first, page_size) = (self.next, meta.page_size);
         let count = (wanted.div_ceil(page_size) as u64).min(meta.high_water - first);
@@ -84,14 +84,14 @@ impl Image {
 }
 
 /// Marks the first page of each branch and leaf of the top-level buckets, and of the tree that lists them.
-fn heads(root: &Root) -> Result<Used> {
-    let mut heads = Used::new(root.meta.high_water);
-    for leaf in mark_tree(root, root.meta.root, &mut heads)? {
-        let page = root.file.page(leaf, &root.meta, Keep::No)?;
+fn heads(commit: &Commit) -> Result<Used> {
+    let mut heads = Used::new(commit.meta.high_water);
+    for leaf in mark_tree(commit, commit.meta.root, &mut heads)? {
+        let page = commit.file.page(leaf, &commit.meta, Keep::No)?;
         for element in (0..page.count()).map(|index| page.element(index)).filter(|e| e.is_bucket()) {
             let value = BucketValue::parse(page.bytes().slice(element.value()));
             if let BucketRoot::Page(top) = value.map_err(|reason| corrupt(leaf, reason))?.root {
-                mark_tree(root, top, &mut heads)?;
+                mark_tree(commit, top, &mut heads)?;
             }
         }
     }
@@ -99,16 +99,16 @@ fn heads(root: &Root) -> Result<Used> {
 }
 
 /// Marks a tree level by level, and returns its leaves. All leaves are at one depth, so only the first is read.
-fn mark_tree(root: &Root, top: u64, heads: &mut Used) -> Result<Vec<u64>> {
+fn mark_tree(commit: &Commit, top: u64, heads: &mut Used) -> Result<Vec<u64>> {
     let mut level = vec![top];
     for _ in 0..DEPTH_MAX {
         for id in &level {
-            check_number(*id, root.meta.high_water)?;
+            check_number(*id, commit.meta.high_water)?;
             heads.mark(*id, 1)?;
         }
         let mut below = Vec::new();
         for id in &level {
-            let page = root.file.page(*id, &root.meta, Keep::No)?;
+            let page = commit.file.page(*id, &commit.meta, Keep::No)?;
             match page.is_leaf() {
                 true if below.is_empty() => return Ok(level),
                 true => return Err(corrupt(*id, "a leaf and a branch at the same depth")),

@@ -8,7 +8,7 @@ pub struct Placement<'a> {
     pub free: &'a mut FreePages,
     pub high_water: u64,
     pub txid: u64,
-    /// Transaction IDs of the committed roots that can still be read, ascending.
+    /// Transaction IDs of the commits that can still be read, ascending.
     pub open: &'a [u64],
     /// Encoded pages, in the order they were made.
     pub pages: Vec<(u64, Page)>,

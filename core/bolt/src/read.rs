@@ -6,8 +6,8 @@ pub mod scrub;
 
 use crate::{
     Error, Image, Result, check,
+    commit::{Bucket, Commit, Seek, Walk, try_lookup},
     page::{Element, Page},
-    root::{Bucket, Root, Seek, Walk, try_lookup},
     runs::Sweep,
 };
 use bytes::Bytes;
@@ -16,17 +16,17 @@ use std::sync::Arc;
 /// A consistent view of the file as of one commit. Cheap to clone. Its pages are not reused while any clone exists.
 #[derive(Clone, Debug)]
 pub struct ReadTx {
-    pub(crate) root: Arc<Root>,
+    pub(crate) commit: Arc<Commit>,
 }
 
 impl ReadTx {
     /// Looks up a key in a bucket. The returned value keeps its whole page in memory, so copy a value that is kept for
     /// long.
     pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
-        let found = match self.root.cached(bucket) {
-            Some(bucket) => self.root.lookup(&bucket.page, key)?,
-            None => match self.root.bucket(bucket)? {
-                Some(bucket) => self.root.lookup(&bucket.page, key)?,
+        let found = match self.commit.cached(bucket) {
+            Some(bucket) => self.commit.lookup(&bucket.page, key)?,
+            None => match self.commit.bucket(bucket)? {
+                Some(bucket) => self.commit.lookup(&bucket.page, key)?,
                 None => None,
             },
         };
@@ -39,12 +39,12 @@ impl ReadTx {
     /// Like [`ReadTx::get`], without I/O. The outer `None` means that the bucket or a page is not cached; the inner
     /// `None` means that the key is absent.
     pub fn get_in_memory(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
-        self.try_get(bucket, key, |id| self.root.file.cache.get(id))
+        self.try_get(bucket, key, |id| self.commit.file.cache.get(id))
     }
 
     /// Like [`ReadTx::get_in_memory`], but also reads pages that are in the kernel's page cache.
     pub fn get_without_waiting(&self, bucket: &[u8], key: &[u8]) -> Option<Option<Bytes>> {
-        self.try_get(bucket, key, |id| self.root.file.page_without_waiting(id, &self.root.meta))
+        self.try_get(bucket, key, |id| self.commit.file.page_without_waiting(id, &self.commit.meta))
     }
 
     fn try_get(
@@ -53,7 +53,7 @@ impl ReadTx {
         key: &[u8],
         load: impl Fn(u64) -> Option<Page>,
     ) -> Option<Option<Bytes>> {
-        let found = try_lookup(&self.root.cached(bucket)?.page, key, load)?;
+        let found = try_lookup(&self.commit.cached(bucket)?.page, key, load)?;
         Some(
             found
                 .filter(|(_, element)| !element.is_bucket())
@@ -63,31 +63,31 @@ impl ReadTx {
 
     /// A cursor before the first key of a bucket. If the bucket does not exist, the cursor yields no rows.
     pub fn cursor(&self, bucket: &[u8]) -> Result<Cursor> {
-        let walk = match self.root.bucket(bucket)? {
+        let walk = match self.commit.bucket(bucket)? {
             Some(Bucket { page, .. }) => {
                 let mut walk = Walk::new(page);
-                walk.descend(&self.root, Seek::First)?;
+                walk.descend(&self.commit, Seek::First)?;
                 Some(walk)
             }
             None => None,
         };
-        Ok(Cursor { root: self.root.clone(), walk })
+        Ok(Cursor { commit: self.commit.clone(), walk })
     }
 
     /// Calls `row` for every key and value of a bucket, in key order. Uses large reads and bypasses the cache, which
     /// suits reading all of a large bucket.
     pub fn for_each(&self, bucket: &[u8], mut row: impl FnMut(&[u8], &[u8])) -> Result<()> {
-        let Some(bucket) = self.root.bucket(bucket)? else { return Ok(()) };
-        let Root { file, meta, .. } = &*self.root;
+        let Some(bucket) = self.commit.bucket(bucket)? else { return Ok(()) };
+        let Commit { file, meta, .. } = &*self.commit;
         Sweep { file, meta, row: &mut row, page: &mut |_, _| Ok(()) }.below(&bucket.page)
     }
 
     /// The top-level bucket names in byte order.
     pub fn buckets(&self) -> Result<Vec<Bytes>> {
-        let mut walk = Walk::new(self.root.page(self.root.meta.root)?);
-        walk.descend(&self.root, Seek::First)?;
+        let mut walk = Walk::new(self.commit.page(self.commit.meta.root)?);
+        walk.descend(&self.commit, Seek::First)?;
         let mut names = Vec::new();
-        while let Some((page, element)) = walk.next(&self.root)? {
+        while let Some((page, element)) = walk.next(&self.commit)? {
             if element.is_bucket() {
                 names.push(page.bytes().slice(element.key()));
             }
@@ -97,48 +97,48 @@ impl ReadTx {
 
     /// Bytes of the file as of this commit: high-water mark times page size. This is also the length of [`Image`].
     pub fn size(&self) -> u64 {
-        self.root.meta.bytes()
+        self.commit.meta.bytes()
     }
 
     /// Bytes of the pages that this commit uses: [`ReadTx::size`] minus all freed pages, even if older readers still
     /// see them. For a file opened with [`crate::Store::read`], the free pages are unknown, and this returns the full
     /// size.
     pub fn size_in_use(&self) -> u64 {
-        self.size() - self.root.free_pages.unwrap_or(0) * self.root.meta.page_size as u64
+        self.size() - self.commit.free_pages.unwrap_or(0) * self.commit.meta.page_size as u64
     }
 
     /// Whether a build with page checksums made this commit. Go and earlier builds leave the root page without one.
     pub fn is_last_commit_checksummed(&self) -> bool {
-        self.root.has_checksum
+        self.commit.has_checksum
     }
 
     /// Number of branches and leaves that lack a checksum. For a file opened with [`crate::Store::read`], the number is
     /// unknown, and this returns zero.
     pub fn unchecked_pages(&self) -> u64 {
-        self.root.unchecked_pages
+        self.commit.unchecked_pages
     }
 
     pub fn page_size(&self) -> usize {
-        self.root.meta.page_size
+        self.commit.meta.page_size
     }
 
     /// Starts streaming this commit's image: both meta pages as bbolt's `WriteTo` writes them (meta 0 with this txid,
     /// meta 1 with txid - 1), then the other pages unchanged.
     pub fn image(&self) -> Image {
-        Image::new(self.root.clone())
+        Image::new(self.commit.clone())
     }
 
     /// Checks checksums, reachability, key order, double references and bounds. Returns one line per problem, at most
     /// [`crate::PROBLEMS_MAX`].
     pub fn check(&self) -> Result<Vec<String>> {
-        check::check(&self.root)
+        check::check(&self.commit)
     }
 }
 
 /// Walks a bucket in key order.
 #[derive(Debug)]
 pub struct Cursor {
-    root: Arc<Root>,
+    commit: Arc<Commit>,
     /// `None` if the bucket does not exist.
     walk: Option<Walk>,
 }
@@ -161,7 +161,7 @@ impl Cursor {
 
     fn descend(&mut self, target: Seek<'_>) -> Result<()> {
         match &mut self.walk {
-            Some(walk) => walk.descend(&self.root, target),
+            Some(walk) => walk.descend(&self.commit, target),
             None => Ok(()),
         }
     }
@@ -170,19 +170,19 @@ impl Cursor {
     #[allow(clippy::should_implement_trait)]
     pub fn next(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         let Some(walk) = &mut self.walk else { return Ok(None) };
-        Ok(walk.next(&self.root)?.map(shared))
+        Ok(walk.next(&self.commit)?.map(shared))
     }
 
     /// Like `next`, but backwards: the key and value before the position.
     pub fn previous(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         let Some(walk) = &mut self.walk else { return Ok(None) };
-        Ok(walk.previous(&self.root)?.map(shared))
+        Ok(walk.previous(&self.commit)?.map(shared))
     }
 
     /// Like `next`, but a nested bucket is an error.
     pub(crate) fn next_plain(&mut self) -> Result<Option<(Bytes, Bytes)>> {
         let Some(walk) = &mut self.walk else { return Ok(None) };
-        match walk.next(&self.root)? {
+        match walk.next(&self.commit)? {
             Some((_, element)) if element.is_bucket() => {
                 Err(Error::Invalid("a bucket within a bucket".into()))
             }

@@ -5,10 +5,10 @@
 
 use crate::{
     Error, Result,
+    commit::DEPTH_MAX,
     file::{PagedFile, check_number, corrupt},
     meta::Meta,
     page::{Header, Page},
-    root::DEPTH_MAX,
 };
 use bytes::{Bytes, BytesMut};
 

@@ -5,11 +5,11 @@
 
 use crate::{
     Result,
+    commit::DEPTH_MAX,
     file::{Keep, PagedFile, check_number, corrupt},
     freelist::{Extent, FreePages},
     meta::{Meta, NO_FREELIST},
     page::{BucketRoot, BucketValue, FREELIST_FLAG, Header, PAGE_HEADER, Page},
-    root::DEPTH_MAX,
     runs::{RunReader, Sweep, runs},
 };
 

@@ -1,6 +1,6 @@
 //! The open file: opening, committing, and deciding which pages may be reused.
 //!
-//! A root is the tree as of one commit. A page is never overwritten while the store or a reader holds a root that
+//! A page is never overwritten while the store or a reader holds a commit that
 //! reaches it. After a failed commit the store refuses further commits, because the state on disk is unknown until the
 //! file is reopened.
 
@@ -10,12 +10,12 @@ pub mod write;
 use crate::{
     Error, Options, ReadTx, Result,
     cache::PageCache,
+    commit::Commit,
     file::PagedFile,
     freelist::{Extent, FreePages},
     meta::{META_BYTES, Meta, NO_FREELIST},
     page::{Encoder, FREELIST_FLAG, Header, PAGE_SIZES, Page},
     placement::Placement,
-    root::Root,
     scan::{RowVisitor, Scanned, scan},
 };
 use disk::{Disk, File, LockKind, OpenMode};
@@ -40,10 +40,10 @@ pub struct Store {
     disk: Arc<dyn Disk>,
     path: PathBuf,
     options: Options,
-    /// The last committed root.
-    root: Arc<Root>,
-    /// Former roots that a reader may still hold.
-    former: Vec<Weak<Root>>,
+    /// The last commit.
+    commit: Arc<Commit>,
+    /// Former commits that a reader may still hold.
+    former: Vec<Weak<Commit>>,
     free: FreePages,
     /// The pages of a freelist that was stored in the file when it was opened. The first commit frees them.
     freelist: Option<Extent>,
@@ -100,9 +100,19 @@ impl Store {
             file.file.expect_reads();
         }
         let Scanned { free, freelist, unchecked_pages } = scan(&file, &meta, visitor)?;
-        let root = Arc::new(Root::load(file, meta, Some(free.count()), unchecked_pages, None)?);
+        let commit = Arc::new(Commit::load(file, meta, Some(free.count()), unchecked_pages, None)?);
         let path = path.to_owned();
-        Ok(Store { disk, path, options, root, former: Vec::new(), free, freelist, file_bytes, failed: false })
+        Ok(Store {
+            disk,
+            path,
+            options,
+            commit,
+            former: Vec::new(),
+            free,
+            freelist,
+            file_bytes,
+            failed: false,
+        })
     }
 
     /// Opens the last committed state read-only, ignoring any bytes after the last page. Fails with `Locked` while a
@@ -115,18 +125,18 @@ impl Store {
         let (meta, _) = checked_meta(&*file)?;
         let cache = PageCache::new(cache_bytes);
         let file = Arc::new(PagedFile { file, page_size: meta.page_size, cache });
-        Ok(ReadTx { root: Arc::new(Root::load(file, meta, None, 0, None)?) })
+        Ok(ReadTx { commit: Arc::new(Commit::load(file, meta, None, 0, None)?) })
     }
 
-    /// A reader of the last committed root.
+    /// A reader of the last commit.
     pub fn reader(&self) -> ReadTx {
-        ReadTx { root: self.root.clone() }
+        ReadTx { commit: self.commit.clone() }
     }
 
     /// Commits the current tree once more, so that both meta pages name it. A file with one damaged meta page opens at
     /// the other, so call this after a commit that replaying the log would not repeat.
     pub fn repeat_commit(&mut self) -> Result<()> {
-        let Root { meta, unchecked_pages, .. } = *self.root;
+        let Commit { meta, unchecked_pages, .. } = *self.commit;
         self.attempt(|store| store.write(meta.root, meta.high_water, Vec::new(), Vec::new(), unchecked_pages))
     }
 
@@ -136,24 +146,24 @@ impl Store {
         self.free.unblock(&open);
     }
 
-    fn root(&self) -> &Arc<Root> {
-        &self.root
+    fn last_commit(&self) -> &Arc<Commit> {
+        &self.commit
     }
 
-    /// The transaction IDs of all roots that can still be read, ascending. The last is that of the current root.
+    /// The transaction IDs of all commits that can still be read, ascending. The last is that of the current commit.
     pub fn open_txids(&mut self) -> Vec<u64> {
-        self.former.retain(|root| root.strong_count() > 0);
-        // Another thread may have read a root's pages just before dropping the root. The fence orders those reads
+        self.former.retain(|commit| commit.strong_count() > 0);
+        // Another thread may have read a commit's pages just before dropping the commit. The fence orders those reads
         // before our later writes to the pages.
         fence(Ordering::Acquire);
         let mut open: Vec<u64> =
-            self.former.iter().filter_map(Weak::upgrade).map(|root| root.meta.txid).collect();
-        open.push(self.root.meta.txid);
+            self.former.iter().filter_map(Weak::upgrade).map(|commit| commit.meta.txid).collect();
+        open.push(self.commit.meta.txid);
         open
     }
 
     fn placement<'a>(&'a mut self, open: &'a [u64]) -> Placement<'a> {
-        let meta = self.root.meta;
+        let meta = self.commit.meta;
         Placement {
             free: &mut self.free,
             high_water: meta.high_water,
@@ -183,7 +193,7 @@ impl Store {
         mut freed: Vec<Extent>,
         unchecked_pages: u64,
     ) -> Result<()> {
-        let base = self.root.clone();
+        let base = self.commit.clone();
         let file = &base.file;
         freed.extend(self.freelist.take());
         let txid = base.meta.txid + 1;
@@ -205,9 +215,9 @@ impl Store {
         }
         let freed_pages: u64 = freed.iter().map(|extent| extent.len).sum();
         let free_pages = Some(self.free.count() + freed_pages);
-        let next = Root::load(file.clone(), meta, free_pages, unchecked_pages, Some(&base))?;
+        let next = Commit::load(file.clone(), meta, free_pages, unchecked_pages, Some(&base))?;
         self.former.push(Arc::downgrade(&base));
-        self.root = Arc::new(next);
+        self.commit = Arc::new(next);
         drop(base);
         let mut open = self.open_txids();
         open.pop();
@@ -218,7 +228,7 @@ impl Store {
     /// Preallocates the file to `bytes`. On a real disk, fails if that would take more than half of the free space.
     fn reserve(&mut self, bytes: u64) -> Result<()> {
         if bytes > self.file_bytes {
-            self.root.file.file.allocate(bytes)?;
+            self.commit.file.file.allocate(bytes)?;
             self.file_bytes = bytes;
         }
         Ok(())
@@ -233,8 +243,8 @@ impl Store {
 
     /// Switches to the file of `other`, which has the same contents.
     fn replace(&mut self, other: Store) {
-        let Store { root, former, free, freelist, file_bytes, .. } = other;
-        (self.root, self.former, self.free) = (root, former, free);
+        let Store { commit, former, free, freelist, file_bytes, .. } = other;
+        (self.commit, self.former, self.free) = (commit, former, free);
         (self.freelist, self.file_bytes) = (freelist, file_bytes);
     }
 }

@@ -480,7 +480,7 @@ impl Member {
     fn context(&self) -> Context {
         Context {
             member_id: self.settings.member_id,
-            backend_bytes: self.state.root().size(),
+            backend_bytes: self.state.read_tx().size(),
             quota_bytes: self.settings.quota_bytes,
         }
     }

@@ -43,7 +43,7 @@ pub struct Outputs {
 pub struct SnapshotJob {
     pub message: raftpb::Message,
     /// A read transaction on the database to send.
-    pub root: ReadTx,
+    pub read_tx: ReadTx,
 }
 
 /// A received snapshot whose marker is durable. [`crate::restart::install`] replaces the backend with its database.

@@ -44,7 +44,7 @@ pub enum ReadJob {
     /// Hashes every bucket, for `Maintenance.Hash`.
     Hash {
         tag: u64,
-        root: ReadTx,
+        read_tx: ReadTx,
     },
     /// The next chunks of a database image.
     Image {
@@ -53,13 +53,13 @@ pub enum ReadJob {
     },
     /// Verifies about `bytes` of pages on the disk, for the background pass.
     Scrub {
-        root: ReadTx,
+        read_tx: ReadTx,
         from: Place,
         bytes: u64,
     },
     /// Advances a census by about `bytes` of rows.
     Census {
-        root: ReadTx,
+        read_tx: ReadTx,
         census: Box<Census>,
         bytes: u64,
     },
@@ -153,8 +153,8 @@ pub struct ImageReader {
 }
 
 impl ImageReader {
-    pub fn new(root: &ReadTx) -> Self {
-        ImageReader { image: root.image(), hash: Sha256::new(), finished: false }
+    pub fn new(read_tx: &ReadTx) -> Self {
+        ImageReader { image: read_tx.image(), hash: Sha256::new(), finished: false }
     }
 
     pub fn is_finished(&self) -> bool {
@@ -214,8 +214,8 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             ReadDone::Chunk { tag, rest, piece }
         }
         ReadJob::HashKv { tag, work } => ReadDone::HashKv { tag, hash: work.run().map_err(fault)? },
-        ReadJob::Hash { tag, root } => {
-            ReadDone::Hash { tag, hash: backend::hash(&root, HashScope::Comparable)? }
+        ReadJob::Hash { tag, read_tx } => {
+            ReadDone::Hash { tag, hash: backend::hash(&read_tx, HashScope::Comparable)? }
         }
         ReadJob::Image { tag, mut image } => {
             let mut chunks = Vec::new();
@@ -226,9 +226,9 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             }
             ReadDone::Image { tag, image, chunks }
         }
-        ReadJob::Scrub { root, from, bytes } => ReadDone::Scrub(root.scrub(&from, bytes)?),
-        ReadJob::Census { root, mut census, bytes } => {
-            census.read_slice(&root, bytes).map_err(fault)?;
+        ReadJob::Scrub { read_tx, from, bytes } => ReadDone::Scrub(read_tx.scrub(&from, bytes)?),
+        ReadJob::Census { read_tx, mut census, bytes } => {
+            census.read_slice(&read_tx, bytes).map_err(fault)?;
             ReadDone::Census(census)
         }
     })

@@ -224,8 +224,8 @@ fn open_with(
     let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
     // An unreadable database is reported below, when it is opened.
     let found = bolt::Store::read(&**disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
-    let is_foreign = found.as_ref().is_some_and(|root| !root.is_last_commit_checksummed());
-    let has_applied = found.is_some_and(|root| consistent_index(&root).is_ok_and(|index| index > 0));
+    let is_foreign = found.as_ref().is_some_and(|read_tx| !read_tx.is_last_commit_checksummed());
+    let has_applied = found.is_some_and(|read_tx| consistent_index(&read_tx).is_ok_and(|index| index > 0));
     let log_missing = || Error::LogMissing { data: layout.snap_dir.display().to_string() };
     if !had_wal && (has_applied || disk.list(&layout.snap_dir)?.iter().any(|name| name.ends_with(".snap"))) {
         return Err(log_missing());
@@ -482,10 +482,10 @@ fn check_end(opened: &Opened, end: wal::Place, others: bool) -> Result<(), Error
 fn choose_snapshot(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
-    root: &ReadTx,
+    read_tx: &ReadTx,
 ) -> Result<(walpb::Snapshot, Option<bytes::Bytes>), Error> {
     let newest = Wal::newest_snapshot(&**disk, &layout.wal_dir)?.unwrap_or_default();
-    if !state::is_legacy(root)? || newest.index() == 0 {
+    if !state::is_legacy(read_tx)? || newest.index() == 0 {
         return Ok((newest, None));
     }
     let records = Wal::valid_snapshots(&**disk, &layout.wal_dir)?;
@@ -498,8 +498,8 @@ fn choose_snapshot(
     Ok((record, found.data))
 }
 
-fn consistent_index(root: &ReadTx) -> Result<u64, Error> {
-    let row = root.get(backend::Bucket::Meta.name(), meta::CONSISTENT_INDEX)?;
+fn consistent_index(read_tx: &ReadTx) -> Result<u64, Error> {
+    let row = read_tx.get(backend::Bucket::Meta.name(), meta::CONSISTENT_INDEX)?;
     Ok(row.and_then(|row| row[..].try_into().ok()).map_or(0, u64::from_be_bytes))
 }
 

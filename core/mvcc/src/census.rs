@@ -33,8 +33,8 @@ impl Census {
     }
 
     /// Reads about `bytes` of further rows.
-    pub fn read_slice(&mut self, root: &ReadTx, bytes: u64) -> Result<(), Error> {
-        let mut cursor = root.cursor(Bucket::Key.name())?;
+    pub fn read_slice(&mut self, read_tx: &ReadTx, bytes: u64) -> Result<(), Error> {
+        let mut cursor = read_tx.cursor(Bucket::Key.name())?;
         cursor.seek(&self.next)?;
         let end = self.all_bytes + bytes;
         while let Some((key, value)) = cursor.next()? {

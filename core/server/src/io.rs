@@ -24,9 +24,9 @@ pub enum Output {
     Commit(Batch),
     /// Reported with [`JobResult::Installed`].
     Install(InstallJob),
-    /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `root` is a read
+    /// Reported with [`JobResult::Defragmented`]. `requested` is true if a client waits for it; `read_tx` is a read
     /// transaction on the database before the defragmentation.
-    Defragment { requested: bool, root: ReadTx },
+    Defragment { requested: bool, read_tx: ReadTx },
     /// Reported with [`JobResult::Read`].
     Read(ReadJob),
     /// Reported with [`JobResult::Secret`].

@@ -13,9 +13,9 @@ pub struct Alarms {
 }
 
 impl Alarms {
-    pub(crate) fn restore(root: &ReadTx) -> Result<Alarms, Error> {
+    pub(crate) fn restore(read_tx: &ReadTx) -> Result<Alarms, Error> {
         let mut active = BTreeSet::new();
-        for (key, _) in rows::all(root, Bucket::Alarm)? {
+        for (key, _) in rows::all(read_tx, Bucket::Alarm)? {
             let row = AlarmMember::decode(key).map_err(|e| Error::row(Bucket::Alarm, e.to_string()))?;
             active.insert((row.alarm, row.member_id));
         }

@@ -67,10 +67,10 @@ pub struct Auth {
 }
 
 impl Auth {
-    /// Loads the auth store from the read transaction `root`. Writes the first auth revision if none is stored.
-    pub(crate) fn restore(root: &ReadTx, buffer: &mut Buffer) -> Result<Auth, Error> {
-        let enabled = root.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some_and(|row| row[..] == [1]);
-        let revision = match root.get(Bucket::Auth.name(), REVISION_KEY)? {
+    /// Loads the auth store from `read_tx`. Writes the first auth revision if none is stored.
+    pub(crate) fn restore(read_tx: &ReadTx, buffer: &mut Buffer) -> Result<Auth, Error> {
+        let enabled = read_tx.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some_and(|row| row[..] == [1]);
+        let revision = match read_tx.get(Bucket::Auth.name(), REVISION_KEY)? {
             Some(row) => {
                 let bytes = row[..].try_into().map_err(|_| Error::row(Bucket::Auth, "no revision"))?;
                 u64::from_be_bytes(bytes)
@@ -88,11 +88,11 @@ impl Auth {
             auth.revision = FIRST_REVISION;
             auth.put_revision(buffer);
         }
-        for (key, row) in rows::all(root, Bucket::AuthRoles)? {
+        for (key, row) in rows::all(read_tx, Bucket::AuthRoles)? {
             let role = Role::decode(row).map_err(|e| Error::row(Bucket::AuthRoles, e.to_string()))?;
             auth.roles.insert(rows::text(Bucket::AuthRoles, &key)?.to_owned(), role);
         }
-        for (key, row) in rows::all(root, Bucket::AuthUsers)? {
+        for (key, row) in rows::all(read_tx, Bucket::AuthUsers)? {
             let user = User::decode(row).map_err(|e| Error::row(Bucket::AuthUsers, e.to_string()))?;
             auth.insert_user(rows::text(Bucket::AuthUsers, &key)?, user);
         }

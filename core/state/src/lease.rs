@@ -62,12 +62,12 @@ pub struct Leases {
 impl Leases {
     /// Loads the leases and attaches their keys. Stored TTLs are also raised to the minimum.
     pub(crate) fn restore(
-        root: &ReadTx,
+        read_tx: &ReadTx,
         ttl_min_s: i64,
         attachments: Vec<(Bytes, i64)>,
     ) -> Result<Leases, Error> {
         let mut leases = Leases { ttl_min_s, ..Leases::default() };
-        for (_, row) in rows::all(root, Bucket::Lease)? {
+        for (_, row) in rows::all(read_tx, Bucket::Lease)? {
             let leasepb::Lease { id, ttl, remaining_ttl } =
                 leasepb::Lease::decode(row).map_err(|e| Error::row(Bucket::Lease, e.to_string()))?;
             let lease = Lease { id, ttl: ttl.max(ttl_min_s), remaining_ttl, keys: BTreeSet::new() };

@@ -54,9 +54,9 @@ impl State {
         self.store.buffer.seal()
     }
 
-    /// Records that the oldest sealed batch was committed. `root` is a read transaction that sees the result.
-    pub fn committed(&mut self, root: ReadTx) {
-        self.store.buffer.committed(root);
+    /// Records that the oldest sealed batch was committed. `read_tx` is a read transaction that sees the result.
+    pub fn committed(&mut self, read_tx: ReadTx) {
+        self.store.buffer.committed(read_tx);
     }
 
     /// Number of changes in the open batch. By default, the owner seals it at [`backend::BATCH_CHANGES_MAX`].
@@ -70,8 +70,8 @@ impl State {
     }
 
     /// A read transaction on the database file as of the last commit. It does not see buffered changes.
-    pub fn root(&self) -> &ReadTx {
-        self.store.buffer.root()
+    pub fn read_tx(&self) -> &ReadTx {
+        self.store.buffer.read_tx()
     }
 
     pub fn buffer(&self) -> &Buffer {
@@ -83,9 +83,9 @@ impl State {
         self.store.buffer.view()
     }
 
-    /// Switches reads to `root`, a read transaction on the defragmented file. The contents are unchanged.
-    pub fn defragmented(&mut self, root: ReadTx) {
-        self.store.buffer.defragmented(root);
+    /// Switches reads to `read_tx`, a read transaction on the defragmented file. The contents are unchanged.
+    pub fn defragmented(&mut self, read_tx: ReadTx) {
+        self.store.buffer.defragmented(read_tx);
     }
 
     /// See [`Buffer::rewrite`].

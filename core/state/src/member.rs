@@ -125,21 +125,21 @@ impl Membership {
     }
 
     /// Reads the membership from a database's rows.
-    pub fn restore(root: &ReadTx, learners_max: usize) -> Result<Membership, Error> {
+    pub fn restore(read_tx: &ReadTx, learners_max: usize) -> Result<Membership, Error> {
         let mut membership = Membership::new(learners_max);
-        for (key, value) in rows::all(root, Bucket::Members)? {
+        for (key, value) in rows::all(read_tx, Bucket::Members)? {
             let id = row::parse_id(Bucket::Members, &key)?;
             let member = Member::from_json(&value).map_err(|e| Error::row(Bucket::Members, e))?;
             membership.members.insert(id, Member { id, ..member });
         }
-        for (key, _) in rows::all(root, Bucket::MembersRemoved)? {
+        for (key, _) in rows::all(read_tx, Bucket::MembersRemoved)? {
             membership.removed.insert(row::parse_id(Bucket::MembersRemoved, &key)?);
         }
-        if let Some(value) = root.get(Bucket::Cluster.name(), VERSION_KEY)? {
+        if let Some(value) = read_tx.get(Bucket::Cluster.name(), VERSION_KEY)? {
             let text = rows::text(Bucket::Cluster, &value)?;
             membership.version = Some(Version::parse(text).map_err(|e| Error::row(Bucket::Cluster, e))?);
         }
-        if let Some(value) = root.get(Bucket::Cluster.name(), DOWNGRADE_KEY)? {
+        if let Some(value) = read_tx.get(Bucket::Cluster.name(), DOWNGRADE_KEY)? {
             membership.downgrade =
                 Downgrade::from_json(&value).map_err(|e| Error::row(Bucket::Cluster, e))?;
         }
@@ -147,12 +147,12 @@ impl Membership {
     }
 
     /// Overwrites the database's member rows with this membership, which comes from another source such as a v2 store.
-    pub fn overwrite_rows(&self, root: &ReadTx, buffer: &mut Buffer) -> Result<(), Error> {
+    pub fn overwrite_rows(&self, read_tx: &ReadTx, buffer: &mut Buffer) -> Result<(), Error> {
         for (bucket, known) in [
             (Bucket::Members, self.members.keys().copied().collect::<BTreeSet<u64>>()),
             (Bucket::MembersRemoved, self.removed.clone()),
         ] {
-            for (key, _) in rows::all(root, bucket)? {
+            for (key, _) in rows::all(read_tx, bucket)? {
                 if !known.contains(&row::parse_id(bucket, &key)?) {
                     buffer.delete(bucket, key);
                 }

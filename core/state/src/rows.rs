@@ -10,8 +10,8 @@ pub(crate) fn be64(value: u64) -> Bytes {
 }
 
 /// Every row of a bucket, in key order; nothing if the bucket does not exist.
-pub(crate) fn all(root: &ReadTx, bucket: Bucket) -> Result<Vec<(Bytes, Bytes)>, Error> {
-    let mut cursor = root.cursor(bucket.name())?;
+pub(crate) fn all(read_tx: &ReadTx, bucket: Bucket) -> Result<Vec<(Bytes, Bytes)>, Error> {
+    let mut cursor = read_tx.cursor(bucket.name())?;
     cursor.seek(b"")?;
     let mut rows = Vec::new();
     while let Some(row) = cursor.next()? {

@@ -85,8 +85,8 @@ impl Scrub {
         if cx.member.batches_committed() < self.rewritten_at {
             return;
         }
-        let root = cx.member.state().root();
-        let (is_due, unchecked) = (cx.now_ms >= self.due_ms, root.unchecked_pages());
+        let read_tx = cx.member.state().read_tx();
+        let (is_due, unchecked) = (cx.now_ms >= self.due_ms, read_tx.unchecked_pages());
         let is_urgent = unchecked > 0 && may_rewrite(cx.member, config.slice_bytes);
         let from = match &self.step {
             // A pass that has converted nothing is not repeated early.
@@ -97,7 +97,7 @@ impl Scrub {
             Step::Paused(place) if is_due || is_urgent => place.clone(),
             _ => return,
         };
-        cx.jobs.reads.push(ReadJob::Scrub { root: root.clone(), from, bytes: config.slice_bytes });
+        cx.jobs.reads.push(ReadJob::Scrub { read_tx: read_tx.clone(), from, bytes: config.slice_bytes });
         (self.step, self.due_ms) = (Step::Reading, cx.now_ms);
     }
 
@@ -107,7 +107,7 @@ impl Scrub {
         }
         match slice.next {
             Some(place) => {
-                let share = slice.bytes as f64 / cx.member.state().root().size_in_use() as f64;
+                let share = slice.bytes as f64 / cx.member.state().read_tx().size_in_use() as f64;
                 self.due_ms += (share.min(1.0) * (config.interval_ms / 2) as f64) as u64;
                 self.step = Step::Paused(place);
             }
@@ -124,7 +124,7 @@ impl Scrub {
 /// Go may leave a database that is ahead of its log, and a start accepts that only if Go made the last commit. A member
 /// that has published its attributes has a log that covers its database.
 fn may_rewrite(member: &Member, bytes: u64) -> bool {
-    let size = member.state().root().size() + 2 * bytes;
+    let size = member.state().read_tx().size() + 2 * bytes;
     member.is_published()
         && member.settings().quota_bytes.is_none_or(|quota| size <= quota / 100 * QUOTA_PERCENT_MAX)
 }

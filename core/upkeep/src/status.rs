@@ -73,7 +73,7 @@ impl Status {
             counts: Counts::of(cx.member),
             is_compacting: state.mvcc().compactions_queued() > 0,
             disarms: false,
-            database_bytes: state.root().size(),
+            database_bytes: state.read_tx().size(),
             quota_bytes: settings.quota_bytes,
         }
     }

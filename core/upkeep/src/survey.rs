@@ -13,7 +13,7 @@ const HASHED_BYTES_PER_MS_MIN: u64 = 10_000;
 
 /// The time that a peer with a database like this member's may take for a hash.
 pub fn timeout_ms(member: &Member) -> u64 {
-    member.settings().request_timeout_ms + member.state().root().size() / HASHED_BYTES_PER_MS_MIN
+    member.settings().request_timeout_ms + member.state().read_tx().size() / HASHED_BYTES_PER_MS_MIN
 }
 
 /// Asks for the hash at `revision`, or at the peer's current revision if that is 0. Returns the request's token.

@@ -254,7 +254,7 @@ impl Peers {
     }
 
     pub fn send_snapshot(&self, job: SnapshotJob) {
-        let image = job.root.image();
+        let image = job.read_tx.image();
         let image = Image {
             bytes: image.remaining(),
             reader: Box::new(SnapshotBody { image, rest: Vec::new(), at: 0 }),

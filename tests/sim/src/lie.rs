@@ -146,12 +146,12 @@ struct Content {
 /// Sums up the database, or returns `None` if it cannot be opened.
 fn database_content(disk: &SimDisk) -> Option<Content> {
     let copy: Arc<dyn Disk> = Arc::new(disk.fork());
-    let root = bolt::Store::open(copy, &boot::layout().backend(), boot::bolt_options()).ok()?.reader();
+    let read_tx = bolt::Store::open(copy, &boot::layout().backend(), boot::bolt_options()).ok()?.reader();
     Some(Content {
-        hash: backend::hash(&root, HashScope::Comparable).ok(),
-        index: backend::meta::number(&root, backend::meta::CONSISTENT_INDEX).ok(),
-        is_well_formed: root.check().is_ok_and(|problems| problems.is_empty()),
-        has_unchecked_pages: root.unchecked_pages() > 0,
+        hash: backend::hash(&read_tx, HashScope::Comparable).ok(),
+        index: backend::meta::number(&read_tx, backend::meta::CONSISTENT_INDEX).ok(),
+        is_well_formed: read_tx.check().is_ok_and(|problems| problems.is_empty()),
+        has_unchecked_pages: read_tx.unchecked_pages() > 0,
     })
 }
 

@@ -252,9 +252,9 @@ impl CommitStage {
         let mut committer = self.committer.take().expect("a committer");
         match work {
             Work::Batch(batch) => {
-                let root = committer.commit(&batch)?;
+                let read_tx = committer.commit(&batch)?;
                 self.committer = Some(committer);
-                Ok(Some(JobResult::Committed(root)))
+                Ok(Some(JobResult::Committed(read_tx)))
             }
             Work::Defragment => {
                 committer.begin_defragmentation(false);
@@ -265,7 +265,7 @@ impl CommitStage {
                 committer.shrink_replaced_file();
                 let end = committer.defragment_step()?;
                 self.committer = Some(committer);
-                Ok(end.map(|root| JobResult::Defragmented(root.map_err(|reason| reason.to_string()))))
+                Ok(end.map(|read_tx| JobResult::Defragmented(read_tx.map_err(|reason| reason.to_string()))))
             }
             Work::Install(job) => {
                 let defragments = committer.is_defragmenting();

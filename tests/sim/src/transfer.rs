@@ -17,9 +17,9 @@ pub struct Transfer {
 }
 
 impl Transfer {
-    /// Starts a transfer by reading the first half of the database that the read transaction `root` sees.
-    pub fn begin(message: raftpb::Message, root: &ReadTx) -> backend::Result<Transfer> {
-        let mut transfer = Transfer { message, image: root.image(), bytes: Vec::new() };
+    /// Starts a transfer by reading the first half of the database that `read_tx` sees.
+    pub fn begin(message: raftpb::Message, read_tx: &ReadTx) -> backend::Result<Transfer> {
+        let mut transfer = Transfer { message, image: read_tx.image(), bytes: Vec::new() };
         let half = transfer.image.remaining() / 2;
         while transfer.image.remaining() > half {
             transfer.read()?;

@@ -42,8 +42,8 @@ pub fn copy(disk: &dyn Disk, snapshot: &Path, target: &Path, verify_checksum: bo
 /// Refuses a file that is not an etcd database. Without this check, such a file could be restored as an empty cluster:
 /// opening it for writing initializes a file of zeros and adds any missing buckets.
 pub fn check(disk: &dyn Disk, database: &Path) -> Result<(), String> {
-    let root = bolt::Store::read(disk, database, CACHE_BYTES).map_err(describe)?;
-    let buckets = root.buckets().map_err(describe)?;
+    let read_tx = bolt::Store::read(disk, database, CACHE_BYTES).map_err(describe)?;
+    let buckets = read_tx.buckets().map_err(describe)?;
     match [Bucket::Key, Bucket::Meta]
         .map(Bucket::name)
         .into_iter()

@@ -24,7 +24,7 @@ impl Backups {
         let version = state.storage_version().map(|v| v.to_string()).unwrap_or_default();
         self.waiting.push(
             id,
-            Backup { image: Box::new(ImageReader::new(state.root())), version },
+            Backup { image: Box::new(ImageReader::new(state.read_tx())), version },
             env.backlogs,
         );
     }

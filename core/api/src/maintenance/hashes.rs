@@ -91,8 +91,8 @@ impl Hashes {
 fn start(requester: Requester, target: HashTarget, env: &mut Env<'_>) -> Option<Ticket> {
     let next = MaintenanceStep::Hash;
     let HashTarget::Keys { revision } = target else {
-        let root = env.member.state().root().clone();
-        return Some(env.run_on_reader(requester, next, |tag| ReadJob::Hash { tag, root }));
+        let read_tx = env.member.state().read_tx().clone();
+        return Some(env.run_on_reader(requester, next, |tag| ReadJob::Hash { tag, read_tx }));
     };
     match (env.member.state_mut().hash_kv(revision), requester) {
         (Ok(HashJob::Work(work)), _) => {

@@ -22,15 +22,15 @@ pub const SCHEDULED_COMPACT: &[u8] = b"scheduledCompactRev";
 pub const FINISHED_COMPACT: &[u8] = b"finishedCompactRev";
 
 /// A number stored under [`CONSISTENT_INDEX`] or [`TERM`]; 0 if absent.
-pub fn number(root: &ReadTx, key: &[u8]) -> Result<u64> {
-    let Some(value) = root.get(Bucket::Meta.name(), key)? else { return Ok(0) };
+pub fn number(read_tx: &ReadTx, key: &[u8]) -> Result<u64> {
+    let Some(value) = read_tx.get(Bucket::Meta.name(), key)? else { return Ok(0) };
     let value = <[u8; 8]>::try_from(&value[..]).map_err(|_| invalid(key, &value))?;
     Ok(u64::from_be_bytes(value))
 }
 
 /// A revision stored under [`SCHEDULED_COMPACT`] or [`FINISHED_COMPACT`].
-pub fn compaction_mark(root: &ReadTx, key: &[u8]) -> Result<Option<i64>> {
-    let Some(value) = root.get(Bucket::Meta.name(), key)? else { return Ok(None) };
+pub fn compaction_mark(read_tx: &ReadTx, key: &[u8]) -> Result<Option<i64>> {
+    let Some(value) = read_tx.get(Bucket::Meta.name(), key)? else { return Ok(None) };
     let mark = RowKey::decode(&value).ok_or_else(|| invalid(key, &value))?;
     Ok(Some(mark.main))
 }

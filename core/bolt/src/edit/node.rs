@@ -148,7 +148,7 @@ impl Sources {
 /// A subtree.
 #[derive(Debug)]
 pub enum Node {
-    /// Unchanged: a page of the committed root.
+    /// Unchanged: a page of the base commit.
     Page(u64),
     Leaf(Box<Leaf>),
     Branch(Box<Branch>),

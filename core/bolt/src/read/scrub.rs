@@ -5,9 +5,9 @@
 
 use crate::{
     ReadTx, Result,
+    commit::{Commit, DEPTH_MAX},
     file::{check_number, corrupt},
     page::Page,
-    root::{DEPTH_MAX, Root},
     runs::{RunReader, runs},
 };
 
@@ -33,12 +33,12 @@ pub struct Slice {
 impl ReadTx {
     /// Reads about `bytes` of pages from the disk, starting at `from`, and at least one leaf. Fails at a damaged page.
     pub fn scrub(&self, from: &Place, bytes: u64) -> Result<Slice> {
-        let root = &*self.root;
-        let mut buckets = vec![(Vec::new(), root.meta.root)];
+        let commit = &*self.commit;
+        let mut buckets = vec![(Vec::new(), commit.meta.root)];
         for name in self.buckets()? {
-            buckets.extend(root.bucket(&name)?.and_then(|bucket| bucket.id).map(|id| (name.to_vec(), id)));
+            buckets.extend(commit.bucket(&name)?.and_then(|bucket| bucket.id).map(|id| (name.to_vec(), id)));
         }
-        let mut scrub = Scrub { root, bytes, reader: RunReader::default(), slice: Slice::default() };
+        let mut scrub = Scrub { commit, bytes, reader: RunReader::default(), slice: Slice::default() };
         for (bucket, top) in buckets.iter().filter(|(bucket, _)| *bucket >= from.bucket) {
             let from = if *bucket == from.bucket { &from.key[..] } else { &[] };
             scrub.pages(&[(&[], *top)], Tree { bucket, from }, 0)?;
@@ -55,7 +55,7 @@ struct Tree<'a> {
 }
 
 struct Scrub<'a> {
-    root: &'a Root,
+    commit: &'a Commit,
     /// The size at which the slice ends.
     bytes: u64,
     reader: RunReader,
@@ -65,7 +65,7 @@ struct Scrub<'a> {
 impl Scrub<'_> {
     /// Visits sibling subtrees until the slice ends. Each is given as the least key that leads to it, and its page.
     fn pages(&mut self, siblings: &[(&[u8], u64)], tree: Tree<'_>, depth: usize) -> Result<()> {
-        let Root { file, meta, .. } = self.root;
+        let Commit { file, meta, .. } = self.commit;
         if depth == DEPTH_MAX {
             return Err(corrupt(meta.root, "the tree is too deep"));
         }

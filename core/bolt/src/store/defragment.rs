@@ -54,11 +54,11 @@ impl ReplacedFile {
     /// Truncates the file by `SHRINK_BYTES`, unless a reader still uses it. Returns true once nothing is left to free.
     /// Freeing all of its space at once would stall concurrent syncs of other files.
     pub fn shrink(&self) -> Result<bool> {
-        let root = &self.0.root;
-        if Arc::strong_count(root) > 1 || Arc::strong_count(&root.file) > 1 {
+        let commit = &self.0.commit;
+        if Arc::strong_count(commit) > 1 || Arc::strong_count(&commit.file) > 1 {
             return Ok(false);
         }
-        let file = &root.file.file;
+        let file = &commit.file.file;
         if file.is_used_elsewhere() {
             return Ok(true);
         }
@@ -222,8 +222,11 @@ fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
     drop(emptied);
     store.disk.copy_access(&store.path, target)?;
     // The copy's commits skip their syncs; `write_chunk` syncs once per chunk instead.
-    let options =
-        crate::Options { no_sync: true, page_size: store.root().meta.page_size, ..store.options.clone() };
+    let options = crate::Options {
+        no_sync: true,
+        page_size: store.last_commit().meta.page_size,
+        ..store.options.clone()
+    };
     let mut copy = Store::open(store.disk.clone(), target, options)?;
     if reserve_space {
         copy.reserve(store.reader().size_in_use())?;
@@ -256,7 +259,7 @@ fn read_chunk(store: &Store, copied: &mut Copied) -> Result<Chunk> {
             *copied = Copied { bucket: name.to_vec(), key: Vec::new() };
         }
         if name[..] == copied.bucket[..] {
-            let sequence = store.root().bucket(&name)?.map_or(0, |bucket| bucket.sequence);
+            let sequence = store.last_commit().bucket(&name)?.map_or(0, |bucket| bucket.sequence);
             buckets.push(BucketRows { name, sequence, rows: read_rows(store, copied, &mut bytes_left)? });
             if bytes_left == 0 {
                 break;
@@ -278,7 +281,7 @@ fn write_chunk(copy: &mut Store, chunk: &Chunk, no_sync: bool) -> Result<()> {
         copy.repeat_commit()?;
     }
     if !no_sync {
-        copy.root().file.file.sync_data()?;
+        copy.last_commit().file.file.sync_data()?;
     }
     Ok(())
 }

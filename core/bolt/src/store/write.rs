@@ -4,12 +4,12 @@
 
 use crate::{
     Error, Place, Result, Store,
+    commit::Bucket,
     edit::{
         Edit,
         node::{Leaf, Node},
     },
     page::{BUCKET_FLAG, BUCKET_HEADER, BucketValue},
-    root::Bucket,
 };
 use bytes::Bytes;
 
@@ -47,7 +47,7 @@ impl Store {
 
 impl<'a> WriteTx<'a> {
     fn new(store: &'a mut Store) -> WriteTx<'a> {
-        let base = store.root().clone();
+        let base = store.last_commit().clone();
         let root = Node::Page(base.meta.root);
         WriteTx { store, edit: Edit::new(base), root, trees: Vec::new(), last: 0 }
     }
@@ -109,7 +109,7 @@ impl<'a> WriteTx<'a> {
         Ok(found.and_then(|(value, is_bucket)| (!is_bucket).then_some(value)))
     }
 
-    /// Writes and syncs the dirty pages, then the meta. Afterwards [`Store::reader`] returns the new root. A
+    /// Writes and syncs the dirty pages, then the meta. Afterwards [`Store::reader`] sees the new commit. A
     /// transaction without changes writes nothing.
     pub fn commit(self) -> Result<()> {
         self.commit_observed(&mut |_| {})

@@ -72,8 +72,8 @@ impl Batches {
 }
 
 impl Member {
-    /// Records that the committer has finished the oldest batch. `root` is a read transaction that sees the result.
-    pub fn committed(&mut self, root: ReadTx, out: &mut Outputs) {
+    /// Records that the committer has finished the oldest batch. `read_tx` is a read transaction that sees the result.
+    pub fn committed(&mut self, read_tx: ReadTx, out: &mut Outputs) {
         let (node, batches) = (self.consensus.node(), &mut self.batches);
         // A batch that is slow only because it shares a slow disk with the log does not count.
         let was_slow =
@@ -81,31 +81,32 @@ impl Member {
         let ticks = batches.stalled_ticks + std::mem::take(&mut batches.wait_ticks);
         batches.stalled_ticks = if was_slow && batches.is_backlogged() { ticks } else { 0 };
         batches.committed += 1;
-        self.state.committed(root);
+        self.state.committed(read_tx);
         self.write_marker(out);
         self.send_snapshots(out);
     }
 
     pub(super) fn consider_defragmentation(&mut self, out: &mut Outputs) {
-        let root = self.state.root();
+        let read_tx = self.state.read_tx();
         let file = FileState {
-            size: root.size(),
-            used: root.size_in_use(),
+            size: read_tx.size(),
+            used: read_tx.size_in_use(),
             is_changing: self.compaction.is_active() || self.snapshots.installing(),
             has_alarm: self.state.alarms().any(AlarmType::Nospace),
         };
         out.return_space |= self.space.begin_defragmentation(file, self.now_ms);
     }
 
-    /// Switches reads to `root`, a read transaction on the defragmented file. The content is unchanged.
-    pub fn defragmented(&mut self, root: ReadTx) {
-        self.state.defragmented(root);
+    /// Switches reads to `read_tx`, a read transaction on the defragmented file. The content is unchanged.
+    pub fn defragmented(&mut self, read_tx: ReadTx) {
+        self.state.defragmented(read_tx);
     }
 
     /// Takes the result of a defragmentation job, and returns it without the read transaction.
     pub fn defragmentation_ended(&mut self, result: Result<ReadTx, String>) -> Result<(), String> {
-        self.space.end_defragmentation(result.as_ref().map_or(0, |root| root.size() - root.size_in_use()));
-        result.map(|root| self.defragmented(root))
+        self.space
+            .end_defragmentation(result.as_ref().map_or(0, |read_tx| read_tx.size() - read_tx.size_in_use()));
+        result.map(|read_tx| self.defragmented(read_tx))
     }
 
     /// Seals the open batch. Its changes are durable once [`Member::batches_committed`] reaches the returned count.

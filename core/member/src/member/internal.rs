@@ -193,6 +193,6 @@ impl Member {
 
     /// True if a request that adds an estimated `cost` bytes fits into the database quota.
     pub fn has_room(&self, cost: u64) -> bool {
-        self.space.has_room(cost, self.state.root().size())
+        self.space.has_room(cost, self.state.read_tx().size())
     }
 }

@@ -97,7 +97,7 @@ impl Member {
             if after_batch > committed {
                 self.snapshots.waiting.push((after_batch, message));
             } else {
-                out.snapshots.push(SnapshotJob { message, root: self.state.root().clone() });
+                out.snapshots.push(SnapshotJob { message, read_tx: self.state.read_tx().clone() });
             }
         }
     }

@@ -29,11 +29,11 @@ fn allowed(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<u64>> {
 pub(super) fn check(
     disk: &dyn Disk,
     layout: &Layout,
-    (root, is_foreign): (&ReadTx, bool),
+    (read_tx, is_foreign): (&ReadTx, bool),
     snapshot: &walpb::Snapshot,
     replay: &Replay,
 ) -> Result<(), Error> {
-    let (applied, term) = (consistent_index(root)?, meta::number(root, meta::TERM)?);
+    let (applied, term) = (consistent_index(read_tx)?, meta::number(read_tx, meta::TERM)?);
     let last = snapshot.index() + replay.entries.len() as u64;
     let is_overruled = replay.entries.iter().any(|entry| entry.index() == applied && entry.term() < term);
     if applied <= last && !is_overruled {

@@ -24,8 +24,9 @@ pub struct Salvage {
 
 /// Reads whatever is intact, and changes nothing.
 pub fn salvage(disk: &dyn Disk, layout: &Layout) -> Salvage {
-    let root = bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
-    let members = root.and_then(|root| Membership::restore(&root, usize::MAX).ok()).unwrap_or_default();
+    let read_tx = bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
+    let members =
+        read_tx.and_then(|read_tx| Membership::restore(&read_tx, usize::MAX).ok()).unwrap_or_default();
     let ids = wal::find_metadata(disk, &layout.wal_dir).map(|ids| (ids.node_id(), ids.cluster_id()));
     Salvage { ids, members: members.iter().cloned().collect() }
 }

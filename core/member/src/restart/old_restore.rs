@@ -19,11 +19,11 @@ pub(super) fn complete(
     committer: &mut Committer,
 ) -> Result<(), Error> {
     // Only etcd 3.4 writes markers without a configuration, and only later releases store a term.
-    let root = committer.reader();
+    let read_tx = committer.reader();
     if snapshot.conf_state.is_some()
         || snapshot.term() != restored::EntryId::FIRST.term
-        || meta::number(&root, meta::CONSISTENT_INDEX)? != snapshot.index()
-        || meta::number(&root, meta::TERM)? <= snapshot.term()
+        || meta::number(&read_tx, meta::CONSISTENT_INDEX)? != snapshot.index()
+        || meta::number(&read_tx, meta::TERM)? <= snapshot.term()
     {
         return Ok(());
     }
@@ -37,8 +37,8 @@ pub(super) fn complete(
     let store = file.and_then(|file| file.data).ok_or_else(|| unusable("no .snap file is intact".into()))?;
     let members = Membership::from_v2(&store, 0).map_err(unusable)?;
 
-    let mut buffer = Buffer::new(root.clone());
-    members.overwrite_rows(&root, &mut buffer)?;
+    let mut buffer = Buffer::new(read_tx.clone());
+    members.overwrite_rows(&read_tx, &mut buffer)?;
     restored::put_position(&mut buffer, restored::EntryId { term: snapshot.term(), index: snapshot.index() });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
     committer.commit(&batch)?;

@@ -24,13 +24,13 @@ pub fn check_received(
     let expected = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
     let mut rows = Indexer::new(options.spawn_thread);
     let add = &mut |key: &[u8], value: &[u8]| rows.add(key, value);
-    let root = bolt::Store::open_reading(disk.clone(), path, bolt, Bucket::Key.name(), add)?.reader();
-    let buckets = root.buckets()?;
+    let read_tx = bolt::Store::open_reading(disk.clone(), path, bolt, Bucket::Key.name(), add)?.reader();
+    let buckets = read_tx.buckets()?;
     if let Some(missing) = Bucket::ALL.iter().find(|bucket| !buckets.iter().any(|name| name == bucket.name()))
     {
         return wrong(format!("bucket {} is missing", missing.name().escape_ascii()));
     }
-    let (index, term) = (consistent_index(&root)?, meta::number(&root, meta::TERM)?);
+    let (index, term) = (consistent_index(&read_tx)?, meta::number(&read_tx, meta::TERM)?);
     if expected == 0 || index < expected {
         return wrong(format!("its index is {index}, that of the snapshot {expected}"));
     }
@@ -38,7 +38,7 @@ pub fn check_received(
     if term > message.term() {
         return wrong(format!("its term is {term}, that of the sender {}", message.term()));
     }
-    State::open_with(root, rows, of_snapshot(options, &snapshot))?;
+    State::open_with(read_tx, rows, of_snapshot(options, &snapshot))?;
     Ok(())
 }
 

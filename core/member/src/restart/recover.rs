@@ -98,10 +98,10 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
     check_log(&**disk, layout)?;
     let backend = read_database(&**disk, &layout.backend())?;
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &backend)?;
-    let (mut database, mut root) = (layout.backend(), backend.clone());
-    if consistent_index(&root)? < snapshot.index() {
+    let (mut database, mut read_tx) = (layout.backend(), backend.clone());
+    if consistent_index(&read_tx)? < snapshot.index() {
         database = layout.snap_dir.join(format!("{:016x}.snap.db", snapshot.index()));
-        root = read_database(&**disk, &database)?;
+        read_tx = read_database(&**disk, &database)?;
     }
     let wal::Replay { metadata, hard_state, mut entries, end, .. } =
         Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
@@ -111,7 +111,7 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
         learners_max: usize::MAX,
         ..Default::default()
     };
-    let mut state = State::open(root, options)?;
+    let mut state = State::open(read_tx, options)?;
 
     // Go etcd may apply an entry before logging it. The log may then end early, or with entries that were overruled.
     let applied = EntryId { term: state.consistent_term(), index: state.consistent_index() };

@@ -42,13 +42,13 @@ pub fn write_database(
     bump: i64,
 ) -> Result<(), String> {
     let mut backend = Committer::open(disk.clone(), path, bolt::Options::default()).map_err(describe)?;
-    let root = backend.reader();
-    let mut buffer = Buffer::new(root.clone());
+    let read_tx = backend.reader();
+    let mut buffer = Buffer::new(read_tx.clone());
     if bump > 0 {
-        bump_revision(&root, &mut buffer, bump)?;
+        bump_revision(&read_tx, &mut buffer, bump)?;
     }
     Membership::initial(members.iter().cloned())
-        .overwrite_rows(&root, &mut buffer)
+        .overwrite_rows(&read_tx, &mut buffer)
         .map_err(|error| error.to_string())?;
     let cluster = cluster_id(&ids(members));
     for member in members {
@@ -81,8 +81,8 @@ pub fn describe(error: backend::Error) -> String {
 
 /// Raises the latest revision by `by`, so that it does not decrease for clients that saw revisions newer than the
 /// snapshot. Also marks the new revision as compacted, so that their watches fail and they reload their state.
-fn bump_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), String> {
-    let latest = latest_revision(root).map_err(|error| error.to_string())?;
+fn bump_revision(read_tx: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), String> {
+    let latest = latest_revision(read_tx).map_err(|error| error.to_string())?;
     let bumped = latest.checked_add(by).ok_or("the revision is too large")?;
     log::info!(
         "latest-revision" = latest, "bump-amount" = by, "new-latest-revision" = bumped;
@@ -95,8 +95,8 @@ fn bump_revision(root: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), Stri
 }
 
 /// Returns the revision of the last row in the key bucket, or 0 if the bucket is empty.
-pub(super) fn latest_revision(root: &ReadTx) -> backend::Result<i64> {
-    let mut rows = root.cursor(Bucket::Key.name())?;
+pub(super) fn latest_revision(read_tx: &ReadTx) -> backend::Result<i64> {
+    let mut rows = read_tx.cursor(Bucket::Key.name())?;
     rows.seek_last()?;
     Ok(match rows.next()? {
         Some((key, _)) => RowKey::read(&key)?.main,

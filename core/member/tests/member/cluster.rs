@@ -84,7 +84,7 @@ impl Cluster {
         let file = self.worlds[to]
             .disk
             .open(&layout().snap_dir.join(format!("{index:016x}.snap.db")), OpenMode::Truncate)?;
-        let mut image = job.root.image();
+        let mut image = job.read_tx.image();
         let mut at = 0;
         while image.remaining() > 0 {
             let bytes = image.read(1 << 20)?;

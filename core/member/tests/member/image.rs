@@ -9,8 +9,8 @@ use member::{
 use sha2::{Digest, Sha256};
 use std::sync::Arc;
 
-fn chunks(root: &ReadTx) -> Vec<Chunk> {
-    let mut image = Box::new(ImageReader::new(root));
+fn chunks(read_tx: &ReadTx) -> Vec<Chunk> {
+    let mut image = Box::new(ImageReader::new(read_tx));
     let mut all = Vec::new();
     while !image.is_finished() {
         let ReadDone::Image { tag, image: read, chunks } =

@@ -233,8 +233,8 @@ impl World {
                 }
             }
             for batch in commit {
-                let root = self.committer.commit(&batch)?;
-                self.member.committed(root, &mut out);
+                let read_tx = self.committer.commit(&batch)?;
+                self.member.committed(read_tx, &mut out);
             }
             for job in reads {
                 self.member.read_done(reader::run(job)?, &mut out)?;
@@ -396,7 +396,7 @@ fn answered_writes_survive_lost_power() {
         disk.crash(Crash::DropUnsynced);
         let world = World::start(Arc::new(disk), now_ms);
         assert_eq!(world.member.state().revision(), revision, "after {puts} puts");
-        assert!(world.member.state().root().check().unwrap().is_empty());
+        assert!(world.member.state().read_tx().check().unwrap().is_empty());
         assert!(world.disk.exists(&PathBuf::from("d/member/snap/db")).unwrap());
     }
 }
@@ -557,8 +557,8 @@ fn an_own_snapshot_is_not_logged_after_a_received_one() {
     let is_received = |job: &LogJob| matches!(job, LogJob::Persist(job) if job.snapshot.is_some());
     assert!(out.log.iter().any(is_received));
     for batch in &batches {
-        let root = world.committer.commit(batch).unwrap();
-        world.member.committed(root, &mut out);
+        let read_tx = world.committer.commit(batch).unwrap();
+        world.member.committed(read_tx, &mut out);
     }
     assert!(!out.log.iter().any(|job| matches!(job, LogJob::Snapshot(_))));
 }

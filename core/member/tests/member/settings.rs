@@ -104,8 +104,8 @@ fn a_slow_disk_gets_fewer_batches_and_then_fewer_writes() {
     logged_turns(&mut full, &mut out);
     assert_eq!(out.readable, [7]);
     for batch in batches {
-        let root = full.committer.commit(&batch).unwrap();
-        full.member.committed(root, &mut out);
+        let read_tx = full.committer.commit(&batch).unwrap();
+        full.member.committed(read_tx, &mut out);
     }
     logged_turns(&mut full, &mut out);
     assert!(full.member.applied_index() > applied);

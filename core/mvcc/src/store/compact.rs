@@ -187,7 +187,7 @@ impl Mvcc {
         let removed_max = self.compactor.batch_rows - walk.removed_since_pause;
         Some(CompactionRead {
             token,
-            root: buffer.root().clone(),
+            read_tx: buffer.read_tx().clone(),
             revision: job.revision,
             walk,
             removed_max: removed_max.min(WALK_REMOVED_MAX),
@@ -238,7 +238,7 @@ impl Mvcc {
 pub struct CompactionRead {
     token: Arc<()>,
     /// A read transaction of the committed rows.
-    root: ReadTx,
+    read_tx: ReadTx,
     /// The revision being compacted.
     revision: i64,
     walk: RowWalk,
@@ -252,7 +252,7 @@ pub struct CompactionRead {
 impl CompactionRead {
     /// Hashes rows and selects the ones to delete.
     pub fn run(mut self) -> Result<CompactionRead, Error> {
-        let mut cursor = self.root.cursor(Bucket::Key.name())?;
+        let mut cursor = self.read_tx.cursor(Bucket::Key.name())?;
         cursor.seek(&self.walk.next.row_key())?;
         let mut bytes = 0;
         while bytes < WALK_BYTES_MAX && self.removed.len() < self.removed_max {

@@ -105,9 +105,9 @@ impl Indexer {
     }
 
     /// Adds all rows of a database.
-    pub fn read(root: &ReadTx) -> Result<Indexer, Error> {
+    pub fn read(read_tx: &ReadTx) -> Result<Indexer, Error> {
         let mut rows = Indexer::default();
-        root.for_each(Bucket::Key.name(), |key, value| rows.add(key, value))?;
+        read_tx.for_each(Bucket::Key.name(), |key, value| rows.add(key, value))?;
         Ok(rows)
     }
 
@@ -185,11 +185,11 @@ impl Builder {
 }
 
 impl Mvcc {
-    /// Restores the key space of `root`. `rows` must have received exactly the rows of its `key` bucket.
-    pub fn restore(root: &ReadTx, rows: Indexer) -> Result<Restored, Error> {
+    /// Restores the key space of `read_tx`. `rows` must have received exactly the rows of its `key` bucket.
+    pub fn restore(read_tx: &ReadTx, rows: Indexer) -> Result<Restored, Error> {
         let (Built { index, leases }, current) = rows.finish()?;
-        let finished = meta::compaction_mark(root, meta::FINISHED_COMPACT)?;
-        let scheduled = meta::compaction_mark(root, meta::SCHEDULED_COMPACT)?;
+        let finished = meta::compaction_mark(read_tx, meta::FINISHED_COMPACT)?;
+        let scheduled = meta::compaction_mark(read_tx, meta::SCHEDULED_COMPACT)?;
         let compacted = finished.unwrap_or(NEVER_COMPACTED);
         // The current revision is at least that of any finished or scheduled compaction. The last row can be older, if
         // the newest rows were tombstones that the compaction removed.

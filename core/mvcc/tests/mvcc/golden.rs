@@ -109,7 +109,7 @@ fn compaction_gives_the_same_rows_and_hash_as_go() {
 #[test]
 fn the_hash_of_the_whole_file_is_gos() {
     let world = after();
-    let hash = |scope| i64::from(backend::hash(world.buffer.root(), scope).unwrap());
+    let hash = |scope| i64::from(backend::hash(world.buffer.read_tx(), scope).unwrap());
     assert_eq!(hash(HashScope::Comparable), status("hash"));
     assert_eq!(hash(HashScope::Everything), status("status_hash"));
 }

@@ -28,8 +28,8 @@ impl World {
     /// Opens what the committer has committed, and resumes an unfinished compaction as a member does.
     pub fn restored(committer: Committer) -> World {
         let mut buffer = Buffer::new(committer.reader());
-        let rows = Indexer::read(buffer.root()).unwrap();
-        let Restored { mut mvcc, leases, resume_compaction } = Mvcc::restore(buffer.root(), rows).unwrap();
+        let rows = Indexer::read(buffer.read_tx()).unwrap();
+        let Restored { mut mvcc, leases, resume_compaction } = Mvcc::restore(buffer.read_tx(), rows).unwrap();
         if let Some(revision) = resume_compaction {
             mvcc.compact(&mut buffer, revision).unwrap();
         }
@@ -54,8 +54,8 @@ impl World {
     /// Commits the oldest sealed batch, if there is one.
     pub fn commit(&mut self) {
         if let Some(batch) = self.sealed.pop_front() {
-            let root = self.committer.commit(&batch).unwrap();
-            self.buffer.committed(root);
+            let read_tx = self.committer.commit(&batch).unwrap();
+            self.buffer.committed(read_tx);
         }
     }
 
@@ -136,7 +136,7 @@ impl World {
 
     /// Raw keys of the committed `key` rows.
     pub fn row_keys(&self) -> Vec<Bytes> {
-        let mut cursor = self.buffer.root().cursor(Bucket::Key.name()).unwrap();
+        let mut cursor = self.buffer.read_tx().cursor(Bucket::Key.name()).unwrap();
         let mut keys = Vec::new();
         while let Some((key, _)) = cursor.next().unwrap() {
             keys.push(key);

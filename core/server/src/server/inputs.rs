@@ -60,13 +60,13 @@ impl Server {
             JobResult::Logged(all) => {
                 all.into_iter().for_each(|done| self.member.log_done(done, &mut self.out))
             }
-            JobResult::Committed(root) => self.member.committed(root, &mut self.out),
+            JobResult::Committed(read_tx) => self.member.committed(read_tx, &mut self.out),
             JobResult::Installed(state) => {
                 self.member.installed(*state, &mut self.out);
                 self.with_api(Api::state_replaced);
             }
-            JobResult::Defragmented(root) => {
-                let outcome = self.member.defragmentation_ended(root);
+            JobResult::Defragmented(read_tx) => {
+                let outcome = self.member.defragmentation_ended(read_tx);
                 self.with_api(|api, cx| api.defragmented(&outcome, cx));
             }
             JobResult::Read(

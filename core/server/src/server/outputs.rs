@@ -20,7 +20,7 @@ impl Server {
         self.api.take_secrets().into_iter().for_each(|job| driver.execute(Output::Secret(job)));
         let (requested, automatic) = (take(&mut self.out.defragment), take(&mut self.out.return_space));
         if requested || automatic && !self.api.is_defragmenting() {
-            driver.execute(Output::Defragment { requested, root: self.member.state().root().clone() });
+            driver.execute(Output::Defragment { requested, read_tx: self.member.state().read_tx().clone() });
         }
         self.out.snapshots.drain(..).for_each(|job| driver.execute(Output::Snapshot(job)));
         self.out.installs.drain(..).for_each(|job| driver.execute(Output::Install(job)));

@@ -14,7 +14,7 @@ const FORGOT_LOG: Option<Cause> = Some(Cause::Damage(Part::Log));
 /// Returns the database of the first host, once it holds all applied entries.
 fn backup(hosts: &mut Hosts) -> Vec<u8> {
     hosts.pass_seconds(1);
-    let mut image = hosts.all[0].member().state().root().image();
+    let mut image = hosts.all[0].member().state().read_tx().image();
     let mut bytes = Vec::new();
     while image.remaining() > 0 {
         bytes.extend_from_slice(&image.read(1 << 20).unwrap());

@@ -59,18 +59,18 @@ impl Process {
         Ok(())
     }
 
-    fn root(&self) -> ReadTx {
-        self.server.member().state().root().clone()
+    fn read_tx(&self) -> ReadTx {
+        self.server.member().state().read_tx().clone()
     }
 
     /// Flips a bit in every copy of the last row of the `key` bucket. The member has that row's page in its cache.
     fn damage(&self) {
-        let mut rows = self.root().cursor(Bucket::Key.name()).unwrap();
+        let mut rows = self.read_tx().cursor(Bucket::Key.name()).unwrap();
         rows.seek_last().unwrap();
         let (key, value) = rows.next().unwrap().unwrap();
         let row = [key, value].concat();
         let file = self.disk.open(&layout().backend(), OpenMode::ReadWrite).unwrap();
-        let mut bytes = vec![0; self.root().size() as usize];
+        let mut bytes = vec![0; self.read_tx().size() as usize];
         file.read_at(&mut bytes, 0).unwrap();
         for (at, _) in bytes.windows(row.len()).enumerate().filter(|(_, window)| *window == row) {
             file.write_at(&[row[row.len() - 1] ^ 1], (at + row.len() - 1) as u64).unwrap();
@@ -83,23 +83,23 @@ fn pages_of_go_get_a_checksum_soon_and_nothing_else_changes() {
     let [with, without] = [SCRUB, None].map(|scrub| {
         let mut process = Process::start(scrub, None);
         process.run(INTERVAL_MS / 10).unwrap();
-        process.root()
+        process.read_tx()
     });
     assert!(with.unchecked_pages() == 0 && without.unchecked_pages() > 0);
     // This hash includes the consistent index.
-    let hash = |root| backend::hash(root, HashScope::Everything).unwrap();
+    let hash = |read_tx| backend::hash(read_tx, HashScope::Everything).unwrap();
     assert_eq!(hash(&with), hash(&without));
     assert_eq!(with.check().unwrap(), [""; 0]);
 }
 
 #[test]
 fn no_page_is_rewritten_near_the_quota() {
-    let quota_bytes = Process::start(None, None).root().size() * 21 / 20;
+    let quota_bytes = Process::start(None, None).read_tx().size() * 21 / 20;
     let [with, without] = [SCRUB, None].map(|scrub| {
         let mut process = Process::start(scrub, Some(quota_bytes));
         process.run(2 * INTERVAL_MS).unwrap();
         assert_eq!(process.server.upkeep().scrub_age_ms() <= INTERVAL_MS, scrub.is_some());
-        (process.root().unchecked_pages(), process.root().size())
+        (process.read_tx().unchecked_pages(), process.read_tx().size())
     });
     assert!(with == without && with.0 > 0, "{with:?}, {without:?}");
 }
@@ -128,7 +128,7 @@ fn a_pass_is_spread_over_half_of_the_interval() {
 fn a_pass_goes_on_in_a_defragmented_file() {
     let mut process = Process::start(SCRUB, None);
     process.run(INTERVAL_MS + INTERVAL_MS / 20).unwrap();
-    process.driver.execute(Output::Defragment { requested: false, root: process.root() });
+    process.driver.execute(Output::Defragment { requested: false, read_tx: process.read_tx() });
     process.run(HEARTBEAT_MS).unwrap();
     process.damage();
     assert_eq!(process.run(INTERVAL_MS / 2).unwrap_err().cause(), Cause::Damage(Part::Database));

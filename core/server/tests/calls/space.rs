@@ -49,7 +49,7 @@ fn id(host: &Host) -> u64 {
 }
 
 fn size(host: &Host) -> u64 {
-    host.member().state().root().size()
+    host.member().state().read_tx().size()
 }
 
 fn compact(hosts: &mut Hosts) {

@@ -46,35 +46,35 @@ impl Default for Options {
 
 /// True for a new database or one last written by a release up to 3.5. Its membership comes from the v2 store and the
 /// log, not from its own rows.
-pub fn is_legacy(root: &ReadTx) -> Result<bool, Error> {
-    Ok(root.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.is_none())
+pub fn is_legacy(read_tx: &ReadTx) -> Result<bool, Error> {
+    Ok(read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.is_none())
 }
 
 impl State {
-    /// Restores the state from the read transaction `root`. Restoring may already write rows into the open batch. Seal
+    /// Restores the state from `read_tx`. Restoring may already write rows into the open batch. Seal
     /// those rows before, or together with, the first entry's changes.
-    pub fn open(root: ReadTx, options: Options) -> Result<State, Error> {
-        let rows = Indexer::read(&root).map_err(Error::from_mvcc)?;
-        State::open_with(root, rows, options)
+    pub fn open(read_tx: ReadTx, options: Options) -> Result<State, Error> {
+        let rows = Indexer::read(&read_tx).map_err(Error::from_mvcc)?;
+        State::open_with(read_tx, rows, options)
     }
 
     /// Like [`State::open`], with the rows of the `key` bucket, which have been read already.
-    pub fn open_with(root: ReadTx, rows: Indexer, options: Options) -> Result<State, Error> {
-        let index = meta::number(&root, meta::CONSISTENT_INDEX)?;
-        let term = meta::number(&root, meta::TERM)?;
-        let storage_version = read_storage_version(&root)?;
-        let mut buffer = Buffer::new(root.clone());
+    pub fn open_with(read_tx: ReadTx, rows: Indexer, options: Options) -> Result<State, Error> {
+        let index = meta::number(&read_tx, meta::CONSISTENT_INDEX)?;
+        let term = meta::number(&read_tx, meta::TERM)?;
+        let storage_version = read_storage_version(&read_tx)?;
+        let mut buffer = Buffer::new(read_tx.clone());
         let Restored { mut mvcc, leases, resume_compaction } =
-            Mvcc::restore(&root, rows).map_err(Error::from_mvcc)?;
+            Mvcc::restore(&read_tx, rows).map_err(Error::from_mvcc)?;
         mvcc.set_compaction_batch(options.compaction_batch_rows);
-        let leases = Leases::restore(&root, options.lease_ttl_min_s, leases)?;
-        let (members, replay_members) = open_members(&root, &mut buffer, storage_version, &options)?;
+        let leases = Leases::restore(&read_tx, options.lease_ttl_min_s, leases)?;
+        let (members, replay_members) = open_members(&read_tx, &mut buffer, storage_version, &options)?;
         if let Some(cluster) = members.version().filter(|cluster| *cluster > options.release.minor_only()) {
             return Err(Error::ClusterNewer { server: options.release, cluster });
         }
-        let auth = Auth::restore(&root, &mut buffer)?;
+        let auth = Auth::restore(&read_tx, &mut buffer)?;
         let mut state = State {
-            alarms: Alarms::restore(&root)?,
+            alarms: Alarms::restore(&read_tx)?,
             auth,
             store: KvStore { buffer, mvcc, leases },
             members,
@@ -98,8 +98,8 @@ impl State {
     }
 }
 
-fn read_storage_version(root: &ReadTx) -> Result<Option<Version>, Error> {
-    let Some(row) = root.get(Bucket::Meta.name(), meta::STORAGE_VERSION)? else {
+fn read_storage_version(read_tx: &ReadTx) -> Result<Option<Version>, Error> {
+    let Some(row) = read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION)? else {
         return Ok(None);
     };
     let fault = |reason| Error::row(Bucket::Meta, reason);
@@ -113,12 +113,12 @@ fn read_storage_version(root: &ReadTx) -> Result<Option<Version>, Error> {
 /// Releases up to 3.5 may leave wrong member rows, for example after a promotion or a removal. For their databases, the
 /// membership is rebuilt from the v2 store and the log.
 fn open_members(
-    root: &ReadTx,
+    read_tx: &ReadTx,
     buffer: &mut Buffer,
     storage_version: Option<Version>,
     options: &Options,
 ) -> Result<(Membership, bool), Error> {
-    let stored = Membership::restore(root, options.learners_max)?;
+    let stored = Membership::restore(read_tx, options.learners_max)?;
     let legacy = storage_version.is_none();
     let members = match &options.v2_store {
         Some(store) if legacy => Membership::from_v2(store, options.learners_max)
@@ -127,6 +127,6 @@ fn open_members(
         _ => return Ok((stored, false)),
     };
     let members = members.with_downgrade_of(stored);
-    members.overwrite_rows(root, buffer)?;
+    members.overwrite_rows(read_tx, buffer)?;
     Ok((members, true))
 }

@@ -32,8 +32,8 @@ fn text(rows: Vec<(Bytes, Bytes)>) -> Vec<String> {
         .collect()
 }
 
-fn rows(root: &backend::ReadTx, bucket: Bucket) -> Vec<String> {
-    let mut cursor = root.cursor(bucket.name()).unwrap();
+fn rows(read_tx: &backend::ReadTx, bucket: Bucket) -> Vec<String> {
+    let mut cursor = read_tx.cursor(bucket.name()).unwrap();
     let mut rows = Vec::new();
     while let Some(row) = cursor.next().unwrap() {
         rows.push(row);

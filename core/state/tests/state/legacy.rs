@@ -62,7 +62,7 @@ fn v2_put(path: &str, value: &str) -> Vec<u8> {
 fn the_v2_store_and_the_log_decide() {
     let options = Options { replay_from: 11, v2_store: v2_store(), ..Options::default() };
     let mut world = World::open(damaged(), options);
-    assert!(state::is_legacy(world.state.root()).unwrap());
+    assert!(state::is_legacy(world.state.read_tx()).unwrap());
     let learners = |world: &World| world.state.members().conf_state().learners;
     assert_eq!(learners(&world), [LEARNER]);
     assert!(world.state.members().is_removed(REMOVED));
@@ -115,7 +115,7 @@ fn later_releases_trust_their_rows() {
     committer.commit(&batch).unwrap();
     let options = Options { replay_from: 11, v2_store: v2_store(), ..Options::default() };
     let mut world = World::open(committer, options);
-    assert!(!state::is_legacy(world.state.root()).unwrap());
+    assert!(!state::is_legacy(world.state.read_tx()).unwrap());
     assert_eq!(world.state.members().conf_state().voters, [LEARNER]);
     // A replayed change has no effect, and is a no-op for raft.
     let replayed = entry(12, raftpb::EntryType::EntryConfChange, promote(LEARNER));
@@ -132,7 +132,7 @@ fn unknown_schemas_are_refused() {
         let mut committer = new_committer();
         let mut batch = Batch::default();
         batch.put(Bucket::Meta, Bytes::from_static(meta::STORAGE_VERSION), version.into());
-        let root = committer.commit(&batch).unwrap();
-        assert_eq!(state::State::open(root, Options::default()).is_ok(), good, "{version}");
+        let read_tx = committer.commit(&batch).unwrap();
+        assert_eq!(state::State::open(read_tx, Options::default()).is_ok(), good, "{version}");
     }
 }

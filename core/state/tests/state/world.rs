@@ -71,8 +71,8 @@ impl World {
     pub fn commit(&mut self) {
         self.sealed.extend(self.state.seal());
         while let Some(batch) = self.sealed.pop_front() {
-            let root = self.committer.commit(&batch).unwrap();
-            self.state.committed(root);
+            let read_tx = self.committer.commit(&batch).unwrap();
+            self.state.committed(read_tx);
         }
     }
 
@@ -125,7 +125,7 @@ impl World {
 
     /// Rows of a bucket as they are committed.
     pub fn rows(&self, bucket: backend::Bucket) -> Vec<(Bytes, Bytes)> {
-        let mut cursor = self.state.root().cursor(bucket.name()).unwrap();
+        let mut cursor = self.state.read_tx().cursor(bucket.name()).unwrap();
         let mut rows = Vec::new();
         while let Some(row) = cursor.next().unwrap() {
             rows.push(row);

@@ -103,7 +103,7 @@ impl Alarm {
         let (settings, state) = (cx.member.settings(), cx.member.state());
         let is_member = state.members().get(id).is_some();
         let (may_disarm, wait_ms) = if id == settings.member_id {
-            (!reaches(state.root().size(), NEARLY_FULL_PERCENT, settings.quota_bytes), after_ms)
+            (!reaches(state.read_tx().size(), NEARLY_FULL_PERCENT, settings.quota_bytes), after_ms)
         } else {
             (!is_member && cx.member.is_settled_leader(), after_ms.min(NON_MEMBER_MS))
         };

@@ -37,7 +37,7 @@ impl Reclaim {
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
         let (state, quota) = (cx.member.state(), cx.member.settings().quota_bytes);
         let old_revision = self.sample(state.revision(), cx.now_ms);
-        let (size, used) = (state.root().size(), state.root().size_in_use());
+        let (size, used) = (state.read_tx().size(), state.read_tx().size_in_use());
         if state.mvcc().compactions_queued() > 0 {
             self.last = Some((cx.now_ms, used));
             return;

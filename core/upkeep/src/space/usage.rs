@@ -60,7 +60,7 @@ impl UsageMonitor {
 
     pub fn tick(&mut self, config: SpaceConfig, cx: &mut Context<'_>, out: &mut Outputs) {
         let state = cx.member.state();
-        let used = state.root().size_in_use();
+        let used = state.read_tx().size_in_use();
         if self.samples.back().is_none_or(|(at_ms, _)| cx.now_ms >= at_ms + SAMPLE_MS) {
             self.samples.push_back((cx.now_ms, used));
             self.samples.drain(..self.samples.len().saturating_sub(SAMPLES_MAX));
@@ -80,7 +80,11 @@ impl UsageMonitor {
             _ => return,
         };
         let Some(share) = census.data_share() else {
-            cx.jobs.reads.push(ReadJob::Census { root: state.root().clone(), census, bytes: SLICE_BYTES });
+            cx.jobs.reads.push(ReadJob::Census {
+                read_tx: state.read_tx().clone(),
+                census,
+                bytes: SLICE_BYTES,
+            });
             self.step = Step::Reading;
             return;
         };
@@ -93,8 +97,8 @@ impl UsageMonitor {
     }
 
     pub fn usage(&self, member: &Member, now_ms: u64) -> Usage {
-        let (root, quota) = (member.state().root(), member.settings().quota_bytes);
-        let (size, used) = (root.size(), root.size_in_use());
+        let (read_tx, quota) = (member.state().read_tx(), member.settings().quota_bytes);
+        let (size, used) = (read_tx.size(), read_tx.size_in_use());
         let data_bytes = self.data_bytes.map(|bytes| bytes.min(used));
         // Growth counts from the lowest point, so that a compaction does not hide it.
         let lowest = self.samples.iter().rev().min_by_key(|(_, bytes)| *bytes);
@@ -118,7 +122,7 @@ impl UsageMonitor {
 
 /// The highest percentage of the quota that the file has reached, of those that are reported.
 fn threshold(member: &Member) -> Option<u64> {
-    let (size, quota) = (member.state().root().size(), member.settings().quota_bytes);
+    let (size, quota) = (member.state().read_tx().size(), member.settings().quota_bytes);
     let reached =
         [100, NEARLY_FULL_PERCENT, WARNING_PERCENT].into_iter().find(|at| reaches(size, *at, quota))?;
     // The write that raises the alarm is refused before it fills the file.

@@ -9,7 +9,7 @@ use std::time::Instant;
 /// Defragments the database if its free space reaches the threshold. An error aborts startup.
 pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
     let Some(threshold) = config.storage.defragment_from_bytes else { return Ok(()) };
-    let (size, in_use) = (opened.state.root().size(), opened.state.root().size_in_use());
+    let (size, in_use) = (opened.state.read_tx().size(), opened.state.read_tx().size_in_use());
     if !state::space::defragments_at_start(size, in_use, threshold) {
         log::info!(
             "current-db-size-bytes" = size, "current-db-size":% = si_size(size),
@@ -19,14 +19,14 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
         );
         return Ok(());
     }
-    notices::defragment_started(config, opened.state.root());
+    notices::defragment_started(config, opened.state.read_tx());
     let started = Instant::now();
-    let root = opened.committer.defragment().map_err(|error| error.to_string())?;
-    let root = root.ok_or_else(|| {
+    let read_tx = opened.committer.defragment().map_err(|error| error.to_string())?;
+    let read_tx = read_tx.ok_or_else(|| {
         format!("defragment {}: no space left on device", config.member.backend_path().display())
     })?;
-    notices::defragment_finished(&root, started.elapsed());
-    opened.state.defragmented(root);
+    notices::defragment_finished(&read_tx, started.elapsed());
+    opened.state.defragmented(read_tx);
     Ok(())
 }
 
@@ -54,13 +54,13 @@ mod tests {
             full.put(Bucket::Alarm, "k".into(), vec![7; 2 << 20].into());
             empty.delete(Bucket::Alarm, "k".into());
             for batch in [&full, &empty] {
-                let root = opened.committer.commit(batch).expect("committed");
-                opened.state.defragmented(root);
+                let read_tx = opened.committer.commit(batch).expect("committed");
+                opened.state.defragmented(read_tx);
             }
-            let before = opened.state.root().size();
+            let before = opened.state.read_tx().size();
             at_start(&config, &mut opened).expect("there is room");
-            assert_eq!(opened.state.root().size() < before, rewritten, "{threshold}");
-            assert_eq!(opened.committer.reader().size(), opened.state.root().size());
+            assert_eq!(opened.state.read_tx().size() < before, rewritten, "{threshold}");
+            assert_eq!(opened.committer.reader().size(), opened.state.read_tx().size());
         }
     }
 }

@@ -252,9 +252,9 @@ impl Driver for Shell {
                 self.metrics.snapshot_apply_in_progress.set(1);
                 stages.install(job);
             }
-            Output::Defragment { requested, root } => {
+            Output::Defragment { requested, read_tx } => {
                 if requested {
-                    notices::defragmenting(&self.config, &root);
+                    notices::defragmenting(&self.config, &read_tx);
                 }
                 self.metrics.defrag_inflight.set(1);
                 stages.defragment(requested);

@@ -1,6 +1,4 @@
 //! Writes etcd's log lines for startup, shutdown and the events ([`Notice`]) that a member reports.
-//!
-//! A parameter named `root` is a read transaction on the database, used to log the database's size.
 
 use crate::os::signals;
 use ::rpc::Protocols;
@@ -31,7 +29,7 @@ pub fn listening(config: &Config) {
 }
 
 pub fn opened(config: &Config, opened: &Opened) {
-    let root = opened.state.root();
+    let read_tx = opened.state.read_tx();
     log::info!(path:% = config.member.backend_path().display(); "opened backend db");
     if let Some(forced) = opened.forced {
         if forced.discarded > 0 {
@@ -57,7 +55,7 @@ pub fn opened(config: &Config, opened: &Opened) {
         );
     }
     if opened.restarted {
-        recovered(opened, root);
+        recovered(opened, read_tx);
     }
     log::info!("current-rev" = opened.state.revision(); "kvstore restored");
     let (id, release) = (hex(opened.member_id), config.cluster.release);
@@ -75,15 +73,15 @@ pub fn opened(config: &Config, opened: &Opened) {
 }
 
 /// Logs the backend and the membership that a restarted member has recovered.
-fn recovered(opened: &Opened, root: &ReadTx) {
+fn recovered(opened: &Opened, read_tx: &ReadTx) {
     if let Some((snapshot, backend)) = opened.snapshot {
         let message =
             if snapshot > backend { "Recovering from snapshot backend" } else { "Skipping snapshot backend" };
         log::info!("consistent-index" = backend, "snapshot-index" = snapshot; "{message}");
     }
     log::info!(
-        "backend-size-bytes" = root.size(), "backend-size":% = si_size(root.size()),
-        "backend-size-in-use-bytes" = root.size_in_use(), "backend-size-in-use":% = si_size(root.size_in_use());
+        "backend-size-bytes" = read_tx.size(), "backend-size":% = si_size(read_tx.size()),
+        "backend-size-in-use-bytes" = read_tx.size_in_use(), "backend-size-in-use":% = si_size(read_tx.size_in_use());
         "recovered v3 backend"
     );
     let version = opened.state.members().version().map(|version| version.to_string());
@@ -255,25 +253,25 @@ pub fn purged(names: &[String]) {
 }
 
 /// Logs the start of a defragmentation that a client requested.
-pub fn defragmenting(config: &Config, root: &ReadTx) {
+pub fn defragmenting(config: &Config, read_tx: &ReadTx) {
     log::info!("starting defragment");
     if config.features.stop_grpc_service_on_defrag {
         log::warn!(
             service = "", status = "NOT_SERVING", reason = "defrag is active"; "grpc service status changed"
         );
     }
-    defragment_started(config, root);
+    defragment_started(config, read_tx);
 }
 
 /// Logs the outcome of a defragmentation. `requested` is true if a client asked for it.
 pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, requested: bool) {
     match outcome {
-        Ok(root) if !requested => return defragment_finished(root, took),
+        Ok(read_tx) if !requested => return defragment_finished(read_tx, took),
         Err(error) if !requested => {
             return log::debug!(error = error.as_str(); "free space is not returned");
         }
-        Ok(root) => {
-            defragment_finished(root, took);
+        Ok(read_tx) => {
+            defragment_finished(read_tx, took);
             log::info!("finished defragment");
         }
         Err(error) => log::warn!(error = error.as_str(); "failed to defragment"),
@@ -281,16 +279,16 @@ pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, requested:
     log::info!(service = "", status = "SERVING"; "grpc service status changed");
 }
 
-pub fn defragment_started(config: &Config, root: &ReadTx) {
+pub fn defragment_started(config: &Config, read_tx: &ReadTx) {
     log::info!(
-        path:% = config.member.backend_path().display(), "current-db-size-bytes" = root.size(),
-        "current-db-size-in-use-bytes" = root.size_in_use(); "defragmenting"
+        path:% = config.member.backend_path().display(), "current-db-size-bytes" = read_tx.size(),
+        "current-db-size-in-use-bytes" = read_tx.size_in_use(); "defragmenting"
     );
 }
 
-pub fn defragment_finished(root: &ReadTx, took: Duration) {
+pub fn defragment_finished(read_tx: &ReadTx, took: Duration) {
     log::info!(
-        "current-db-size-bytes" = root.size(), "current-db-size-in-use-bytes" = root.size_in_use(),
+        "current-db-size-bytes" = read_tx.size(), "current-db-size-in-use-bytes" = read_tx.size_in_use(),
         took:% = GoDuration::from(took); "finished defragmenting directory"
     );
 }

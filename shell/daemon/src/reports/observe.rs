@@ -29,9 +29,9 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     metrics.proposals_committed.set(standing.commit as i64);
     metrics.proposals_applied.set(member.applied_index() as i64);
     metrics.quota_backend_bytes.set(config.storage.quota_bytes.map_or(0, |bytes| bytes as i64));
-    metrics.db_size.set(state.root().size() as i64);
-    metrics.db_size_in_use.set(state.root().size_in_use() as i64);
-    metrics.db_unchecked_pages.with([]).set(state.root().unchecked_pages() as i64);
+    metrics.db_size.set(state.read_tx().size() as i64);
+    metrics.db_size_in_use.set(state.read_tx().size_in_use() as i64);
+    metrics.db_unchecked_pages.with([]).set(state.read_tx().unchecked_pages() as i64);
     metrics.keys.set(state.mvcc().keys_live() as i64);
     metrics.current_revision.set(state.revision());
     metrics.compact_revision.set(state.mvcc().compact_revision());
@@ -107,16 +107,16 @@ pub fn logged(metrics: &Metrics, took: &LogTiming) {
     }
 }
 
-/// Records the timing of a backend commit. `open_roots` is the number of database versions that readers hold, including
+/// Records the timing of a backend commit. `open_commits` is the number of database versions that readers hold, including
 /// the new one.
-pub fn committed(metrics: &Metrics, took: &CommitTiming, open_roots: usize) {
+pub fn committed(metrics: &Metrics, took: &CommitTiming, open_commits: usize) {
     let [rebalance, spill, write] = took.until_phase;
     metrics.backend_commit.observe_time(took.whole);
     metrics.backend_rebalance.observe_time(spill - rebalance);
     metrics.backend_spill.observe_time(write - spill);
     metrics.backend_write.observe_time(took.whole - write);
     // Do not count the previous version: the state machine still holds it, but is about to switch to the new one.
-    metrics.db_open_reads.set((open_roots as i64 - 1).max(1));
+    metrics.db_open_reads.set((open_commits as i64 - 1).max(1));
 }
 
 pub fn snapshot_sent(metrics: &Metrics, to: u64, took: Duration) {

@@ -51,14 +51,14 @@ pub enum Done {
     Purged(Vec<String>),
     DiskSpace(upkeep::DiskSpace),
     Committed {
-        root: ReadTx,
+        read_tx: ReadTx,
         took: CommitTiming,
         /// The number of database versions that readers hold, including the version just committed.
-        open_roots: usize,
+        open_commits: usize,
     },
-    /// A defragmentation has ended. `root` is a read transaction on the new file. On error the database is unchanged.
+    /// A defragmentation has ended. `read_tx` is a read transaction on the new file. On error the database is unchanged.
     Defragmented {
-        root: Result<ReadTx, String>,
+        read_tx: Result<ReadTx, String>,
         took: Duration,
     },
     Installed(Box<State>),

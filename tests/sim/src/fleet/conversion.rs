@@ -51,13 +51,13 @@ impl Fleet {
     fn forget_auto(&self, slot: usize) -> Result<(), Box<dyn Error>> {
         let disk = self.hosts[slot].data_dir().disk;
         let mut committer = Committer::open(disk, &boot::layout().backend(), boot::bolt_options())?;
-        let root = committer.reader();
-        let stored = Membership::restore(&root, usize::MAX)?;
-        let mut buffer = Buffer::new(root.clone());
+        let read_tx = committer.reader();
+        let stored = Membership::restore(&read_tx, usize::MAX)?;
+        let mut buffer = Buffer::new(read_tx.clone());
         for member in stored.iter().filter(|member| member.is_started() && self.host_of(member.id).is_some())
         {
             let key = format!("{:x}", member.id);
-            let row = root.get(Bucket::Members.name(), key.as_bytes())?.ok_or("a member has no row")?;
+            let row = read_tx.get(Bucket::Members.name(), key.as_bytes())?.ok_or("a member has no row")?;
             let row = String::from_utf8_lossy(&row).replace(r#","quorateAuto":true"#, "");
             buffer.put(Bucket::Members, key.into(), row.into());
         }

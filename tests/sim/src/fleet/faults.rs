@@ -10,7 +10,7 @@ use member::Member;
 
 /// The index up to which a member's database file has applied the log.
 fn durable_index(member: &Member) -> u64 {
-    let row = member.state().root().get(Bucket::Meta.name(), meta::CONSISTENT_INDEX).ok().flatten();
+    let row = member.state().read_tx().get(Bucket::Meta.name(), meta::CONSISTENT_INDEX).ok().flatten();
     row.and_then(|row| row[..].try_into().ok()).map_or(0, u64::from_be_bytes)
 }
 

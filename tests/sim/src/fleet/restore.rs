@@ -45,8 +45,8 @@ impl Fleet {
         restored::write_database(&disk, &layout.backend(), &members, first, 0)?;
         let (dir, snap_dir, segment_bytes) = (&layout.wal_dir, &layout.snap_dir, layout.segment_bytes);
         Log { dir, snap_dir, segment_bytes, first }.write(&disk, &members, id)?;
-        let root = bolt::Store::read(&*disk, &layout.backend(), 1 << 20)?;
-        let revision = State::open(root, boot::state_options())?.revision();
+        let read_tx = bolt::Store::read(&*disk, &layout.backend(), 1 << 20)?;
+        let revision = State::open(read_tx, boot::state_options())?.revision();
         self.hosts[slot].disk.crash(Crash::KeepUnsynced);
         self.tell(format_args!("The operator restores revision {revision} on h{slot}."));
 

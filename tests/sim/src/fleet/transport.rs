@@ -174,7 +174,7 @@ impl Fleet {
             .addressee(slot, id)
             .filter(|to| self.can_connect(slot, *to) && self.accepts(*to, sender, id));
         let duration = to.map_or(0, |_| self.draw.between(MS, self.plan.snapshot_time_max));
-        match Transfer::begin(job.message, &job.root).map(Box::new) {
+        match Transfer::begin(job.message, &job.read_tx).map(Box::new) {
             Ok(transfer) => {
                 self.schedule.at(self.now + duration + MS, Event::Snapshot { sender, to, transfer })
             }

@@ -162,7 +162,7 @@ impl World {
                 Err(reject) => Err(format!("{reject:?}")),
             };
             let state = process.member().state();
-            match state.root().check() {
+            match state.read_tx().check() {
                 Ok(problems) if problems.is_empty() => {}
                 found => {
                     return self.evidence.report_violation(format!("{name}: the file is damaged: {found:?}"));

@@ -341,7 +341,7 @@ impl World {
     fn send_snapshot(&mut self, from: usize, job: SnapshotJob) {
         let (peer, incarnation) = (job.message.to(), self.machines[from].incarnation);
         let to = self.slot_of(peer).filter(|to| !self.network.is_cut((from, *to)));
-        let sent = to.map(|to| Transfer::begin(job.message, &job.root).map(|transfer| (to, transfer)));
+        let sent = to.map(|to| Transfer::begin(job.message, &job.read_tx).map(|transfer| (to, transfer)));
         let delay = to.map_or(0, |to| self.network.delay((from, to), self.now));
         let at = self.now + delay + self.draw.between(5, 400) * MS;
         match sent {

@@ -83,8 +83,8 @@ fn uncommitted_entries_and_former_cluster_ids_are_kept() {
     let second = recover(&disk, &layout).unwrap();
     assert_eq!(second.revision, 7 + 2 * BUMP);
     assert_eq!(former_ids(&*disk), Some(format!("{:x}\n{:x}\n", old.cluster_id, first.cluster_id)));
-    let root = read_database(&*disk, &layout.backend()).unwrap();
-    let mut rows = root.cursor(backend::Bucket::Key.name()).unwrap();
+    let read_tx = read_database(&*disk, &layout.backend()).unwrap();
+    let mut rows = read_tx.cursor(backend::Bucket::Key.name()).unwrap();
     assert_eq!(
         std::iter::from_fn(|| rows.next().unwrap()).filter(|(_, value)| value.len() > 4000).count(),
         6

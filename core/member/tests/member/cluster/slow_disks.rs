@@ -45,7 +45,7 @@ fn a_write_is_answered_before_a_slow_log_has_it_but_reaches_the_database_after()
     assert_eq!((out.commit.len(), world.member.is_logged()), (1, true));
     (0..3).for_each(|_| world.member.tick());
     assert_eq!(world.member.database_wait_ticks(), 3);
-    let root = world.committer.commit(&out.commit.remove(0)).unwrap();
-    world.member.committed(root, &mut out);
+    let read_tx = world.committer.commit(&out.commit.remove(0)).unwrap();
+    world.member.committed(read_tx, &mut out);
     assert_eq!(world.member.database_wait_ticks(), 0);
 }

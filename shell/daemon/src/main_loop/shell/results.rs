@@ -15,15 +15,15 @@ impl Shell {
                 self.record_log_write(&took);
                 JobResult::Logged(done)
             }
-            Done::Committed { root, took, open_roots } => {
-                observe::committed(&self.metrics, &took, open_roots);
-                JobResult::Committed(root)
+            Done::Committed { read_tx, took, open_commits } => {
+                observe::committed(&self.metrics, &took, open_commits);
+                JobResult::Committed(read_tx)
             }
-            Done::Defragmented { root, took } => {
+            Done::Defragmented { read_tx, took } => {
                 self.metrics.backend_defrag.observe_time(took);
                 self.metrics.defrag_inflight.set(0);
-                notices::defragmented(&root, took, server.api().is_defragmenting());
-                JobResult::Defragmented(root)
+                notices::defragmented(&read_tx, took, server.api().is_defragmenting());
+                JobResult::Defragmented(read_tx)
             }
             Done::Installed(state) => {
                 self.stall_at("raftAfterApplySnap", server);

@@ -95,12 +95,12 @@ fn commit(committer: &mut Committer, batch: &Batch, to_main: &ResultSender) {
     ];
     before.into_iter().for_each(pass);
     let mut took = CommitTiming::default();
-    let root = committer
+    let read_tx = committer
         .commit_observed(batch, &mut |phase| took.until_phase[phase as usize] = started.elapsed())
         .unwrap_or_else(|error| damage::stop(error));
     pass("afterCommit");
     took.whole = started.elapsed();
-    to_main.send(Done::Committed { root, took, open_roots: committer.open_roots() });
+    to_main.send(Done::Committed { read_tx, took, open_commits: committer.open_commits() });
 }
 
 fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend {
@@ -121,12 +121,12 @@ fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &Resul
     let chunk_start = Instant::now();
     let end = committer.defragment_step().unwrap_or_else(|error| damage::stop(error));
     let Some(end) = end else { return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX)) };
-    let root = end.map_err(|reason| match reason {
+    let read_tx = end.map_err(|reason| match reason {
         backend::Error::Io(error) if error.kind() == ErrorKind::StorageFull => {
             "no space left on device".to_owned()
         }
         reason => reason.to_string(),
     });
-    to_main.send(Done::Defragmented { root, took: started.elapsed() });
+    to_main.send(Done::Defragmented { read_tx, took: started.elapsed() });
     None
 }

@@ -1,7 +1,7 @@
-//! A committed root: everything a reader needs to see the file as of one commit.
+//! Everything that a reader needs to see the file as of one commit.
 //!
-//! Roots are immutable and shared. The store tracks them through weak references and does not overwrite the pages that
-//! a live [`Root`] reaches, so dropping the last reference makes those pages reusable.
+//! Commits are immutable and shared. The store tracks them through weak references and does not overwrite the pages that
+//! a live [`Commit`] reaches, so dropping the last reference makes those pages reusable.
 
 use crate::{
     Result,
@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// Maximum depth of a tree; a deeper tree is treated as corrupt. With at least two children per branch, a valid tree of
 /// this depth would not fit in any file.
 pub const DEPTH_MAX: usize = 64;
-/// Maximum number of buckets whose top page a [`Root`] keeps in memory. A lookup in such a bucket starts directly at
+/// Maximum number of buckets whose top page a [`Commit`] keeps in memory. A lookup in such a bucket starts directly at
 /// that page.
 const CACHED_BUCKETS_MAX: usize = 16;
 
@@ -30,12 +30,12 @@ pub struct Bucket {
 }
 
 #[derive(Debug)]
-pub struct Root {
+pub struct Commit {
     pub file: Arc<PagedFile>,
     pub meta: Meta,
-    /// Number of pages below the high-water mark that this root does not reach. `None` for a file opened read-only.
+    /// Number of pages below the high-water mark that this commit does not reach. `None` for a file opened read-only.
     pub free_pages: Option<u64>,
-    /// Number of branches and leaves of this root that lack a checksum. Zero for a file opened read-only.
+    /// Number of branches and leaves of this commit that lack a checksum. Zero for a file opened read-only.
     pub unchecked_pages: u64,
     /// Whether the top page of the tree of buckets has a checksum.
     pub has_checksum: bool,
@@ -45,19 +45,19 @@ pub struct Root {
     all_cached: bool,
 }
 
-impl Root {
-    /// Builds the root of the commit that `meta` describes, and caches the top pages of its buckets. Unchanged pages
-    /// are taken from the previous root, `before`.
+impl Commit {
+    /// Loads the commit that `meta` describes, and caches the top pages of its buckets. Unchanged pages
+    /// are taken from the previous commit, `before`.
     pub fn load(
         file: Arc<PagedFile>,
         meta: Meta,
         free_pages: Option<u64>,
         unchecked_pages: u64,
-        before: Option<&Root>,
-    ) -> Result<Root> {
+        before: Option<&Commit>,
+    ) -> Result<Commit> {
         let top = file.page(meta.root, &meta, Keep::Yes)?;
         let has_checksum = top.has_checksum();
-        let mut root = Root {
+        let mut commit = Commit {
             file,
             meta,
             free_pages,
@@ -68,18 +68,18 @@ impl Root {
         };
         let mut cached = Vec::new();
         let mut walk = Walk::new(top);
-        walk.descend(&root, Seek::First)?;
+        walk.descend(&commit, Seek::First)?;
         while cached.len() < CACHED_BUCKETS_MAX {
-            let Some((page, element)) = walk.next(&root)? else {
-                root.all_cached = true;
+            let Some((page, element)) = walk.next(&commit)? else {
+                commit.all_cached = true;
                 break;
             };
             if element.is_bucket() {
-                cached.push(root.open_bucket(page, element, before)?);
+                cached.push(commit.open_bucket(page, element, before)?);
             }
         }
-        root.cached = cached;
-        Ok(root)
+        commit.cached = cached;
+        Ok(commit)
     }
 
     pub fn page(&self, id: u64) -> Result<Page> {
@@ -104,7 +104,7 @@ impl Root {
         self.cached.iter().find(|bucket| bucket.name == name)
     }
 
-    fn open_bucket(&self, page: &Page, element: Element, before: Option<&Root>) -> Result<Bucket> {
+    fn open_bucket(&self, page: &Page, element: Element, before: Option<&Commit>) -> Result<Bucket> {
         let name = page.bytes().slice(element.key());
         let value =
             BucketValue::parse(page.bytes().slice(element.value())).map_err(|reason| corrupt(0, reason))?;
@@ -112,7 +112,7 @@ impl Root {
             BucketRoot::Inline(page) => (None, page),
             BucketRoot::Page(id) => {
                 let unchanged =
-                    before.and_then(|root| root.cached(&name)).filter(|bucket| bucket.id == Some(id));
+                    before.and_then(|commit| commit.cached(&name)).filter(|bucket| bucket.id == Some(id));
                 (Some(id), unchanged.map_or_else(|| self.page(id), |bucket| Ok(bucket.page.clone()))?)
             }
         };
@@ -135,7 +135,7 @@ impl Root {
     }
 }
 
-/// Like [`Root::lookup`], but takes pages from `load`. The outer `None` means that `load` lacked a page.
+/// Like [`Commit::lookup`], but takes pages from `load`. The outer `None` means that `load` lacked a page.
 pub fn try_lookup(
     top: &Page,
     key: &[u8],
@@ -168,8 +168,8 @@ pub enum Seek<'a> {
     Key(&'a [u8]),
 }
 
-/// A position in a bucket: the path from its top page to a leaf element. A walk does not own the [`Root`] that it
-/// reads, so the caller must pass the same `Root` to every call.
+/// A position in a bucket: the path from its top page to a leaf element. A walk does not own the [`Commit`] that it
+/// reads, so the caller must pass the same `Commit` to every call.
 #[derive(Debug)]
 pub struct Walk {
     top: Page,
@@ -184,15 +184,15 @@ impl Walk {
     }
 
     /// Moves to `target`, searching from the top page.
-    pub fn descend(&mut self, root: &Root, target: Seek<'_>) -> Result<()> {
+    pub fn descend(&mut self, commit: &Commit, target: Seek<'_>) -> Result<()> {
         self.path.clear();
-        self.go_down(root, self.top.clone(), target)
+        self.go_down(commit, self.top.clone(), target)
     }
 
-    fn go_down(&mut self, root: &Root, mut page: Page, target: Seek<'_>) -> Result<()> {
+    fn go_down(&mut self, commit: &Commit, mut page: Page, target: Seek<'_>) -> Result<()> {
         loop {
             if self.path.len() == DEPTH_MAX {
-                return Err(corrupt(root.meta.root, "the tree is too deep"));
+                return Err(corrupt(commit.meta.root, "the tree is too deep"));
             }
             let last = page.count().saturating_sub(1);
             let leaf = page.is_leaf();
@@ -206,15 +206,15 @@ impl Walk {
             let child = (!leaf).then(|| page.child(index).1);
             self.path.push((page, index));
             match child {
-                Some(id) => page = root.page(id)?,
+                Some(id) => page = commit.page(id)?,
                 None => return Ok(()),
             }
         }
     }
 
     /// Returns the element at the current position and advances; `None` at the end.
-    pub fn next(&mut self, root: &Root) -> Result<Option<(&Page, Element)>> {
-        if !self.reach_element(root)? {
+    pub fn next(&mut self, commit: &Commit) -> Result<Option<(&Page, Element)>> {
+        if !self.reach_element(commit)? {
             return Ok(None);
         }
         Ok(self.path.last_mut().map(|(page, index)| {
@@ -225,7 +225,7 @@ impl Walk {
     }
 
     /// Steps back and returns the element there; `None` at the beginning.
-    pub fn previous(&mut self, root: &Root) -> Result<Option<(&Page, Element)>> {
+    pub fn previous(&mut self, commit: &Commit) -> Result<Option<(&Page, Element)>> {
         while let Some((page, index)) = self.path.last_mut() {
             if *index == 0 {
                 self.path.pop();
@@ -236,13 +236,13 @@ impl Walk {
                 break;
             }
             let (_, child) = page.child(*index);
-            self.go_down(root, root.page(child)?, Seek::End)?;
+            self.go_down(commit, commit.page(child)?, Seek::End)?;
         }
         Ok(self.path.last().map(|(page, index)| (page, page.element(*index))))
     }
 
     /// Advances past exhausted leaves until the position is at an element. Returns false at the end of the tree.
-    fn reach_element(&mut self, root: &Root) -> Result<bool> {
+    fn reach_element(&mut self, commit: &Commit) -> Result<bool> {
         while let Some((page, index)) = self.path.last_mut() {
             if page.is_leaf() && *index < page.count() {
                 return Ok(true);
@@ -250,7 +250,7 @@ impl Walk {
             if !page.is_leaf() && *index + 1 < page.count() {
                 *index += 1;
                 let (_, child) = page.child(*index);
-                self.go_down(root, root.page(child)?, Seek::First)?;
+                self.go_down(commit, commit.page(child)?, Seek::First)?;
                 continue;
             }
             self.path.pop();
