@@ -88,7 +88,10 @@ fn target(text: &str) -> Result<Version, String> {
 /// member that has not taken a raft snapshot yet.
 fn current(read_tx: &ReadTx) -> Result<Option<Version>, String> {
     let row = read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION).map_err(|error| error.to_string())?;
-    let row = row.map(|row| Version::parse(&String::from_utf8_lossy(&row))).transpose()?;
+    let row = row
+        .map(|row| Version::parse(&String::from_utf8_lossy(&row)))
+        .transpose()
+        .map_err(|error| error.to_string())?;
     let term = meta::number(read_tx, meta::TERM).map_err(|error| error.to_string())?;
     Ok(detect_storage(row, term))
 }

@@ -89,7 +89,8 @@ pub fn run(run: &Invocation) -> Outcome {
 /// Builds the initial cluster from the flags, and checks that it includes this member.
 fn cluster(run: &Invocation) -> Result<NewCluster, String> {
     let (flags, name) = (&run.flags, run.flags.string("name"));
-    let advertised = parse_urls(flags.string("initial-advertise-peer-urls"))?;
+    let advertised =
+        parse_urls(flags.string("initial-advertise-peer-urls")).map_err(|error| error.to_string())?;
     let members = InitialMembers::parse(flags.string("initial-cluster"))?;
     initial_cluster::check(&members, name, &advertised, resolver())?;
     Ok(NewCluster {
@@ -182,7 +183,8 @@ impl Restore {
         image::check(&**disk, &database)
             .map_err(|cause| format!("{} is not an etcd database: {cause}", self.snapshot.display()))?;
         let members = self.cluster.members();
-        restored::write_database(disk, &database, &members, EntryId::FIRST, self.bump)?;
+        restored::write_database(disk, &database, &members, EntryId::FIRST, self.bump)
+            .map_err(|error| error.to_string())?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;
         // Remove the WAL of an interrupted restore.
         for name in wal::segment_names(&**disk, wal_dir).map_err(|error| error.to_string())? {

@@ -100,7 +100,7 @@ impl Api {
     }
 
     /// Responds to all clients that wait for the defragmentation.
-    pub fn defragmented(&mut self, outcome: &Result<(), String>, cx: &mut Context<'_>) {
+    pub fn defragmented(&mut self, outcome: &Result<(), member::Abandoned>, cx: &mut Context<'_>) {
         let env = &mut self.shared.env(cx);
         self.services.maintenance.on_defragmented(outcome, env);
         self.services.health.set_defragmenting(false, env);

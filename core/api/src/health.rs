@@ -16,7 +16,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Probe {
     pub call: CallId,
-    pub result: Result<(), String>,
+    pub result: Result<(), Status>,
 }
 
 #[derive(Debug, Default)]
@@ -77,7 +77,7 @@ impl Health {
         }
     }
 
-    pub fn finish_probe(&mut self, call: CallId, result: Result<(), String>) {
+    pub fn finish_probe(&mut self, call: CallId, result: Result<(), Status>) {
         self.finished_probes.push(Probe { call, result });
     }
 

@@ -70,11 +70,11 @@ impl Maintenance {
         !self.defragment_calls.is_empty()
     }
 
-    pub fn on_defragmented(&mut self, outcome: &Result<(), String>, env: &mut Env<'_>) {
+    pub fn on_defragmented(&mut self, outcome: &Result<(), member::Abandoned>, env: &mut Env<'_>) {
         for id in self.defragment_calls.drain(..) {
             match outcome {
                 Ok(()) => env.reply(id, &pb::DefragmentResponse { header: None }),
-                Err(reason) => env.fail(id, &status::new(status::UNKNOWN, reason)),
+                Err(reason) => env.fail(id, &status::new(status::UNKNOWN, &reason.to_string())),
             }
         }
     }

@@ -9,6 +9,7 @@ mod leader;
 mod lookout;
 mod notes;
 mod observations;
+mod obstacle;
 mod policy;
 mod rejoin;
 mod relocation;
@@ -19,7 +20,7 @@ mod stopping;
 
 pub use notes::MemberNote;
 pub use rejoin::Rejoin;
-pub use rivalry::Side;
+pub use rivalry::{KeepRefusal, Side};
 pub use step::{Step, StepKind};
 
 use crate::{
@@ -40,6 +41,7 @@ use leader::Leader;
 use lookout::Lookout;
 use member::Member;
 use observations::Observations;
+use obstacle::Obstacle;
 use relocation::Relocation;
 use std::{collections::BTreeMap, mem::take};
 use stop_guard::StopGuard;
@@ -289,7 +291,7 @@ impl Caretaker {
     }
 
     /// Makes the rivals of the local cluster give up their data. Returns their IDs, or the reason for refusing.
-    pub fn keep_cluster(&mut self, member: &Member) -> Result<Vec<u64>, String> {
+    pub fn keep_cluster(&mut self, member: &Member) -> Result<Vec<u64>, KeepRefusal> {
         let own = rivalry::report(&self.lookout.rivalry, member, &self.seen);
         let losers = self.lookout.rivalry.keep(&own)?;
         let ids: Vec<String> = losers.iter().map(|id| notation::hex(*id)).collect();
@@ -330,10 +332,7 @@ impl Caretaker {
         let token_differs = query.applicant.is_some() && auto.is_some_and(|auto| auto.token != query.token);
         let obstacle = match (query.applicant.filter(|_| is_own_cluster), auto) {
             (None, _) => None,
-            (_, None) => Some(format!(
-                "its leader {} was not started with --initial-cluster-state=auto, so it admits and replaces no member",
-                settings.name
-            )),
+            (_, None) => Some(Obstacle::LeaderNotAuto(settings.name.clone())),
             _ if token_differs => None,
             (Some(host), _) => {
                 let accepted = check_quota(query.quota_bytes, member)
@@ -356,7 +355,7 @@ impl Caretaker {
             uptime_ms: Some(now_ms - self.started_ms),
             disk_wait_ms: failing::disk_wait_ms(member),
             sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
-            obstacle,
+            obstacle: obstacle.map(|obstacle| obstacle.to_string()),
             quota_bytes: settings.quota_bytes,
             ..rivalry::report(&self.lookout.rivalry, member, &self.seen)
         })
@@ -364,8 +363,9 @@ impl Caretaker {
 }
 
 /// Refuses a future voter whose quota cannot hold the database.
-fn check_quota(quota_bytes: Option<u64>, local: &Member) -> Result<(), String> {
-    state::space::check_new_quota(quota_bytes, local.state().read_tx().size(), local.settings().quota_bytes)
+fn check_quota(quota_bytes: Option<u64>, local: &Member) -> Result<(), Obstacle> {
+    let (size, running) = (local.state().read_tx().size(), local.settings().quota_bytes);
+    Ok(state::space::check_new_quota(quota_bytes, size, running)?)
 }
 
 fn list_members(member: &Member) -> Vec<peer::Member> {

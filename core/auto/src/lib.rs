@@ -17,7 +17,7 @@ mod newcomer;
 pub mod protocol;
 mod round;
 
-pub use caretaker::{Caretaker, Event, MemberNote, Rejoin, Side, Step, StepKind};
+pub use caretaker::{Caretaker, Event, KeepRefusal, MemberNote, Rejoin, Side, Step, StepKind};
 pub use data_dir::{DataDir, TICKET_FILE, finish_start, has_data, set_aside};
 pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer, WaitKind};
@@ -27,7 +27,10 @@ pub use protocol::{StopAction, Verdict};
 pub type Urls = Vec<String>;
 
 /// The result of asking the configured source (a list, DNS, a file or a command) where the hosts are.
-pub type Addresses = Result<Vec<Urls>, String>;
+pub type Addresses = Result<Vec<Urls>, LookupError>;
+
+/// The driver's own error for a failed lookup. It is only reported, and the lookup is repeated.
+pub type LookupError = std::sync::Arc<dyn std::error::Error + Send + Sync>;
 
 /// Election timeouts between two lookups in the source, which may be a cloud's API with a rate limit.
 const LOOKUP_TIMEOUTS: u64 = 3;

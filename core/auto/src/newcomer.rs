@@ -2,6 +2,7 @@
 
 mod founding;
 mod joining;
+mod reason;
 #[cfg(test)]
 mod tests;
 mod waiting;
@@ -21,6 +22,7 @@ use call::{
 };
 use founding::Progress;
 use member::restart::{Bootstrap, recover};
+use reason::Wait;
 use seeded::Rng;
 use std::io;
 
@@ -156,7 +158,7 @@ impl Newcomer {
             if self.ticket != before {
                 self.dir.write_ticket(&self.ticket)?;
             }
-            match decision {
+            match decision.map_err(|wait| wait.to_string()) {
                 Ok(beginning) => return self.dir.clear_remains().map(|()| vec![Action::Begin(beginning)]),
                 Err(reason) if reason == self.waiting.0 => {}
                 Err(reason) => {
@@ -210,7 +212,7 @@ impl Newcomer {
     }
 
     /// Evaluates a complete round. Returns how to start, or the reason for waiting.
-    fn decide(&mut self, round: &Round, addresses: Addresses) -> Result<Beginning, String> {
+    fn decide(&mut self, round: &Round, addresses: Addresses) -> Result<Beginning, Wait> {
         let host = self.host().clone();
         (self.listed, self.target) = (Vec::new(), 0);
         if let Some(plan) = founding::started_plan(&host, &self.ticket.plans, round) {
@@ -222,28 +224,15 @@ impl Newcomer {
         }
         if let Some((urls, _)) = round.answers.iter().find(|(_, answer)| matches!(answer, Answer::Foreign)) {
             self.ticket.joins_only = true;
-            return Err(format!(
-                "{} is Go etcd or an older Quorate, which admits and replaces no member; to join it, run `etcdctl member \
-                 add` and start with --initial-cluster-state=existing",
-                urls.join(",")
-            ));
+            return Err(Wait::Foreign(urls.clone()));
         }
         if self.ticket.joins_only {
-            return Err(format!(
-                "this host has seen a cluster, but none of its members answers; {}; to found an empty cluster \
-                 instead, delete {} on every host and restart them{}",
-                self.lost_data_advice(),
-                self.dir.ticket_path().display(),
-                if self.may_found { "" } else { " without --quorate-founding=false" }
-            ));
+            let (data_dir, ticket) = (self.dir.path.clone(), self.dir.ticket_path());
+            return Err(Wait::ClusterGone { data_dir, ticket, may_found: self.may_found });
         }
-        let addresses =
-            addresses.map_err(|error| format!("cannot find out where the other hosts are: {error}"))?;
+        let addresses = addresses.map_err(Wait::Lookup)?;
         if !self.may_found {
-            return Err(format!(
-                "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one; {}",
-                self.lost_data_advice()
-            ));
+            return Err(Wait::FoundingForbidden { data_dir: self.dir.path.clone() });
         }
         let reports = founding::listed_reports(&host, &self.auto, &addresses, round)?;
         self.listed = reports.iter().map(|report| report.host.clone()).collect();
@@ -254,18 +243,10 @@ impl Newcomer {
             }
             Progress::Agreed(_) | Progress::Pending => {}
         }
-        Err("all listed hosts are present; agreeing with them on a new cluster".into())
+        Err(Wait::Agreeing)
     }
 
-    fn lost_data_advice(&self) -> String {
-        format!(
-            "start the members that have data; if the data of this host belongs in {}, mount its volume and restart; \
-             if all data is lost, stop this host and restore a backup on it (docs/auto-life.md)",
-            self.dir.path.display()
-        )
-    }
-
-    fn apply_to_cluster(&mut self, round: &Round) -> Result<Beginning, String> {
+    fn apply_to_cluster(&mut self, round: &Round) -> Result<Beginning, Wait> {
         self.member_urls =
             round.members().flat_map(|report| &report.members).map(|m| m.peer_urls.clone()).collect();
         let report = joining::choose_cluster(round, self.auto.release)?;

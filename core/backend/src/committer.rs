@@ -3,7 +3,16 @@
 use crate::{Batch, Bucket, Error, Op, ReadTx, Result, row_key::TOMBSTONE_BYTES};
 use bolt::{Defragmentation, Progress, ReplacedFile, Store, WriteTx};
 use disk::Disk;
-use std::{path::Path, sync::Arc};
+use std::{io::ErrorKind, path::Path, sync::Arc};
+
+/// Why a defragmentation has ended with the file unchanged. The member goes on.
+#[derive(Debug, thiserror::Error)]
+pub enum Abandoned {
+    #[error("no space left on device")]
+    NoSpace,
+    #[error(transparent)]
+    Failed(Error),
+}
 
 /// Owns the bolt store and commits batches to it. After an error the file's state is unknown: the process must stop.
 #[derive(Debug)]
@@ -103,7 +112,7 @@ impl Committer {
     /// Copies the next chunk of the defragmentation. Returns `Some` when the defragmentation ends: either a read
     /// transaction of the new file, or the reason why the copy was abandoned, with the old file unchanged. The outer
     /// error is fatal.
-    pub fn defragment_step(&mut self) -> Result<Option<std::result::Result<ReadTx, Error>>> {
+    pub fn defragment_step(&mut self) -> Result<Option<std::result::Result<ReadTx, Abandoned>>> {
         let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
         let end = match defragmentation.step(&mut self.store)? {
             Progress::InProgress => return Ok(None),
@@ -111,7 +120,10 @@ impl Committer {
                 self.replaced = Some(replaced);
                 Ok(self.store.reader())
             }
-            Progress::Abandoned(reason) => Err(reason),
+            Progress::Abandoned(Error::Io(error)) if error.kind() == ErrorKind::StorageFull => {
+                Err(Abandoned::NoSpace)
+            }
+            Progress::Abandoned(error) => Err(Abandoned::Failed(error)),
         };
         self.defragmentation = None;
         Ok(Some(end))

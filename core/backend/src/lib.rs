@@ -22,7 +22,7 @@ pub use batch::{BATCH_CHANGES_MAX, Batch, Op};
 pub use bolt::{Error, KEY_MAX, Place, ReadTx, Result, Slice};
 pub use bucket::Bucket;
 pub use buffer::{Buffer, Ticket};
-pub use committer::Committer;
+pub use committer::{Abandoned, Committer};
 pub use hash::{HashScope, hash};
 pub use schema::{meta, row_key};
 pub use view::{RowCursor, View};

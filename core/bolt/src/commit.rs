@@ -6,6 +6,7 @@
 use crate::{
     Result,
     file::{Keep, PagedFile, corrupt},
+    flaw::Flaw,
     meta::Meta,
     page::{BucketRoot, BucketValue, Element, Page},
 };
@@ -131,7 +132,7 @@ impl Commit {
             }
             page = self.page(page.child(page.child_for(key)).1)?;
         }
-        Err(corrupt(self.meta.root, "the tree is too deep"))
+        Err(corrupt(self.meta.root, Flaw::TooDeep))
     }
 }
 
@@ -192,7 +193,7 @@ impl Walk {
     fn go_down(&mut self, commit: &Commit, mut page: Page, target: Seek<'_>) -> Result<()> {
         loop {
             if self.path.len() == DEPTH_MAX {
-                return Err(corrupt(commit.meta.root, "the tree is too deep"));
+                return Err(corrupt(commit.meta.root, Flaw::TooDeep));
             }
             let last = page.count().saturating_sub(1);
             let leaf = page.is_leaf();

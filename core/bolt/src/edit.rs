@@ -9,6 +9,7 @@ use crate::{
     Error, Result,
     commit::Commit,
     file::{LARGE_BYTES, corrupt},
+    flaw::Flaw,
     freelist::Extent,
     page::{KEY_MAX, Page, VALUE_MAX},
 };
@@ -217,10 +218,7 @@ impl Edit {
                 Opened::Leaf(leaf) => {
                     let (index, found) = self.find_in_leaf(leaf, key);
                     if !found {
-                        return Err(corrupt(
-                            self.base.meta.root,
-                            "a key is found or not, depending on the way",
-                        ));
+                        return Err(corrupt(self.base.meta.root, Flaw::AmbiguousKey));
                     }
                     leaf.size -= leaf.items.remove(index).size();
                     leaf.shrunk = true;

@@ -3,6 +3,7 @@
 use crate::{
     Error, Result,
     cache::PageCache,
+    flaw::Flaw,
     meta::Meta,
     page::{Header, PAGE_BYTES_MAX, PAGE_HEADER, Page},
 };
@@ -32,8 +33,8 @@ pub struct PagedFile {
     pub cache: PageCache,
 }
 
-pub fn corrupt(page: u64, reason: impl Into<String>) -> Error {
-    Error::Corrupt { page, reason: reason.into() }
+pub fn corrupt(page: u64, reason: Flaw) -> Error {
+    Error::Corrupt { page, reason }
 }
 
 impl PagedFile {
@@ -98,10 +99,10 @@ impl PagedFile {
     /// Fails unless the page and its overflow pages are below `high_water` and within `PAGE_BYTES_MAX`.
     pub fn check_span(&self, id: u64, header: Header, high_water: u64) -> Result<()> {
         if header.pages() > high_water - id {
-            return Err(corrupt(id, format!("overflow {} reaches beyond the file", header.overflow)));
+            return Err(corrupt(id, Flaw::OverflowBeyondFile(header.overflow)));
         }
         if header.pages() * self.page_size as u64 > PAGE_BYTES_MAX {
-            return Err(corrupt(id, format!("overflow {} is too large", header.overflow)));
+            return Err(corrupt(id, Flaw::OverflowTooLarge(header.overflow)));
         }
         Ok(())
     }
@@ -110,7 +111,7 @@ impl PagedFile {
     pub fn read_exact(&self, buf: &mut [u8], id: u64, skip: usize) -> Result<()> {
         let read = self.file.read_at(buf, id * self.page_size as u64 + skip as u64)?;
         if read < buf.len() {
-            return Err(corrupt(id, "the file ends within it"));
+            return Err(corrupt(id, Flaw::Truncated));
         }
         Ok(())
     }
@@ -145,5 +146,5 @@ pub fn check_number(id: u64, high_water: u64) -> Result<()> {
     if (2..high_water).contains(&id) {
         return Ok(());
     }
-    Err(corrupt(id, format!("a reference outside of 2..{high_water}")))
+    Err(corrupt(id, Flaw::OutOfRange { high_water }))
 }

@@ -7,6 +7,7 @@ use crate::{
     Result,
     commit::{Commit, DEPTH_MAX},
     file::{Keep, check_number, corrupt},
+    flaw::Flaw,
     meta::Meta,
     page::{BucketRoot, BucketValue, Header, Page},
     scan::Used,
@@ -73,7 +74,7 @@ impl Image {
         let bytes = Bytes::from(bytes);
         for (id, span) in spans {
             if span.end > bytes.len() {
-                return Err(corrupt(id, "its overflow covers another page"));
+                return Err(corrupt(id, Flaw::Overlap));
             }
             Page::parse(bytes.slice(span), id, meta.txid).map_err(|reason| corrupt(id, reason))?;
         }
@@ -111,12 +112,12 @@ fn mark_tree(commit: &Commit, top: u64, heads: &mut Used) -> Result<Vec<u64>> {
             let page = commit.file.page(*id, &commit.meta, Keep::No)?;
             match page.is_leaf() {
                 true if below.is_empty() => return Ok(level),
-                true => return Err(corrupt(*id, "a leaf and a branch at the same depth")),
+                true => return Err(corrupt(*id, Flaw::UnevenDepth)),
                 false => below.extend((0..page.count()).map(|index| page.child(index).1)),
             }
         }
         below.sort_unstable();
         level = below;
     }
-    Err(corrupt(top, "the tree is too deep"))
+    Err(corrupt(top, Flaw::TooDeep))
 }

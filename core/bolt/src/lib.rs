@@ -12,6 +12,7 @@ mod check;
 mod commit;
 mod edit;
 mod file;
+mod flaw;
 mod freelist;
 mod image;
 mod meta;
@@ -24,6 +25,7 @@ mod scan;
 mod store;
 
 pub use check::PROBLEMS_MAX;
+pub use flaw::Flaw;
 pub use image::Image;
 pub use page::KEY_MAX;
 pub use read::{
@@ -47,7 +49,7 @@ pub enum Error {
     #[error("invalid database: {0}")]
     Invalid(String),
     #[error("page {page}: {reason}")]
-    Corrupt { page: u64, reason: String },
+    Corrupt { page: u64, reason: Flaw },
     #[error("bucket not found: {0}")]
     NoBucket(String),
 }

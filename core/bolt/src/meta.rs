@@ -6,7 +6,10 @@
 //!   | FNV-1a of the preceding fields u64
 //! ```
 
-use crate::page::{Header, META_FLAG, PAGE_HEADER, PAGE_SIZES, u32_at, u64_at};
+use crate::{
+    flaw::Flaw,
+    page::{Header, META_FLAG, PAGE_HEADER, PAGE_SIZES, u32_at, u64_at},
+};
 
 const MAGIC: u32 = 0xED0C_DAED;
 const VERSION: u32 = 2;
@@ -32,23 +35,23 @@ pub struct Meta {
 
 impl Meta {
     /// Decodes the start of a meta page, or returns why it is invalid.
-    pub fn decode(bytes: &[u8]) -> Result<Meta, String> {
+    pub fn decode(bytes: &[u8]) -> Result<Meta, Flaw> {
         if bytes.len() < META_BYTES {
-            return Err("too short for a meta page".into());
+            return Err(Flaw::ShortMeta);
         }
         let body = &bytes[PAGE_HEADER..META_BYTES];
         if u32_at(body, 0) != MAGIC {
-            return Err("not a bolt file".into());
+            return Err(Flaw::Magic);
         }
         if u32_at(body, 4) != VERSION {
-            return Err(format!("version {} is not {VERSION}", u32_at(body, 4)));
+            return Err(Flaw::Version { found: u32_at(body, 4), expected: VERSION });
         }
         if u64_at(body, SUMMED) != fnv(&body[..SUMMED]) {
-            return Err("checksum mismatch".into());
+            return Err(Flaw::Checksum);
         }
         let page_size = u32_at(body, 8) as usize;
         if !page_size.is_power_of_two() || !PAGE_SIZES.contains(&page_size) {
-            return Err(format!("page size {page_size}"));
+            return Err(Flaw::PageSize(page_size));
         }
         Ok(Meta {
             page_size,

@@ -12,6 +12,7 @@
 
 mod checksum;
 
+use crate::flaw::Flaw;
 use bytes::Bytes;
 use std::{cmp::Ordering, ops::Range};
 
@@ -74,11 +75,11 @@ impl Header {
         u64::from(self.overflow) + 1
     }
 
-    pub fn is_leaf(self) -> Result<bool, String> {
+    pub fn is_leaf(self) -> Result<bool, Flaw> {
         match self.flags {
             BRANCH_FLAG => Ok(false),
             LEAF_FLAG => Ok(true),
-            flags => Err(format!("neither branch nor leaf: flags {flags:#x}")),
+            flags => Err(Flaw::Flags(flags)),
         }
     }
 }
@@ -122,20 +123,20 @@ impl Element {
 
 impl Page {
     /// Checks a page that was read from the file for the commit `txid`. `bytes` is the page with its overflow.
-    pub fn parse(bytes: Bytes, id: u64, txid: u64) -> Result<Page, String> {
+    pub fn parse(bytes: Bytes, id: u64, txid: u64) -> Result<Page, Flaw> {
         let page = Page::within_bounds(bytes, id)?;
         page.verify(txid)?;
         page.check_order()?;
         Ok(page)
     }
 
-    fn within_bounds(bytes: Bytes, id: u64) -> Result<Page, String> {
+    fn within_bounds(bytes: Bytes, id: u64) -> Result<Page, Flaw> {
         if bytes.len() < PAGE_HEADER {
-            return Err("shorter than a page header".into());
+            return Err(Flaw::ShortPage);
         }
         let header = Header::decode(&bytes);
         if header.id != id {
-            return Err(format!("the page calls itself {}", header.id));
+            return Err(Flaw::OtherId(header.id));
         }
         let page = Page { leaf: header.is_leaf()?, count: header.count, bytes };
         page.check_bounds()?;
@@ -143,11 +144,11 @@ impl Page {
     }
 
     /// Checks the page inside an inline bucket's value.
-    pub fn parse_inline(bytes: Bytes) -> Result<Page, String> {
+    pub fn parse_inline(bytes: Bytes) -> Result<Page, Flaw> {
         let id = if bytes.len() < PAGE_HEADER { 0 } else { Header::decode(&bytes).id };
         let page = Page::within_bounds(bytes, id)?;
         page.check_order()?;
-        if page.leaf { Ok(page) } else { Err("an inline bucket's page is not a leaf".into()) }
+        if page.leaf { Ok(page) } else { Err(Flaw::InlineBranch) }
     }
 
     /// Wraps a page that this program encoded, without validating it.
@@ -156,13 +157,13 @@ impl Page {
         Page { leaf: header.flags == LEAF_FLAG, count: header.count, bytes }
     }
 
-    fn check_bounds(&self) -> Result<(), String> {
+    fn check_bounds(&self) -> Result<(), Flaw> {
         let count = self.count();
         if self.table_end() > self.bytes.len() {
-            return Err(format!("{count} elements do not fit"));
+            return Err(Flaw::Count(count));
         }
         if count == 0 && !self.leaf {
-            return Err("a branch without children".into());
+            return Err(Flaw::EmptyBranch);
         }
         for index in 0..count {
             let at = PAGE_HEADER + index * ELEMENT;
@@ -173,19 +174,19 @@ impl Page {
             };
             let end = at as u64 + u64::from(pos) + u64::from(key_len) + u64::from(value_len);
             if end > self.bytes.len() as u64 {
-                return Err(format!("element {index} ends at {end}, beyond the page"));
+                return Err(Flaw::ElementEnd { index, end });
             }
             if key_len == 0 || key_len as usize > KEY_MAX {
-                return Err(format!("element {index} has a key of {key_len} bytes"));
+                return Err(Flaw::KeyLength { index, key_len });
             }
         }
         Ok(())
     }
 
     /// Checks that the keys strictly ascend, which the binary searches rely on.
-    fn check_order(&self) -> Result<(), String> {
+    fn check_order(&self) -> Result<(), Flaw> {
         match (1..self.count()).find(|index| self.key(index - 1) >= self.key(*index)) {
-            Some(index) => Err(format!("key {index} is not above the one before")),
+            Some(index) => Err(Flaw::KeyOrder(index)),
             None => Ok(()),
         }
     }
@@ -281,9 +282,9 @@ pub struct BucketValue {
 }
 
 impl BucketValue {
-    pub fn parse(value: Bytes) -> Result<BucketValue, String> {
+    pub fn parse(value: Bytes) -> Result<BucketValue, Flaw> {
         if value.len() < BUCKET_HEADER {
-            return Err(format!("a bucket value of {} bytes", value.len()));
+            return Err(Flaw::ShortBucket(value.len()));
         }
         let sequence = u64_at(&value, 8);
         let root = match u64_at(&value, 0) {

@@ -7,6 +7,7 @@ use crate::{
     Error, Result,
     commit::DEPTH_MAX,
     file::{PagedFile, check_number, corrupt},
+    flaw::Flaw,
     meta::Meta,
     page::{Header, Page},
 };
@@ -129,7 +130,7 @@ impl Sweep<'_> {
             return Ok(());
         }
         if depth == DEPTH_MAX {
-            return Err(corrupt(self.meta.root, "the tree is too deep"));
+            return Err(corrupt(self.meta.root, Flaw::TooDeep));
         }
         let children: Vec<u64> = (0..page.count()).map(|index| page.child(index).1).collect();
         children.iter().try_for_each(|id| check_number(*id, self.meta.high_water))?;

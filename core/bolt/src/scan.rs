@@ -7,6 +7,7 @@ use crate::{
     Result,
     commit::DEPTH_MAX,
     file::{Keep, PagedFile, check_number, corrupt},
+    flaw::Flaw,
     freelist::{Extent, FreePages},
     meta::{Meta, NO_FREELIST},
     page::{BucketRoot, BucketValue, FREELIST_FLAG, Header, PAGE_HEADER, Page},
@@ -64,7 +65,7 @@ fn freelist_extent(file: &PagedFile, meta: &Meta) -> Result<Option<Extent>> {
     file.read_exact(&mut head, meta.freelist, 0)?;
     let header = Header::decode(&head);
     if header.id != meta.freelist || header.flags != FREELIST_FLAG {
-        return Err(corrupt(meta.freelist, "not a freelist"));
+        return Err(corrupt(meta.freelist, Flaw::NotFreelist));
     }
     file.check_span(meta.freelist, header, meta.high_water)?;
     Ok(Some(Extent { start: meta.freelist, len: header.pages() }))
@@ -101,7 +102,7 @@ impl Scan<'_> {
                 reader.reuse(pages);
             }
         }
-        if self.below.is_empty() { Ok(()) } else { Err(corrupt(self.meta.root, "the tree is too deep")) }
+        if self.below.is_empty() { Ok(()) } else { Err(corrupt(self.meta.root, Flaw::TooDeep)) }
     }
 
     fn count(&mut self, id: u64, page: &Page) -> Result<()> {
@@ -122,7 +123,7 @@ impl Scan<'_> {
     }
 
     /// The page an element refers to, if any.
-    fn reference(&mut self, page: &Page, index: usize) -> std::result::Result<Option<u64>, String> {
+    fn reference(&mut self, page: &Page, index: usize) -> std::result::Result<Option<u64>, Flaw> {
         if !page.is_leaf() {
             return Ok(Some(page.child(index).1));
         }
@@ -138,7 +139,7 @@ impl Scan<'_> {
         match root {
             BucketRoot::Page(id) => Ok(Some(id)),
             BucketRoot::Inline(inline) if (0..inline.count()).any(|i| inline.element(i).is_bucket()) => {
-                Err("a bucket within an inline bucket".into())
+                Err(Flaw::BucketInInline)
             }
             BucketRoot::Inline(_) => Ok(None),
         }
@@ -163,7 +164,7 @@ impl Used {
         for id in start..start + len {
             let (word, bit) = ((id / 64) as usize, 1 << (id % 64));
             if self.words[word] & bit != 0 {
-                return Err(corrupt(id, "referenced twice"));
+                return Err(corrupt(id, Flaw::ReferencedTwice));
             }
             self.words[word] |= bit;
         }

@@ -12,6 +12,7 @@ use crate::{
     cache::PageCache,
     commit::Commit,
     file::PagedFile,
+    flaw::Flaw,
     freelist::{Extent, FreePages},
     meta::{META_BYTES, Meta, NO_FREELIST},
     page::{Encoder, FREELIST_FLAG, Header, PAGE_SIZES, Page},
@@ -298,7 +299,7 @@ fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
 /// The valid meta with the higher transaction number. If the newest meta is damaged, this is the commit before it, and
 /// the log repeats the lost one. The scan fails if a later commit has already overwritten a page of that older tree.
 fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
-    let at = |offset: u64| -> Result<std::result::Result<Meta, String>> {
+    let at = |offset: u64| -> Result<std::result::Result<Meta, Flaw>> {
         let mut bytes = [0; META_BYTES];
         let read = file.read_at(&mut bytes, offset)?;
         Ok(Meta::decode(&bytes[..read]))
@@ -322,6 +323,6 @@ fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
         (Ok(first), Some(second)) if second.txid > first.txid => Ok(second),
         (Ok(first), _) => Ok(first),
         (Err(_), Some(second)) => Ok(second),
-        (Err(reason), None) => Err(Error::Invalid(reason)),
+        (Err(reason), None) => Err(Error::Invalid(reason.to_string())),
     }
 }

@@ -93,7 +93,7 @@ fn of_state(error: &state::Error) -> Cause {
     match error {
         state::Error::Backend(error) => of_backend(error),
         state::Error::Row { .. } | state::Error::Inconsistent(_) => Cause::Damage(Part::Database),
-        state::Error::Entry { .. } => Cause::Bug,
+        state::Error::Entry { .. } | state::Error::Gap { .. } => Cause::Bug,
         state::Error::ClusterNewer { .. } => Cause::Environment,
     }
 }

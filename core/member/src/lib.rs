@@ -24,6 +24,7 @@ pub mod restart;
 pub mod timeline;
 pub mod times;
 
+pub use backend::Abandoned;
 pub use fault::{Cause, Fault, Part};
 pub use member::{Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{InstallJob, Notice, Outputs, SnapshotJob, Totals};

@@ -126,9 +126,21 @@ pub enum Error {
     Io(#[from] std::io::Error),
     #[error(transparent)]
     Raft(#[from] crate::raft::Refused),
-    /// The flags do not describe a cluster.
-    #[error("{0}")]
-    Flags(String),
+    /// The driver has found no cluster to found or to join. The error is the driver's own.
+    #[error(transparent)]
+    Bootstrap(Box<dyn std::error::Error + Send + Sync>),
+    #[error(
+        "--force-new-cluster: this member was removed from its cluster, or never finished joining it; nothing was \
+         changed. Use another member, or restore member/snap/db with `etcdutl snapshot restore --skip-hash-check`"
+    )]
+    NotMember,
+    /// `None` if the file with the list is missing.
+    #[error(
+        "this data was restored by etcdctl 3.4, and its list of members cannot be read ({}); restore the \
+         backup again with `etcdutl snapshot restore`",
+        .0.as_ref().map_or_else(|| "no .snap file is intact".to_owned(), ToString::to_string)
+    )]
+    OldRestore(Option<state::Unreadable>),
     #[error("couldn't find local name {0:?} in the initial cluster configuration")]
     NoLocalName(String),
     #[error("failed to find database snapshot file (snap: snapshot file doesn't exist)")]
@@ -142,7 +154,7 @@ pub enum Error {
     #[error("membership: too many learner members in cluster")]
     TooManyLearners,
     #[error("entry {index} of the log is no configuration change: {reason}")]
-    ConfChange { index: u64, reason: String },
+    ConfChange { index: u64, reason: prost::DecodeError },
     #[error("the log ends at entry {last} ({end}), but entries up to {needed} were {what}")]
     LogEndsEarly { last: u64, needed: u64, what: &'static str, end: wal::Place },
     #[error(

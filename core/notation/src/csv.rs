@@ -1,8 +1,21 @@
 //! Parses the list flags of etcd's tools: one CSV record, with Go's error messages.
 
+/// Why a list cannot be parsed. Lines and columns count from 1.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ListError {
+    #[error("EOF")]
+    Blank,
+    #[error(
+        "{}parse error on line {line}, column {column}: {}",
+        if .line > .first_line { format!("record on line {}; ", .first_line) } else { String::new() },
+        if *.is_field_quoted { "extraneous or missing \" in quoted-field" } else { "bare \" in non-quoted-field" }
+    )]
+    Quote { first_line: usize, line: usize, column: usize, is_field_quoted: bool },
+}
+
 /// Returns the fields of the first record, or an empty list for empty input. Fails on a misplaced quote, and on input
 /// that has only line breaks.
-pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
+pub fn parse_list(text: &str) -> Result<Vec<String>, ListError> {
     if text.is_empty() {
         return Ok(Vec::new());
     }
@@ -10,7 +23,7 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
     let text = text.strip_suffix('\r').unwrap_or(&text);
     let record = text.trim_start_matches('\n');
     if record.is_empty() {
-        return Err("EOF".to_owned());
+        return Err(ListError::Blank);
     }
     let first_line = text.len() - record.len() + 1;
     let mut fields = Vec::new();
@@ -20,7 +33,7 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, String> {
             Some(quoted) => quoted_field(quoted).map(|(field, length)| (field, length + 1)),
             None => bare_field(&record[at..]),
         };
-        let (field, length) = field.map_err(|error| error.text(record.as_bytes(), first_line))?;
+        let (field, length) = field.map_err(|error| error.locate(record.as_bytes(), first_line))?;
         fields.push(field);
         at += length;
         if !record[at..].starts_with(',') {
@@ -39,18 +52,15 @@ enum QuoteError {
 }
 
 impl QuoteError {
-    fn text(&self, record: &[u8], first_line: usize) -> String {
-        let (before, past, what) = match self {
-            QuoteError::Bare(remaining) => (record.len() - remaining - 1, 0, "bare \" in non-quoted-field"),
-            QuoteError::Quoted(remaining) => {
-                (record.len() - remaining - 1, 0, "extraneous or missing \" in quoted-field")
-            }
-            QuoteError::Open => (record.len() - 1, 1, "extraneous or missing \" in quoted-field"),
+    fn locate(&self, record: &[u8], first_line: usize) -> ListError {
+        let (before, past, is_field_quoted) = match self {
+            QuoteError::Bare(remaining) => (record.len() - remaining - 1, 0, false),
+            QuoteError::Quoted(remaining) => (record.len() - remaining - 1, 0, true),
+            QuoteError::Open => (record.len() - 1, 1, true),
         };
         let lines = record[..before].split(|byte| *byte == b'\n');
         let (line, column) = lines.enumerate().last().map_or((0, 0), |(line, text)| (line, text.len()));
-        let prefix = if line > 0 { format!("record on line {first_line}; ") } else { String::new() };
-        format!("{prefix}parse error on line {}, column {}: {what}", first_line + line, column + 1 + past)
+        ListError::Quote { first_line, line: first_line + line, column: column + 1 + past, is_field_quoted }
     }
 }
 
@@ -105,7 +115,7 @@ mod tests {
                 "record on line 2; parse error on line 3, column 2: extraneous or missing \" in quoted-field",
             ),
         ] {
-            assert_eq!(parse_list(text).unwrap_err(), error, "{text:?}");
+            assert_eq!(parse_list(text).unwrap_err().to_string(), error, "{text:?}");
         }
     }
 }

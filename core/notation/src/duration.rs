@@ -76,10 +76,20 @@ fn write_fraction(f: &mut fmt::Formatter<'_>, mut rest: u64, unit: u64) -> fmt::
     write!(f, ".{rest:0width$}")
 }
 
-/// Parses `300ms`, `-1.5h`, `2h45m`, `0`. The error is Go's: `time: invalid duration "x"`,
-/// `time: missing unit in duration "5"`, `time: unknown unit "d" in duration "1d"`.
-pub fn parse_duration(text: &str) -> Result<GoDuration, String> {
-    let invalid = || format!("time: invalid duration {}", quote(text));
+/// Why a text is no duration. Each variant has the whole text.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum DurationError {
+    #[error("time: invalid duration {}", quote(.0))]
+    Invalid(String),
+    #[error("time: missing unit in duration {}", quote(.0))]
+    MissingUnit(String),
+    #[error("time: unknown unit {} in duration {}", quote(.unit), quote(.text))]
+    UnknownUnit { unit: String, text: String },
+}
+
+/// Parses `300ms`, `-1.5h`, `2h45m`, `0`.
+pub fn parse_duration(text: &str) -> Result<GoDuration, DurationError> {
+    let invalid = || DurationError::Invalid(text.to_owned());
     let (negative, mut rest) = match text.as_bytes().first() {
         Some(b'-') => (true, &text[1..]),
         Some(b'+') => (false, &text[1..]),
@@ -106,8 +116,8 @@ pub fn parse_duration(text: &str) -> Result<GoDuration, String> {
 }
 
 /// Parses a number and its unit from the start of `rest`. Returns the nanoseconds and the remaining text.
-fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), String> {
-    let invalid = || format!("time: invalid duration {}", quote(text));
+fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationError> {
+    let invalid = || DurationError::Invalid(text.to_owned());
     let digits = |s: &str| s.bytes().take_while(u8::is_ascii_digit).count();
     let whole_len = digits(rest);
     let (whole, mut after) = rest.split_at(whole_len);
@@ -124,7 +134,7 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), String> {
     }
     let unit_len = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
     if unit_len == 0 {
-        return Err(format!("time: missing unit in duration {}", quote(text)));
+        return Err(DurationError::MissingUnit(text.to_owned()));
     }
     let (unit_text, after) = after.split_at(unit_len);
     let unit: u64 = match unit_text {
@@ -134,7 +144,7 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), String> {
         "s" => NANOS_PER_SECOND,
         "m" => 60 * NANOS_PER_SECOND,
         "h" => 3600 * NANOS_PER_SECOND,
-        _ => return Err(format!("time: unknown unit {} in duration {}", quote(unit_text), quote(text))),
+        _ => return Err(DurationError::UnknownUnit { unit: unit_text.to_owned(), text: text.to_owned() }),
     };
     let whole = whole.checked_mul(unit).filter(|n| *n <= 1 << 63).ok_or_else(invalid)?;
     Ok((whole + fraction_nanos(fraction, unit), after))
@@ -231,7 +241,7 @@ mod tests {
             ("2562048h", "time: invalid duration \"2562048h\""),
             ("99999999999999999999s", "time: invalid duration \"99999999999999999999s\""),
         ] {
-            assert_eq!(parse_duration(text), Err(error.to_string()), "{text}");
+            assert_eq!(parse_duration(text).unwrap_err().to_string(), error, "{text}");
         }
     }
 }

@@ -13,11 +13,11 @@ mod quote;
 mod size;
 mod url;
 
-pub use csv::parse_list;
-pub use duration::{GoDuration, parse_duration};
+pub use csv::{ListError, parse_list};
+pub use duration::{DurationError, GoDuration, parse_duration};
 pub use id::hex;
 pub use number::{NumberError, float_text, parse_bool, parse_int, parse_uint};
 pub use os_error::{os_context, os_error};
 pub use quote::{quote, quote_list, unquote};
 pub use size::si_size;
-pub use url::{Scheme, Url, UrlParts, parse_urls, split_host_port};
+pub use url::{Scheme, Url, UrlError, UrlParts, UrlSyntax, parse_urls, split_host_port};

@@ -4,8 +4,10 @@
 //! Invariant: an `http` or `https` URL has `host:port` (either may be empty) and no path. URLs are ordered by their
 //! text.
 
+mod error;
 mod parts;
 
+pub use error::{UrlError, UrlSyntax};
 pub use parts::UrlParts;
 use std::{cmp::Ordering, fmt};
 
@@ -34,7 +36,7 @@ pub struct Url {
 
 impl Url {
     /// Parses one URL, ignoring surrounding whitespace.
-    pub fn parse(text: &str) -> Result<Url, String> {
+    pub fn parse(text: &str) -> Result<Url, UrlError> {
         let text = text.trim();
         let parts = UrlParts::parse(text)?;
         let scheme = match parts.scheme.as_str() {
@@ -42,14 +44,14 @@ impl Url {
             "https" => Scheme::Https,
             "unix" => Scheme::Unix,
             "unixs" => Scheme::Unixs,
-            _ => return Err(format!("URL scheme must be http, https, unix, or unixs: {text}")),
+            _ => return Err(UrlError::Scheme(text.to_owned())),
         };
         if !scheme.is_unix() {
             if split_host_port(&parts.host).is_none() {
-                return Err(format!("URL address does not have the form \"host:port\": {text}"));
+                return Err(UrlError::NoHostAndPort(text.to_owned()));
             }
             if !parts.path.is_empty() {
-                return Err(format!("URL must not contain a path: {text}"));
+                return Err(UrlError::Path(text.to_owned()));
             }
         }
         Ok(Url { scheme, parts })
@@ -121,8 +123,8 @@ impl serde::Serialize for Url {
 }
 
 /// Parses and sorts a comma-separated list of URLs, keeping duplicates.
-pub fn parse_urls(text: &str) -> Result<Vec<Url>, String> {
-    let mut urls = text.split(',').map(Url::parse).collect::<Result<Vec<Url>, String>>()?;
+pub fn parse_urls(text: &str) -> Result<Vec<Url>, UrlError> {
+    let mut urls = text.split(',').map(Url::parse).collect::<Result<Vec<_>, _>>()?;
     urls.sort();
     Ok(urls)
 }
@@ -176,7 +178,7 @@ mod tests {
             ("a%b:c", "parse \"a%b:c\": first path segment in URL cannot contain colon"),
             ("http://a:1\x01", "parse \"http://a:1\\x01\": net/url: invalid control character in URL"),
         ] {
-            assert_eq!(Url::parse(url), Err(error.to_string()), "{url}");
+            assert_eq!(Url::parse(url).unwrap_err().to_string(), error, "{url}");
         }
     }
 
@@ -214,7 +216,7 @@ mod tests {
             .collect();
         assert_eq!(texts, ["http://B:1", "http://a:2", "http://b:1"]);
         let error = parse_urls("http://a:1, ").expect_err("an empty URL");
-        assert_eq!(error, "URL scheme must be http, https, unix, or unixs: ");
+        assert_eq!(error.to_string(), "URL scheme must be http, https, unix, or unixs: ");
     }
 
     #[test]

@@ -90,8 +90,8 @@ impl InlineDriver {
     fn defragment(&mut self) -> Result<JobResult, Fault> {
         self.committer.begin_defragmentation(false);
         loop {
-            if let Some(read_tx) = self.committer.defragment_step()? {
-                return Ok(JobResult::Defragmented(read_tx.map_err(|error| error.to_string())));
+            if let Some(outcome) = self.committer.defragment_step()? {
+                return Ok(JobResult::Defragmented(outcome));
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The values that pass between a server and its driver.
 
 use api::auth::secret::{SecretJob, SecretResult};
-use backend::{Batch, ReadTx};
+use backend::{Abandoned, Batch, ReadTx};
 use call::{
     HttpRequest, HttpResponse,
     peer::{ReceivedResponse, Request, RequestError, RequestId},
@@ -59,7 +59,7 @@ pub enum JobResult {
     Committed(ReadTx),
     Installed(Box<State>),
     /// After an error the database is unchanged.
-    Defragmented(Result<ReadTx, String>),
+    Defragmented(Result<ReadTx, Abandoned>),
     Read(ReadDone),
     DiskSpace(upkeep::DiskSpace),
     Secret {

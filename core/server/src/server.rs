@@ -17,7 +17,7 @@ use crate::{
     timers::Timers,
 };
 use api::{Api, Context};
-use auto::{Caretaker, MemberNote, Rejoin, StopAction};
+use auto::{Caretaker, KeepRefusal, MemberNote, Rejoin, StopAction};
 use call::Outbox;
 use member::{
     Fault, Member, Outputs,
@@ -176,7 +176,7 @@ impl Server {
     }
 
     /// See [`Caretaker::keep_cluster`]. The decision is durable before this turn's responses are delivered.
-    pub fn keep_cluster(&mut self) -> Result<Vec<u64>, String> {
+    pub fn keep_cluster(&mut self) -> Result<Vec<u64>, KeepRefusal> {
         self.caretaker.keep_cluster(&self.member)
     }
 

@@ -16,7 +16,7 @@ impl Alarms {
     pub(crate) fn restore(read_tx: &ReadTx) -> Result<Alarms, Error> {
         let mut active = BTreeSet::new();
         for (key, _) in rows::all(read_tx, Bucket::Alarm)? {
-            let row = AlarmMember::decode(key).map_err(|e| Error::row(Bucket::Alarm, e.to_string()))?;
+            let row = AlarmMember::decode(key).map_err(|e| Error::row(Bucket::Alarm, e))?;
             active.insert((row.alarm, row.member_id));
         }
         Ok(Alarms { active })

@@ -72,7 +72,9 @@ impl Auth {
         let enabled = read_tx.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some_and(|row| row[..] == [1]);
         let revision = match read_tx.get(Bucket::Auth.name(), REVISION_KEY)? {
             Some(row) => {
-                let bytes = row[..].try_into().map_err(|_| Error::row(Bucket::Auth, "no revision"))?;
+                let bytes = row[..]
+                    .try_into()
+                    .map_err(|_| Error::row(Bucket::Auth, crate::Unreadable::AuthRevision))?;
                 u64::from_be_bytes(bytes)
             }
             None => 0,
@@ -89,11 +91,11 @@ impl Auth {
             auth.put_revision(buffer);
         }
         for (key, row) in rows::all(read_tx, Bucket::AuthRoles)? {
-            let role = Role::decode(row).map_err(|e| Error::row(Bucket::AuthRoles, e.to_string()))?;
+            let role = Role::decode(row).map_err(|e| Error::row(Bucket::AuthRoles, e))?;
             auth.roles.insert(rows::text(Bucket::AuthRoles, &key)?.to_owned(), role);
         }
         for (key, row) in rows::all(read_tx, Bucket::AuthUsers)? {
-            let user = User::decode(row).map_err(|e| Error::row(Bucket::AuthUsers, e.to_string()))?;
+            let user = User::decode(row).map_err(|e| Error::row(Bucket::AuthUsers, e))?;
             auth.insert_user(rows::text(Bucket::AuthUsers, &key)?, user);
         }
         Ok(auth)

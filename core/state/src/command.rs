@@ -8,7 +8,7 @@
 //! is read as a nested message, and its leading `/` is not a valid field tag.
 
 use crate::{
-    Op,
+    Op, Unreadable,
     auth::request::{self, Caller},
     member::Attributes,
 };
@@ -56,16 +56,16 @@ impl<'a> Put<'a> {
     pub fn read(mut rest: &'a [u8]) -> Result<Put<'a>, Unreadable> {
         let mut put = Put::default();
         while !rest.is_empty() {
-            let (tag, wire_type) = decode_key(&mut rest).map_err(text)?;
+            let (tag, wire_type) = decode_key(&mut rest)?;
             match (tag, wire_type) {
                 (1, WireType::LengthDelimited) => put.key = take(&mut rest)?,
                 (2, WireType::LengthDelimited) => put.value = take(&mut rest)?,
-                (3, WireType::Varint) => put.lease = decode_varint(&mut rest).map_err(text)? as i64,
-                (4, WireType::Varint) => put.prev_kv = decode_varint(&mut rest).map_err(text)? != 0,
-                (5, WireType::Varint) => put.ignore_value = decode_varint(&mut rest).map_err(text)? != 0,
-                (6, WireType::Varint) => put.ignore_lease = decode_varint(&mut rest).map_err(text)? != 0,
-                (1..=6, _) => return Err(format!("field {tag} of a put has wire type {wire_type:?}")),
-                _ => skip_field(wire_type, tag, &mut rest, DecodeContext::default()).map_err(text)?,
+                (3, WireType::Varint) => put.lease = decode_varint(&mut rest)? as i64,
+                (4, WireType::Varint) => put.prev_kv = decode_varint(&mut rest)? != 0,
+                (5, WireType::Varint) => put.ignore_value = decode_varint(&mut rest)? != 0,
+                (6, WireType::Varint) => put.ignore_lease = decode_varint(&mut rest)? != 0,
+                (1..=6, _) => return Err(Unreadable::PutField { tag, wire_type }),
+                _ => skip_field(wire_type, tag, &mut rest, DecodeContext::default())?,
             }
         }
         Ok(put)
@@ -116,14 +116,11 @@ impl Command<'_> {
     }
 }
 
-/// Why an entry could not be decoded. The text becomes part of a fatal error.
-pub type Unreadable = String;
-
 /// Decodes the data of a normal entry. The caller must skip entries with empty data, which are a leader's no-ops.
 pub fn read(data: &Bytes) -> Result<Request<'_>, Unreadable> {
     match read_internal(data) {
         Ok(request) => Ok(request),
-        Err(reason) => read_v2(data.clone()).map_err(|v2| format!("{reason}; as a v2 request: {v2}")),
+        Err(v3) => read_v2(data.clone()).map_err(|v2| Unreadable::Request { v3: v3.into(), v2: v2.into() }),
     }
 }
 
@@ -160,10 +157,10 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
     let mut command = None;
     let mut unknown = None;
     while !rest.is_empty() {
-        let (tag, wire_type) = decode_key(&mut rest).map_err(text)?;
+        let (tag, wire_type) = decode_key(&mut rest)?;
         match (tag, wire_type) {
             (1, WireType::Varint) => {
-                let old = decode_varint(&mut rest).map_err(text)?;
+                let old = decode_varint(&mut rest)?;
                 if old != 0 {
                     id = old;
                 }
@@ -171,7 +168,7 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
             (_, WireType::LengthDelimited) => {
                 let body = take(&mut rest)?;
                 if tag == 100 {
-                    let header = pb::RequestHeader::decode(body).map_err(text)?;
+                    let header = pb::RequestHeader::decode(body)?;
                     if id == 0 {
                         id = header.id;
                     }
@@ -182,13 +179,13 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
                     unknown = Some(tag);
                 }
             }
-            _ => skip_field(wire_type, tag, &mut rest, DecodeContext::default()).map_err(text)?,
+            _ => skip_field(wire_type, tag, &mut rest, DecodeContext::default())?,
         }
     }
     match (command, unknown) {
         (Some(command), _) => Ok(Request { id, caller, command }),
-        (None, Some(tag)) => Err(format!("unknown request (field {tag})")),
-        (None, None) => Err("a request without content".into()),
+        (None, Some(tag)) => Err(Unreadable::UnknownRequest(tag)),
+        (None, None) => Err(Unreadable::EmptyRequest),
     }
 }
 
@@ -200,23 +197,21 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
     }
     let body = data.slice_ref(body);
     Ok(Some(match tag {
-        2 => v2_command(RequestV2::decode(body).map_err(text)?)?,
+        2 => v2_command(RequestV2::decode(body)?)?,
         3 => {
-            pb::RangeRequest::decode(body).map_err(text)?;
+            pb::RangeRequest::decode(body)?;
             Command::Nothing
         }
-        5 => Command::DeleteRange(pb::DeleteRangeRequest::decode(body).map_err(text)?),
-        6 => Command::Txn(txn::decode(body).map_err(|error| error.to_string())?),
-        7 => Command::Compaction(pb::CompactionRequest::decode(body).map_err(text)?),
-        8 => Command::LeaseGrant(pb::LeaseGrantRequest::decode(body).map_err(text)?),
-        9 => Command::LeaseRevoke(pb::LeaseRevokeRequest::decode(body).map_err(text)?),
-        10 => Command::Alarm(pb::AlarmRequest::decode(body).map_err(text)?),
-        11 => Command::LeaseCheckpoint(pb::LeaseCheckpointRequest::decode(body).map_err(text)?),
-        1300 => {
-            Command::ClusterVersion(membershippb::ClusterVersionSetRequest::decode(body).map_err(text)?.ver)
-        }
+        5 => Command::DeleteRange(pb::DeleteRangeRequest::decode(body)?),
+        6 => Command::Txn(txn::decode(body)?),
+        7 => Command::Compaction(pb::CompactionRequest::decode(body)?),
+        8 => Command::LeaseGrant(pb::LeaseGrantRequest::decode(body)?),
+        9 => Command::LeaseRevoke(pb::LeaseRevokeRequest::decode(body)?),
+        10 => Command::Alarm(pb::AlarmRequest::decode(body)?),
+        11 => Command::LeaseCheckpoint(pb::LeaseCheckpointRequest::decode(body)?),
+        1300 => Command::ClusterVersion(membershippb::ClusterVersionSetRequest::decode(body)?.ver),
         1301 => {
-            let request = membershippb::ClusterMemberAttrSetRequest::decode(body).map_err(text)?;
+            let request = membershippb::ClusterMemberAttrSetRequest::decode(body)?;
             let attributes = request.member_attributes.unwrap_or_default();
             Command::MemberAttributes {
                 member: request.member_id,
@@ -228,9 +223,9 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
                 },
             }
         }
-        1302 => Command::Downgrade(membershippb::DowngradeInfoSetRequest::decode(body).map_err(text)?),
+        1302 => Command::Downgrade(membershippb::DowngradeInfoSetRequest::decode(body)?),
         9900 => Command::Nothing,
-        _ => return Ok(request::Request::read(tag, &body).map_err(text)?.map(Command::Auth)),
+        _ => return Ok(request::Request::read(tag, &body)?.map(Command::Auth)),
     }))
 }
 
@@ -261,18 +256,18 @@ fn decode_varint(data: &mut &[u8]) -> Result<u64, prost::DecodeError> {
 /// Splits a length-delimited field off the front.
 #[inline(always)]
 fn take<'a>(data: &mut &'a [u8]) -> Result<&'a [u8], Unreadable> {
-    let len = decode_varint(data).map_err(text)?;
+    let len = decode_varint(data)?;
     let (field, rest) = usize::try_from(len)
         .ok()
         .and_then(|len| data.split_at_checked(len))
-        .ok_or_else(|| format!("field of {len} bytes in {} bytes", data.len()))?;
+        .ok_or_else(|| too_long(len, data))?;
     *data = rest;
     Ok(field)
 }
 
 #[cold]
-fn text(error: prost::DecodeError) -> Unreadable {
-    error.to_string()
+fn too_long(len: u64, data: &[u8]) -> Unreadable {
+    Unreadable::FieldLength { len, available: data.len() }
 }
 
 /// The subset of etcd's v2 `Request` that sets member attributes and the cluster version for members before 3.5.
@@ -305,15 +300,17 @@ impl RequestV2 {
 }
 
 fn read_v2(data: Bytes) -> Result<Request<'static>, Unreadable> {
-    let request = RequestV2::decode(data).map_err(text)?;
+    let request = RequestV2::decode(data)?;
     Ok(Request { id: request.id(), caller: Caller::default(), command: v2_command(request)? })
 }
 
 fn v2_command(request: RequestV2) -> Result<Command<'static>, Unreadable> {
+    let user_data =
+        || Unreadable::V2UserRequest { method: request.method().into(), path: request.path().into() };
     match request.method() {
         "PUT" => {}
         "SYNC" | "QGET" => return Ok(Command::Nothing),
-        method => return Err(format!("v2 user data ({method} {:?})", request.path())),
+        _ => return Err(user_data()),
     }
     if request.path() == "/0/version" {
         return Ok(Command::ClusterVersion(request.val().to_owned()));
@@ -323,7 +320,7 @@ fn v2_command(request: RequestV2) -> Result<Command<'static>, Unreadable> {
         .strip_prefix("/0/members/")
         .and_then(|rest| rest.strip_suffix("/attributes"))
         .and_then(|id| u64::from_str_radix(id, 16).ok())
-        .ok_or_else(|| format!("v2 user data (PUT {:?})", request.path()))?;
+        .ok_or_else(user_data)?;
     let attributes = Attributes::from_json(request.val().as_bytes())?;
     Ok(Command::MemberAttributes { member, attributes })
 }

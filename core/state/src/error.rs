@@ -1,6 +1,6 @@
 //! Errors: a fault stops the process, and a rejection is returned to the client.
 
-use crate::Reject;
+use crate::{Reject, Unreadable};
 use backend::Bucket;
 
 /// A fatal error: the member must stop.
@@ -10,10 +10,13 @@ pub enum Error {
     Backend(#[from] backend::Error),
     /// An entry that no release of etcd writes, or one this server cannot apply.
     #[error("entry {index}: {reason}")]
-    Entry { index: u64, reason: String },
+    Entry { index: u64, reason: Unreadable },
+    /// The entry does not follow the last one that was applied.
+    #[error("entry {index}: the entry before it that was applied is {applied}")]
+    Gap { index: u64, applied: u64 },
     /// A row that no release of etcd writes.
     #[error("bucket {}: {reason}", String::from_utf8_lossy(.bucket.name()))]
-    Row { bucket: Bucket, reason: String },
+    Row { bucket: Bucket, reason: Unreadable },
     /// An operation failed although it had been validated: a bug or a damaged database.
     #[error("inconsistent state: {0}")]
     Inconsistent(String),
@@ -33,7 +36,7 @@ impl Error {
         }
     }
 
-    pub(crate) fn row(bucket: Bucket, reason: impl Into<String>) -> Error {
+    pub(crate) fn row(bucket: Bucket, reason: impl Into<Unreadable>) -> Error {
         Error::Row { bucket, reason: reason.into() }
     }
 }

@@ -59,5 +59,5 @@ pub(super) fn stored_row(view: &View, at: Revision) -> Result<Bytes, Error> {
 
 /// Decodes a stored row. An empty row, which a restore writes to bump the revision, gives an empty KeyValue.
 pub(crate) fn decode_row(row: Bytes) -> Result<KeyValue, Error> {
-    KeyValue::decode(row).map_err(|e| Error::row(backend::Bucket::Key, e.to_string()))
+    KeyValue::decode(row).map_err(|e| Error::row(backend::Bucket::Key, e))
 }

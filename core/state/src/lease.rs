@@ -69,7 +69,7 @@ impl Leases {
         let mut leases = Leases { ttl_min_s, ..Leases::default() };
         for (_, row) in rows::all(read_tx, Bucket::Lease)? {
             let leasepb::Lease { id, ttl, remaining_ttl } =
-                leasepb::Lease::decode(row).map_err(|e| Error::row(Bucket::Lease, e.to_string()))?;
+                leasepb::Lease::decode(row).map_err(|e| Error::row(Bucket::Lease, e))?;
             let lease = Lease { id, ttl: ttl.max(ttl_min_s), remaining_ttl, keys: BTreeSet::new() };
             leases.by_id.insert(id, lease);
         }

@@ -25,6 +25,7 @@ mod op;
 mod rows;
 pub mod space;
 mod status;
+mod unreadable;
 pub mod version;
 
 use proto::{etcdserverpb as pb, raftpb};
@@ -37,11 +38,12 @@ pub use kv::{
     RangeStep, RangeTask, Stop,
 };
 pub use lease::{Deadlines, Leases};
-pub use machine::{Options, State, is_legacy};
+pub use machine::{Inadmissible, Options, State, is_legacy};
 pub use member::Membership;
 pub use op::Op;
 pub use space::{lease_grant_cost, put_cost, txn_cost};
 pub use status::status;
+pub use unreadable::{JsonError, Unreadable};
 pub use version::Version;
 
 /// Stack size for a thread that validates or applies requests. Transactions may be nested [`proto::txn::DEPTH_MAX`]

@@ -6,6 +6,7 @@ mod leases;
 mod open;
 mod reads;
 
+pub use admission::Inadmissible;
 pub use open::{Options, is_legacy};
 
 use crate::{Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, rows, version};
@@ -187,8 +188,12 @@ impl State {
 
     /// Migrates the schema to `target`. `log_version` is the highest [`version::entry_version`] since the last
     /// snapshot; a downgrade below it fails.
-    pub fn migrate_storage(&mut self, target: Version, log_version: Option<Version>) -> Result<(), String> {
-        let current = self.storage_version().ok_or("cannot detect storage schema version")?;
+    pub fn migrate_storage(
+        &mut self,
+        target: Version,
+        log_version: Option<Version>,
+    ) -> Result<(), version::MigrationError> {
+        let current = self.storage_version().ok_or(version::MigrationError::Undetected)?;
         version::migration(current, target, log_version)?;
         match version::storage_row(target) {
             Some(text) => self.put_meta(meta::STORAGE_VERSION, text),

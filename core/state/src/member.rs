@@ -18,7 +18,7 @@ pub use reconfig::NotEnoughStarted;
 pub use upgrade::DowngradeRefusal;
 pub use urls::{BadUrls, peer_urls};
 
-use crate::{Error, Version, rows};
+use crate::{Error, Unreadable, Version, rows};
 use backend::{Bucket, Buffer, ReadTx};
 use bytes::Bytes;
 use proto::{etcdserverpb as pb, membershippb, raftpb};
@@ -236,7 +236,7 @@ impl Membership {
         buffer: &mut Buffer,
         id: u64,
         mut attributes: Attributes,
-    ) -> Result<(), String> {
+    ) -> Result<(), Unreadable> {
         match self.members.get_mut(&id) {
             Some(member) => {
                 if member.is_leaving() && attributes.stop_reservation == 0 {
@@ -247,7 +247,7 @@ impl Membership {
                 Ok(())
             }
             None if self.removed.contains(&id) => Ok(()),
-            None => Err(format!("attributes of member {id:x}, which is unknown")),
+            None => Err(Unreadable::UnknownMember(id)),
         }
     }
 

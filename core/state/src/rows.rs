@@ -1,6 +1,6 @@
 //! Reading and writing whole buckets other than `key`, whose rows are few and small.
 
-use crate::Error;
+use crate::{Error, Unreadable};
 use backend::{Bucket, ReadTx};
 use bytes::Bytes;
 
@@ -22,5 +22,5 @@ pub(crate) fn all(read_tx: &ReadTx, bucket: Bucket) -> Result<Vec<(Bytes, Bytes)
 
 /// A row as text.
 pub(crate) fn text(bucket: Bucket, row: &[u8]) -> Result<&str, Error> {
-    std::str::from_utf8(row).map_err(|_| Error::row(bucket, "text is not UTF-8"))
+    std::str::from_utf8(row).map_err(|_| Error::row(bucket, Unreadable::NotText))
 }

@@ -145,15 +145,26 @@ pub fn reaches(bytes: u64, percent: u64, quota_bytes: Option<u64>) -> bool {
     quota_bytes.is_some_and(|quota| u128::from(bytes) * 100 >= u128::from(quota) * u128::from(percent))
 }
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the new member's quota of {quota} bytes is below the database's size of {database_bytes} bytes, so it \
+     would stop all writes; start it with the cluster's --quota-backend-bytes"
+)]
+pub struct QuotaTooLow {
+    pub quota: u64,
+    pub database_bytes: u64,
+}
+
 /// Refuses a new member whose quota cannot hold the database of a running one. A quota that is no lower than that member's
 /// is accepted, so that the members of a full cluster remain replaceable. `None` stands for no quota, or an unknown one.
-pub fn check_new_quota(new: Option<u64>, database_bytes: u64, running: Option<u64>) -> Result<(), String> {
+pub fn check_new_quota(
+    new: Option<u64>,
+    database_bytes: u64,
+    running: Option<u64>,
+) -> Result<(), QuotaTooLow> {
     match new {
         Some(quota) if quota <= database_bytes && running.is_none_or(|running| quota < running) => {
-            Err(format!(
-                "the new member's quota of {quota} bytes is below the database's size of {database_bytes} bytes, so it \
-             would stop all writes; start it with the cluster's --quota-backend-bytes"
-            ))
+            Err(QuotaTooLow { quota, database_bytes })
         }
         _ => Ok(()),
     }

@@ -16,6 +16,33 @@ pub const V3_5: Version = Version::new(3, 5);
 pub const V3_6: Version = Version::new(3, 6);
 pub const V3_7: Version = Version::new(3, 7);
 
+/// Why a version cannot be read, or cannot be reached.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    #[error("{0:?} is not a version")]
+    Syntax(String),
+    #[error("version \"{0}\" is not supported")]
+    Unsupported(Version),
+    #[error("invalid downgrade target")]
+    DowngradeTarget,
+}
+
+/// Why the storage schema cannot be migrated. The texts are etcd's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum MigrationError {
+    #[error("cannot detect storage schema version")]
+    Undetected,
+    #[error("cannot create migration plan: changing major storage version is not supported")]
+    MajorChange,
+    #[error("cannot create migration plan: version \"{0}\" is not supported")]
+    Unsupported(Version),
+    #[error(
+        "cannot downgrade storage, WAL contains newer entries, as the target version ({to}) is lower than the \
+         version ({log}) detected from WAL logs"
+    )]
+    NewerEntries { to: Version, log: Version },
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Version {
     pub major: u64,
@@ -29,7 +56,7 @@ impl Version {
     }
 
     /// `X.Y.Z`, with an optional pre-release or build suffix, which is dropped.
-    pub fn parse(text: &str) -> Result<Version, String> {
+    pub fn parse(text: &str) -> Result<Version, Error> {
         let numbers = text.split(['-', '+']).next().unwrap_or_default();
         let mut parts = numbers
             .split('.')
@@ -38,12 +65,12 @@ impl Version {
             (Some(Some(major)), Some(Some(minor)), Some(Some(patch)), None) => {
                 Ok(Version { major, minor, patch })
             }
-            _ => Err(format!("{text:?} is not a version")),
+            _ => Err(Error::Syntax(text.to_owned())),
         }
     }
 
     /// A downgrade request's target: `X.Y` or a whole version; the patch is ignored.
-    pub fn parse_target(text: &str) -> Result<Version, String> {
+    pub fn parse_target(text: &str) -> Result<Version, Error> {
         let version = Version::parse(text).or_else(|_| Version::parse(&format!("{text}.0")))?;
         Ok(version.minor_only())
     }
@@ -89,11 +116,11 @@ pub(crate) fn storage_target(storage: Option<Version>, cluster: Option<Version>)
 }
 
 /// Plans a schema migration, and returns the version after each step. `log` is the highest [`entry_version`] since the
-/// last snapshot. The error messages are etcd's.
-pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec<Version>, String> {
+/// last snapshot.
+pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec<Version>, MigrationError> {
     let (from, to) = (from.minor_only(), to.minor_only());
     if from.major != to.major {
-        return Err("cannot create migration plan: changing major storage version is not supported".into());
+        return Err(MigrationError::MajorChange);
     }
     let mut steps = Vec::new();
     let mut at = from;
@@ -103,16 +130,13 @@ pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec
         // In either direction, a step's schema changes are defined by its newer version.
         let changed = at.max(next);
         if !(V3_6..=V3_7).contains(&changed) {
-            return Err(format!("cannot create migration plan: version \"{changed}\" is not supported"));
+            return Err(MigrationError::Unsupported(changed));
         }
         steps.push(next);
         at = next;
     }
     match log {
-        Some(log) if to < from && to < log => Err(format!(
-            "cannot downgrade storage, WAL contains newer entries, as the target version ({to}) is lower than the \
-             version ({log}) detected from WAL logs"
-        )),
+        Some(log) if to < from && to < log => Err(MigrationError::NewerEntries { to, log }),
         _ => Ok(steps),
     }
 }
@@ -124,9 +148,9 @@ pub fn storage_row(version: Version) -> Option<Bytes> {
 }
 
 /// Checks that this server can open a backend with this schema.
-pub(crate) fn storage_supported(storage: Version) -> Result<(), String> {
+pub(crate) fn storage_supported(storage: Version) -> Result<(), Error> {
     if storage.minor_only() < V3_5 || storage.minor_only() > SERVER.minor_only() {
-        return Err(format!("version \"{storage}\" is not supported"));
+        return Err(Error::Unsupported(storage));
     }
     Ok(())
 }
@@ -183,13 +207,13 @@ mod tests {
             [((3, 6), (3, 9), "3.8.0"), ((3, 9), (3, 7), "3.9.0"), ((3, 5), (3, 4), "3.5.0")]
         {
             let version = |(major, minor)| Version::new(major, minor);
-            let error = migration(version(from), version(to), None).unwrap_err();
+            let error = migration(version(from), version(to), None).unwrap_err().to_string();
             assert_eq!(
                 error,
                 format!("cannot create migration plan: version \"{unknown}\" is not supported")
             );
         }
-        assert!(migration(V3_7, Version::new(4, 0), None).unwrap_err().contains("major"));
+        assert!(migration(V3_7, Version::new(4, 0), None).unwrap_err().to_string().contains("major"));
         assert_eq!((storage_row(V3_6), storage_row(V3_5)), (Some("3.6.0".into()), None));
         assert!(storage_supported(Version::new(3, 8)).is_err());
         assert!(storage_supported(V3_7).is_ok());

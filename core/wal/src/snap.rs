@@ -69,7 +69,7 @@ pub fn load_newest(
         let path = dir.join(name);
         let decoded = match read_file(disk, &path) {
             Ok(bytes) => decode(bytes),
-            Err(error) if disk::error::is_unreadable(&error) => Err(error.to_string()),
+            Err(error) if disk::error::is_unreadable(&error) => Err(Broken::Unreadable(error)),
             // The file may be intact, as when it belongs to another user.
             Err(error) if records.iter().any(|record| file_name(record.term(), record.index()) == *name) => {
                 return Err(error.into());
@@ -97,20 +97,33 @@ pub fn load_newest(
     Ok(None)
 }
 
+/// Why a snapshot file is set aside.
+#[derive(Debug, thiserror::Error)]
+enum Broken {
+    #[error(transparent)]
+    Unreadable(io::Error),
+    #[error(transparent)]
+    Malformed(#[from] prost::DecodeError),
+    #[error("snap: empty snapshot")]
+    Empty,
+    #[error("snap: crc mismatch")]
+    Checksum,
+}
+
 /// Decodes and verifies the content of a snapshot file.
-fn decode(bytes: Vec<u8>) -> Result<raftpb::Snapshot, String> {
+fn decode(bytes: Vec<u8>) -> Result<raftpb::Snapshot, Broken> {
     if bytes.is_empty() {
-        return Err("snap: empty snapshot".into());
+        return Err(Broken::Empty);
     }
-    let guarded = snappb::Snapshot::decode(bytes::Bytes::from(bytes)).map_err(|error| error.to_string())?;
+    let guarded = snappb::Snapshot::decode(bytes::Bytes::from(bytes))?;
     let (crc, data) = (guarded.crc(), guarded.data.unwrap_or_default());
     if data.is_empty() || crc == 0 {
-        return Err("snap: empty snapshot".into());
+        return Err(Broken::Empty);
     }
     if crc32c::crc32c(&data) != crc {
-        return Err("snap: crc mismatch".into());
+        return Err(Broken::Checksum);
     }
-    raftpb::Snapshot::decode(data).map_err(|error| error.to_string())
+    Ok(raftpb::Snapshot::decode(data)?)
 }
 
 fn read_file(disk: &dyn Disk, path: &Path) -> io::Result<Vec<u8>> {

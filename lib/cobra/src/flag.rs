@@ -121,8 +121,8 @@ fn parse(kind: Kind, text: &str) -> Result<Value, String> {
         Kind::Int => Value::Int(parse_int(text, 0).map_err(|error| error.to_string())?),
         Kind::Uint => Value::Uint(parse_uint(text, 0, u64::MAX).map_err(|error| error.to_string())?),
         Kind::String => Value::String(text.to_owned()),
-        Kind::Duration => Value::Duration(parse_duration(text)?),
-        Kind::Strings => Value::Strings(parse_list(text)?),
+        Kind::Duration => Value::Duration(parse_duration(text).map_err(|error| error.to_string())?),
+        Kind::Strings => Value::Strings(parse_list(text).map_err(|error| error.to_string())?),
     })
 }
 

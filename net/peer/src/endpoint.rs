@@ -19,7 +19,7 @@ impl Endpoint {
     /// # Errors
     /// The text is not a valid peer URL.
     pub(crate) fn parse(text: &str) -> Result<Endpoint, String> {
-        let url = Url::parse(text)?;
+        let url = Url::parse(text).map_err(|error| error.to_string())?;
         let (host, secure) = (url.host().to_owned(), url.scheme().is_tls());
         if url.scheme().is_unix() {
             return Ok(Endpoint { host, port: 0, secure, url });

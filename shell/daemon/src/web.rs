@@ -91,7 +91,8 @@ impl Web {
     pub fn probed(&mut self, probes: Vec<Probe>, metrics: &Metrics, cx: &mut Context<'_>) {
         for Probe { call, result } in probes {
             let Some(plan) = self.plans.remove(&call) else { continue };
-            let outcomes = ReadResults { serializable: Ok(()), linearizable: result };
+            let outcomes =
+                ReadResults { serializable: Ok(()), linearizable: result.map_err(|status| status.message) };
             let response = with_member_status(cx.member, &self.arguments, |facts| {
                 plan.answer(&outcomes, facts, metrics)
             });

@@ -17,7 +17,7 @@ impl InitialMembers {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         for item in text.split(',').filter(|item| !item.is_empty()) {
             let (name, url) = item.split_once('=').unwrap_or((item, ""));
-            let urls = parse_urls(url)?;
+            let urls = parse_urls(url).map_err(|error| error.to_string())?;
             members.entry(name.to_string()).or_default().extend(urls);
         }
         members.values_mut().for_each(|urls| urls.sort());

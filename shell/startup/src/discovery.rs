@@ -4,6 +4,7 @@
 
 mod command;
 mod host_list;
+mod list_error;
 mod records;
 mod service;
 pub mod source;

@@ -5,6 +5,7 @@ use config::Config;
 use initial_cluster::resolver;
 use peer::{Dialer, bootstrap};
 use std::{thread, time::Duration};
+use upkeep::repair::Obstacle;
 
 /// Timeout for fetching the member list from each peer, and the pause between two rounds.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -12,7 +13,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const ROUNDS_PER_LINE: usize = 30;
 
 /// Returns the IDs of the member at the advertised peer URLs, and of its cluster.
-pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<(u64, u64), String> {
+pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<(u64, u64), Obstacle> {
     let mut round = 0;
     let cluster = loop {
         match bootstrap::members(urls, dialer, INTERVAL, false) {
@@ -30,6 +31,5 @@ pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<(
     };
     let (advertised, resolve) = (&config.advertise.peer_urls, resolver());
     let own = cluster.members.iter().find(|member| same(&member.peer_urls, advertised, &resolve).is_ok());
-    own.map(|member| (member.id, cluster.id))
-        .ok_or_else(|| format!("cluster {:x} has no member at --initial-advertise-peer-urls", cluster.id))
+    own.map(|member| (member.id, cluster.id)).ok_or(Obstacle::Unidentified { cluster_id: cluster.id })
 }

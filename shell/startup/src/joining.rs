@@ -70,7 +70,8 @@ fn check_quota(config: &Config, others: &[&MatchedMember<'_>], dialer: &Dialer) 
     match urls
         .find_map(|url| bootstrap::database_size(url.as_str(), dialer, config.timing.election_timeout()))
     {
-        Some((size, quota)) => state::space::check_new_quota(config.storage.quota_bytes, size, quota),
+        Some((size, quota)) => state::space::check_new_quota(config.storage.quota_bytes, size, quota)
+            .map_err(|error| error.to_string()),
         None => Ok(()),
     }
 }

@@ -83,7 +83,9 @@ pub fn open(
     };
     let mut remotes = Vec::new();
     let beginning = || {
-        let start = start.map_or_else(|| crate::begin(config, dialer), Ok).map_err(restart::Error::Flags)?;
+        let start = start
+            .map_or_else(|| crate::begin(config, dialer), Ok)
+            .map_err(|error| restart::Error::Bootstrap(error.into()))?;
         remotes = start.remotes;
         Ok(start.beginning)
     };

@@ -265,7 +265,7 @@ impl CommitStage {
                 committer.shrink_replaced_file();
                 let end = committer.defragment_step()?;
                 self.committer = Some(committer);
-                Ok(end.map(|read_tx| JobResult::Defragmented(read_tx.map_err(|reason| reason.to_string()))))
+                Ok(end.map(JobResult::Defragmented))
             }
             Work::Install(job) => {
                 let defragments = committer.is_defragmenting();

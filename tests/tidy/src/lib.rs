@@ -12,6 +12,7 @@ mod modules;
 mod names;
 mod paths;
 mod shape;
+mod text_errors;
 mod threads;
 mod tree;
 mod unrun_tests;
@@ -23,7 +24,7 @@ pub use tree::Tree;
 pub type Rule = (&'static str, fn(&Tree) -> Vec<String>);
 
 /// All rules.
-pub const RULES: [Rule; 13] = [
+pub const RULES: [Rule; 14] = [
     ("crates import only what the architecture allows", layers::check),
     ("modules of a crate do not import each other in circles", circles::check),
     ("files are short", length::check),
@@ -35,6 +36,7 @@ pub const RULES: [Rule; 13] = [
     ("functions have at most 70 lines", shape::check_functions),
     ("types have at most 15 fields", shape::check_fields),
     ("methods stand in their type's file or folder", shape::check_impls),
+    ("the public functions of core have typed errors", text_errors::check),
     ("comments are in plain words", wording::check),
     ("the table of threads is complete", threads::check),
 ];

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use backend::Bucket;
 use disk::{Disk, OpenMode};
-use member::restart::restored::describe;
+use member::restart::restored;
 
 use crate::checksum::{self, Mismatch};
 
@@ -42,6 +42,7 @@ pub fn copy(disk: &dyn Disk, snapshot: &Path, target: &Path, verify_checksum: bo
 /// Refuses a file that is not an etcd database. Without this check, such a file could be restored as an empty cluster:
 /// opening it for writing initializes a file of zeros and adds any missing buckets.
 pub fn check(disk: &dyn Disk, database: &Path) -> Result<(), String> {
+    let describe = |error| restored::Error::of_database(error).to_string();
     let read_tx = bolt::Store::read(disk, database, CACHE_BYTES).map_err(describe)?;
     let buckets = read_tx.buckets().map_err(describe)?;
     match [Bucket::Key, Bucket::Meta]

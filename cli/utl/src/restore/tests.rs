@@ -72,7 +72,7 @@ fn open(disk: &SimDisk, wal_dir: &str) -> Result<Opened, restart::Error> {
     let layout =
         Layout { wal_dir: wal_dir.into(), snap_dir: "data/member/snap".into(), segment_bytes: SEGMENT_BYTES };
     let disk: Arc<dyn Disk> = Arc::new(disk.clone());
-    let unwritten = || Err(restart::Error::Flags("there is no log".into()));
+    let unwritten = || Err(restart::Error::Bootstrap("there is no log".into()));
     restart::open(&disk, &layout, bolt::Options::default(), state::Options::default(), unwritten)
 }
 

@@ -251,9 +251,7 @@ impl Services {
             (Continuation::Lease(step), _) => self.leases.fail(requester, step, reason, status, env),
             (Continuation::Cluster(step), _) => self.cluster.fail(requester, step, status, env),
             (Continuation::Downgrade(step), _) => downgrade::fail(requester, *step, status, env),
-            (Continuation::Probe, _) => {
-                self.health.finish_probe(requester.client(), Err(status.message.clone()))
-            }
+            (Continuation::Probe, _) => self.health.finish_probe(requester.client(), Err(status.clone())),
             (Continuation::Recipe, _) => {
                 let (concurrency, mut keys) = self.concurrency();
                 concurrency.abort(requester.client(), status, &mut keys, env);

@@ -11,7 +11,8 @@ use super::{
     check_quota,
     failing::{self, Disks, HUNG_TIMEOUTS},
     list_members,
-    policy::{self, Finding, Findings, Surplus, UNREACHABLE_TIMEOUTS},
+    obstacle::Obstacle,
+    policy::{Finding, Findings, Surplus, UNREACHABLE_TIMEOUTS},
     step::{Step, StepKind},
     stopping::{self, StopRequests},
 };
@@ -63,7 +64,7 @@ pub(super) struct Leader {
     pending: Option<(u64, Step)>,
     pub stop_requests: StopRequests,
     /// Why no applicant was admitted last time.
-    obstacle: Option<String>,
+    obstacle: Option<Obstacle>,
     /// The number of learners removed since the last promotion.
     cleared: u32,
     /// The ID and the last stored index of a lagging learner, and the time since which they are unchanged.
@@ -83,7 +84,7 @@ impl Leader {
         self.term
     }
 
-    pub fn obstacle(&self) -> Option<String> {
+    pub fn obstacle(&self) -> Option<Obstacle> {
         self.obstacle.clone()
     }
 
@@ -145,7 +146,8 @@ impl Leader {
                 .voters()
                 .all(|voter| cx.seen.silent_ms(voter.id) == 0 && cx.seen.losses(voter.id).span_ms() == 0);
         if is_whole || !has_candidate {
-            self.obstacle = (is_whole && has_candidate).then(|| policy::full_text(members.voters().count()));
+            self.obstacle =
+                (is_whole && has_candidate).then(|| Obstacle::Full { voters: members.voters().count() });
         }
         let needs_routine = has_candidate || members.voters().count() > auto.size || self.census.is_due();
         has_candidate && !is_whole

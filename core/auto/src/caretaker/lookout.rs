@@ -97,7 +97,7 @@ impl Lookout {
         }
         match addresses {
             Ok(addresses) => self.addresses = addresses,
-            Err(error) => log::warn!(error; "failed to find out where the other hosts are"),
+            Err(error) => log::warn!(error:%; "failed to find out where the other hosts are"),
         }
     }
 

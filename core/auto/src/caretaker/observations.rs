@@ -2,7 +2,7 @@
 //!
 //! All times start again with the process. That can only delay a replacement or an expiry.
 
-use super::failing::Losses;
+use super::{failing::Losses, obstacle::Obstacle};
 use crate::protocol::Host;
 use api::connected::Connected;
 use member::Member;
@@ -82,14 +82,14 @@ impl Observations {
     }
 
     /// Records an application, or returns the reason for refusing it.
-    pub fn on_application(&mut self, host: Host, now_ms: u64) -> Result<(), String> {
+    pub fn on_application(&mut self, host: Host, now_ms: u64) -> Result<(), Obstacle> {
         if state::member::peer_urls(&host.peer_urls).as_ref() != Ok(&host.peer_urls) {
-            return Err("the advertised peer URLs are invalid".into());
+            return Err(Obstacle::InvalidUrls);
         }
         match self.applicants.iter().position(|(other, _)| other.peer_urls == host.peer_urls) {
             Some(at) => self.applicants[at] = (host, now_ms),
             None if self.applicants.len() < APPLICANTS_MAX => self.applicants.push((host, now_ms)),
-            None => return Err(format!("{APPLICANTS_MAX} other hosts are waiting already")),
+            None => return Err(Obstacle::TooManyApplicants(APPLICANTS_MAX)),
         }
         Ok(())
     }

@@ -8,12 +8,11 @@ mod surplus;
 
 pub(super) use surplus::Surplus;
 
-use super::step::{Step, StepKind, placeholder_urls};
-use crate::{
-    Auto,
-    protocol::{Host, SPARE_TEXT},
-    quorum,
+use super::{
+    obstacle::Obstacle,
+    step::{Step, StepKind, placeholder_urls},
 };
+use crate::{Auto, protocol::Host, quorum};
 use state::member::Member;
 
 /// A voter counts as unreachable, and a successor may start to catch up, after this many election timeouts.
@@ -49,10 +48,6 @@ pub(super) struct Findings<'a> {
     pub learners_max: usize,
     /// True while the CORRUPT alarm is active. The damaged data may be the leader's, which a successor would copy.
     pub is_corrupt: bool,
-}
-
-pub(super) fn full_text(voters: usize) -> String {
-    format!("it has its {voters} voters; {SPARE_TEXT}")
 }
 
 impl Finding<'_> {
@@ -115,15 +110,15 @@ impl Findings<'_> {
 
     /// Returns the next change of membership, or the reason why there is none. `overdue` is a learner that has been silent
     /// or stuck for too long.
-    pub fn next_repair(&self, auto: &Auto, overdue: Option<&Member>) -> Result<Step, String> {
+    pub fn next_repair(&self, auto: &Auto, overdue: Option<&Member>) -> Result<Step, Obstacle> {
         if !self.has_quorum() {
-            return Err("too few of its voters are up to date and staying".into());
+            return Err(Obstacle::NoQuorum);
         }
         if let Some(learner) = overdue {
             return Ok(Step::new(StepKind::Clear, learner));
         }
         if self.is_corrupt {
-            return Err("the CORRUPT alarm is active; see docs/recovery.md".into());
+            return Err(Obstacle::Corrupt);
         }
         if let Some(step) = self.remove_dead_surplus(auto).or_else(|| self.withdraw_unstarted(auto)) {
             return Ok(step);
@@ -134,7 +129,7 @@ impl Findings<'_> {
             }
             Some(learner) => self
                 .advance_learner(learner, auto)
-                .ok_or_else(|| format!("{} is joining first", learner.member.name_or_id())),
+                .ok_or_else(|| Obstacle::OtherJoining(learner.member.name_or_id())),
             None => self.admit(auto),
         }
     }
@@ -183,21 +178,21 @@ impl Findings<'_> {
         Some(Step { successor: Some(successor.id), ..Step::new(StepKind::Remove, dead.member) })
     }
 
-    fn admit(&self, auto: &Auto) -> Result<Step, String> {
+    fn admit(&self, auto: &Auto) -> Result<Step, Obstacle> {
         let dead = || self.replaceable(auto, 0).map(|found| found.member);
         if !self.has_place(auto) || !self.may_grow(auto) && dead().next().is_none() {
-            return Err(self.no_place_text(auto));
+            return Err(self.why_no_place(auto));
         }
         if self.members.len() - self.voters().count() >= self.learners_max {
-            return Err("an operator has added a learner, and --max-learners allows no further one".into());
+            return Err(Obstacle::TooManyLearners);
         }
         let mut applicants = self.applicants.clone();
         applicants.sort_by_key(|host| {
             !dead().any(|dead| dead.attributes.name == host.name || has_address(dead, host))
         });
         let mut obstacle = match self.has_silent_applicant {
-            true => "its leader cannot reach this host at --initial-advertise-peer-urls".to_owned(),
-            false => "its leader is about to admit a host".to_owned(),
+            true => Obstacle::Unreachable,
+            false => Obstacle::Admitting,
         };
         for host in applicants {
             match self.members.iter().map(|found| found.member).find(|member| has_address(member, host)) {
@@ -209,39 +204,35 @@ impl Findings<'_> {
                 Some(owner) if dead().any(|dead| dead.id == owner.id) => {
                     return Ok(Step::new(StepKind::Vacate, owner));
                 }
-                Some(owner) => obstacle = self.kept_text(owner, auto),
+                Some(owner) => obstacle = self.why_kept(owner, auto),
             }
         }
         Err(obstacle)
     }
 
-    fn no_place_text(&self, auto: &Auto) -> String {
+    fn why_no_place(&self, auto: &Auto) -> Obstacle {
         match self.voters().find(|found| !found.is_current) {
-            Some(found) if self.voters().count() <= self.size(auto) => self.kept_text(found.member, auto),
-            None if self.voters().count() < self.size(auto) => "a member is about to stop".into(),
-            _ => full_text(self.voters().count()),
+            Some(found) if self.voters().count() <= self.size(auto) => self.why_kept(found.member, auto),
+            None if self.voters().count() < self.size(auto) => Obstacle::MemberStopping,
+            _ => Obstacle::Full { voters: self.voters().count() },
         }
     }
 
     /// Explains why a member that is in a newcomer's way is not replaced. Only an obstacle that will last needs an operator.
-    fn kept_text(&self, member: &Member, auto: &Auto) -> String {
+    fn why_kept(&self, member: &Member, auto: &Auto) -> Obstacle {
         let (name, id) = (member.name_or_id(), member.id);
-        let by_hand = format!("if it is gone for good, run `etcdctl member remove {id:x}`");
+
         let witnesses = self.voters().filter(|found| !found.is_foreign && found.member.id != id).count();
         if !member.is_started() && !member.attributes.is_auto {
-            format!("an operator has added {name}, which has not started yet")
+            Obstacle::Unstarted(name)
         } else if !member.attributes.is_auto {
-            format!("{name} is not known to run under auto, and is therefore never replaced; {by_hand}")
+            Obstacle::NotAuto { name, id }
         } else if auto.replace_after_ms.is_none() {
-            format!("{name} is not replaced, because --quorate-replace-after is 0; {by_hand}")
+            Obstacle::ReplacementOff { name, id }
         } else if witnesses < quorum(self.voters().count()) && self.voters().any(|found| found.is_foreign) {
-            format!(
-                "no majority can report {name} as unreachable, because Go members do not report; {by_hand}"
-            )
+            Obstacle::NoWitnesses { name, id }
         } else {
-            format!(
-                "{name} is behind or has fallen silent; its place is free once a majority finds it unreachable"
-            )
+            Obstacle::NotYetUnreachable(name)
         }
     }
 }

@@ -9,6 +9,7 @@
 
 use super::{
     Context, Event,
+    obstacle::Obstacle,
     step::{Step, StepKind, placeholder_urls},
 };
 use crate::{
@@ -32,14 +33,11 @@ pub(super) fn are_local(urls: &[String]) -> bool {
 }
 
 /// Refuses an applicant on another machine, which could not dial the local member.
-pub(super) fn check_reachable(local: &member::Member, applicant: &[String]) -> Result<(), String> {
+pub(super) fn check_reachable(local: &member::Member, applicant: &[String]) -> Result<(), Obstacle> {
     match local.state().members().get(local.settings().member_id) {
-        Some(own) if are_local(&own.peer_urls) && !are_local(applicant) => Err(format!(
-            "its leader {} is registered at {}, where other hosts cannot reach it; if this lasts, restart it with another \
-             --initial-advertise-peer-urls",
-            own.name_or_id(),
-            own.peer_urls.join(",")
-        )),
+        Some(own) if are_local(&own.peer_urls) && !are_local(applicant) => {
+            Err(Obstacle::LeaderLocal { name: own.name_or_id(), urls: own.peer_urls.clone() })
+        }
         _ => Ok(()),
     }
 }

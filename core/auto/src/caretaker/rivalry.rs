@@ -23,6 +23,17 @@ use notation::hex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Why an operator cannot keep the cluster with this ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum KeepRefusal {
+    #[error("cluster {0:x} has met no rival")]
+    NoRival(u64),
+    #[error(
+        "cluster {0:x} has no leader; start a majority of its members first, or recover it (docs/recovery.md)"
+    )]
+    NoLeader(u64),
+}
+
 /// A doubt becomes a dispute after this many election timeouts. By then the members that started together have answered,
 /// and a leader that was only paused has stepped down.
 const DOUBT_TIMEOUTS: u64 = 5;
@@ -263,18 +274,15 @@ impl Rivalry {
     }
 
     /// Decides for the local cluster, against all known rivals and ancestors. Returns their IDs, or why it refuses.
-    pub fn keep(&mut self, own: &MemberReport) -> Result<Vec<u64>, String> {
+    pub fn keep(&mut self, own: &MemberReport) -> Result<Vec<u64>, KeepRefusal> {
         let Lineage { ancestors, rivals, .. } = &self.lineage;
         let losers: BTreeSet<u64> =
             ancestors.keys().chain(rivals).chain(self.sightings.keys()).copied().collect();
         if losers.is_empty() {
-            return Err(format!("cluster {:x} has met no rival", own.cluster_id));
+            return Err(KeepRefusal::NoRival(own.cluster_id));
         }
         if own.leader == 0 {
-            return Err(format!(
-                "cluster {:x} has no leader; start a majority of its members first, or recover it (docs/recovery.md)",
-                own.cluster_id
-            ));
+            return Err(KeepRefusal::NoLeader(own.cluster_id));
         }
         for id in &losers {
             let number = self.decision_of(*id, own.cluster_id).saturating_add(1);

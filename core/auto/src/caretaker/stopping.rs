@@ -124,7 +124,7 @@ fn judge(findings: &Findings<'_>, name: &str, action: StopAction) -> Result<Step
     if matches!(action, StopAction::Cancel | StopAction::CancelLeaving) {
         return cancel(findings, target, action);
     }
-    check_safe(findings, found).map_err(Verdict::No)?;
+    check_safe(findings, found).map_err(|hazard| Verdict::No(hazard.to_string()))?;
     match action {
         StopAction::DryRun => {
             Err(Verdict::Yes(format!("{name} would be safe to stop now; nothing was reserved")))
@@ -156,36 +156,47 @@ fn cancel(findings: &Findings<'_>, target: &Member, action: StopAction) -> Resul
     Err(Verdict::Yes(format!("{} {state}", target.name_or_id())))
 }
 
+/// Why a member is not safe to stop.
+#[derive(Debug, thiserror::Error)]
+enum Hazard {
+    #[error("{0} is still starting")]
+    Starting(String),
+    #[error(
+        "{name} was allowed to leave and is not replaced yet; if it stays, run `etcdctl member stoppable --cancel {id:x}`"
+    )]
+    OtherLeaving { name: String, id: u64 },
+    #[error("{0} was allowed to stop and is not back yet")]
+    OtherStopped(String),
+    #[error(
+        "without {name}, {left} of {voters} voters would work, and a quorum needs {}{}",
+        quorum(*.voters),
+        .lagging.iter().map(|name| format!("; {name} is down or behind")).collect::<Vec<_>>().concat()
+    )]
+    NoQuorum { name: String, left: usize, voters: usize, lagging: Vec<String> },
+}
+
 /// Returns the reason why the member must not stop now, if there is one.
-fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), String> {
+fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), Hazard> {
     let (id, name) = (target.member.id, target.member.name_or_id());
     if target.is_starting {
-        return Err(format!("{name} is still starting"));
+        return Err(Hazard::Starting(name));
     }
     let mut members = findings.members.iter().map(|found| found.member);
     if let Some(other) = members.find(|other| other.id != id && other.is_reserved()) {
         return Err(match other.is_leaving() {
-            true => format!(
-                "{} was allowed to leave and is not replaced yet; if it stays, run `etcdctl member stoppable --cancel {:x}`",
-                other.name_or_id(),
-                other.id
-            ),
-            false => format!("{} was allowed to stop and is not back yet", other.name_or_id()),
+            true => Hazard::OtherLeaving { name: other.name_or_id(), id: other.id },
+            false => Hazard::OtherStopped(other.name_or_id()),
         });
     }
     let (others, voters) =
         (|| findings.voters().filter(|found| found.member.id != id), findings.voters().count());
-    let (left, needed) = (others().filter(|found| found.is_current).count(), quorum(voters));
-    if left >= needed {
+    let left = others().filter(|found| found.is_current).count();
+    if left >= quorum(voters) {
         return Ok(());
     }
     let lagging = others().filter(|found| !found.is_current);
-    let lagging: Vec<_> =
-        lagging.map(|found| format!("; {} is down or behind", found.member.name_or_id())).collect();
-    Err(format!(
-        "without {name}, {left} of {voters} voters would work, and a quorum needs {needed}{}",
-        lagging.concat()
-    ))
+    let lagging = lagging.map(|found| found.member.name_or_id()).collect();
+    Err(Hazard::NoQuorum { name, left, voters, lagging })
 }
 
 #[cfg(test)]

@@ -8,8 +8,9 @@
 //! host starts an earlier plan only with proof that its later plans have failed ([`started_plan`]). And it endorses no
 //! plan that leaves a majority of an earlier plan unaccounted for ([`check_accounted`]).
 
+use super::reason::{Absence, Wait};
 use crate::{
-    Auto, TICKET_FILE, Urls,
+    Auto, Urls,
     protocol::{EmptyReport, Host, Plan},
     quorum,
     round::{Answer, Round},
@@ -44,61 +45,56 @@ pub(super) fn listed_reports<'a>(
     auto: &Auto,
     addresses: &[Urls],
     round: &'a Round,
-) -> Result<Vec<&'a EmptyReport>, String> {
-    let (mut reports, mut obstacles) = (Vec::new(), Vec::new());
+) -> Result<Vec<&'a EmptyReport>, Wait> {
+    let (mut reports, mut absent) = (Vec::new(), Vec::new());
     for urls in addresses {
         match empty_report(auto, round.answers.get(urls)) {
             Ok(report) => reports.push(report),
-            Err(obstacle) => obstacles.push(format!("{} {obstacle}", urls.join(","))),
+            Err(absence) => absent.push((urls.clone(), absence)),
         }
     }
-    if !obstacles.is_empty() {
-        obstacles.sort();
-        return Err(format!("a new cluster needs every listed host: {}", obstacles.join("; ")));
+    if !absent.is_empty() {
+        return Err(Wait::HostsAbsent(absent));
     }
     // One host may be listed under several addresses.
     reports.sort_by_key(|report| &report.host);
     reports.dedup_by_key(|report| &report.host);
     if reports.len() < auto.size || auto.size == 0 {
-        return Err(format!("a new cluster needs {} hosts, and the list has {}", auto.size, reports.len()));
+        return Err(Wait::TooFewHosts { size: auto.size, listed: reports.len() });
     }
     if !reports.iter().any(|report| report.host == *local) {
-        return Err(format!("this host ({}) is not in the list", local.peer_urls.join(",")));
+        return Err(Wait::NotListed(local.peer_urls.clone()));
     }
     for (at, EmptyReport { host, .. }) in reports.iter().enumerate() {
         if reports[..at].iter().any(|other| other.host.name == host.name) {
-            return Err(format!("two hosts are named {:?}; give each its own --name", host.name));
+            return Err(Wait::SharedName(host.name.clone()));
         }
         let is_shared = |url: &&String| reports[..at].iter().any(|other| other.host.peer_urls.contains(url));
         if let Some(url) = host.peer_urls.iter().find(is_shared) {
-            return Err(format!(
-                "two hosts advertise {url}; give each its own --initial-advertise-peer-urls"
-            ));
+            return Err(Wait::SharedUrl(url.clone()));
         }
     }
     Ok(reports)
 }
 
-fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a EmptyReport, String> {
+fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a EmptyReport, Absence> {
     match answer {
-        Some(Answer::Empty(report)) if report.token != auto.token => {
-            Err("has another --initial-cluster-token".into())
-        }
+        Some(Answer::Empty(report)) if report.token != auto.token => Err(Absence::OtherToken),
         Some(Answer::Empty(report)) if report.size != auto.size => {
-            Err(format!("expects {} members, not {}", report.size, auto.size))
+            Err(Absence::OtherSize { theirs: report.size, own: auto.size })
         }
         Some(Answer::Empty(report)) => Ok(report),
-        Some(Answer::Member(_)) => Err("has founded a cluster that has no leader yet".into()),
-        Some(Answer::OtherToken) => Err("runs a cluster that has another --initial-cluster-token".into()),
-        Some(Answer::Foreign) => Err("does not support auto".into()),
-        Some(Answer::NotEtcd) => Err("is a web server, but no peer port of etcd; correct the list".into()),
-        Some(Answer::Failed(error)) => Err(format!("does not answer ({error})")),
-        None => Err("has not been asked yet".into()),
+        Some(Answer::Member(_)) => Err(Absence::Founded),
+        Some(Answer::OtherToken) => Err(Absence::OtherCluster),
+        Some(Answer::Foreign) => Err(Absence::Foreign),
+        Some(Answer::NotEtcd) => Err(Absence::NotEtcd),
+        Some(Answer::Failed(error)) => Err(Absence::Silent(error.clone())),
+        None => Err(Absence::NotAsked),
     }
 }
 
 /// Takes steps 2 and 3. `reports` come from [`listed_reports`].
-pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -> Result<Progress, String> {
+pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -> Result<Progress, Wait> {
     let (hosts, size): (Vec<Host>, _) =
         (reports.iter().map(|report| report.host.clone()).collect(), reports[0].size);
     if let Some(last) = plans.last().filter(|last| last.hosts == hosts && last.size == size)
@@ -108,19 +104,11 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
     }
     for EmptyReport { host, listed, .. } in reports {
         if *listed != hosts {
-            return Err(format!(
-                "{} has not confirmed the same {} hosts yet; if this lasts, its log says why",
-                host.name,
-                hosts.len()
-            ));
+            return Err(Wait::Unconfirmed { name: host.name.clone(), hosts: hosts.len() });
         }
         if !matches!(round.answers.get(&host.peer_urls), Some(Answer::Empty(report)) if report.host == *host)
         {
-            return Err(format!(
-                "{} does not answer at its advertised URL {}",
-                host.name,
-                host.peer_urls.join(",")
-            ));
+            return Err(Wait::WrongAdvertisement { name: host.name.clone(), urls: host.peer_urls.clone() });
         }
     }
     plans.iter().try_for_each(|plan| check_accounted(plan, &hosts, round))?;
@@ -135,16 +123,12 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
 
 /// Fails if a majority of an earlier plan's founders may be running it out of sight. A founder is accounted for if it is
 /// among `hosts`, or if another empty host has its address.
-fn check_accounted(plan: &Plan, hosts: &[Host], round: &Round) -> Result<(), String> {
+fn check_accounted(plan: &Plan, hosts: &[Host], round: &Round) -> Result<(), Wait> {
     let is_gone = |host: &Host| matches!(round.answers.get(&host.peer_urls), Some(Answer::Empty(now)) if now.host != *host);
     let missing = plan.founders().iter().filter(|founder| !hosts.contains(founder) && !is_gone(founder));
-    let missing: Vec<&str> = missing.map(|founder| founder.name.as_str()).collect();
+    let missing: Vec<String> = missing.map(|founder| founder.name.clone()).collect();
     if missing.len() < quorum(plan.size) {
         return Ok(());
     }
-    Err(format!(
-        "this host agreed to found a cluster with {}, which are no longer listed and may be running it; if they are \
-         gone for good, delete {TICKET_FILE} in the data directory and restart",
-        missing.join(" and ")
-    ))
+    Err(Wait::FoundersUnlisted(missing))
 }

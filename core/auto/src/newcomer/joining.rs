@@ -1,5 +1,6 @@
 //! Chooses the running cluster to which a newcomer applies, and explains why it has to wait.
 
+use super::reason::{Delay, Wait};
 use crate::{
     Addresses,
     protocol::{Host, MemberReport},
@@ -37,7 +38,7 @@ pub(super) fn ignore_unlisted_clusters(round: &mut Round, addresses: &Addresses)
 }
 
 /// Returns the most recent report of the one cluster that has a leader. At least one member must have answered.
-pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberReport, String> {
+pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberReport, Wait> {
     let with_leader = || round.members().filter(|report| report.leader != 0);
     let Some(report) = with_leader().max_by_key(|report| report.applied_index) else {
         return Err(no_quorum(round));
@@ -47,16 +48,10 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
         let is_disputed = round.members().any(|member| {
             !member.disputes.is_empty() || member.former_cluster_ids.iter().any(|id| [low, high].contains(id))
         });
-        let advice = match is_disputed {
-            true => "both continue the same data after a recovery; choose one with `etcdctl cluster keep`",
-            false => "list the hosts of only one",
-        };
-        return Err(format!("the listed hosts run two clusters, {low:x} and {high:x}; {advice}"));
+        return Err(Wait::TwoClusters { low, high, is_disputed });
     }
     match report.cluster_version.as_deref().and_then(|text| Version::parse(text).ok()) {
-        Some(version) if version > release.minor_only() => {
-            Err(format!("the cluster has version {version}, which release {release} cannot join"))
-        }
+        Some(version) if version > release.minor_only() => Err(Wait::ClusterNewer { version, release }),
         _ => Ok(report),
     }
 }
@@ -71,44 +66,29 @@ pub(super) fn added_learner(report: &MemberReport, round: &Round, host: &Host) -
     (learner.name.is_empty() && !leader.auto_members.as_ref()?.contains(&learner.id)).then_some(learner.id)
 }
 
-fn no_quorum(round: &Round) -> String {
+fn no_quorum(round: &Round) -> Wait {
     let latest = round.members().max_by_key(|report| report.applied_index).expect("a member has answered");
     let voters = || latest.members.iter().filter(|member| !member.is_learner);
     let survivors = || voters().filter(|voter| round.member(latest.cluster_id, voter.id).is_some());
-    let (answering, needed) = (survivors().count(), quorum(voters().count()));
-    if answering >= needed {
-        return format!("cluster {:x} is electing a leader", latest.cluster_id);
+    let (cluster_id, answering, voters) = (latest.cluster_id, survivors().count(), voters().count());
+    if answering >= quorum(voters) {
+        return Wait::Election(cluster_id);
     }
-    let endpoints: Vec<&str> = survivors().flat_map(|voter| &voter.client_urls).map(String::as_str).collect();
-    let survivors = match endpoints.is_empty() {
-        true => "--data-dir=SURVIVOR_DIR".to_owned(),
-        false => format!("--endpoints={}", endpoints.join(",")),
-    };
-    format!(
-        "cluster {:x} has data but no quorum (voters that answer: {answering} of {}, needed: {needed}), so this host \
-         founds nothing; bring the missing members back, or if they are gone for good, begin with `etcdctl cluster \
-         recover {survivors} --dry-run` (docs/recovery.md)",
-        latest.cluster_id,
-        voters().count()
-    )
+    let endpoints = survivors().flat_map(|voter| voter.client_urls.clone()).collect();
+    Wait::NoQuorum { cluster_id, answering, voters, endpoints }
 }
 
 /// Explains why the cluster of `report` has not admitted the local host.
-pub(super) fn obstacle(report: &MemberReport, round: &Round) -> String {
+pub(super) fn obstacle(report: &MemberReport, round: &Round) -> Wait {
     let leader = report.members.iter().find(|member| member.id == report.leader);
-    let name = leader.map_or("", |leader| &leader.name);
-    let reason = match leader.and_then(|leader| round.answers.get(&leader.peer_urls)) {
-        Some(Answer::Member(MemberReport { obstacle: Some(obstacle), .. })) => obstacle.clone(),
-        Some(Answer::OtherToken) => "it has another --initial-cluster-token".into(),
-        Some(Answer::Foreign) => format!(
-            "its leader {name} is Go etcd or an older Quorate, which admits and replaces no member; run `etcdctl \
-             move-leader` to a member that was started with auto"
-        ),
-        Some(Answer::NotEtcd) => {
-            format!("a web server that is not etcd answers at the peer URL of its leader {name}")
-        }
-        Some(Answer::Failed(error)) => format!("its leader {name} does not answer ({error})"),
-        _ => "asking its leader".into(),
+    let name = leader.map(|leader| leader.name.clone()).unwrap_or_default();
+    let delay = match leader.and_then(|leader| round.answers.get(&leader.peer_urls)) {
+        Some(Answer::Member(MemberReport { obstacle: Some(text), .. })) => Delay::Stated(text.clone()),
+        Some(Answer::OtherToken) => Delay::OtherToken,
+        Some(Answer::Foreign) => Delay::Foreign { leader: name },
+        Some(Answer::NotEtcd) => Delay::NotEtcd { leader: name },
+        Some(Answer::Failed(error)) => Delay::Silent { leader: name, error: error.clone() },
+        _ => Delay::Asking,
     };
-    format!("waiting for a place in cluster {:x}: {reason}", report.cluster_id)
+    Wait::NoPlace { cluster_id: report.cluster_id, delay }
 }

@@ -5,7 +5,7 @@ use super::{
     Edit, Opened,
     node::{Branch, Child, Leaf, Node},
 };
-use crate::{Result, file::corrupt};
+use crate::{Result, file::corrupt, flaw::Flaw};
 
 /// A branch that shrinks to fewer children than this is merged with a sibling, if it has one.
 const CHILDREN_MIN: usize = 2;
@@ -84,7 +84,7 @@ impl Edit {
                 // The children of both branches are siblings now, so a small only child can finally be merged.
                 self.merge_children(left)
             }
-            _ => Err(corrupt(self.base.meta.root, "a leaf and a branch at the same depth")),
+            _ => Err(corrupt(self.base.meta.root, Flaw::UnevenDepth)),
         }
     }
 }

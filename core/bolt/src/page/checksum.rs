@@ -11,6 +11,7 @@
 //! Invariant: no change of a single byte makes a checked page pass as unchecked.
 
 use super::{BUCKET_FLAG, ELEMENT, PAGE_HEADER, Page, u32_at, u64_at};
+use crate::flaw::Flaw;
 
 /// Bytes of the gap. This is no multiple of [`ELEMENT`], so a changed count of elements cannot close the gap.
 pub const GAP: usize = TXID_BYTES + 4;
@@ -43,16 +44,16 @@ impl Page {
 
     /// Fails if the page is not as it was written, or cannot belong to the commit `txid`. Its elements must be within
     /// its bytes.
-    pub(super) fn verify(&self, txid: u64) -> Result<(), String> {
+    pub(super) fn verify(&self, txid: u64) -> Result<(), Flaw> {
         if !self.has_checksum() {
-            return if self.is_as_bbolt_writes(txid) { Ok(()) } else { Err("its layout is damaged".into()) };
+            return if self.is_as_bbolt_writes(txid) { Ok(()) } else { Err(Flaw::Layout) };
         }
         if !is_sum_correct(&self.bytes, self.table_end()) {
-            return Err("checksum mismatch".into());
+            return Err(Flaw::Checksum);
         }
         match u64_at(&self.bytes, self.table_end()) {
             written if may_reach(txid, written) => Ok(()),
-            written => Err(format!("transaction {written} has overwritten this page of transaction {txid}")),
+            written => Err(Flaw::Overwritten { written, txid }),
         }
     }
 

@@ -7,6 +7,7 @@ use crate::{
     ReadTx, Result,
     commit::{Commit, DEPTH_MAX},
     file::{check_number, corrupt},
+    flaw::Flaw,
     page::Page,
     runs::{RunReader, runs},
 };
@@ -67,7 +68,7 @@ impl Scrub<'_> {
     fn pages(&mut self, siblings: &[(&[u8], u64)], tree: Tree<'_>, depth: usize) -> Result<()> {
         let Commit { file, meta, .. } = self.commit;
         if depth == DEPTH_MAX {
-            return Err(corrupt(meta.root, "the tree is too deep"));
+            return Err(corrupt(meta.root, Flaw::TooDeep));
         }
         let ids: Vec<u64> = siblings.iter().map(|(_, id)| *id).collect();
         ids.iter().try_for_each(|id| check_number(*id, meta.high_water))?;

@@ -9,7 +9,7 @@
 
 use super::Member;
 use crate::outputs::Outputs;
-use backend::{Batch, Place, ReadTx};
+use backend::{Abandoned, Batch, Place, ReadTx};
 use proto::etcdserverpb::AlarmType;
 use state::space::FileState;
 use std::collections::VecDeque;
@@ -103,7 +103,7 @@ impl Member {
     }
 
     /// Takes the result of a defragmentation job, and returns it without the read transaction.
-    pub fn defragmentation_ended(&mut self, result: Result<ReadTx, String>) -> Result<(), String> {
+    pub fn defragmentation_ended(&mut self, result: Result<ReadTx, Abandoned>) -> Result<(), Abandoned> {
         self.space
             .end_defragmentation(result.as_ref().map_or(0, |read_tx| read_tx.size() - read_tx.size_in_use()));
         result.map(|read_tx| self.defragmented(read_tx))

@@ -34,7 +34,7 @@ pub enum Refused {
     Unsound { kind: i32, from: u64, reason: &'static str },
     /// A forwarded entry that no member could apply.
     #[error("proposal of member {from:x} cannot be applied: {reason}")]
-    Proposal { from: u64, reason: String },
+    Proposal { from: u64, reason: state::Inadmissible },
 }
 
 /// Converts a configuration change to its equivalent in the raft crate.

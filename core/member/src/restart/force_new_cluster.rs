@@ -73,11 +73,7 @@ fn add_own_change(opened: &Opened) -> Result<raftpb::ConfChange, Error> {
         Change::Promote(_) => false,
     };
     if opened.state.members().validate(&Change::Add(own.clone())).is_err() || changes.any(is_in_the_way) {
-        return Err(Error::Flags(
-            "--force-new-cluster: this member was removed from its cluster, or never finished joining it; nothing was \
-             changed. Use another member, or restore member/snap/db with `etcdutl snapshot restore --skip-hash-check`"
-                .into(),
-        ));
+        return Err(Error::NotMember);
     }
     Ok(add_change(&own))
 }
@@ -88,7 +84,7 @@ pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Err
         opened.state.members().iter().map(|member| (member.id, !member.is_learner)).collect();
     for entry in opened.log.entries.iter().filter(|e| e.r#type() == raftpb::EntryType::EntryConfChange) {
         let change = raftpb::ConfChange::decode(entry.data.clone().unwrap_or_default());
-        let change = change.map_err(|e| Error::ConfChange { index: entry.index(), reason: e.to_string() })?;
+        let change = change.map_err(|reason| Error::ConfChange { index: entry.index(), reason })?;
         match change.r#type() {
             raftpb::ConfChangeType::ConfChangeRemoveNode => members.remove(&change.node_id()),
             raftpb::ConfChangeType::ConfChangeUpdateNode => None,

@@ -27,15 +27,10 @@ pub(super) fn complete(
     {
         return Ok(());
     }
-    let unusable = |reason: String| {
-        Error::Flags(format!(
-            "this data was restored by etcdctl 3.4, and its list of members cannot be read ({reason}); restore the \
-             backup again with `etcdutl snapshot restore`"
-        ))
-    };
+
     let file = wal::snap::load_newest(disk, &layout.snap_dir, std::slice::from_ref(snapshot))?;
-    let store = file.and_then(|file| file.data).ok_or_else(|| unusable("no .snap file is intact".into()))?;
-    let members = Membership::from_v2(&store, 0).map_err(unusable)?;
+    let store = file.and_then(|file| file.data).ok_or(Error::OldRestore(None))?;
+    let members = Membership::from_v2(&store, 0).map_err(|reason| Error::OldRestore(Some(reason)))?;
 
     let mut buffer = Buffer::new(read_tx.clone());
     members.overwrite_rows(&read_tx, &mut buffer)?;

@@ -48,8 +48,8 @@ pub enum Error {
     Unfinished,
     #[error("the member was removed from its cluster, or never finished joining it")]
     NotMember,
-    #[error("{0}")]
-    Database(String),
+    #[error(transparent)]
+    Database(restored::Error),
     #[error(transparent)]
     Data(super::Error),
 }
@@ -80,7 +80,7 @@ pub fn inspect(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Survivor, Error>
 fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Error> {
     bolt::Store::read(disk, path, CACHE_BYTES).map_err(|error| match error {
         bolt::Error::Locked(_) => Error::InUse,
-        error => Error::Database(error.to_string()),
+        error => Error::Database(restored::Error::Database(error)),
     })
 }
 
@@ -234,7 +234,7 @@ fn write(
     let members = [Member { id: member_id, peer_urls, is_learner: false, attributes }];
     let old_revision = old.state.revision();
     let revision =
-        old_revision.checked_add(bump).ok_or(Error::Database("the revision is too large".into()))?;
+        old_revision.checked_add(bump).ok_or(Error::Database(restored::Error::RevisionTooLarge))?;
 
     let new = paths.begin(&**disk)?;
     switch::copy(&**disk, &old.database, &new.backend())?;

@@ -13,6 +13,29 @@ use proto::{etcdserverpb, raftpb, walpb};
 use state::member::{Member, Membership, add_context, cluster_id};
 use wal::{Wal, snap};
 
+/// Why a database cannot become that of a new cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("DAMAGED: {0}. Use another copy; see docs/recovery.md")]
+    Damaged(backend::Error),
+    #[error(transparent)]
+    Database(backend::Error),
+    #[error(transparent)]
+    Members(#[from] state::Error),
+    #[error("the revision is too large")]
+    RevisionTooLarge,
+}
+
+impl Error {
+    /// Sets a damaged page apart from other failures, because it has a remedy.
+    pub fn of_database(error: backend::Error) -> Error {
+        match error {
+            backend::Error::Corrupt { .. } => Error::Damaged(error),
+            error => Error::Database(error),
+        }
+    }
+}
+
 /// The term and index of a log entry. A log is more up to date than another if its last entry has a greater ID.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
@@ -40,16 +63,15 @@ pub fn write_database(
     members: &[Member],
     first: EntryId,
     bump: i64,
-) -> Result<(), String> {
-    let mut backend = Committer::open(disk.clone(), path, bolt::Options::default()).map_err(describe)?;
+) -> Result<(), Error> {
+    let mut backend =
+        Committer::open(disk.clone(), path, bolt::Options::default()).map_err(Error::of_database)?;
     let read_tx = backend.reader();
     let mut buffer = Buffer::new(read_tx.clone());
     if bump > 0 {
         bump_revision(&read_tx, &mut buffer, bump)?;
     }
-    Membership::initial(members.iter().cloned())
-        .overwrite_rows(&read_tx, &mut buffer)
-        .map_err(|error| error.to_string())?;
+    Membership::initial(members.iter().cloned()).overwrite_rows(&read_tx, &mut buffer)?;
     let cluster = cluster_id(&ids(members));
     for member in members {
         log::info!(
@@ -60,7 +82,7 @@ pub fn write_database(
     }
     put_position(&mut buffer, EntryId { term: first.term, index: first.last_index(members) });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
-    backend.commit_unlogged(&batch).map_err(describe)
+    backend.commit_unlogged(&batch).map_err(Error::of_database)
 }
 
 /// Sets the consistent index and its term.
@@ -71,19 +93,11 @@ pub(super) fn put_position(buffer: &mut Buffer, applied: EntryId) {
     }
 }
 
-/// Describes an error in the database that is being restored, with the remedy if a page is damaged.
-pub fn describe(error: backend::Error) -> String {
-    match error {
-        backend::Error::Corrupt { .. } => format!("DAMAGED: {error}. Use another copy; see docs/recovery.md"),
-        error => error.to_string(),
-    }
-}
-
 /// Raises the latest revision by `by`, so that it does not decrease for clients that saw revisions newer than the
 /// snapshot. Also marks the new revision as compacted, so that their watches fail and they reload their state.
-fn bump_revision(read_tx: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), String> {
-    let latest = latest_revision(read_tx).map_err(|error| error.to_string())?;
-    let bumped = latest.checked_add(by).ok_or("the revision is too large")?;
+fn bump_revision(read_tx: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), Error> {
+    let latest = latest_revision(read_tx).map_err(Error::Database)?;
+    let bumped = latest.checked_add(by).ok_or(Error::RevisionTooLarge)?;
     log::info!(
         "latest-revision" = latest, "bump-amount" = by, "new-latest-revision" = bumped;
         "bumping latest revision"

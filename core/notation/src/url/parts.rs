@@ -1,6 +1,6 @@
 //! Parses and formats URLs of any scheme as Go's `net/url` does, with its error messages.
 
-use crate::quote;
+use super::error::{UrlError, UrlSyntax};
 use std::net::{IpAddr, Ipv6Addr};
 
 /// Characters other than letters and digits that never need escaping.
@@ -24,12 +24,13 @@ pub struct UrlParts {
 }
 
 impl UrlParts {
-    pub fn parse(text: &str) -> Result<UrlParts, String> {
+    pub fn parse(text: &str) -> Result<UrlParts, UrlError> {
         let (before, fragment) = text.split_once('#').unwrap_or((text, ""));
-        let mut parts =
-            parse_unfragmented(before).map_err(|why| format!("parse {}: {why}", quote(before)))?;
+        let mut parts = parse_unfragmented(before)
+            .map_err(|syntax| UrlError::Syntax { text: before.to_owned(), syntax })?;
         if !fragment.is_empty() {
-            let plain = unescape(fragment).map_err(|why| format!("parse {}: {why}", quote(text)))?;
+            let plain =
+                unescape(fragment).map_err(|syntax| UrlError::Syntax { text: text.to_owned(), syntax })?;
             parts.text.push('#');
             parts.text.push_str(&escape_unless(fragment, &plain, b"?", b"$&+,/:;=?@!()*"));
         }
@@ -37,9 +38,9 @@ impl UrlParts {
     }
 }
 
-fn parse_unfragmented(text: &str) -> Result<UrlParts, String> {
+fn parse_unfragmented(text: &str) -> Result<UrlParts, UrlSyntax> {
     if text.bytes().any(|byte| byte < 0x20 || byte == 0x7f) {
-        return Err("net/url: invalid control character in URL".to_owned());
+        return Err(UrlSyntax::ControlCharacter);
     }
     let (scheme, rest) = split_scheme(text)?;
     let (rest, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
@@ -50,7 +51,7 @@ fn parse_unfragmented(text: &str) -> Result<UrlParts, String> {
             return Ok(UrlParts { scheme, host: String::new(), path: String::new(), text });
         }
         if rest.split('/').next().is_some_and(|segment| segment.contains(':')) {
-            return Err("first path segment in URL cannot contain colon".to_owned());
+            return Err(UrlSyntax::ColonInPath);
         }
     }
     let (mut host, mut raw_path) = (Vec::new(), rest);
@@ -75,10 +76,10 @@ fn parse_unfragmented(text: &str) -> Result<UrlParts, String> {
 }
 
 /// The scheme in lower case (empty if there is none) and what follows its colon.
-fn split_scheme(text: &str) -> Result<(String, &str), String> {
+fn split_scheme(text: &str) -> Result<(String, &str), UrlSyntax> {
     let may_hold = |byte: u8| byte.is_ascii_alphanumeric() || b"+-.".contains(&byte);
     match text.split_once(':') {
-        Some(("", _)) => Err("missing protocol scheme".to_owned()),
+        Some(("", _)) => Err(UrlSyntax::NoScheme),
         Some((scheme, rest))
             if scheme.as_bytes()[0].is_ascii_alphabetic() && scheme.bytes().all(may_hold) =>
         {
@@ -89,20 +90,20 @@ fn split_scheme(text: &str) -> Result<(String, &str), String> {
 }
 
 /// `user@` or `user:password@`, as Go prints it.
-fn escaped_user(text: &str) -> Result<String, String> {
+fn escaped_user(text: &str) -> Result<String, UrlSyntax> {
     let allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-._:~!$&'()*+,;=%@".contains(&byte);
     if !text.bytes().all(allowed) {
-        return Err("net/url: invalid userinfo".to_owned());
+        return Err(UrlSyntax::User);
     }
     let parts = text.splitn(2, ':').map(|part| Ok(escape(&unescape(part)?, b"$&+,;=")));
-    Ok(parts.collect::<Result<Vec<String>, String>>()?.join(":") + "@")
+    Ok(parts.collect::<Result<Vec<String>, UrlSyntax>>()?.join(":") + "@")
 }
 
 /// Validates and percent-decodes `host:port`.
-fn parse_host(scheme: &str, text: &str) -> Result<Vec<u8>, String> {
+fn parse_host(scheme: &str, text: &str) -> Result<Vec<u8>, UrlSyntax> {
     match text.rfind('[') {
         Some(0) => return parse_bracketed(&text[1..]),
-        Some(_) => return Err("invalid IP-literal".to_owned()),
+        Some(_) => return Err(UrlSyntax::IpLiteral),
         None => {}
     }
     // In schemes other than HTTP and HTTPS, such as those of databases, the host may contain colons, so the port starts
@@ -113,8 +114,8 @@ fn parse_host(scheme: &str, text: &str) -> Result<Vec<u8>, String> {
 }
 
 /// Parses the text after `[`: an IPv6 address, an optional zone after `%25`, and the port.
-fn parse_bracketed(text: &str) -> Result<Vec<u8>, String> {
-    let (inside, port) = text.rsplit_once(']').ok_or("missing ']' in host")?;
+fn parse_bracketed(text: &str) -> Result<Vec<u8>, UrlSyntax> {
+    let (inside, port) = text.rsplit_once(']').ok_or(UrlSyntax::OpenBracket)?;
     check_port(port)?;
     let (address, zone) = inside.split_at(inside.find("%25").unwrap_or(inside.len()));
     let mut host = unescape_host(address)?;
@@ -123,33 +124,33 @@ fn parse_bracketed(text: &str) -> Result<Vec<u8>, String> {
     let (address, zone) = shown.split_once('%').unwrap_or((&shown, "none"));
     if address.parse::<Ipv6Addr>().is_err() || zone.is_empty() {
         return Err(match shown.parse::<IpAddr>() {
-            Ok(_) => "invalid IP-literal".to_owned(),
-            Err(_) => format!("invalid host: ParseAddr({}): unable to parse IP", quote(&host)),
+            Ok(_) => UrlSyntax::IpLiteral,
+            Err(_) => UrlSyntax::Address(host.clone()),
         });
     }
     Ok([b"[", &host[..], b"]", port.as_bytes()].concat())
 }
 
 /// Checks that `text` is empty, or a colon followed by digits.
-fn check_port(text: &str) -> Result<(), String> {
+fn check_port(text: &str) -> Result<(), UrlSyntax> {
     let valid = match text.strip_prefix(':') {
         Some(digits) => digits.bytes().all(|byte| byte.is_ascii_digit()),
         None => text.is_empty(),
     };
-    if valid { Ok(()) } else { Err(format!("invalid port {} after host", quote(text))) }
+    if valid { Ok(()) } else { Err(UrlSyntax::Port(text.to_owned())) }
 }
 
 /// Percent-decodes a host, in which only non-ASCII bytes and the percent sign may be escaped.
-fn unescape_host(text: &str) -> Result<Vec<u8>, String> {
+fn unescape_host(text: &str) -> Result<Vec<u8>, UrlSyntax> {
     unescape_checked(text, |byte| byte >= 0x80 || byte == b'%', is_in_host)
 }
 
 /// Percent-decodes an IPv6 zone, in which only host characters, the space and the percent sign may be escaped.
-fn unescape_zone(text: &str) -> Result<Vec<u8>, String> {
+fn unescape_zone(text: &str) -> Result<Vec<u8>, UrlSyntax> {
     unescape_checked(text, |byte| byte == b' ' || byte == b'%' || is_in_host(byte), is_in_host)
 }
 
-fn unescape(text: &str) -> Result<Vec<u8>, String> {
+fn unescape(text: &str) -> Result<Vec<u8>, UrlSyntax> {
     unescape_checked(text, |_| true, |_| true)
 }
 
@@ -162,13 +163,13 @@ fn unescape_checked(
     text: &str,
     escaped: impl Fn(u8) -> bool,
     plain: impl Fn(u8) -> bool,
-) -> Result<Vec<u8>, String> {
+) -> Result<Vec<u8>, UrlSyntax> {
     let mut out = Vec::with_capacity(text.len());
     let mut rest = text.as_bytes();
     while let Some((&first, after)) = rest.split_first() {
         if first != b'%' {
             if first.is_ascii() && !plain(first) {
-                return Err(format!("invalid character {} in host name", quote([first])));
+                return Err(UrlSyntax::HostCharacter(first));
             }
             out.push(first);
             rest = after;
@@ -179,7 +180,7 @@ fn unescape_checked(
             _ => None,
         };
         let Some(byte) = byte.filter(|byte| escaped(*byte)) else {
-            return Err(format!("invalid URL escape {}", quote(&rest[..rest.len().min(3)])));
+            return Err(UrlSyntax::Escape(rest[..rest.len().min(3)].to_vec()));
         };
         out.push(byte);
         rest = &after[2..];

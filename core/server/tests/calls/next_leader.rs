@@ -114,5 +114,14 @@ fn a_health_check_reports_the_loss_of_the_leader() {
     cluster.turn_ms = 10;
     (0..25).for_each(|_| cluster.run());
     let probes = cluster.processes[FOLLOWER].server.with_api(|api, _| api.take_probes());
-    assert_eq!(probes, [api::Probe { call, result: Err("etcdserver: leader changed".into()) }]);
+    assert_eq!(
+        probes,
+        [api::Probe {
+            call,
+            result: Err(call::Status {
+                code: call::code::UNAVAILABLE,
+                message: "etcdserver: leader changed".into()
+            })
+        }]
+    );
 }

@@ -5,7 +5,7 @@
 //! and only its response is an error. Otherwise members whose files differ in size would diverge.
 
 use crate::{
-    Applied, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, Version,
+    Applied, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, Unreadable, Version,
     auth::{self, Caller},
     command,
     command::Command,
@@ -77,8 +77,7 @@ impl State {
         let index = entry.index();
         let fresh = index > self.index;
         if fresh && self.index != 0 && index != self.index + 1 {
-            let reason = format!("the entry before it that was applied is {}", self.index);
-            return Err(Error::Entry { index, reason }.into());
+            return Err(Error::Gap { index, applied: self.index }.into());
         }
         self.applied_term = entry.term();
         self.store.mvcc.clear_changes();
@@ -86,7 +85,7 @@ impl State {
             raftpb::EntryType::EntryNormal => self.apply_normal(entry, fresh, context, keys_max)?,
             raftpb::EntryType::EntryConfChange => self.apply_conf_change(entry, fresh)?,
             raftpb::EntryType::EntryConfChangeV2 => {
-                return Err(Error::Entry { index, reason: "configuration change of version 2".into() }.into());
+                return Err(Error::Entry { index, reason: Unreadable::ChangeV2 }.into());
             }
         };
         if fresh {
@@ -304,7 +303,7 @@ impl State {
     }
 
     fn set_cluster_version(&mut self, index: u64, text: String) -> Result<Outcome, Error> {
-        let version = Version::parse(&text).map_err(|reason| Error::Entry { index, reason })?;
+        let version = Version::parse(&text).map_err(|error| Error::Entry { index, reason: error.into() })?;
         let server = self.options.release;
         if server.minor_only() < version {
             return Err(Error::ClusterNewer { server, cluster: version });
@@ -317,9 +316,9 @@ impl State {
 
     fn apply_conf_change(&mut self, entry: &raftpb::Entry, fresh: bool) -> Result<(u64, Outcome), Error> {
         let index = entry.index();
-        let fault = |reason: String| Error::Entry { index, reason };
+        let fault = |reason| Error::Entry { index, reason };
         let data = entry.data.clone().unwrap_or_default();
-        let mut conf_change = raftpb::ConfChange::decode(data).map_err(|e| fault(e.to_string()))?;
+        let mut conf_change = raftpb::ConfChange::decode(data).map_err(|e| fault(e.into()))?;
         let result = if fresh || self.replay_members {
             let change = Change::read(&conf_change).map_err(fault)?;
             let valid = self.members.validate(&change);

@@ -4,7 +4,7 @@
 //! changes nothing: its proposer gets the reason, and raft gets a change of member 0, which it ignores.
 
 use super::{Member, Membership, row, save, save_removed};
-use crate::Reject;
+use crate::{Reject, Unreadable};
 use backend::{Bucket, Buffer};
 use bytes::Bytes;
 use proto::raftpb::{ConfChange, ConfChangeType};
@@ -39,18 +39,17 @@ pub fn update_context(id: u64, peer_urls: Vec<String>) -> Bytes {
 
 impl Change {
     /// Decodes a change. Fails for content that no release of etcd writes.
-    pub fn read(change: &ConfChange) -> Result<Change, String> {
+    pub fn read(change: &ConfChange) -> Result<Change, Unreadable> {
         let id = change.node_id();
         let kind = ConfChangeType::try_from(change.r#type.unwrap_or_default())
-            .map_err(|_| format!("configuration change of type {}", change.r#type.unwrap_or_default()))?;
+            .map_err(|unknown| Unreadable::ChangeType(unknown.0))?;
         if kind == ConfChangeType::ConfChangeRemoveNode {
             return Ok(Change::Remove(id));
         }
         let context = change.context.as_deref().unwrap_or_default();
-        let member =
-            Member::from_json(context).map_err(|e| format!("context of a configuration change: {e}"))?;
+        let member = Member::from_json(context).map_err(Unreadable::ChangeContext)?;
         if member.id != id {
-            return Err(format!("configuration change of member {id:x} with context of {:x}", member.id));
+            return Err(Unreadable::ChangeOfOther { id, context_id: member.id });
         }
         let promotes = super::json::Object::parse(context).and_then(|object| object.bool("isPromote"))?;
         Ok(match kind {

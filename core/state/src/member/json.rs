@@ -1,6 +1,7 @@
 //! JSON compatible with Go's `encoding/json`: HTML characters are escaped, keys match case-insensitively, `null` counts
 //! as absent, and unknown keys are ignored.
 
+use crate::JsonError;
 use serde_json::{Map, Value};
 use std::fmt::Write;
 
@@ -42,11 +43,11 @@ pub(super) fn push_strs(out: &mut String, texts: &[String]) {
 pub(super) struct Object(Map<String, Value>);
 
 impl Object {
-    pub(super) fn parse(bytes: &[u8]) -> Result<Object, String> {
-        match serde_json::from_slice(bytes).map_err(|e| e.to_string())? {
+    pub(super) fn parse(bytes: &[u8]) -> Result<Object, JsonError> {
+        match serde_json::from_slice(bytes)? {
             Value::Object(fields) => Ok(Object(fields)),
             Value::Null => Ok(Object(Map::new())),
-            other => Err(format!("object expected, found {other}")),
+            other => Err(JsonError::NoObject(Box::new(other))),
         }
     }
 
@@ -58,19 +59,19 @@ impl Object {
             .filter(|value| !value.is_null())
     }
 
-    pub(super) fn u64(&self, name: &str) -> Result<u64, String> {
+    pub(super) fn u64(&self, name: &'static str) -> Result<u64, JsonError> {
         self.get(name, Value::as_u64).map(Option::unwrap_or_default)
     }
 
-    pub(super) fn bool(&self, name: &str) -> Result<bool, String> {
+    pub(super) fn bool(&self, name: &'static str) -> Result<bool, JsonError> {
         self.get(name, Value::as_bool).map(Option::unwrap_or_default)
     }
 
-    pub(super) fn string(&self, name: &str) -> Result<String, String> {
+    pub(super) fn string(&self, name: &'static str) -> Result<String, JsonError> {
         self.get(name, |value| value.as_str().map(str::to_owned)).map(Option::unwrap_or_default)
     }
 
-    pub(super) fn strings(&self, name: &str) -> Result<Vec<String>, String> {
+    pub(super) fn strings(&self, name: &'static str) -> Result<Vec<String>, JsonError> {
         let list = |value: &Value| {
             let items = value.as_array()?;
             items.iter().map(|item| item.as_str().map(str::to_owned)).collect()
@@ -79,9 +80,11 @@ impl Object {
     }
 
     /// `None` if the field is absent, `Err` if it has another type.
-    fn get<T>(&self, name: &str, read: impl Fn(&Value) -> Option<T>) -> Result<Option<T>, String> {
+    fn get<T>(&self, name: &'static str, read: impl Fn(&Value) -> Option<T>) -> Result<Option<T>, JsonError> {
         self.field(name)
-            .map(|value| read(value).ok_or_else(|| format!("field {name:?} is {value}")))
+            .map(|value| {
+                read(value).ok_or_else(|| JsonError::FieldType { name, value: Box::new(value.clone()) })
+            })
             .transpose()
     }
 }

@@ -2,7 +2,7 @@
 //! when they are set.
 
 use super::{Attributes, Downgrade, Member, json};
-use crate::{Error, rows};
+use crate::{Error, JsonError, Unreadable, rows};
 use backend::Bucket;
 use bytes::Bytes;
 use proto::raftpb::ConfState;
@@ -15,7 +15,7 @@ pub(super) fn id(id: u64) -> Bytes {
 
 pub(super) fn parse_id(bucket: Bucket, key: &[u8]) -> Result<u64, Error> {
     let text = rows::text(bucket, key)?;
-    u64::from_str_radix(text, 16).map_err(|_| Error::row(bucket, format!("{text:?} is no member ID")))
+    u64::from_str_radix(text, 16).map_err(|_| Error::row(bucket, Unreadable::MemberId(text.to_owned())))
 }
 
 impl Member {
@@ -38,7 +38,7 @@ impl Member {
         out
     }
 
-    pub(super) fn from_json(bytes: &[u8]) -> Result<Member, String> {
+    pub(super) fn from_json(bytes: &[u8]) -> Result<Member, JsonError> {
         let object = json::Object::parse(bytes)?;
         Ok(Member {
             id: object.u64("id")?,
@@ -51,11 +51,11 @@ impl Member {
 
 impl Attributes {
     /// `{"name":"…","clientURLs":[…]}`, as members up to 3.5 publish it and v2 stores hold it.
-    pub fn from_json(bytes: &[u8]) -> Result<Attributes, String> {
+    pub fn from_json(bytes: &[u8]) -> Result<Attributes, JsonError> {
         Attributes::from_object(&json::Object::parse(bytes)?)
     }
 
-    fn from_object(object: &json::Object) -> Result<Attributes, String> {
+    fn from_object(object: &json::Object) -> Result<Attributes, JsonError> {
         Ok(Attributes {
             name: object.string("name")?,
             client_urls: object.strings("clientURLs")?,
@@ -98,7 +98,7 @@ impl Downgrade {
         out.into()
     }
 
-    pub(super) fn from_json(bytes: &[u8]) -> Result<Downgrade, String> {
+    pub(super) fn from_json(bytes: &[u8]) -> Result<Downgrade, JsonError> {
         let object = json::Object::parse(bytes)?;
         Ok(Downgrade { enabled: object.bool("enabled")?, target: object.string("target-version")? })
     }

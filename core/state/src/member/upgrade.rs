@@ -50,7 +50,7 @@ impl Membership {
 
     /// Returns the cluster version to propose, if it should change. `servers` has each member's version, with `None`
     /// for a member that gave no valid response. Fails if the downgrade in progress has an invalid target.
-    pub fn decide_version(&self, servers: &[Option<Version>]) -> Result<Option<Version>, String> {
+    pub fn decide_version(&self, servers: &[Option<Version>]) -> Result<Option<Version>, version::Error> {
         let lowest = servers.iter().copied().min().flatten().map(Version::minor_only);
         let Some(cluster) = self.version() else {
             return Ok(Some(lowest.unwrap_or(version::UNDECIDED)));
@@ -67,7 +67,7 @@ impl Membership {
             return Ok(None);
         }
         if cluster.downgrade_target() != Some(target) || lowest.downgrade_target() != Some(target) {
-            return Err("invalid downgrade target".into());
+            return Err(version::Error::DowngradeTarget);
         }
         Ok(Some(target))
     }

@@ -11,7 +11,7 @@
 //! - `/1` is the directory for v2 user keys, and is empty.
 
 use super::{Attributes, Member, Membership, json};
-use crate::Version;
+use crate::{Unreadable, Version};
 use bytes::Bytes;
 use serde_json::{Map, Value, json};
 
@@ -52,13 +52,14 @@ impl Membership {
     }
 
     /// Parses a v2 store. User data written through the v2 API is an error, because it would be lost.
-    pub fn from_v2(bytes: &[u8], learners_max: usize) -> Result<Membership, String> {
-        let store: Value = serde_json::from_slice(bytes).map_err(|e| format!("v2 store: {e}"))?;
+    pub fn from_v2(bytes: &[u8], learners_max: usize) -> Result<Membership, Unreadable> {
+        let store: Value =
+            serde_json::from_slice(bytes).map_err(|error| Unreadable::V2Syntax(error.into()))?;
         let root = &store["Root"];
         for (name, node) in children(root) {
             let expected = name == "0" || (name == "2" && children(node).all(|(_, child)| empty(child)));
             if !expected && !empty(node) {
-                return Err(format!("v2 store: user data under /{name}"));
+                return Err(Unreadable::V2UserData(name.to_owned()));
             }
         }
         let cluster = &root["Children"]["0"];
@@ -77,9 +78,9 @@ impl Membership {
     }
 }
 
-fn read_member(name: &str, node: &Value) -> Result<Member, String> {
+fn read_member(name: &str, node: &Value) -> Result<Member, Unreadable> {
     let value = |file: &str| node["Children"][file]["Value"].as_str();
-    let raft = value("raftAttributes").ok_or_else(|| format!("v2 store: no raftAttributes of {name}"))?;
+    let raft = value("raftAttributes").ok_or_else(|| Unreadable::V2NoPeerUrls(name.to_owned()))?;
     let attributes = match value("attributes") {
         Some(text) => Attributes::from_json(text.as_bytes())?,
         None => Attributes::default(),
@@ -88,8 +89,8 @@ fn read_member(name: &str, node: &Value) -> Result<Member, String> {
     Ok(Member { id: parse_id(name)?, attributes, ..member })
 }
 
-fn parse_id(name: &str) -> Result<u64, String> {
-    u64::from_str_radix(name, 16).map_err(|_| format!("v2 store: {name:?} is no member ID"))
+fn parse_id(name: &str) -> Result<u64, Unreadable> {
+    u64::from_str_radix(name, 16).map_err(|_| Unreadable::V2MemberId(name.to_owned()))
 }
 
 fn children(node: &Value) -> impl Iterator<Item = (&str, &Value)> {

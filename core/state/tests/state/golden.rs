@@ -132,5 +132,5 @@ fn a_gap_in_the_log_is_a_fault() {
     let mut state = State::open(crate::world::new_committer().reader(), Options::default()).unwrap();
     let context = World::new(Options::default()).context;
     state.apply(&entries[0], &context).unwrap();
-    assert!(matches!(state.apply(&entries[2], &context), Err(Error::Entry { index: 3, .. })));
+    assert!(matches!(state.apply(&entries[2], &context), Err(Error::Gap { index: 3, .. })));
 }

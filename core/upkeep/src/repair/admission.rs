@@ -21,6 +21,15 @@ use std::collections::BTreeMap;
 /// A leader without a quorum steps down within this many election timeouts.
 const QUORUM_CHECK_TIMEOUTS: u64 = 2;
 
+/// The names of the voters that have not reported their terms.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "under a leader that is Go etcd or an earlier build, every voter must answer, and {} did not; start or \
+     remove it, or run `etcdctl move-leader` to make a member of this build the leader",
+    .0.join(" and ")
+)]
+struct SilentVoters(Vec<String>);
+
 /// The heartbeats of the highest term so far.
 #[derive(Clone, Copy, Debug, Default)]
 struct Heartbeats {
@@ -70,7 +79,8 @@ impl Wait {
                 Outcome::Admitted(Admission { member_id, cluster_id, term, members })
             }
             Ok(_) => Outcome::Pending(Some("the leader does not list this member".into())),
-            Err(reason) => Outcome::Pending(reason.or_else(|| Some(contacts.describe_lack_of_majority()))),
+            Err(Some(silent)) => Outcome::Pending(Some(silent.to_string())),
+            Err(None) => Outcome::Pending(Some(contacts.describe_lack_of_majority())),
         }
     }
 
@@ -91,7 +101,7 @@ impl Wait {
         &mut self,
         members: &[peer::Member],
         cx: &mut Context<'_>,
-    ) -> Result<(u64, Vec<peer::Member>), Option<String>> {
+    ) -> Result<(u64, Vec<peer::Member>), Option<SilentVoters>> {
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         let voters = members.iter().filter(|member| !member.is_learner && member.id != member_id);
         let silent: Vec<_> = voters.filter(|voter| !self.terms.contains_key(&voter.id)).collect();
@@ -100,12 +110,7 @@ impl Wait {
             cx.jobs.messages.extend(silent.iter().map(|voter| term_probe(member_id, voter.id)));
         }
         if !silent.is_empty() {
-            let names: Vec<&str> = silent.iter().map(|voter| voter.name.as_str()).collect();
-            return Err(Some(format!(
-                "under a leader that is Go etcd or an earlier build, every voter must answer, and {} did not; start or \
-                 remove it, or run `etcdctl move-leader` to make a member of this build the leader",
-                names.join(" and ")
-            )));
+            return Err(Some(SilentVoters(silent.iter().map(|voter| voter.name.clone()).collect())));
         }
         let Heartbeats { term, first_ms, last_ms, .. } = self.heartbeats;
         let has_quorum =

@@ -44,10 +44,11 @@ pub enum Obstacle {
     )]
     TooOften(usize),
     #[error(
-        "Its files do not say which member it is, and no other member does either ({0}). Start the other members \
-         and then this one, or replace it with `etcdctl member replace`"
+        "Its files do not say which member it is, and no other member does either (cluster {cluster_id:x} has no \
+         member at --initial-advertise-peer-urls). Start the other members and then this one, or replace it with \
+         `etcdctl member replace`"
     )]
-    Unidentified(String),
+    Unidentified { cluster_id: u64 },
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -72,7 +73,7 @@ pub fn open(
     files: &Files,
     options: &StartOptions,
     beginning: impl FnOnce() -> Result<Bootstrap, restart::Error>,
-    identify: impl FnOnce(&[String]) -> Result<(u64, u64), String>,
+    identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
     let (disk, layout, bolt, state) =
         (&files.disk, &files.layout, options.bolt.clone(), options.state.clone());
@@ -122,7 +123,7 @@ fn begin(
     files: &Files,
     options: &StartOptions,
     (mut damage, admission): (Damage, Option<Admission>),
-    identify: impl FnOnce(&[String]) -> Result<(u64, u64), String>,
+    identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
     let (disk, layout) = (&files.disk, &files.layout);
     log::error!(
@@ -159,7 +160,7 @@ fn begin(
     let ids = match ids {
         _ if urls.is_empty() => Err(Obstacle::Alone),
         Some(ids) => Ok(ids),
-        None => identify(&urls).map_err(Obstacle::Unidentified),
+        None => identify(&urls),
     };
     match ids {
         Ok(ids) => {

@@ -120,7 +120,7 @@ fn uri(text: &str) -> Result<UrlParts, String> {
     let cause = match UrlParts::parse(text) {
         Ok(uri) if is_domain(&uri.host) => return Ok(uri),
         Ok(_) => "invalid domain".to_owned(),
-        Err(cause) => cause,
+        Err(cause) => cause.to_string(),
     };
     Err(format!("x509: cannot parse URI {}: {cause}", quote(text)))
 }

@@ -79,7 +79,7 @@ impl Kind {
             Kind::Int | Kind::Int64 => format!("expected a whole number of at most {}", i64::MAX),
             Kind::Uint | Kind::Uint64 => format!("expected a whole number from 0 to {}", u64::MAX),
             Kind::Duration => {
-                let error = parse_duration(text).err()?;
+                let error = parse_duration(text).err()?.to_string();
                 format!(
                     "{}; expected a number with a unit, such as 30s, 5m or 24h",
                     error.trim_start_matches("time: ")
@@ -129,7 +129,7 @@ fn set_urls(urls: &mut Vec<Url>, text: &str) -> Result<(), String> {
     if text.is_empty() || urls.iter().any(|url| url.as_str() == text) {
         return Ok(());
     }
-    *urls = parse_urls(text)?;
+    *urls = parse_urls(text).map_err(|error| error.to_string())?;
     urls.dedup();
     Ok(())
 }
@@ -143,7 +143,8 @@ fn set_urls_or(word: &str, texts: &mut Vec<String>, text: &str) -> Result<(), St
         texts.sort();
         return Ok(());
     }
-    *texts = sorted_set(parse_urls(text)?.iter().map(Url::to_string).collect());
+    *texts =
+        sorted_set(parse_urls(text).map_err(|error| error.to_string())?.iter().map(Url::to_string).collect());
     Ok(())
 }
 
@@ -191,7 +192,7 @@ mod tests {
 
     #[test]
     fn url_lists_ignore_what_changes_nothing() {
-        let urls = |list: &str| parse_urls(list).map(Value::Urls);
+        let urls = |list: &str| Ok(Value::Urls(parse_urls(list).expect("valid")));
         assert_eq!(after(Kind::Urls, &["http://b:1,http://a:1,http://b:1"]), urls("http://a:1,http://b:1"));
         assert_eq!(
             after(Kind::Urls, &["http://b:1,http://a:1", "http://a:1"]),

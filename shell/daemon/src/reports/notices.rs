@@ -264,17 +264,17 @@ pub fn defragmenting(config: &Config, read_tx: &ReadTx) {
 }
 
 /// Logs the outcome of a defragmentation. `requested` is true if a client asked for it.
-pub fn defragmented(outcome: &Result<ReadTx, String>, took: Duration, requested: bool) {
+pub fn defragmented(outcome: &Result<ReadTx, member::Abandoned>, took: Duration, requested: bool) {
     match outcome {
         Ok(read_tx) if !requested => return defragment_finished(read_tx, took),
         Err(error) if !requested => {
-            return log::debug!(error = error.as_str(); "free space is not returned");
+            return log::debug!(error:%; "free space is not returned");
         }
         Ok(read_tx) => {
             defragment_finished(read_tx, took);
             log::info!("finished defragment");
         }
-        Err(error) => log::warn!(error = error.as_str(); "failed to defragment"),
+        Err(error) => log::warn!(error:%; "failed to defragment"),
     }
     log::info!(service = "", status = "SERVING"; "grpc service status changed");
 }

@@ -94,7 +94,7 @@ fn keep(query: &str, server: &mut Server) -> HttpResponse {
         Some(id) if id != own => text_error(409, &format!("this member belongs to cluster {own:x}")),
         Some(_) => match server.keep_cluster() {
             Ok(losers) => json(&serde_json::json!({ "defeated": losers })),
-            Err(reason) => text_error(412, &reason),
+            Err(reason) => text_error(412, &reason.to_string()),
         },
     }
 }

@@ -10,7 +10,7 @@ mod commit;
 pub use commit::Backend;
 
 use api::auth::secret::SecretResult;
-use backend::{Batch, ReadTx};
+use backend::{Abandoned, Batch, ReadTx};
 use call::{CallId, HttpResponse};
 use disk::Disk;
 use member::{
@@ -58,7 +58,7 @@ pub enum Done {
     },
     /// A defragmentation has ended. `read_tx` is a read transaction on the new file. On error the database is unchanged.
     Defragmented {
-        read_tx: Result<ReadTx, String>,
+        read_tx: Result<ReadTx, Abandoned>,
         took: Duration,
     },
     Installed(Box<State>),

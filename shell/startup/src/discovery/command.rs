@@ -3,6 +3,7 @@
 //! The command runs in a process group of its own, which is killed afterwards. The group's leader is a second shell that
 //! kills the group when its input closes, so that the command also ends if this process dies.
 
+use super::list_error::ListError;
 use mio::unix::pipe::Receiver;
 use nix::{
     sys::{
@@ -11,7 +12,7 @@ use nix::{
     },
     unistd::Pid,
 };
-use notation::{GoDuration, os_error};
+use notation::GoDuration;
 use std::{
     io::{self, Read},
     os::unix::process::CommandExt,
@@ -31,9 +32,9 @@ pub(super) fn run<T>(
     line: &str,
     timeout: Duration,
     bytes_max: usize,
-    parse: impl FnOnce(&[u8]) -> Result<T, String>,
-) -> Result<T, String> {
-    let not_started = |error: io::Error| format!("cannot run {SHELL}: {}", os_error(&error));
+    parse: impl FnOnce(&[u8]) -> Result<T, ListError>,
+) -> Result<T, ListError> {
+    let not_started = |error| ListError::NotStarted { shell: SHELL, error };
     let guard = shell("read _; kill -s KILL 0", 0).stdin(Stdio::piped()).spawn().map_err(not_started)?;
     let group = guard.id() as i32;
     let mut stderr = Vec::new();
@@ -42,7 +43,7 @@ pub(super) fn run<T>(
             let output = collect(&mut child, &mut stderr, timeout, bytes_max);
             // The command itself may have left the group. Killing it fails only if it has ended or changed its user.
             _ = child.kill().and_then(|()| child.wait());
-            output.map_err(|error| error.to_string())
+            output
         });
     // The guard is not yet reaped, so the group's ID cannot have been reused.
     _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
@@ -50,7 +51,7 @@ pub(super) fn run<T>(
     while waitpid(Pid::from_raw(-group), None).is_ok() {}
     result.and_then(|stdout| parse(&stdout)).map_err(|error| match String::from_utf8_lossy(&stderr).trim() {
         "" => error,
-        stderr => format!("{error}; stderr: {stderr}"),
+        stderr => ListError::Explained { error: Box::new(error), stderr: stderr.to_owned() },
     })
 }
 
@@ -68,32 +69,31 @@ fn collect(
     stderr: &mut Vec<u8>,
     timeout: Duration,
     bytes_max: usize,
-) -> io::Result<Vec<u8>> {
+) -> Result<Vec<u8>, ListError> {
     let out_pipe = Receiver::from(child.stdout.take().expect("piped"));
     let error_pipe = Receiver::from(child.stderr.take().expect("piped"));
     out_pipe.set_nonblocking(true)?;
     error_pipe.set_nonblocking(true)?;
     let (started, mut stdout) = (Instant::now(), Vec::new());
-    let error = loop {
+    loop {
         let status = child.try_wait()?;
         for (pipe, bytes) in [(&out_pipe, &mut stdout), (&error_pipe, &mut *stderr)] {
             match pipe.take(bytes_max as u64 + 1).read_to_end(bytes) {
-                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error.into()),
                 _ => {}
             }
         }
         stderr.drain(..stderr.len().saturating_sub(STDERR_BYTES_MAX));
         match status {
-            _ if stdout.len() > bytes_max => break format!("more than {bytes_max} bytes of output"),
+            _ if stdout.len() > bytes_max => return Err(ListError::LargeOutput(bytes_max)),
             Some(status) if status.success() => return Ok(stdout),
-            Some(status) => break status.to_string(),
+            Some(status) => return Err(ListError::Exit(status)),
             None if started.elapsed() >= timeout => {
-                break format!("not finished after {}", GoDuration::from(timeout));
+                return Err(ListError::Timeout(GoDuration::from(timeout)));
             }
             None => thread::sleep(POLL_INTERVAL),
         }
-    };
-    Err(io::Error::other(error))
+    }
 }
 
 #[cfg(test)]
@@ -103,7 +103,7 @@ mod tests {
     const LONG: Duration = Duration::from_secs(600);
 
     fn run(line: &str, timeout: Duration, bytes_max: usize) -> Result<Vec<u8>, String> {
-        super::run(line, timeout, bytes_max, |stdout| Ok(stdout.to_vec()))
+        super::run(line, timeout, bytes_max, |stdout| Ok(stdout.to_vec())).map_err(|error| error.to_string())
     }
 
     #[test]

@@ -2,8 +2,9 @@
 //!
 //! One invalid entry fails the whole list, because a partial list could hide a cluster.
 
-use auto::{Addresses, Urls};
-use notation::{Url, quote};
+use super::list_error::ListError;
+use auto::Urls;
+use notation::Url;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// An error quotes this many characters of an invalid line.
@@ -13,19 +14,16 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 const QUOTES: [char; 6] = ['"', '\'', '‘', '’', '“', '”'];
 
 /// Returns the URLs of each host, sorted. Entries with one name are one host, and a bare URL is a host of its own.
-pub(super) fn parse(bytes: &[u8]) -> Addresses {
+pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Urls>, ListError> {
     // Joining two files leaves a byte order mark in the middle.
     let text = decode(bytes).replace(BYTE_ORDER_MARK, "").replace("\r\n", "\n");
     let mut hosts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
         let line = line.split('#').next().unwrap_or_default().trim();
         for entry in entries(&line.replace(QUOTES, "")) {
-            let (name, url) = parse_entry(entry).ok_or_else(|| {
-                let shown: String = line.chars().take(QUOTED_CHARS_MAX).collect();
-                format!(
-                    "line {number} is not of the form http://host:port or name=http://host:port: {}",
-                    quote(shown)
-                )
+            let (name, url) = parse_entry(entry).ok_or_else(|| ListError::Line {
+                number,
+                line: line.chars().take(QUOTED_CHARS_MAX).collect(),
             })?;
             hosts.entry(name.unwrap_or(&url).to_owned()).or_default().insert(url);
         }
@@ -129,7 +127,7 @@ mod tests {
             "b:1 c=http://c:1",
             "b=http://b:1 c:1",
         ] {
-            let error = parse(format!("a=http://a:1\r\n{line}\r\n").as_bytes()).expect_err(line);
+            let error = parse(format!("a=http://a:1\r\n{line}\r\n").as_bytes()).expect_err(line).to_string();
             assert!(error.starts_with("line 2 ") && error.contains(line), "{error}");
         }
         let whole: Vec<u8> = "http://a:12".encode_utf16().flat_map(u16::to_le_bytes).collect();

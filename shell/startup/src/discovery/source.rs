@@ -1,19 +1,19 @@
 //! Looks up the hosts' peer URLs on the thread `peer-source`, because DNS, files and commands can block.
 
-use super::{command, host_list};
+use super::{command, host_list, list_error::ListError};
 use crate::discovery;
 use auto::{Addresses, Urls};
 use client::srv;
 use config::{PeerSource, bracketed};
 use initial_cluster::InitialMembers;
-use notation::{Url, os_error};
+use notation::Url;
 use std::{
     collections::BTreeSet,
     fs::{self, File},
     io::{self, Read},
     net::{SocketAddr, ToSocketAddrs},
-    path::Path,
-    sync::mpsc,
+    path::{Path, PathBuf},
+    sync::{Arc, mpsc},
     thread,
     time::Duration,
 };
@@ -35,7 +35,9 @@ impl Lookups {
         mut deliver: impl FnMut(Addresses) + Send + 'static,
     ) -> io::Result<Lookups> {
         let (requests, inbox) = mpsc::sync_channel(1);
-        let serve = move || inbox.iter().for_each(|()| deliver(look_up(&source)));
+        let serve = move || {
+            inbox.iter().for_each(|()| deliver(look_up(&source).map_err(|error| Arc::new(error) as _)))
+        };
         thread::Builder::new()
             .name("peer-source".into())
             .spawn(serve)
@@ -49,22 +51,36 @@ impl Lookups {
     }
 }
 
-fn look_up(source: &PeerSource) -> Addresses {
+/// A failed lookup, with the flag that names its source.
+#[derive(Debug, thiserror::Error)]
+enum SourceError {
+    /// The resolver's message for each service.
+    #[error("--discovery-srv: {}", .0.join("; "))]
+    Records(Vec<String>),
+    #[error("--quorate-peers-dns {url}: {error}")]
+    Name { url: Box<Url>, error: io::Error },
+    #[error("--quorate-peers-file {}: {error}", .path.display())]
+    File { path: PathBuf, error: ListError },
+    #[error("--quorate-peers-command: {0}")]
+    Command(ListError),
+}
+
+fn look_up(source: &PeerSource) -> Result<Vec<Urls>, SourceError> {
     match source {
         PeerSource::List(members) => Ok(grouped(members)),
         PeerSource::Records { domain, suffix } => {
             from_records(suffix, |service| srv::look_up(service, domain))
-                .map_err(|error| format!("--discovery-srv: {error}"))
         }
         PeerSource::Name(url) => match (url.host(), 0).to_socket_addrs() {
             Ok(addresses) => Ok(from_addresses(url, addresses)),
-            Err(error) => Err(format!("--quorate-peers-dns {url}: {error}")),
+            Err(error) => Err(SourceError::Name { url: Box::new(url.clone()), error }),
         },
         PeerSource::File(path) => read(path)
             .and_then(|bytes| host_list::parse(&bytes))
-            .map_err(|error| format!("--quorate-peers-file {}: {error}", path.display())),
-        PeerSource::Command(line) => command::run(line, COMMAND_TIMEOUT, LIST_BYTES_MAX, from_output)
-            .map_err(|error| format!("--quorate-peers-command: {error}")),
+            .map_err(|error| SourceError::File { path: path.clone(), error }),
+        PeerSource::Command(line) => {
+            command::run(line, COMMAND_TIMEOUT, LIST_BYTES_MAX, from_output).map_err(SourceError::Command)
+        }
     }
 }
 
@@ -77,7 +93,10 @@ fn sorted<T: Ord>(items: impl IntoIterator<Item = T>) -> Vec<T> {
 }
 
 /// As in etcd, it is enough that one of the two services has records.
-fn from_records(suffix: &str, look_up: impl Fn(&str) -> Result<Vec<srv::Target>, String>) -> Addresses {
+fn from_records(
+    suffix: &str,
+    look_up: impl Fn(&str) -> Result<Vec<srv::Target>, String>,
+) -> Result<Vec<Urls>, SourceError> {
     let (mut hosts, mut errors) = (Vec::new(), Vec::new());
     for (scheme, service) in discovery::SERVICES {
         let service = if suffix.is_empty() { service.to_owned() } else { format!("{service}-{suffix}") };
@@ -89,7 +108,7 @@ fn from_records(suffix: &str, look_up: impl Fn(&str) -> Result<Vec<srv::Target>,
             Err(error) => errors.push(error),
         }
     }
-    if hosts.is_empty() { Err(errors.join("; ")) } else { Ok(sorted(hosts)) }
+    if hosts.is_empty() { Err(SourceError::Records(errors)) } else { Ok(sorted(hosts)) }
 }
 
 /// Uses IPv6 addresses only if the name has no IPv4 address. A dual-stack host would otherwise be listed twice.
@@ -101,23 +120,22 @@ fn from_addresses(url: &Url, addresses: impl Iterator<Item = SocketAddr>) -> Vec
     sorted(if v4.is_empty() { v6 } else { v4 }.iter().map(urls))
 }
 
-fn read(path: &Path) -> Result<Vec<u8>, String> {
-    let text = |error: io::Error| os_error(&error);
+fn read(path: &Path) -> Result<Vec<u8>, ListError> {
     // A pipe could block the thread forever, and cannot be read a second time.
-    if !fs::metadata(path).map_err(text)?.is_file() {
-        return Err("not a regular file".to_owned());
+    if !fs::metadata(path).map_err(ListError::Read)?.is_file() {
+        return Err(ListError::NotRegular);
     }
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(LIST_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
-        .map_err(text)?;
-    if bytes.len() > LIST_BYTES_MAX { Err(format!("more than {LIST_BYTES_MAX} bytes")) } else { Ok(bytes) }
+        .map_err(ListError::Read)?;
+    if bytes.len() > LIST_BYTES_MAX { Err(ListError::LargeFile(LIST_BYTES_MAX)) } else { Ok(bytes) }
 }
 
 /// A command that lists no host has failed, whatever its exit status: a pipeline reports only that of its last part.
-fn from_output(stdout: &[u8]) -> Addresses {
+fn from_output(stdout: &[u8]) -> Result<Vec<Urls>, ListError> {
     let hosts = host_list::parse(stdout)?;
-    if hosts.is_empty() { Err("it printed no host".to_owned()) } else { Ok(hosts) }
+    if hosts.is_empty() { Err(ListError::NoHost) } else { Ok(hosts) }
 }
 
 #[cfg(test)]
@@ -126,7 +144,10 @@ mod tests {
 
     #[test]
     fn a_command_without_usable_output_shows_its_stderr() {
-        let run = |line: &str| command::run(line, Duration::from_secs(600), LIST_BYTES_MAX, from_output);
+        let run = |line: &str| {
+            command::run(line, Duration::from_secs(600), LIST_BYTES_MAX, from_output)
+                .map_err(|error| error.to_string())
+        };
         assert_eq!(run("echo denied >&2 | sort"), Err("it printed no host; stderr: denied".into()));
         let error = run("echo None; echo denied >&2").expect_err("no URL");
         assert!(error.starts_with("line 1 ") && error.ends_with("; stderr: denied"), "{error}");
@@ -141,7 +162,10 @@ mod tests {
             _ => Err(format!("no {service}")),
         };
         assert_eq!(from_records("x", dns).expect("found"), [["https://a:1"], ["https://b:1"]]);
-        assert_eq!(from_records("", dns), Err("no etcd-server-ssl; no etcd-server".into()));
+        assert_eq!(
+            from_records("", dns).unwrap_err().to_string(),
+            "--discovery-srv: no etcd-server-ssl; no etcd-server"
+        );
     }
 
     #[test]

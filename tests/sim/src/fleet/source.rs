@@ -2,7 +2,8 @@
 
 use super::{Fleet, Input};
 use crate::schedule::{MS, SECOND};
-use auto::Urls;
+use auto::{LookupError, Urls};
+use std::{io, sync::Arc};
 
 impl Fleet {
     fn true_list(&self) -> Vec<Urls> {
@@ -34,7 +35,7 @@ impl Fleet {
             let own: Vec<_> =
                 parts.iter().filter(|part| part.iter().any(|urls| urls[0] == host.url)).collect();
             let addresses = match self.draw.below(10) {
-                0 => Err("the source is down".to_owned()),
+                0 => Err(Arc::new(io::Error::other("the source is down")) as LookupError),
                 1 => Ok(self.draw.pick(&parts).clone()),
                 2 | 3 => Ok(whole.clone()),
                 _ => Ok(self.draw.try_pick(&own).map_or_else(Vec::new, |part| part.to_vec())),

@@ -116,7 +116,8 @@ fn repairs() {
         ("VVv", 3, 9, "an operator has added 3"),
     ] {
         let step = inspect(cluster, applicant, |findings| findings.next_repair(&auto(size), None));
-        let text = step.map_or_else(|reason| reason, |step| format!("{:?} {}", step.kind, step.name));
+        let text =
+            step.map_or_else(|reason| reason.to_string(), |step| format!("{:?} {}", step.kind, step.name));
         assert!(text.starts_with(expected), "{cluster} of size {size}: {text}");
     }
 }
@@ -127,7 +128,7 @@ fn possibly_damaged_data_is_not_copied() {
         let step = inspect(cluster, 9, |findings| {
             Findings { is_corrupt: true, ..findings }.next_repair(&auto(3), None)
         });
-        assert!(step.is_err_and(|reason| reason.contains("CORRUPT")), "{cluster}");
+        assert!(step.is_err_and(|reason| reason == Obstacle::Corrupt), "{cluster}");
     }
 }
 

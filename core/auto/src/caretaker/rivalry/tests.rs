@@ -102,9 +102,9 @@ fn a_follower_that_reaches_only_the_recovered_member_learns_of_the_dispute_there
 fn if_both_sides_were_kept_a_third_command_decides() {
     let (ours, theirs) = (MemberReport { leader: 2, ..old(2, 12, 12) }, recovered());
     let (mut first, mut second) = (Rivalry::default(), Rivalry::new(theirs.lineage.clone()));
-    assert!(first.keep(&ours).unwrap_err().contains("no rival"));
+    assert!(first.keep(&ours).unwrap_err().to_string().contains("no rival"));
     meet(&mut first, &ours, &[&theirs], 0);
-    assert!(first.keep(&old(2, 12, 12)).unwrap_err().contains("no leader"));
+    assert!(first.keep(&old(2, 12, 12)).unwrap_err().to_string().contains("no leader"));
     assert_eq!((first.keep(&ours), second.keep(&theirs)), (Ok(vec![NEW]), Ok(vec![OLD])));
     assert!(first.disputes().is_empty());
 

@@ -5,7 +5,7 @@ use proto::raftpb::ConfChangeType::{
     ConfChangeAddLearnerNode, ConfChangeAddNode, ConfChangeRemoveNode, ConfChangeUpdateNode,
 };
 
-fn change(kind: ConfChangeType, id: u64, context: impl Into<Bytes>) -> Result<Change, String> {
+fn change(kind: ConfChangeType, id: u64, context: impl Into<Bytes>) -> Result<Change, Unreadable> {
     Change::read(&ConfChange {
         id: Some(1),
         r#type: Some(kind as i32),

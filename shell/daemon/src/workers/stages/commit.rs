@@ -14,7 +14,6 @@ use member::{
     },
 };
 use std::{
-    io::ErrorKind,
     sync::{
         Arc,
         mpsc::{Receiver, RecvTimeoutError},
@@ -121,12 +120,7 @@ fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &Resul
     let chunk_start = Instant::now();
     let end = committer.defragment_step().unwrap_or_else(|error| damage::stop(error));
     let Some(end) = end else { return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX)) };
-    let read_tx = end.map_err(|reason| match reason {
-        backend::Error::Io(error) if error.kind() == ErrorKind::StorageFull => {
-            "no space left on device".to_owned()
-        }
-        reason => reason.to_string(),
-    });
-    to_main.send(Done::Defragmented { read_tx, took: started.elapsed() });
+
+    to_main.send(Done::Defragmented { read_tx: end, took: started.elapsed() });
     None
 }

@@ -1,0 +1,55 @@
+//! The reasons why a cluster does not admit an applicant. The applicant gets their text, and logs it.
+
+use crate::protocol::SPARE_TEXT;
+use state::space::QuotaTooLow;
+
+/// In the texts, "it" is the cluster and "this host" is the applicant.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error(
+        "its leader {0} was not started with --initial-cluster-state=auto, so it admits and replaces no member"
+    )]
+    LeaderNotAuto(String),
+    #[error(
+        "its leader {name} is registered at {}, where other hosts cannot reach it; if this lasts, restart it with another \
+         --initial-advertise-peer-urls",
+        .urls.join(",")
+    )]
+    LeaderLocal { name: String, urls: Vec<String> },
+    #[error(transparent)]
+    Quota(#[from] QuotaTooLow),
+    #[error("the advertised peer URLs are invalid")]
+    InvalidUrls,
+    #[error("{0} other hosts are waiting already")]
+    TooManyApplicants(usize),
+    #[error("its leader cannot reach this host at --initial-advertise-peer-urls")]
+    Unreachable,
+    #[error("its leader is about to admit a host")]
+    Admitting,
+    #[error("too few of its voters are up to date and staying")]
+    NoQuorum,
+    #[error("the CORRUPT alarm is active; see docs/recovery.md")]
+    Corrupt,
+    #[error("{0} is joining first")]
+    OtherJoining(String),
+    #[error("an operator has added a learner, and --max-learners allows no further one")]
+    TooManyLearners,
+    #[error("a member is about to stop")]
+    MemberStopping,
+    #[error("it has its {voters} voters; {SPARE_TEXT}")]
+    Full { voters: usize },
+    #[error("an operator has added {0}, which has not started yet")]
+    Unstarted(String),
+    #[error("{name} is not known to run under auto, and is therefore never replaced; {}", by_hand(*.id))]
+    NotAuto { name: String, id: u64 },
+    #[error("{name} is not replaced, because --quorate-replace-after is 0; {}", by_hand(*.id))]
+    ReplacementOff { name: String, id: u64 },
+    #[error("no majority can report {name} as unreachable, because Go members do not report; {}", by_hand(*.id))]
+    NoWitnesses { name: String, id: u64 },
+    #[error("{0} is behind or has fallen silent; its place is free once a majority finds it unreachable")]
+    NotYetUnreachable(String),
+}
+
+fn by_hand(id: u64) -> String {
+    format!("if it is gone for good, run `etcdctl member remove {id:x}`")
+}

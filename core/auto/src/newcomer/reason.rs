@@ -1,0 +1,142 @@
+//! The reasons why a newcomer can neither found nor join a cluster yet. Each text says what an operator can do.
+
+use crate::{LookupError, TICKET_FILE, Urls, quorum};
+use state::Version;
+use std::path::{Path, PathBuf};
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Wait {
+    #[error("cannot find out where the other hosts are: {0}")]
+    Lookup(LookupError),
+    #[error(
+        "{} is Go etcd or an older Quorate, which admits and replaces no member; to join it, run `etcdctl member \
+         add` and start with --initial-cluster-state=existing",
+        .0.join(",")
+    )]
+    Foreign(Urls),
+    #[error(
+        "this host has seen a cluster, but none of its members answers; {}; to found an empty cluster \
+         instead, delete {} on every host and restart them{}",
+        lost_data_advice(.data_dir),
+        .ticket.display(),
+        if *.may_found { "" } else { " without --quorate-founding=false" }
+    )]
+    ClusterGone { data_dir: PathBuf, ticket: PathBuf, may_found: bool },
+    #[error(
+        "no listed host runs a cluster, and --quorate-founding=false forbids founding an empty one; {}",
+        lost_data_advice(.data_dir)
+    )]
+    FoundingForbidden { data_dir: PathBuf },
+
+    #[error("a new cluster needs every listed host: {}", list_absent(.0))]
+    HostsAbsent(Vec<(Urls, Absence)>),
+    #[error("a new cluster needs {size} hosts, and the list has {listed}")]
+    TooFewHosts { size: usize, listed: usize },
+    #[error("this host ({}) is not in the list", .0.join(","))]
+    NotListed(Urls),
+    #[error("two hosts are named {0:?}; give each its own --name")]
+    SharedName(String),
+    #[error("two hosts advertise {0}; give each its own --initial-advertise-peer-urls")]
+    SharedUrl(String),
+    #[error("{name} has not confirmed the same {hosts} hosts yet; if this lasts, its log says why")]
+    Unconfirmed { name: String, hosts: usize },
+    #[error("{name} does not answer at its advertised URL {}", .urls.join(","))]
+    WrongAdvertisement { name: String, urls: Urls },
+    #[error(
+        "this host agreed to found a cluster with {}, which are no longer listed and may be running it; if they are \
+         gone for good, delete {TICKET_FILE} in the data directory and restart",
+        .0.join(" and ")
+    )]
+    FoundersUnlisted(Vec<String>),
+    #[error("all listed hosts are present; agreeing with them on a new cluster")]
+    Agreeing,
+
+    #[error(
+        "the listed hosts run two clusters, {low:x} and {high:x}; {}",
+        if *.is_disputed {
+            "both continue the same data after a recovery; choose one with `etcdctl cluster keep`"
+        } else {
+            "list the hosts of only one"
+        }
+    )]
+    TwoClusters { low: u64, high: u64, is_disputed: bool },
+    #[error("the cluster has version {version}, which release {release} cannot join")]
+    ClusterNewer { version: Version, release: Version },
+    #[error("cluster {0:x} is electing a leader")]
+    Election(u64),
+    /// `endpoints` are the client URLs of the voters that answer.
+    #[error(
+        "cluster {cluster_id:x} has data but no quorum (voters that answer: {answering} of {voters}, needed: {}), so this \
+         host founds nothing; bring the missing members back, or if they are gone for good, begin with `etcdctl cluster \
+         recover {} --dry-run` (docs/recovery.md)",
+        quorum(*.voters),
+        survivors_flag(.endpoints)
+    )]
+    NoQuorum { cluster_id: u64, answering: usize, voters: usize, endpoints: Vec<String> },
+    #[error("waiting for a place in cluster {cluster_id:x}: {delay}")]
+    NoPlace { cluster_id: u64, delay: Delay },
+}
+
+/// Why a listed address does not count as a founder.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Absence {
+    #[error("has another --initial-cluster-token")]
+    OtherToken,
+    #[error("expects {theirs} members, not {own}")]
+    OtherSize { theirs: usize, own: usize },
+    #[error("has founded a cluster that has no leader yet")]
+    Founded,
+    #[error("runs a cluster that has another --initial-cluster-token")]
+    OtherCluster,
+    #[error("does not support auto")]
+    Foreign,
+    #[error("is a web server, but no peer port of etcd; correct the list")]
+    NotEtcd,
+    #[error("does not answer ({0})")]
+    Silent(String),
+    #[error("has not been asked yet")]
+    NotAsked,
+}
+
+/// Why a cluster with a leader has not admitted the local host.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Delay {
+    /// The text that the leader has sent.
+    #[error("{0}")]
+    Stated(String),
+    #[error("it has another --initial-cluster-token")]
+    OtherToken,
+    #[error(
+        "its leader {leader} is Go etcd or an older Quorate, which admits and replaces no member; run `etcdctl \
+         move-leader` to a member that was started with auto"
+    )]
+    Foreign { leader: String },
+    #[error("a web server that is not etcd answers at the peer URL of its leader {leader}")]
+    NotEtcd { leader: String },
+    #[error("its leader {leader} does not answer ({error})")]
+    Silent { leader: String, error: String },
+    #[error("asking its leader")]
+    Asking,
+}
+
+fn lost_data_advice(data_dir: &Path) -> String {
+    format!(
+        "start the members that have data; if the data of this host belongs in {}, mount its volume and restart; \
+         if all data is lost, stop this host and restore a backup on it (docs/auto-life.md)",
+        data_dir.display()
+    )
+}
+
+fn list_absent(hosts: &[(Urls, Absence)]) -> String {
+    let mut texts: Vec<_> =
+        hosts.iter().map(|(urls, absence)| format!("{} {absence}", urls.join(","))).collect();
+    texts.sort();
+    texts.join("; ")
+}
+
+fn survivors_flag(endpoints: &[String]) -> String {
+    match endpoints.is_empty() {
+        true => "--data-dir=SURVIVOR_DIR".to_owned(),
+        false => format!("--endpoints={}", endpoints.join(",")),
+    }
+}
