@@ -91,8 +91,9 @@ fn cluster(run: &Invocation) -> Result<NewCluster, String> {
     let (flags, name) = (&run.flags, run.flags.string("name"));
     let advertised =
         parse_urls(flags.string("initial-advertise-peer-urls")).map_err(|error| error.to_string())?;
-    let members = InitialMembers::parse(flags.string("initial-cluster"))?;
-    initial_cluster::check(&members, name, &advertised, resolver())?;
+    let members =
+        InitialMembers::parse(flags.string("initial-cluster")).map_err(|error| error.to_string())?;
+    initial_cluster::check(&members, name, &advertised, resolver()).map_err(|error| error.to_string())?;
     Ok(NewCluster {
         token: flags.string("initial-cluster-token").to_owned(),
         name: name.to_owned(),

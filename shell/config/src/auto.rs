@@ -168,8 +168,8 @@ fn source(flags: &Flags) -> Result<PeerSource, Invalid> {
 }
 
 fn list(text: &str) -> Result<InitialMembers, String> {
-    let members = InitialMembers::parse(text)?;
-    members.check_duplicates()?;
+    let members = InitialMembers::parse(text).map_err(|error| error.to_string())?;
+    members.check_duplicates().map_err(|error| error.to_string())?;
     if members.0.is_empty() { Err("it lists no member".to_owned()) } else { Ok(members) }
 }
 

@@ -1,5 +1,6 @@
 //! Interprets `--auto-compaction-mode` and `--auto-compaction-retention`.
 
+use crate::Unusable;
 use notation::{GoDuration, parse_duration};
 use std::time::Duration;
 
@@ -43,17 +44,15 @@ impl Compaction {
 
     /// Parses the retention. An integer means hours in periodic mode and revisions in revision mode. Any other text is
     /// parsed as a duration; in revision mode, each of its nanoseconds counts as one revision. An error aborts startup.
-    pub fn auto(&self) -> Result<AutoCompaction, String> {
+    pub fn auto(&self) -> Result<AutoCompaction, Unusable> {
         let retention = self.retention_duration()?;
         Ok(match (retention.0, self.mode) {
             (0, _) => AutoCompaction::Off,
             (nanos, _) if nanos < 0 => {
-                return Err("--auto-compaction-retention must not be negative".to_string());
+                return Err(Unusable::NegativeRetention);
             }
             (_, Mode::Periodic) if retention < RETENTION_MIN => {
-                return Err(format!(
-                    "--auto-compaction-retention must be at least {RETENTION_MIN} (set to {retention})"
-                ));
+                return Err(Unusable::ShortRetention { min: RETENTION_MIN, retention });
             }
             (_, Mode::Periodic) => AutoCompaction::Periodic(retention.to_std()),
             (count, Mode::Revision) => AutoCompaction::Revision(count),
@@ -61,14 +60,14 @@ impl Compaction {
     }
 
     /// Returns the retention as etcd stores it: as a duration, even in revision mode (one nanosecond per revision).
-    pub fn retention_duration(&self) -> Result<GoDuration, String> {
+    pub fn retention_duration(&self) -> Result<GoDuration, Unusable> {
         let text = if self.retention.is_empty() { "0" } else { &self.retention };
         match (text.parse::<i64>(), self.mode) {
             (Ok(count), Mode::Revision) if count >= 0 => Ok(GoDuration(count)),
             (Ok(hours), Mode::Periodic) if hours >= 0 => {
                 Ok(GoDuration(hours.saturating_mul(GoDuration::from_secs(3600).0)))
             }
-            _ => parse_duration(text).map_err(|error| format!("error parsing CompactionRetention: {error}")),
+            _ => parse_duration(text).map_err(Unusable::Retention),
         }
     }
 }
@@ -97,7 +96,11 @@ mod tests {
             (Mode::Periodic, "-1h", Err("--auto-compaction-retention must not be negative")),
         ] {
             let compaction = Compaction::new(mode, text, 1, Duration::ZERO);
-            assert_eq!(compaction.auto(), expected.map_err(ToString::to_string), "{text}");
+            assert_eq!(
+                compaction.auto().map_err(|error| error.to_string()),
+                expected.map_err(ToString::to_string),
+                "{text}"
+            );
         }
     }
 }

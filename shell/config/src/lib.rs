@@ -16,6 +16,7 @@ mod invalid;
 mod security;
 mod source;
 mod summary;
+mod unusable;
 mod validate;
 pub mod version;
 
@@ -27,6 +28,7 @@ pub use invalid::Invalid;
 pub use security::{Security, TlsConfig};
 pub use source::configure;
 pub use summary::log_summary;
+pub use unusable::Unusable;
 
 use crate::flags::{Flags, gates::Gates};
 use initial_cluster::InitialMembers;
@@ -172,9 +174,8 @@ impl Cluster {
     }
 
     /// Parses the initial cluster, for a member without a WAL. The error text matches etcd's.
-    pub fn initial_members(&self) -> Result<InitialMembers, String> {
-        InitialMembers::parse(&self.initial)
-            .map_err(|error| format!("error setting up initial cluster: {error}"))
+    pub fn initial_members(&self) -> Result<InitialMembers, Unusable> {
+        InitialMembers::parse(&self.initial).map_err(Unusable::InitialCluster)
     }
 }
 

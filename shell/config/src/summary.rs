@@ -1,7 +1,7 @@
 //! The log line `starting an etcd server`, which lists the configuration. Fields and order match etcd's, because etcd's
 //! tests and others search the raw text.
 
-use crate::{Config, version};
+use crate::{Config, Unusable, version};
 use initial_cluster::InitialMembers;
 use notation::GoDuration;
 
@@ -9,7 +9,7 @@ const MESSAGE: &str = "starting an etcd server";
 
 /// Logs the configuration. `initialized` is true if the member has a WAL. Fails if `--initial-cluster` or
 /// `--auto-compaction-retention` is invalid.
-pub fn log_summary(config: &Config, initialized: bool) -> Result<(), String> {
+pub fn log_summary(config: &Config, initialized: bool) -> Result<(), Unusable> {
     let initial = if initialized { None } else { Some(config.cluster.initial_members()?) };
     let fields = fields(config, initial.as_ref())?;
     log::logger().log(
@@ -28,7 +28,7 @@ pub fn log_summary(config: &Config, initialized: bool) -> Result<(), String> {
 
 /// Builds the log fields in order. They are collected in a list because there are too many for `log::info!`. `initial`
 /// is `None` for a member that has a WAL.
-fn fields(config: &Config, initial: Option<&InitialMembers>) -> Result<Fields, String> {
+fn fields(config: &Config, initial: Option<&InitialMembers>) -> Result<Fields, Unusable> {
     let mut fields = Fields::default();
     process_fields(&mut fields);
     member_fields(&mut fields, config, initial.is_none());
@@ -104,7 +104,7 @@ fn cluster_fields(fields: &mut Fields, config: &Config, initial: Option<&Initial
     fields.flag(config, "compact-check-time-interval", "compact-hash-check-time");
 }
 
-fn compaction_fields(fields: &mut Fields, config: &Config) -> Result<(), String> {
+fn compaction_fields(fields: &mut Fields, config: &Config) -> Result<(), Unusable> {
     let retention = config.compaction.retention_duration()?;
     fields.flag(config, "auto-compaction-mode", "auto-compaction-mode");
     fields.text("auto-compaction-retention", retention);

@@ -11,6 +11,7 @@ mod main_loop;
 mod os;
 mod peers;
 mod reports;
+mod start_error;
 mod tokens;
 mod traces;
 mod web;

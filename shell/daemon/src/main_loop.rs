@@ -7,7 +7,7 @@ mod shell;
 mod start;
 
 use self::shell::Shell;
-use crate::{damage, os::signals::Signals};
+use crate::{damage, os::signals::Signals, start_error::StartError};
 use config::Config;
 use logging::fault;
 use server::Server;
@@ -25,9 +25,9 @@ pub fn run(config: Config, connections_max: usize) -> ExitCode {
     }
 }
 
-fn start_and_serve(config: Config, connections_max: usize) -> Result<(), String> {
+fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartError> {
     fault::set_data_dir(&config.member.data_dir);
-    let signals = Signals::with_default_handlers().map_err(|error| error.to_string())?;
+    let signals = Signals::with_default_handlers()?;
     let (mut server, mut shell): (Server, Shell) = start::start(config, connections_max, signals)?;
     loop {
         let waited =

@@ -45,10 +45,13 @@ pub struct Peers {
 }
 
 /// Binds the peer URLs; connections wait until the transport starts.
-pub fn listen(config: &Config, acceptor: Option<&Arc<tls::Acceptor>>) -> Result<Vec<Listener>, String> {
+pub fn listen(
+    config: &Config,
+    acceptor: Option<&Arc<tls::Acceptor>>,
+) -> Result<Vec<Listener>, startup::Error> {
     let bind = |listener: &startup::Listener| {
         let socket = Socket::bind(&listener.address, config.listen.reuse_port);
-        let socket = socket.map_err(|error| listener.bind_error(&error))?;
+        let socket = socket.map_err(|error| listener.bind_error(error))?;
         Ok(Listener { socket, acceptor: acceptor.filter(|_| listener.secure).cloned() })
     };
     startup::peer_listeners(&config.listen)?.iter().map(bind).collect()

@@ -1,24 +1,25 @@
 //! Interprets `--auth-token` and `--bcrypt-cost`.
 
+mod error;
 pub mod jwt;
+
+pub use error::Error;
 
 use crate::{tokens::jwt::Keys, workers::secrets::SecretSettings};
 use api::auth::tokens::Kind;
 use config::Config;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// etcd's error text.
-const INVALID_OPTIONS: &str = "auth: invalid auth options";
 const BCRYPT_COST_MIN: u64 = 4;
 const BCRYPT_COST_MAX: u64 = 31;
 const BCRYPT_COST_DEFAULT: u32 = 10;
 
 /// Returns the token type for the API and the settings for the password threads. Fails if an option is invalid or a key
 /// is unusable.
-pub fn tokens(config: &Config) -> Result<(Kind, SecretSettings), String> {
+pub fn tokens(config: &Config) -> Result<(Kind, SecretSettings), Error> {
     let bcrypt_cost = bcrypt_cost(config.auth.bcrypt_cost);
     let (kind, keys) = kind(config).inspect_err(|error| {
-        log::warn!(error = error.as_str(); "failed to create token provider");
+        log::warn!(error:%; "failed to create token provider");
     })?;
     Ok((kind, SecretSettings { bcrypt_cost, keys }))
 }
@@ -35,7 +36,7 @@ fn bcrypt_cost(given: u64) -> u32 {
     BCRYPT_COST_DEFAULT
 }
 
-fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), String> {
+fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), Error> {
     let (kind, options) = split(&config.auth.token_options)?;
     match kind {
         "" => Ok((Kind::None, None)),
@@ -48,14 +49,14 @@ fn kind(config: &Config) -> Result<(Kind, Option<Arc<Keys>>), String> {
             Ok((Kind::Signed(keys.clone()), Some(keys)))
         }
         unknown => {
-            log::warn!(r#type = unknown, error = INVALID_OPTIONS; "unknown token type");
-            Err(INVALID_OPTIONS.into())
+            log::warn!(r#type = unknown, error:% = Error::InvalidOptions; "unknown token type");
+            Err(Error::InvalidOptions)
         }
     }
 }
 
 /// Splits the flag into the token type and its `name=value` options. Duplicate options are an error.
-fn split(text: &str) -> Result<(&str, BTreeMap<&str, &str>), String> {
+fn split(text: &str) -> Result<(&str, BTreeMap<&str, &str>), Error> {
     let mut parts = text.split(',');
     let kind = parts.next().unwrap_or_default();
     let mut options = BTreeMap::new();
@@ -63,7 +64,7 @@ fn split(text: &str) -> Result<(&str, BTreeMap<&str, &str>), String> {
         let pair = part.split_once('=').filter(|(_, value)| !value.contains('='));
         if pair.is_none_or(|(name, value)| options.insert(name, value).is_some()) {
             log::error!(option = text; "invalid token option");
-            return Err(INVALID_OPTIONS.into());
+            return Err(Error::InvalidOptions);
         }
     }
     Ok((kind, options))
@@ -79,7 +80,7 @@ mod tests {
         let options = BTreeMap::from([("pub-key", "a"), ("ttl", "5m")]);
         assert_eq!(split("jwt,pub-key=a,ttl=5m").unwrap(), ("jwt", options));
         for wrong in ["jwt,a", "jwt,a=b=c", "jwt,a=b,a=c"] {
-            assert_eq!(split(wrong).unwrap_err(), INVALID_OPTIONS, "{wrong}");
+            assert_eq!(split(wrong).unwrap_err(), Error::InvalidOptions, "{wrong}");
         }
     }
 

@@ -31,7 +31,7 @@ pub fn listen_for_metrics(
     server: &mut Server,
     listen: &Listen,
     acceptor: Option<&Arc<tls::Acceptor>>,
-) -> Result<(), String> {
+) -> Result<(), startup::Error> {
     for (listener, url) in startup::metrics_listeners(listen)?.iter().zip(&listen.metrics_urls) {
         let options = ListenOptions {
             protocols: listener.protocols,

@@ -1,9 +1,11 @@
 //! Checks whether two lists of URLs refer to the same addresses. As in etcd, host names are resolved only if the URLs
 //! differ as text.
 
-use notation::{GoDuration, Url, quote, quote_list};
+use crate::Mismatch;
+use notation::{GoDuration, Url};
 use std::{
     cell::Cell,
+    io,
     net::{IpAddr, SocketAddr, ToSocketAddrs},
     thread,
     time::{Duration, Instant},
@@ -18,11 +20,10 @@ const RESOLVE_INTERVAL: Duration = Duration::from_secs(1);
 pub fn same_addresses(
     ours: &[Url],
     theirs: &[Url],
-    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
-) -> Result<(), String> {
+    resolve: impl Fn(&Url) -> io::Result<Vec<SocketAddr>>,
+) -> Result<(), Mismatch> {
     if ours.len() != theirs.len() {
-        let list = |urls: &[Url]| quote_list(&urls.iter().map(Url::as_str).collect::<Vec<_>>());
-        return Err(format!("len({}) != len({})", list(ours), list(theirs)));
+        return Err(Mismatch::Count { ours: ours.to_vec(), theirs: theirs.to_vec() });
     }
     if ours.iter().zip(theirs).all(|(a, b)| is_same(a, b)) {
         return Ok(());
@@ -35,7 +36,7 @@ pub fn same_addresses(
             let addresses = resolve(url)?;
             has_choice.set(has_choice.get() || addresses.len() > 1);
             let preferred = addresses.into_iter().min_by_key(|address| address.is_ipv6() != ipv6);
-            preferred.ok_or_else(|| "no such host".to_owned())
+            preferred.ok_or_else(|| io::Error::other("no such host"))
         })
     };
     match of_family(false) {
@@ -47,17 +48,16 @@ pub fn same_addresses(
 fn same_when_resolved(
     ours: &[Url],
     theirs: &[Url],
-    resolve: impl Fn(&Url) -> Result<SocketAddr, String>,
-) -> Result<(), String> {
-    let resolved = |urls: &[Url]| -> Result<Vec<Url>, String> {
-        let mut urls =
-            urls.iter().map(|url| with_address(url, &resolve)).collect::<Result<Vec<Url>, String>>()?;
+    resolve: impl Fn(&Url) -> io::Result<SocketAddr>,
+) -> Result<(), Mismatch> {
+    let resolved = |urls: &[Url]| -> Result<Vec<Url>, Mismatch> {
+        let mut urls = urls.iter().map(|url| with_address(url, &resolve)).collect::<Result<Vec<_>, _>>()?;
         urls.sort();
         Ok(urls)
     };
     let (ours, theirs) = (resolved(ours)?, resolved(theirs)?);
     match ours.iter().zip(&theirs).find(|(a, b)| !is_same(a, b)) {
-        Some((a, b)) => Err(format!("resolved urls: {} != {}", quote(a.as_str()), quote(b.as_str()))),
+        Some((a, b)) => Err(Mismatch::Address { ours: a.to_string(), theirs: b.to_string() }),
         None => Ok(()),
     }
 }
@@ -69,12 +69,11 @@ fn is_same(a: &Url, b: &Url) -> bool {
     a == b || (same_host && a.scheme() == b.scheme() && a.path() == b.path())
 }
 
-fn with_address(url: &Url, resolve: impl Fn(&Url) -> Result<SocketAddr, String>) -> Result<Url, String> {
+fn with_address(url: &Url, resolve: impl Fn(&Url) -> io::Result<SocketAddr>) -> Result<Url, Mismatch> {
     if url.scheme().is_unix() || url.host() == "localhost" {
         return Ok(url.clone());
     }
-    let address =
-        resolve(url).map_err(|error| format!("failed to resolve {} ({error})", quote(url.as_str())))?;
+    let address = resolve(url).map_err(|error| Mismatch::Lookup { url: url.to_string(), error })?;
     let host = match address.ip() {
         IpAddr::V4(ip) => ip.to_string(),
         IpAddr::V6(ip) => format!("[{ip}]"),
@@ -83,24 +82,24 @@ fn with_address(url: &Url, resolve: impl Fn(&Url) -> Result<SocketAddr, String>)
 }
 
 /// Returns a blocking resolver that retries a failed lookup until `RESOLVE_TIMEOUT` has passed since this call.
-pub fn resolver() -> impl Fn(&Url) -> Result<Vec<SocketAddr>, String> {
+pub fn resolver() -> impl Fn(&Url) -> io::Result<Vec<SocketAddr>> {
     let until = Instant::now() + RESOLVE_TIMEOUT;
     move |url| resolve(url, until)
 }
 
-fn resolve(url: &Url, until: Instant) -> Result<Vec<SocketAddr>, String> {
+fn resolve(url: &Url, until: Instant) -> io::Result<Vec<SocketAddr>> {
     let (shown, host) = (url.as_str(), url.authority());
     let interval = GoDuration::from(RESOLVE_INTERVAL);
-    let mut last = "context deadline exceeded".to_owned();
+    let mut last = io::Error::other("context deadline exceeded");
     while Instant::now() < until {
-        let port = url.port().parse::<u16>().map_err(|_| std::io::Error::other("invalid port value"));
+        let port = url.port().parse::<u16>().map_err(|_| io::Error::other("invalid port value"));
         match port.and_then(|port| (url.host(), port).to_socket_addrs()).map(Vec::from_iter) {
             Ok(addresses) if !addresses.is_empty() => {
                 log::info!(url = shown, host, "resolved-addr":% = addresses[0]; "resolved URL Host");
                 return Ok(addresses);
             }
-            Ok(_) => last = format!("lookup {host}: no such host"),
-            Err(error) => last = error.to_string(),
+            Ok(_) => last = io::Error::other(format!("lookup {host}: no such host")),
+            Err(error) => last = error,
         }
         log::warn!(url = shown, host, "retry-interval":% = interval, error:% = last; "failed to resolve URL Host");
         thread::sleep(RESOLVE_INTERVAL.min(until.saturating_duration_since(Instant::now())));

@@ -4,13 +4,15 @@
 //! other members are not contacted.
 
 mod addresses;
+mod error;
 mod members;
 
 pub use addresses::{resolver, same_addresses};
+pub use error::{Error, Mismatch};
 pub use members::InitialMembers;
 
 use notation::Url;
-use std::{collections::BTreeSet, net::SocketAddr};
+use std::{collections::BTreeSet, io, net::SocketAddr};
 
 /// Checks that `members` lists the member `name` with the `advertised` peer URLs, and that no URL appears twice.
 /// `advertised` must be sorted.
@@ -18,8 +20,8 @@ pub fn check(
     members: &InitialMembers,
     name: &str,
     advertised: &[Url],
-    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
-) -> Result<(), String> {
+    resolve: impl Fn(&Url) -> io::Result<Vec<SocketAddr>>,
+) -> Result<(), Error> {
     compare(name, advertised, members.urls_of(name)?, resolve)?;
     members.check_duplicates()
 }
@@ -29,33 +31,22 @@ fn compare(
     name: &str,
     advertised: &[Url],
     initial: &[Url],
-    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
-) -> Result<(), String> {
-    let Err(reason) = same_addresses(advertised, initial, resolve) else { return Ok(()) };
-    let missing_in = |from: &[Url], to: &[Url]| -> BTreeSet<String> {
-        from.iter().filter(|url| !to.contains(url)).map(Url::to_string).collect()
+    resolve: impl Fn(&Url) -> io::Result<Vec<SocketAddr>>,
+) -> Result<(), Error> {
+    let Err(mismatch) = same_addresses(advertised, initial, resolve).map_err(Box::new) else { return Ok(()) };
+    let missing_in = |from: &[Url], to: &[Url]| {
+        Vec::from_iter(from.iter().filter(|url| !to.contains(url)).cloned().collect::<BTreeSet<Url>>())
     };
-    let advertised_text = joined(advertised.iter().map(Url::to_string));
-    let pairs_text = joined(advertised.iter().map(|url| format!("{name}={url}")));
-    let missing = missing_in(initial, advertised);
+    let (name, advertised) = (name.to_owned(), advertised.to_vec());
+    let missing = missing_in(initial, &advertised);
     if !missing.is_empty() {
-        let pairs = joined(missing.iter().map(|url| format!("{name}={url}")));
-        return Err(format!(
-            "--initial-cluster has {pairs} but missing from --initial-advertise-peer-urls={advertised_text} ({reason})"
-        ));
+        return Err(Error::NotAdvertised { name, missing, advertised, mismatch });
     }
-    let missing = missing_in(advertised, initial);
+    let missing = missing_in(&advertised, initial);
     if !missing.is_empty() {
-        let urls = joined(missing.into_iter());
-        return Err(format!(
-            "--initial-advertise-peer-urls has {urls} but missing from --initial-cluster={pairs_text}"
-        ));
+        return Err(Error::OnlyAdvertised { name, missing, advertised });
     }
-    Err(format!("failed to resolve {advertised_text} to match --initial-cluster={pairs_text} ({reason})"))
-}
-
-fn joined(texts: impl Iterator<Item = String>) -> String {
-    texts.collect::<Vec<_>>().join(",")
+    Err(Error::Unresolved { name, advertised, mismatch })
 }
 
 #[cfg(test)]
@@ -65,9 +56,9 @@ mod tests {
     use std::net::IpAddr;
 
     /// Resolves `here` to ::1 and 10.0.0.1, and fails for other host names.
-    fn fake_resolve(url: &Url) -> Result<Vec<SocketAddr>, String> {
+    fn fake_resolve(url: &Url) -> io::Result<Vec<SocketAddr>> {
         let host = if url.host() == "here" { "10.0.0.1" } else { url.host() };
-        let ip: IpAddr = host.parse().map_err(|_| "no such host".to_string())?;
+        let ip: IpAddr = host.parse().map_err(|_| io::Error::other("no such host"))?;
         let ipv6 = (url.host() == "here").then_some(std::net::Ipv6Addr::LOCALHOST.into());
         Ok(ipv6
             .into_iter()
@@ -79,6 +70,7 @@ mod tests {
     fn outcome(advertised: &str, initial: &str) -> Result<(), String> {
         let advertised = parse_urls(advertised).expect("valid");
         check(&InitialMembers::parse(initial).expect("valid"), "m", &advertised, fake_resolve)
+            .map_err(|error| error.to_string())
     }
 
     /// The expected errors are those that etcd 3.7.1 prints for these flags.

@@ -1,7 +1,8 @@
 //! The value of `--initial-cluster`: the members with which a cluster is bootstrapped.
 
+use crate::Error;
 use member::restart::InitialMember;
-use notation::{Url, parse_urls, quote};
+use notation::{Url, UrlError, parse_urls};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -13,11 +14,11 @@ pub struct InitialMembers(pub BTreeMap<String, Vec<Url>>);
 
 impl InitialMembers {
     /// Parses `name=URL,name=URL`. A member with several URLs repeats its name.
-    pub fn parse(text: &str) -> Result<InitialMembers, String> {
+    pub fn parse(text: &str) -> Result<InitialMembers, UrlError> {
         let mut members: BTreeMap<String, Vec<Url>> = BTreeMap::new();
         for item in text.split(',').filter(|item| !item.is_empty()) {
             let (name, url) = item.split_once('=').unwrap_or((item, ""));
-            let urls = parse_urls(url).map_err(|error| error.to_string())?;
+            let urls = parse_urls(url)?;
             members.entry(name.to_string()).or_default().extend(urls);
         }
         members.values_mut().for_each(|urls| urls.sort());
@@ -25,11 +26,9 @@ impl InitialMembers {
     }
 
     /// Returns the peer URLs of a member, or etcd's startup error if the member is not listed.
-    pub fn urls_of(&self, name: &str) -> Result<&[Url], String> {
+    pub fn urls_of(&self, name: &str) -> Result<&[Url], Error> {
         let urls = self.0.get(name).map(Vec::as_slice);
-        urls.ok_or_else(|| {
-            format!("couldn't find local name {} in the initial cluster configuration", quote(name))
-        })
+        urls.ok_or_else(|| Error::NotListed(name.to_owned()))
     }
 
     /// Returns the sorted peer URLs of all members except `name`.
@@ -49,12 +48,12 @@ impl InitialMembers {
     }
 
     /// Fails if a URL is listed twice.
-    pub fn check_duplicates(&self) -> Result<(), String> {
+    pub fn check_duplicates(&self) -> Result<(), Error> {
         let mut seen = BTreeSet::new();
         if self.0.values().flatten().all(|url| seen.insert(url)) {
             return Ok(());
         }
-        Err(format!("initial cluster {self} has duplicate url"))
+        Err(Error::Duplicate(self.to_string()))
     }
 }
 
@@ -86,7 +85,7 @@ mod tests {
             ("a=b", "URL scheme must be http, https, unix, or unixs: b"),
             ("a=http://a", "URL address does not have the form \"host:port\": http://a"),
         ] {
-            assert_eq!(InitialMembers::parse(text), Err(error.to_string()));
+            assert_eq!(InitialMembers::parse(text).unwrap_err().to_string(), error);
         }
     }
 }

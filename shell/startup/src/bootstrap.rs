@@ -3,12 +3,13 @@
 use super::{
     joining::{self, Remote},
     new_cluster,
+    refusal::Refusal,
 };
 use config::{ClusterState, Config};
 use member::restart;
 use peer::Dialer;
 
-/// The result of [`begin`]: whether the member starts a new cluster or joins one, and which peers to contact first.
+/// Says whether the member starts a new cluster or joins one, and which peers to contact first.
 #[derive(Debug)]
 pub struct Start {
     pub beginning: restart::Bootstrap,
@@ -17,10 +18,10 @@ pub struct Start {
 }
 
 /// Checks the flags against each other and against the running members. Error texts match etcd's.
-pub fn begin(config: &Config, dialer: &Dialer) -> Result<Start, String> {
+pub(super) fn begin(config: &Config, dialer: &Dialer) -> Result<Start, Refusal> {
     let members = config.cluster.initial_members()?;
     if config.cluster.learners_max < 0 {
-        return Err("membership: too many learner members in cluster".to_owned());
+        return Err(restart::Error::TooManyLearners.into());
     }
     match config.cluster.state {
         ClusterState::New => {
@@ -28,7 +29,7 @@ pub fn begin(config: &Config, dialer: &Dialer) -> Result<Start, String> {
             Ok(Start { beginning, remotes: Vec::new() })
         }
         // A newcomer brings its own `Start`, so this host had a log a moment ago.
-        ClusterState::Auto(_) => Err("the WAL has disappeared during the start".to_owned()),
+        ClusterState::Auto(_) => Err(Refusal::WalGone),
         ClusterState::Existing => {
             let (beginning, remotes) = joining::join(config, dialer, &members)?;
             Ok(Start { beginning, remotes })

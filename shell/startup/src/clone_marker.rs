@@ -3,6 +3,7 @@
 //! A service manager restarts the copy until the original happens to be down. The copy would then take its place without
 //! its log and votes. The marker is directly in `member/`, a directory that Go etcd never lists.
 
+use crate::Error;
 use config::Config;
 use disk::{Disk, OpenMode};
 use std::{io, path::PathBuf};
@@ -12,14 +13,8 @@ fn marker(config: &Config) -> PathBuf {
 }
 
 /// Explains why the member does not run, and what to do.
-pub fn reason(config: &Config) -> String {
-    format!(
-        "this data directory is a copy of another running member's; to make this host a member of its own, move {} (and \
-         any --wal-dir) aside and run `etcdctl member add`; to use the copy instead of the original, stop the original \
-         for good and delete {}",
-        config.member.data_dir.display(),
-        marker(config).display()
-    )
+pub fn reason(config: &Config) -> Error {
+    Error::Cloned { data_dir: config.member.data_dir.clone(), marker: marker(config) }
 }
 
 pub fn write(config: &Config, disk: &dyn Disk) -> io::Result<()> {
@@ -28,8 +23,8 @@ pub fn write(config: &Config, disk: &dyn Disk) -> io::Result<()> {
 }
 
 /// Fails if the marker exists. Call this before the data directory is opened.
-pub fn check(config: &Config, disk: &dyn Disk) -> Result<(), String> {
-    match disk.exists(&marker(config)).map_err(|error| error.to_string())? {
+pub fn check(config: &Config, disk: &dyn Disk) -> Result<(), Error> {
+    match disk.exists(&marker(config))? {
         true => Err(reason(config)),
         false => Ok(()),
     }

@@ -6,7 +6,7 @@ use notation::{os_error, quote};
 use std::{
     fs, io,
     os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt},
-    path::{self, Path},
+    path::{self, Path, PathBuf},
     process::ExitCode,
 };
 
@@ -18,6 +18,16 @@ const FILE_MODE: u32 = 0o600;
 const PROBE: &str = ".touch";
 /// Any other entry of the data directory is logged as invalid.
 const KNOWN_NAMES: [&str; 5] = ["member", "proxy", "aside", "lost+found", auto::TICKET_FILE];
+
+/// A system call that has failed on one of the member's directories. The texts are Go's.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {purpose} directory: {call} {}: {}", .path.display(), os_error(.error))]
+pub struct DirError {
+    purpose: &'static str,
+    call: &'static str,
+    path: PathBuf,
+    error: io::Error,
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DirType {
@@ -91,25 +101,23 @@ fn list(dir: &Path) -> io::Result<Vec<String>> {
 }
 
 /// Creates the data, member and snapshot directories. Checks that they and any existing WAL directory are writable.
-pub fn prepare_directories(member: &Member) -> Result<(), String> {
-    for (dir, what) in
-        [(member.data_dir.clone(), "data"), (member.member_dir(), "member"), (member.snap_dir(), "snapshot")]
-    {
-        prepare_directory(&dir).map_err(|error| format!("cannot access {what} directory: {error}"))?;
-    }
+pub fn prepare_directories(member: &Member) -> Result<(), DirError> {
+    prepare_data_directory(member)?;
+    prepare_directory(&member.member_dir(), "access member")?;
+    prepare_directory(&member.snap_dir(), "access snapshot")?;
     if is_initialized(member) {
-        probe(&member.wal_dir()).map_err(|error| format!("cannot write to WAL directory: {error}"))?;
+        probe(&member.wal_dir(), "write to WAL")?;
     }
     Ok(())
 }
 
-fn failed(call: &str, path: &Path, error: &io::Error) -> String {
-    format!("{call} {}: {}", path.display(), os_error(error))
+/// Like [`prepare_directories`], for the data directory alone.
+pub fn prepare_data_directory(member: &Member) -> Result<(), DirError> {
+    prepare_directory(&member.data_dir, "access data")
 }
 
-/// Creates the directory if needed, warns if its mode is not 0700, and checks that it is writable. Errors use Go's
-/// wording.
-pub fn prepare_directory(dir: &Path) -> Result<(), String> {
+/// Creates the directory if needed, warns if its mode is not 0700, and checks that it is writable.
+fn prepare_directory(dir: &Path, purpose: &'static str) -> Result<(), DirError> {
     match fs::metadata(dir) {
         Ok(metadata) => {
             let mode = metadata.permissions().mode();
@@ -119,20 +127,21 @@ pub fn prepare_directory(dir: &Path) -> Result<(), String> {
         }
         Err(_) => {
             let made = fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir);
-            made.map_err(|error| failed("mkdir", dir, &error))?;
+            made.map_err(|error| DirError { purpose, call: "mkdir", path: dir.to_owned(), error })?;
         }
     }
-    probe(dir)
+    probe(dir, purpose)
 }
 
 /// Creates and removes a file in the directory.
-fn probe(dir: &Path) -> Result<(), String> {
+fn probe(dir: &Path, purpose: &'static str) -> Result<(), DirError> {
     let probe = path::absolute(dir).unwrap_or_else(|_| dir.to_path_buf()).join(PROBE);
+    let failed = |call, error| DirError { purpose, call, path: probe.clone(), error };
     // A killed process of another user may have left the file.
     _ = fs::remove_file(&probe);
     let made = fs::OpenOptions::new().write(true).create(true).truncate(true).mode(FILE_MODE).open(&probe);
-    made.map_err(|error| failed("open", &probe, &error))?;
-    fs::remove_file(&probe).map_err(|error| failed("remove", &probe, &error))
+    made.map_err(|error| failed("open", error))?;
+    fs::remove_file(&probe).map_err(|error| failed("remove", error))
 }
 
 fn permission_warning(dir: &Path, mode: u32) -> String {
@@ -227,13 +236,16 @@ mod tests {
     fn directories_are_made_private_and_probed() {
         let scratch = TempDir::new("made");
         let dir = scratch.0.join("ends in a space ").join("b");
-        assert_eq!(prepare_directory(&dir), Ok(()));
+        prepare_directory(&dir, "access data").expect("created");
         assert_eq!(fs::metadata(&dir).expect("made").permissions().mode() & 0o777, 0o700);
         assert_eq!(fs::read_dir(&dir).expect("made").count(), 0);
         let file = scratch.0.join("file");
         fs::write(&file, "").expect("written");
-        let error = prepare_directory(&file.join("d")).expect_err("a file is no directory");
-        assert_eq!(error, format!("mkdir {}/d: not a directory", file.display()));
+        let error = prepare_directory(&file.join("d"), "access data").expect_err("a file is no directory");
+        assert_eq!(
+            error.to_string(),
+            format!("cannot access data directory: mkdir {}/d: not a directory", file.display())
+        );
     }
 
     #[test]
@@ -246,12 +258,12 @@ mod tests {
             data_dir_is_default: false,
             wal_dir: Some(wal_dir.clone()),
         };
-        assert_eq!(prepare_directories(&member), Ok(()));
+        prepare_directories(&member).expect("writable");
         fs::create_dir_all(wal_dir.join(PROBE)).expect("made");
         fs::write(wal_dir.join("0000000000000000-0000000000000000.wal"), "").expect("written");
         let error =
             format!("cannot write to WAL directory: open {}/.touch: is a directory", wal_dir.display());
-        assert_eq!(prepare_directories(&member), Err(error));
+        assert_eq!(prepare_directories(&member).unwrap_err().to_string(), error);
     }
 
     #[test]

@@ -9,16 +9,36 @@ mod records;
 mod service;
 pub mod source;
 
-pub use records::SERVICES;
+pub use records::{SERVICES, SrvError};
+pub use service::RegistryError;
 
 use config::{Config, Discovery, PeerSource};
 use initial_cluster::InitialMembers;
+
+/// Why discovery gives no initial cluster.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(
+        "--discovery asks for v2 discovery, which etcd 3.7 removed; use --initial-cluster, or \
+         --discovery-endpoints and --discovery-token"
+    )]
+    V2,
+    /// The name of each SRV service, and its failure.
+    #[error("error setting up initial cluster: {}", records::describe(.0))]
+    NoRecords(Vec<(String, SrvError)>),
+    #[error("error setting up initial cluster: cannot find local etcd member {0:?} in SRV records")]
+    NotInRecords(String),
+    #[error("failed to join discovery cluster ({0})")]
+    Registry(RegistryError),
+    #[error("discovery cluster {0} has duplicate url")]
+    Duplicate(InitialMembers),
+}
 
 /// Sets `config.cluster.initial`. With DNS discovery, it lists all members in the SRV records; this member must be
 /// among them. With a discovery service, it lists only this member, and [`register`] finds the others later.
 ///
 /// Under `auto`, the lookups come later, and this only chooses the name against which peers are verified.
-pub fn prepare(config: &mut Config) -> Result<(), String> {
+pub fn prepare(config: &mut Config) -> Result<(), Error> {
     let initialized = crate::is_initialized(&config.member);
     if let Some(auto) = config.cluster.auto() {
         let settings = &mut config.security.members.settings;
@@ -35,13 +55,7 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
     match &config.cluster.discovery {
         Discovery::Nothing => {}
         Discovery::V2 if initialized => {}
-        Discovery::V2 => {
-            return Err(
-                "--discovery asks for v2 discovery, which etcd 3.7 removed; use --initial-cluster, or \
-                        --discovery-endpoints and --discovery-token"
-                    .to_owned(),
-            );
-        }
+        Discovery::V2 => return Err(Error::V2),
         Discovery::Service(service) if initialized => log::warn!(
             "discovery-token" = service.token, "discovery-endpoints":serde = service.endpoints;
             "discovery token is ignored since cluster already initialized; valid logs are found"
@@ -52,8 +66,7 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
         }
         Discovery::Records { .. } if initialized => {}
         Discovery::Records { domain, suffix } => {
-            let found = records::initial_members(config, domain, suffix)
-                .map_err(|error| format!("error setting up initial cluster: {error}"))?;
+            let found = records::initial_members(config, domain, suffix)?;
             let settings = &mut config.security.members.settings;
             if found.contains("https://") && settings.ca_file.is_none() {
                 settings.server_name = Some(domain.clone());
@@ -66,19 +79,19 @@ pub fn prepare(config: &mut Config) -> Result<(), String> {
 
 /// Registers with the discovery service, if one is configured, and returns all initial members. Fails if the cluster is
 /// full or the token is unknown.
-pub(super) fn register(config: &Config, id: u64) -> Result<Option<InitialMembers>, String> {
+pub(super) fn register(config: &Config, id: u64) -> Result<Option<InitialMembers>, Error> {
     let Discovery::Service(service) = &config.cluster.discovery else { return Ok(None) };
     log::info!("Bootstrapping cluster using v3 discovery.");
-    let joined = service::join(service, id, &own(config)).map_err(|error| {
+    let members = service::join(service, id, &own(config)).map_err(|error| {
         log::warn!(
-            "discovery-token" = service.token, "discovery-endpoints":serde = service.endpoints, error = error;
+            "discovery-token" = service.token, "discovery-endpoints":serde = service.endpoints, error:%;
             "failed to bootstrap; discovery token was already used"
         );
         log::warn!("do not reuse discovery token; generate a new one to bootstrap a cluster");
-        format!("failed to join discovery cluster ({error})")
+        Error::Registry(error)
     })?;
-    let members = InitialMembers::parse(&joined)?;
-    members.check_duplicates().map_err(|_| format!("discovery cluster {members} has duplicate url"))?;
+
+    members.check_duplicates().map_err(|_| Error::Duplicate(members.clone()))?;
     Ok(Some(members))
 }
 

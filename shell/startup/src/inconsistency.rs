@@ -4,6 +4,7 @@
 //! A different hash fails startup only if both hashes cover the same revision and compaction revision. A peer that is
 //! unreachable or has no comparable hash causes only a warning.
 
+use crate::Error;
 use member::restart::Opened;
 use mvcc::{HashJob, HashKv};
 use notation::hex;
@@ -11,8 +12,8 @@ use peer::{Dialer, bootstrap};
 use std::time::Duration;
 
 /// Blocks on a request to each peer. Fails if a hash differs or the local hash cannot be computed.
-pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Duration) -> Result<(), String> {
-    let failed = |error: String| {
+pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Duration) -> Result<(), Error> {
+    let failed = |error: Error| {
         log::error!(error:% = error; "checkInitialHashKV failed");
         error
     };
@@ -50,16 +51,18 @@ pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Durat
         }
     }
     if differ > 0 {
-        return Err(failed(format!("{id:x} found data inconsistency with peers")));
+        return Err(failed(Error::HashDiffers { member_id: id }));
     }
     log::info!("local-member-id":% = hex(id); "initial corruption checking passed; no corruption");
     Ok(())
 }
 
-fn own_hash(opened: &mut Opened) -> Result<HashKv, String> {
+fn own_hash(opened: &mut Opened) -> Result<HashKv, Error> {
     match opened.state.hash_kv(0) {
         Ok(HashJob::Done(hash)) => Ok(hash),
-        Ok(HashJob::Work(work)) => work.run().map_err(|error| error.to_string()),
-        Err(reject) => Err(format!("{reject:?}")),
+        Ok(HashJob::Work(work)) => {
+            work.run().map_err(|error| Error::Fault(state::Error::from_mvcc(error).into()))
+        }
+        Err(reject) => Err(Error::HashRefused(reject)),
     }
 }

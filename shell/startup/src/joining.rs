@@ -1,17 +1,20 @@
 //! Checks before a member without a WAL joins a running cluster: the cluster's members must match `--initial-cluster`,
 //! its version must be compatible, and its database must fit into the quota.
 
-use super::lost;
+use super::{
+    lost,
+    refusal::{Difference, Refusal},
+};
 use config::Config;
-use initial_cluster::{InitialMembers, resolver, same_addresses};
-use member::restart::Bootstrap;
-use notation::{Url, quote};
+use initial_cluster::{InitialMembers, Mismatch, resolver, same_addresses};
+use member::restart::{self, Bootstrap};
+use notation::Url;
 use peer::{
     Dialer,
     bootstrap::{self, Cluster, Versions},
 };
 use state::{Version, version::UNDECIDED};
-use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
+use std::{collections::BTreeSet, io, net::SocketAddr, time::Duration};
 
 /// Timeout for fetching the member list from each peer.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -36,27 +39,30 @@ pub(super) fn join(
     config: &Config,
     dialer: &Dialer,
     members: &InitialMembers,
-) -> Result<(Bootstrap, Vec<Remote>), String> {
+) -> Result<(Bootstrap, Vec<Remote>), Refusal> {
     let name = &config.member.name;
     members.urls_of(name)?;
     members.check_duplicates()?;
     let mut cluster = bootstrap::members(&members.urls_without(name), dialer, MEMBERS_TIMEOUT, true)
-        .map_err(|error| format!("cannot fetch cluster info from peer urls: {error}"))?;
+        .map_err(Refusal::NoAnswer)?;
     cluster.members.sort_by_key(|member| member.id);
     let known = find_all(&cluster, members, resolver())
         .inspect_err(|_| advise_on_members(config, &cluster))
-        .map_err(|error| format!("error validating peerURLs {}: {error}", show(&cluster)))?;
+        .map_err(|difference| Refusal::OtherMembers {
+            cluster: cluster.clone(),
+            difference: difference.into(),
+        })?;
     let member_id = known.iter().find(|member| member.name == name).map_or(0, |member| member.id);
     if lost::has_published(&cluster, member_id) {
         lost::log_replace_command(&cluster, member_id);
-        return Err(format!("member {member_id:x} has been started before, and its data is gone"));
+        return Err(Refusal::DataGone(member_id));
     }
     let others: Vec<&MatchedMember<'_>> = known.iter().filter(|member| member.name != name).collect();
     if !is_compatible(&others, dialer, config.cluster.release, config.timing.request_timeout()) {
-        return Err("incompatible with current running cluster".to_owned());
+        return Err(Refusal::Incompatible);
     }
     if cluster.members.iter().filter(|m| m.is_learner).count() as i64 > config.cluster.learners_max {
-        return Err("membership: too many learner members in cluster".to_owned());
+        return Err(restart::Error::TooManyLearners.into());
     }
     check_quota(config, &others, dialer)?;
     let remotes = cluster.members.into_iter().filter(|member| member.id != member_id);
@@ -65,13 +71,12 @@ pub(super) fn join(
 }
 
 /// Checks the quota against the database of the first member that tells its size.
-fn check_quota(config: &Config, others: &[&MatchedMember<'_>], dialer: &Dialer) -> Result<(), String> {
+fn check_quota(config: &Config, others: &[&MatchedMember<'_>], dialer: &Dialer) -> Result<(), Refusal> {
     let mut urls = others.iter().flat_map(|member| member.urls);
     match urls
         .find_map(|url| bootstrap::database_size(url.as_str(), dialer, config.timing.election_timeout()))
     {
-        Some((size, quota)) => state::space::check_new_quota(config.storage.quota_bytes, size, quota)
-            .map_err(|error| error.to_string()),
+        Some((size, quota)) => Ok(state::space::check_new_quota(config.storage.quota_bytes, size, quota)?),
         None => Ok(()),
     }
 }
@@ -120,30 +125,26 @@ fn initial_cluster(cluster: &Cluster, own: Option<(u64, &str)>) -> String {
 fn find_all<'a>(
     cluster: &Cluster,
     members: &'a InitialMembers,
-    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
-) -> Result<Vec<MatchedMember<'a>>, String> {
+    resolve: impl Fn(&Url) -> io::Result<Vec<SocketAddr>>,
+) -> Result<Vec<MatchedMember<'a>>, Difference> {
     if cluster.members.len() != members.0.len() {
-        return Err("member count is unequal".to_owned());
+        return Err(Difference::Count);
     }
     let mut known: Vec<MatchedMember<'a>> =
         members.0.iter().map(|(name, urls)| MatchedMember { name, urls, id: 0 }).collect();
     for running in &cluster.members {
-        let mut last = String::new();
+        let mut last = None;
         let found = known.iter_mut().find(|known| match same(&running.peer_urls, known.urls, &resolve) {
             Ok(()) => true,
             Err(error) => {
-                last = error;
+                last = Some(error);
                 false
             }
         });
         match found {
             Some(known) => known.id = running.id,
             None => {
-                return Err(format!(
-                    "PeerURLs: no match found for existing member ({:x}, [{}]), last resolver error ({last})",
-                    running.id,
-                    running.peer_urls.join(" ")
-                ));
+                return Err(Difference::Unmatched { id: running.id, urls: running.peer_urls.clone(), last });
             }
         }
     }
@@ -154,33 +155,12 @@ fn find_all<'a>(
 pub(super) fn same(
     running: &[String],
     given: &[Url],
-    resolve: impl Fn(&Url) -> Result<Vec<SocketAddr>, String>,
-) -> Result<(), String> {
-    let parse = |text: &String| {
-        Url::parse(text).map_err(|_| format!("failed to parse string to URL: {}", quote(text)))
-    };
-    let mut running = running.iter().map(parse).collect::<Result<Vec<Url>, String>>()?;
+    resolve: impl Fn(&Url) -> io::Result<Vec<SocketAddr>>,
+) -> Result<(), Mismatch> {
+    let parse = |text: &String| Url::parse(text).map_err(|_| Mismatch::NoUrl(text.clone()));
+    let mut running = running.iter().map(parse).collect::<Result<Vec<_>, _>>()?;
     running.sort();
     same_addresses(&running, given, resolve)
-}
-
-/// Formats the cluster as Go prints its struct.
-fn show(cluster: &Cluster) -> String {
-    let members: Vec<String> = cluster
-        .members
-        .iter()
-        .map(|m| {
-            format!(
-                "&{{ID:{:x} RaftAttributes:{{PeerURLs:[{}] IsLearner:{}}} Attributes:{{Name:{} ClientURLs:[{}]}}}}",
-                m.id,
-                m.peer_urls.join(" "),
-                m.is_learner,
-                m.name,
-                m.client_urls.join(" ")
-            )
-        })
-        .collect();
-    format!("{{ClusterID:{:x} Members:[{}] RemovedMemberIDs:[]}}", cluster.id, members.join(" "))
 }
 
 /// True if at least one peer reports a compatible cluster version, and none reports an incompatible one.
@@ -281,6 +261,7 @@ fn try_each_url<T>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::refusal::show;
 
     fn cluster(members: &[(u64, &[&str])]) -> Cluster {
         let members = members.iter().map(|(id, urls)| bootstrap::Member {
@@ -292,8 +273,8 @@ mod tests {
         Cluster { id: 0xc, members: members.collect() }
     }
 
-    fn no_dns(_: &Url) -> Result<Vec<SocketAddr>, String> {
-        Err("no such host".to_owned())
+    fn no_dns(_: &Url) -> io::Result<Vec<SocketAddr>> {
+        Err(io::Error::other("no such host"))
     }
 
     #[test]
@@ -310,7 +291,9 @@ mod tests {
     fn a_running_member_that_the_flags_do_not_know_is_named() {
         let running = cluster(&[(0x1f, &["http://127.0.0.1:3"]), (0x2f, &["http://there:4"])]);
         let outcome = |flags: &str| {
-            find_all(&running, &InitialMembers::parse(flags).expect("valid"), no_dns).expect_err("refused")
+            find_all(&running, &InitialMembers::parse(flags).expect("valid"), no_dns)
+                .expect_err("refused")
+                .to_string()
         };
         assert_eq!(outcome("a=http://127.0.0.1:3"), "member count is unequal");
         assert_eq!(

@@ -4,6 +4,7 @@ mod bootstrap;
 pub mod clone_marker;
 mod data_dir;
 pub mod discovery;
+mod error;
 pub mod force_new_cluster;
 mod identity;
 mod in_use;
@@ -12,11 +13,15 @@ mod joining;
 mod listeners;
 mod lost;
 mod new_cluster;
+mod refusal;
 pub mod security;
 pub mod settings;
 
-pub use bootstrap::{Start, begin};
-pub use data_dir::{DirType, identify_data_dir, is_initialized, prepare_directories, prepare_directory};
+pub use bootstrap::Start;
+pub use data_dir::{
+    DirError, DirType, identify_data_dir, is_initialized, prepare_data_directory, prepare_directories,
+};
+pub use error::Error;
 pub use in_use::wait_for_database;
 pub use inconsistency::check_initial_hashes;
 pub use joining::Remote;

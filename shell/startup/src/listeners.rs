@@ -1,5 +1,6 @@
 //! Maps the configured URLs to listening sockets. Error texts match etcd's.
 
+use crate::Error;
 use config::Listen;
 use notation::Url;
 use rpc::{Address, ListenOptions, Protocols, Security, Server};
@@ -29,10 +30,8 @@ impl Listener {
         }
     }
 
-    /// etcd's text for a port that cannot be bound.
-    pub fn bind_error(&self, error: &std::io::Error) -> String {
-        let (network, error) = (self.address.network(), notation::os_error(error));
-        format!("listen {network} {}: bind: {error}", self.address)
+    pub fn bind_error(&self, error: std::io::Error) -> Error {
+        Error::Bind { address: self.address.clone(), error }
     }
 
     /// Chooses plaintext, TLS or both, according to the URL schemes. Without an `acceptor`, the listener uses
@@ -47,16 +46,16 @@ impl Listener {
 }
 
 /// Binds a listener of the RPC server.
-pub fn bind(server: &mut Server, listener: &Listener, options: ListenOptions) -> Result<(), String> {
-    server.listen(&listener.address, options).map(drop).map_err(|error| listener.bind_error(&error))
+pub fn bind(server: &mut Server, listener: &Listener, options: ListenOptions) -> Result<(), Error> {
+    server.listen(&listener.address, options).map(drop).map_err(|error| listener.bind_error(error))
 }
 
-pub fn peer_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
+pub fn peer_listeners(listen: &Listen) -> Result<Vec<Listener>, Error> {
     listen.peer_urls.iter().map(|url| listener(url, url.socket(), Protocols::Http)).collect()
 }
 
 /// Returns the listeners for the client URLs. URLs with the same address share one listener.
-pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
+pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, Error> {
     let (both, http) = (&listen.client_urls, &listen.client_http_urls);
     let protocols = if http.is_empty() { Protocols::Both } else { Protocols::Grpc };
     let mut listeners: Vec<Listener> = Vec::new();
@@ -70,9 +69,7 @@ pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
                 known.secure |= fresh.secure;
             }
             Some(_) => {
-                return Err(format!(
-                    "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {url}"
-                ));
+                return Err(Error::SharedClientUrl(url.to_string()));
             }
         }
     }
@@ -80,12 +77,12 @@ pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
 }
 
 /// The listeners that serve only metrics and health.
-pub fn metrics_listeners(listen: &Listen) -> Result<Vec<Listener>, String> {
+pub fn metrics_listeners(listen: &Listen) -> Result<Vec<Listener>, Error> {
     listen.metrics_urls.iter().map(|url| listener(url, url.socket(), Protocols::Http)).collect()
 }
 
 /// `socket` is the path to use if the URL names a Unix socket.
-fn listener(url: &Url, socket: &str, protocols: Protocols) -> Result<Listener, String> {
+fn listener(url: &Url, socket: &str, protocols: Protocols) -> Result<Listener, Error> {
     let address = match url.scheme().is_unix() {
         true => Address::Unix(socket.into()),
         false => Address::Tcp(address(url)?),
@@ -95,15 +92,14 @@ fn listener(url: &Url, socket: &str, protocols: Protocols) -> Result<Listener, S
 }
 
 /// Returns the socket address of a URL. `localhost` means 127.0.0.1, and an empty port lets the system choose the port.
-fn address(url: &Url) -> Result<SocketAddr, String> {
-    let invalid = |reason: &str| format!("listen tcp: address {}: {reason}", url.authority());
+fn address(url: &Url) -> Result<SocketAddr, Error> {
     let ip = match url.host() {
         "localhost" => IpAddr::V4(Ipv4Addr::LOCALHOST),
-        host => host.parse().map_err(|_| invalid("no such host"))?,
+        host => host.parse().map_err(|_| Error::ListenHost(url.authority().to_owned()))?,
     };
     let port = match url.port() {
         "" => 0,
-        port => port.parse().map_err(|_| format!("listen tcp: address {port}: invalid port"))?,
+        port => port.parse().map_err(|_| Error::ListenPort(port.to_owned()))?,
     };
     Ok(SocketAddr::new(ip, port))
 }
@@ -132,7 +128,7 @@ mod tests {
             "http://localhost:2379,https://127.0.0.1:2379,unix:///run/etcd.sock,unix://a:1",
             "",
         );
-        let texts = |listeners: Result<Vec<Listener>, String>| -> Vec<String> {
+        let texts = |listeners: Result<Vec<Listener>, Error>| -> Vec<String> {
             listeners.expect("resolves").iter().map(|listener| listener.address.to_string()).collect()
         };
         assert_eq!(texts(peer_listeners(&listen)), ["0.0.0.0:0", "[::1]:2380", "b:1"]);
@@ -151,16 +147,20 @@ mod tests {
             client_listeners(&apart).expect("resolves").iter().map(|listener| listener.protocols).collect();
         assert_eq!(protocols, [Protocols::Grpc, Protocols::Http]);
         assert_eq!(
-            client_listeners(&listen("", "http://127.0.0.1:1", "http://127.0.0.1:1")),
-            Err("cannot bind both --listen-client-urls and --listen-client-http-urls on the same url \
+            client_listeners(&listen("", "http://127.0.0.1:1", "http://127.0.0.1:1"))
+                .unwrap_err()
+                .to_string(),
+            "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url \
                  http://127.0.0.1:1"
-                .into())
         );
     }
 
     #[test]
     fn an_invalid_port_is_named() {
         let listen = listen("http://127.0.0.1:70000", "", "");
-        assert_eq!(peer_listeners(&listen), Err("listen tcp: address 70000: invalid port".into()));
+        assert_eq!(
+            peer_listeners(&listen).unwrap_err().to_string(),
+            "listen tcp: address 70000: invalid port"
+        );
     }
 }

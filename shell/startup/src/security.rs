@@ -1,5 +1,6 @@
 //! Builds the TLS acceptors and the peer dialer, loading or generating certificates.
 
+use crate::Error;
 use config::{Config, TlsConfig};
 use notation::{Scheme, Url};
 use peer::Dialer;
@@ -24,7 +25,7 @@ pub struct Clients {
 }
 
 /// Sets up TLS for peers. Fails with etcd's error text if a certificate is missing or a file is unusable.
-pub fn for_peers(config: &Config) -> Result<Members, String> {
+pub fn for_peers(config: &Config) -> Result<Members, Error> {
     let urls = &config.listen.peer_urls;
     let settings = effective_settings(config, &config.security.members, "peer", urls.iter())?;
     if let Some(pair) = &settings.certificate {
@@ -47,19 +48,21 @@ pub fn for_peers(config: &Config) -> Result<Members, String> {
     // As in etcd, a `unixs` URL without a certificate is accepted; only file permissions then protect the socket.
     if let Some(url) = urls.iter().find(|url| settings.certificate.is_none() && url.scheme() == Scheme::Https)
     {
-        return Err(format!(
-            "cannot listen on TLS for {}: KeyFile and CertFile are not presented",
-            url.authority()
-        ));
+        return Err(Error::NoPeerCertificate { address: url.authority().to_owned() });
     }
-    let acceptor = settings.certificate.is_some().then(|| Acceptor::new(settings.clone())).transpose()?;
-    let connector = Connector::new(settings, &[])?;
+    let acceptor = settings
+        .certificate
+        .is_some()
+        .then(|| Acceptor::new(settings.clone()))
+        .transpose()
+        .map_err(Error::Tls)?;
+    let connector = Connector::new(settings, &[]).map_err(Error::Tls)?;
     let dialer = Dialer { from: config.advertise.local_address, connector: Arc::new(connector) };
     Ok(Members { acceptor: acceptor.map(Arc::new), dialer })
 }
 
 /// Sets up TLS for clients. Fails with etcd's error text if a certificate is missing or a file is unusable.
-pub fn for_clients(config: &Config) -> Result<Clients, String> {
+pub fn for_clients(config: &Config) -> Result<Clients, Error> {
     let urls = || config.listen.client_urls.iter().chain(&config.listen.client_http_urls);
     let settings = effective_settings(config, &config.security.clients, "client", urls())?;
     if settings.certificate.is_some() {
@@ -77,21 +80,17 @@ pub fn for_clients(config: &Config) -> Result<Clients, String> {
         );
     }
     if let Some(url) = urls().find(|url| settings.certificate.is_none() && url.scheme().is_tls()) {
-        return Err(format!(
-            "TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme"
-        ));
+        return Err(Error::NoClientCertificate { url: url.to_string() });
     }
     if settings.certificate.is_none() && config.listen.metrics_urls.iter().any(|url| url.scheme().is_tls()) {
-        return Err(
-            "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url".into()
-        );
+        return Err(Error::NoMetricsCertificate);
     }
     let used = |mut urls: Box<dyn Iterator<Item = &Url> + '_>| {
         settings.certificate.is_some() && urls.any(|url| url.scheme().is_tls())
     };
     let load = |used: bool, settings: Settings| {
-        let acceptor = used.then(|| Acceptor::new(settings)).transpose()?;
-        Ok::<_, String>(acceptor.map(Arc::new))
+        let acceptor = used.then(|| Acceptor::new(settings)).transpose().map_err(Error::Tls)?;
+        Ok::<_, Error>(acceptor.map(Arc::new))
     };
     Ok(Clients {
         acceptor: load(used(Box::new(urls())), settings.clone())?,
@@ -113,10 +112,10 @@ pub fn expiry_monitor(members: &Members, clients: &Clients) -> ExpiryMonitor {
 fn effective_settings<'a>(
     config: &Config,
     side: &TlsConfig,
-    name: &str,
+    name: &'static str,
     urls: impl Iterator<Item = &'a Url>,
-) -> Result<Settings, String> {
-    let unsound = tls::check_cipher_suites(&side.settings.cipher_suites)?;
+) -> Result<Settings, Error> {
+    let unsound = tls::check_cipher_suites(&side.settings.cipher_suites).map_err(Error::Tls)?;
     if !unsound.is_empty() {
         log::warn!("cipher-suites":serde = unsound; "cipher suites without forward secrecy, or broken ones, are left out");
     }
@@ -130,7 +129,7 @@ fn effective_settings<'a>(
     let hosts: Vec<String> = urls.map(|url| url.host().to_owned()).collect();
     let directory = config.member.data_dir.join("fixtures").join(name);
     let made = tls::self_signed(&directory, &hosts, config.security.validity)
-        .map_err(|error| format!("failed to get {name} self-signed certs: {error}"))?;
+        .map_err(|error| Error::SelfSigned { side: name, error })?;
     // As in etcd, automatic TLS keeps only the versions and cipher suites. The settings for verifying the other side's
     // certificate are discarded.
     let Settings { versions, cipher_suites, .. } = side.settings.clone();

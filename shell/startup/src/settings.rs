@@ -1,6 +1,6 @@
 //! Translates the configuration into the settings of each component, and opens the data directory with them.
 
-use crate::{Remote, Start, identity};
+use crate::{Error, Remote, Start, bootstrap, identity};
 use api::auth::tokens::Kind;
 use call::Budget;
 use config::{AutoCompaction, Config};
@@ -84,7 +84,7 @@ pub fn open(
     let mut remotes = Vec::new();
     let beginning = || {
         let start = start
-            .map_or_else(|| crate::begin(config, dialer), Ok)
+            .map_or_else(|| bootstrap::begin(config, dialer), Ok)
             .map_err(|error| restart::Error::Bootstrap(error.into()))?;
         remotes = start.remotes;
         Ok(start.beginning)
@@ -115,7 +115,7 @@ pub fn server_config(
     caretaker: auto::Config,
     budget: Budget,
     outbox_batches: usize,
-) -> Result<server::Config, String> {
+) -> Result<server::Config, Error> {
     let positive_ms = |interval: Duration| Some(interval.as_millis() as u64).filter(|ms| *ms > 0);
     Ok(server::Config {
         caretaker,
@@ -156,13 +156,13 @@ pub fn server_config(
     })
 }
 
-fn random_number() -> Result<u64, String> {
+fn random_number() -> Result<u64, Error> {
     let mut number = [0; 8];
-    aws_lc_rs::rand::fill(&mut number).map_err(|_| "the system has no random numbers")?;
+    aws_lc_rs::rand::fill(&mut number).map_err(|_| Error::NoRandomNumbers)?;
     Ok(u64::from_le_bytes(number))
 }
 
-fn process(config: &Config) -> Result<upkeep::Process, String> {
+fn process(config: &Config) -> Result<upkeep::Process, Error> {
     let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(ToString::to_string).collect();
     peer_urls.dedup();
     Ok(upkeep::Process {

@@ -7,6 +7,7 @@ use super::waiting_pages::WaitingPages;
 use crate::{
     os::{clock::Clock, init::Init},
     peers,
+    start_error::StartError,
     tokens::tokens,
 };
 use auto::{Action, Addresses, Beginning, Newcomer, WaitKind};
@@ -14,7 +15,6 @@ use config::{Auto, Config};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
 use startup::{Remote, Start, discovery::source::Lookups};
 use std::{
-    io,
     sync::{Arc, mpsc},
     time::Duration,
 };
@@ -35,29 +35,27 @@ pub fn wait_for_cluster(
     config: &Config,
     listeners: &mut Vec<Listener>,
     dialer: &Dialer,
-) -> Result<Option<Start>, String> {
+) -> Result<Option<Start>, StartError> {
     let Some(auto) = config.cluster.auto() else { return Ok(None) };
     startup::wait_for_database(&config.member.backend_path());
-    if auto::has_data(&super::data_dir(config)).map_err(|error| error.to_string())? {
+    if auto::has_data(&super::data_dir(config)).map_err(member::Fault::from)? {
         return Ok(None);
     }
     check_settings(config)?;
     let pages = WaitingPages::open(config)?;
-    let Beginning { bootstrap, remotes } =
-        run(config, auto, listeners, dialer, pages).map_err(|error| error.to_string())?;
+    let Beginning { bootstrap, remotes } = run(config, auto, listeners, dialer, pages)?;
     let remotes = remotes.into_iter().map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
     Ok(Some(Start { beginning: bootstrap, remotes: remotes.collect() }))
 }
 
 /// Finds the mistakes that would stop the member's start. A spare must not fail only when it is needed.
-fn check_settings(config: &Config) -> Result<(), String> {
-    startup::prepare_directory(&config.member.data_dir)
-        .map_err(|error| format!("cannot access data directory: {error}"))?;
+fn check_settings(config: &Config) -> Result<(), StartError> {
+    startup::prepare_data_directory(&config.member)?;
     config.compaction.auto()?;
-    tokens(config)?;
+    tokens(config).map_err(StartError::Tokens)?;
     for listener in startup::client_listeners(&config.listen)? {
         Socket::bind(&listener.address, config.listen.reuse_port)
-            .map_err(|error| listener.bind_error(&error))?;
+            .map_err(|error| listener.bind_error(error))?;
     }
     Ok(())
 }
@@ -68,9 +66,9 @@ fn run(
     listeners: &mut Vec<Listener>,
     dialer: &Dialer,
     mut pages: WaitingPages,
-) -> io::Result<Beginning> {
+) -> Result<Beginning, startup::Error> {
     let mut seed = [0; 8];
-    aws_lc_rs::rand::fill(&mut seed).map_err(|_| io::Error::other("the system has no random numbers"))?;
+    aws_lc_rs::rand::fill(&mut seed).map_err(|_| startup::Error::NoRandomNumbers)?;
     let mut newcomer = Newcomer::open(
         super::data_dir(config),
         super::host_settings(config, auto),

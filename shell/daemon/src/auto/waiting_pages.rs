@@ -26,14 +26,14 @@ pub struct WaitingPages {
 }
 
 impl WaitingPages {
-    pub fn open(config: &Config) -> Result<WaitingPages, String> {
+    pub fn open(config: &Config) -> Result<WaitingPages, startup::Error> {
         let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
         let limits = rpc::Limits {
             worker_threads: 0,
             streaming_paths: &[],
             ..settings::limits(config, CONNECTIONS_MAX, &budget)
         };
-        let mut server = rpc::Server::new(Vec::new(), limits).map_err(|error| error.to_string())?;
+        let mut server = rpc::Server::new(Vec::new(), limits)?;
         web::listen_for_metrics(
             &mut server,
             &config.listen,

@@ -2,12 +2,13 @@
 
 use crate::reports::notices;
 use config::Config;
-use member::restart::Opened;
+use member::{Fault, restart::Opened};
 use notation::si_size;
+use startup::Error;
 use std::time::Instant;
 
 /// Defragments the database if its free space reaches the threshold. An error aborts startup.
-pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
+pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
     let Some(threshold) = config.storage.defragment_from_bytes else { return Ok(()) };
     let (size, in_use) = (opened.state.read_tx().size(), opened.state.read_tx().size_in_use());
     if !state::space::defragments_at_start(size, in_use, threshold) {
@@ -21,10 +22,8 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), String> {
     }
     notices::defragment_started(config, opened.state.read_tx());
     let started = Instant::now();
-    let read_tx = opened.committer.defragment().map_err(|error| error.to_string())?;
-    let read_tx = read_tx.ok_or_else(|| {
-        format!("defragment {}: no space left on device", config.member.backend_path().display())
-    })?;
+    let read_tx = opened.committer.defragment().map_err(Fault::from)?;
+    let read_tx = read_tx.ok_or_else(|| Error::NoSpaceToDefragment(config.member.backend_path()))?;
     notices::defragment_finished(&read_tx, started.elapsed());
     opened.state.defragmented(read_tx);
     Ok(())

@@ -13,6 +13,7 @@ use crate::{
         Peers, {self},
     },
     reports::{notices, slow::TurnTimer},
+    start_error::StartError,
     tokens::tokens,
     traces::Tracer,
     web,
@@ -55,8 +56,7 @@ pub(super) fn start(
     mut config: Config,
     connections_max: usize,
     signals: Signals,
-) -> Result<(Server, Shell), String> {
-    let text = |error: std::io::Error| error.to_string();
+) -> Result<(Server, Shell), StartError> {
     let clock = Clock::start();
     discovery::prepare(&mut config)?;
     let members = security::for_peers(&config)?;
@@ -72,14 +72,14 @@ pub(super) fn start(
     let dropped_members = DroppedMembers::find(&opened);
 
     let (sender, results) = mpsc::channel();
-    let waker = rpc.waker().map_err(text)?;
+    let waker = rpc.waker()?;
     let to_main = ResultSender::new(sender, waker);
-    let readers = Readers::start(&to_main).map_err(text)?;
-    let (tokens, secret_settings) = tokens(&config)?;
-    let secrets = Secrets::start(&secret_settings, &to_main).map_err(text)?;
+    let readers = Readers::start(&to_main)?;
+    let (tokens, secret_settings) = tokens(&config).map_err(StartError::Tokens)?;
+    let secrets = Secrets::start(&secret_settings, &to_main)?;
     let gateway = config.http.gateway.then(|| Gateway::start(&mut rpc, gateway_limits, &to_main));
-    let gateway = gateway.transpose().map_err(text)?;
-    let traces = Tracer::start(&config, &budget, &to_main).map_err(text)?;
+    let gateway = gateway.transpose()?;
+    let traces = Tracer::start(&config, &budget, &to_main)?;
     let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
     let backend = Backend {
         committer: opened.committer,
@@ -87,7 +87,7 @@ pub(super) fn start(
         layout: settings::layout(&config),
         options: settings::bolt_options(&config),
     };
-    let stages = Stages::start(disk, log_writer, backend, &to_main).map_err(text)?;
+    let stages = Stages::start(disk, log_writer, backend, &to_main)?;
 
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
     let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
@@ -95,15 +95,13 @@ pub(super) fn start(
     let mut settings =
         settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
     settings.upkeep.repair = repair;
-    let server =
-        Server::new(settings, opened.log, opened.state, clock.now_ms()).map_err(|e| e.to_string())?;
-    let peers =
-        Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc).map_err(text)?;
+    let server = Server::new(settings, opened.log, opened.state, clock.now_ms())?;
+    let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc)?;
     notices::started(&config, id, alone);
     web::listen_for_metrics(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
-    let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone()).map_err(text)?;
+    let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone())?;
     let profiler = Profiler::new(to_main);
     let shell = Shell {
         clients: shell::Clients::new(rpc, gateway, traces),
@@ -121,8 +119,8 @@ pub(super) fn start(
 }
 
 /// Binds the client listeners. Also returns their TLS acceptors.
-fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), String> {
-    let mut server = rpc::Server::new(api::table(), limits).map_err(|error| error.to_string())?;
+fn listen(config: &Config, limits: Limits) -> Result<(rpc::Server, Clients), startup::Error> {
+    let mut server = rpc::Server::new(api::table(), limits)?;
     notices::listening(config);
     let clients = security::for_clients(config)?;
     for listener in startup::client_listeners(&config.listen)? {
@@ -144,21 +142,18 @@ fn open(
     dialer: &Dialer,
     disk: &Arc<dyn Disk>,
     clock: Clock,
-) -> Result<(Opened, Option<Plan>, Vec<Remote>), String> {
+) -> Result<(Opened, Option<Plan>, Vec<Remote>), startup::Error> {
     config::log_summary(config, startup::is_initialized(&config.member))?;
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
     startup::clone_marker::check(config, &**disk)?;
-    force_new_cluster::check_marker(config, &**disk).map_err(|error| error.to_string())?;
+    force_new_cluster::check_marker(config, &**disk)?;
     damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) });
     let (mut opened, repair, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
-        .map_err(|error| {
-            log::error!(error:err = error; "bootstrap failed");
-            error.to_string()
-        })?;
-    force_new_cluster::write_marker(config, &**disk).map_err(|error| error.to_string())?;
-    ::auto::finish_start(&auto::data_dir(config)).map_err(|error| error.to_string())?;
+        .inspect_err(|error| log::error!(error:err = *error; "bootstrap failed"))?;
+    force_new_cluster::write_marker(config, &**disk)?;
+    ::auto::finish_start(&auto::data_dir(config))?;
     defragment::at_start(config, &mut opened)?;
     config.log_quota();
     notices::opened(config, &opened);

@@ -3,6 +3,7 @@
 //! The format is implemented here because JWT libraries lack ES512, which etcd supports; `aws_lc_rs` does the
 //! cryptography. A token is valid only if its header names the configured signing method.
 
+use super::error::Error;
 use api::auth::signed::{Claims, Verify};
 use aws_lc_rs::{
     hmac,
@@ -22,18 +23,9 @@ use serde::{Deserialize, Serialize};
 use state::auth::Caller;
 use std::{
     collections::BTreeMap,
-    fmt, fs,
+    fmt, fs, io,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-
-/// The error for an unusable `--auth-token` option, in etcd's wording.
-const INVALID_OPTIONS: &str = "auth: invalid auth options";
-/// etcd's error when the options give no usable key.
-const MISSING_KEY: &str = "auth: missing key data";
-/// etcd's error when `pub-key` and `priv-key` are not a pair.
-const KEY_MISMATCH: &str = "auth: public and private keys don't match";
-/// etcd's error when a token must be signed but only `pub-key` is given.
-const VERIFY_ONLY: &str = "auth: token signing attempted with verify-only key";
 
 const TTL_DEFAULT: Duration = Duration::from_secs(5 * 60);
 const OPTIONS: [&str; 4] = ["sign-method", "pub-key", "priv-key", "ttl"];
@@ -170,24 +162,21 @@ struct ParsedClaims {
 
 impl Keys {
     /// Loads the keys named by the options of `--auth-token jwt`. Error texts match etcd's where it has one.
-    pub fn read(options: &BTreeMap<&str, &str>) -> Result<Keys, String> {
+    pub fn read(options: &BTreeMap<&str, &str>) -> Result<Keys, Error> {
         let option = |name| options.get(name).copied().filter(|value| !value.is_empty());
-        let invalid = |error: String| {
-            log::error!(error = error; "problem loading JWT options");
-            INVALID_OPTIONS.to_owned()
-        };
         let ttl = option("ttl").map(notation::parse_duration).transpose();
-        let ttl = ttl.map_err(|error| invalid(error.to_string()))?.map_or(TTL_DEFAULT, |ttl| ttl.to_std());
+        let ttl = ttl.map_err(invalid_options)?.map_or(TTL_DEFAULT, |ttl| ttl.to_std());
         let file = |name| {
-            let file = option(name).map(KeyFile::read).transpose().map_err(invalid);
+            let file = option(name).map(KeyFile::read).transpose().map_err(invalid_options);
             file.map(|file| file.filter(|file| !file.bytes.is_empty()))
         };
         let (public, private) = (file("pub-key")?, file("priv-key")?);
         let name = option("sign-method").unwrap_or_default();
         if name == "none" {
-            return Err("unsupported signing method: *jwt.signingMethodNone".into());
+            return Err(Error::MethodNone);
         }
-        let method = Method::of(name).ok_or_else(|| invalid("auth: invalid auth signature method".into()))?;
+        let method =
+            Method::of(name).ok_or_else(|| invalid_options("auth: invalid auth signature method"))?;
         let unknown: Vec<&str> = options.keys().copied().filter(|name| !OPTIONS.contains(name)).collect();
         if !unknown.is_empty() {
             log::warn!(keys:? = unknown; "unknown JWT options");
@@ -196,16 +185,16 @@ impl Keys {
     }
 
     /// Signs a token for a user at an auth revision.
-    pub fn sign(&self, username: &str, revision: u64) -> Result<(String, Claims), String> {
+    pub fn sign(&self, username: &str, revision: u64) -> Result<(String, Claims), Error> {
         let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let claims = SignedClaims { exp: (now + self.ttl).as_secs(), revision, username };
         let header = Header { alg: self.method.clone(), typ: "JWT".into() };
         let text = format!("{}.{}", encode(&header), encode(&claims));
         let signature = match &self.key {
             Key::Shared(key) => hmac::sign(key, text.as_bytes()).as_ref().to_vec(),
-            Key::Pair { private: None, .. } => return Err(VERIFY_ONLY.into()),
+            Key::Pair { private: None, .. } => return Err(Error::VerifyOnly),
             Key::Pair { private: Some(private), .. } => {
-                private.sign(text.as_bytes()).map_err(|_| "failed to sign a JWT token")?
+                private.sign(text.as_bytes()).map_err(|_| Error::Signing)?
             }
         };
         let caller = Caller { name: username.to_owned(), revision };
@@ -214,6 +203,11 @@ impl Keys {
             Claims { caller, valid_s: 0..claims.exp },
         ))
     }
+}
+
+fn invalid_options(detail: impl fmt::Display) -> Error {
+    log::error!(error:% = detail; "problem loading JWT options");
+    Error::InvalidOptions
 }
 
 impl Verify for Keys {
@@ -244,27 +238,27 @@ impl Verify for Keys {
 }
 
 impl Key {
-    fn new(method: Method, public: Option<KeyFile>, private: Option<KeyFile>) -> Result<Key, String> {
+    fn new(method: Method, public: Option<KeyFile>, private: Option<KeyFile>) -> Result<Key, Error> {
         if let Method::Hmac(algorithm) = method {
-            let private = private.ok_or(MISSING_KEY)?;
+            let private = private.ok_or(Error::MissingKey)?;
             return Ok(Key::Shared(hmac::Key::new(algorithm, &private.bytes)));
         }
-        let parse_private = |text: &[u8]| {
-            let key = Private::read(method, &tls::private_key_der(text)?);
-            key.ok_or_else(|| "Key must be a PEM encoded PKCS1 or PKCS8 key that fits sign-method".to_owned())
+        let parse_private = |file: KeyFile| {
+            Private::read(method, &file.parse(tls::private_key_der)?)
+                .ok_or(Error::KeyOfOtherMethod { path: file.path })
         };
-        let private = private.map(|file| file.parse(parse_private)).transpose()?;
+        let private = private.map(parse_private).transpose()?;
         let public = public.map(|file| file.parse(tls::public_key_bytes)).transpose()?;
         let bytes = match (public, &private) {
             (Some(public), _) => public,
             (None, Some(private)) => private.public(),
-            (None, None) => return Err(MISSING_KEY.into()),
+            (None, None) => return Err(Error::MissingKey),
         };
         let public = UnparsedPublicKey::new(method.verification(), bytes);
         if let Some(private) = &private {
             // The keys match if the public key verifies a signature of the private key.
-            let signature = private.sign(b"etcd").map_err(|_| "failed to sign a JWT token")?;
-            public.verify(b"etcd", &signature).map_err(|_| KEY_MISMATCH)?;
+            let signature = private.sign(b"etcd").map_err(|_| Error::Signing)?;
+            public.verify(b"etcd", &signature).map_err(|_| Error::KeyMismatch)?;
         }
         Ok(Key::Pair { private, public })
     }
@@ -276,14 +270,14 @@ struct KeyFile {
 }
 
 impl KeyFile {
-    fn read(path: &str) -> Result<KeyFile, String> {
-        let bytes = fs::read(path).map_err(|error| format!("open {path}: {}", notation::os_error(&error)))?;
+    fn read(path: &str) -> io::Result<KeyFile> {
+        let bytes = fs::read(path).map_err(notation::os_context(format_args!("open {path}")))?;
         Ok(KeyFile { path: path.to_owned(), bytes })
     }
 
     /// Calls `parse` on the file's content, and prefixes any error with the file's path.
-    fn parse<T>(&self, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, String> {
-        parse(&self.bytes).map_err(|cause| format!("{}: invalid key: {cause}", self.path))
+    fn parse<T>(&self, parse: impl FnOnce(&[u8]) -> Result<T, String>) -> Result<T, Error> {
+        parse(&self.bytes).map_err(|reason| Error::NoKeyInFile { path: self.path.clone(), reason })
     }
 }
 

@@ -153,7 +153,8 @@ fn run_job(
         }
         Secret::Sign { user, revision } => {
             let keys = secret_settings.keys.as_ref().ok_or("no keys")?;
-            keys.sign(&user, revision).map(|(token, claims)| SecretResult::Token(token, claims))
+            let (token, claims) = keys.sign(&user, revision).map_err(|error| error.to_string())?;
+            Ok(SecretResult::Token(token, claims))
         }
         Secret::Verify { token } => {
             let claims = secret_settings.keys.as_ref().and_then(|keys| keys.verify(&token));

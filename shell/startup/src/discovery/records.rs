@@ -1,5 +1,6 @@
 //! Discovers the initial cluster from the SRV records `_etcd-server-ssl._tcp` and `_etcd-server._tcp`.
 
+use super::Error;
 use client::srv;
 use config::Config;
 use notation::{Url, split_host_port};
@@ -11,17 +12,40 @@ use std::{
 /// The URL scheme and the name of each SRV service that lists peers.
 pub const SERVICES: [(&str, &str); 2] = [("https", "etcd-server-ssl"), ("http", "etcd-server")];
 
+/// Why an SRV service names no member.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum SrvError {
+    /// With the message of `net/dns`.
+    #[error("{0}")]
+    Query(String),
+    /// etcd has no words for this.
+    #[error("")]
+    NoTarget,
+    #[error("lookup {0}: no such host")]
+    NoHost(String),
+    #[error("bootstrap at {found} from DNS for {service} has scheme mismatch with expected peer {expected}")]
+    Scheme { found: String, service: String, expected: String },
+}
+
+/// One line for each service that has failed.
+pub(super) fn describe(errors: &[(String, SrvError)]) -> String {
+    let lines = errors
+        .iter()
+        .map(|(service, error)| format!("error querying DNS SRV records for _{service} {error}"));
+    lines.collect::<Vec<_>>().join("\n")
+}
+
 /// Returns the initial cluster as `name=URL,…`. The other members are named `0`, `1` and so on. Fails if no record
 /// matches this member.
-pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, String> {
+pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, Error> {
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
     let (name, urls) = (&config.member.name, &config.advertise.peer_urls);
     let (mut found, mut errors) = (Vec::new(), Vec::new());
     for (scheme, service) in SERVICES {
         let service = format!("{service}{suffix}");
         let result = srv::look_up(&service, domain)
-            .and_then(|targets| entries(&targets, scheme, &service, name, urls, resolve))
-            .map_err(|error| format!("error querying DNS SRV records for _{service} {error}"));
+            .map_err(SrvError::Query)
+            .and_then(|targets| entries(&targets, scheme, &service, name, urls, resolve));
         log::info!(
             "service-scheme" = scheme, "service-name" = service, "server-name" = name, "discovery-srv" = domain,
             "found-cluster":serde = result.as_deref().unwrap_or_default();
@@ -29,27 +53,27 @@ pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Re
         );
         match result {
             Ok(entries) => found.extend(entries),
-            Err(error) => errors.push(error),
+            Err(error) => errors.push((service, error)),
         }
     }
     if !errors.is_empty() {
-        log::warn!(error = errors.join("\n"); "failed to resolve during SRV discovery");
+        log::warn!(error = describe(&errors); "failed to resolve during SRV discovery");
     }
     if found.is_empty() {
-        return Err(errors.join("\n"));
+        return Err(Error::NoRecords(errors));
     }
     if !found.iter().any(|entry| entry.split_once('=').is_some_and(|(found, _)| found == name)) {
-        return Err(format!("cannot find local etcd member {name:?} in SRV records"));
+        return Err(Error::NotInRecords(name.clone()));
     }
     Ok(found.join(","))
 }
 
 /// Resolves `host:port`. An IPv4 address is preferred, as in Go's `ResolveTCPAddr`.
-fn resolve(address: &str) -> Result<SocketAddr, String> {
+fn resolve(address: &str) -> Result<SocketAddr, SrvError> {
     let found = split_host_port(address)
         .and_then(|(host, port)| (host, port.parse::<u16>().ok()?).to_socket_addrs().ok());
     let chosen = found.and_then(|found| found.min_by_key(SocketAddr::is_ipv6));
-    chosen.ok_or_else(|| format!("lookup {address}: no such host"))
+    chosen.ok_or_else(|| SrvError::NoHost(address.to_owned()))
 }
 
 /// Converts the targets of one SRV service to `name=URL` entries. A target that resolves to the address of one of this
@@ -60,13 +84,13 @@ fn entries(
     service: &str,
     name: &str,
     own: &[Url],
-    resolve: impl Fn(&str) -> Result<SocketAddr, String>,
-) -> Result<Vec<String>, String> {
+    resolve: impl Fn(&str) -> Result<SocketAddr, SrvError>,
+) -> Result<Vec<String>, SrvError> {
     let mut addresses = BTreeMap::new();
     for url in own {
         addresses.insert(resolve(url.authority())?, url);
     }
-    let (mut entries, mut last, mut number) = (Vec::new(), String::new(), 0);
+    let (mut entries, mut last, mut number) = (Vec::new(), SrvError::NoTarget, 0);
     for target in targets {
         let host = format!("{}:{}", target.host.trim_end_matches('.'), target.port);
         let address = match resolve(&host) {
@@ -78,9 +102,8 @@ fn entries(
         };
         let own = addresses.get(&address);
         if let Some(url) = own.filter(|url| !url.as_str().starts_with(&format!("{scheme}:"))) {
-            last = format!(
-                "bootstrap at {scheme}://{host} from DNS for {service} has scheme mismatch with expected peer {url}"
-            );
+            let found = format!("{scheme}://{host}");
+            last = SrvError::Scheme { found, service: service.to_owned(), expected: url.to_string() };
             continue;
         }
         if own.is_some() {
@@ -108,7 +131,7 @@ mod tests {
                 "a.x" => 1,
                 "b.x" | "10.0.0.2" => 2,
                 "c.x" => 3,
-                _ => return Err(format!("lookup {name}: no such host")),
+                _ => return Err(SrvError::NoHost(name.into())),
             };
             Ok(SocketAddr::from(([10, 0, 0, last], port.parse().expect("a number"))))
         };
@@ -121,6 +144,6 @@ mod tests {
         );
         // This member's record is skipped, because its peer URL is not `https`. The other two records still count.
         assert_eq!(entries("https", "http://10.0.0.2:1").expect("found").len(), 2);
-        assert_eq!(entries("http", "http://nobody:1"), Err("lookup nobody: no such host".into()));
+        assert_eq!(entries("http", "http://nobody:1"), Err(SrvError::NoHost("nobody".into())));
     }
 }

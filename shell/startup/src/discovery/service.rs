@@ -17,37 +17,58 @@ const PREFIX: &str = "/_etcd/registry";
 /// Limit on the exponent of the retry backoff: the pause doubles after each failure, up to 2^8 = 256 seconds.
 const PAUSE_EXPONENT_MAX: u32 = 8;
 
-/// Registers this member (`name=URL,…`), waits for the others, and returns all of them in the same format. Error texts
-/// match etcd's.
-pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<String, String> {
+/// Why the discovery service gives no cluster. The texts are etcd's.
+#[derive(Debug, thiserror::Error)]
+pub enum RegistryError {
+    #[error("Username/Password and Token configurations are mutually exclusive")]
+    TwoLogins,
+    /// With the message of `net/tls`.
+    #[error("{0}")]
+    Tls(String),
+    #[error("start the discovery client: {}", notation::os_error(.0))]
+    Runtime(std::io::Error),
+    #[error(transparent)]
+    Connect(Box<Error>),
+    #[error("discovery: size key not found")]
+    NoSize,
+    #[error("discovery: size key is bad")]
+    BadSize,
+    #[error("discovery: cluster is full")]
+    Full,
+    #[error("discovery: invalid peer URL")]
+    PeerUrl,
+}
+
+/// Registers this member (`name=URL,…`), waits for the others, and returns all of them.
+pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<InitialMembers, RegistryError> {
     let config = config(service)?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime =
-        runtime.map_err(|error| format!("start the discovery client: {}", notation::os_error(&error)))?;
-    let client = runtime.block_on(Client::connect(config)).map_err(|error| error.to_string())?;
+    let runtime = runtime.map_err(RegistryError::Runtime)?;
+    let client =
+        runtime.block_on(Client::connect(config)).map_err(|error| RegistryError::Connect(error.into()))?;
     let own = format!("{PREFIX}/{}/members/{id:x}", service.token);
     let joined = runtime.block_on(Registry { client, service, own }.join(member_entry));
     let endpoints = service.endpoints.join(",");
     match &joined {
-        Ok(cluster) => log::info!(
+        Ok((cluster, _)) => log::info!(
             "discovery-token" = service.token, "discovery-endpoints" = endpoints, cluster = cluster;
             "discovery joined cluster successfully"
         ),
         Err(error) => log::error!(
-            "discovery-token" = service.token, "discovery-endpoints" = endpoints, error = error;
+            "discovery-token" = service.token, "discovery-endpoints" = endpoints, error:%;
             "discovery failed to join cluster"
         ),
     }
-    joined
+    joined.map(|(_, members)| members)
 }
 
-fn config(service: &Service) -> Result<client::Config, String> {
+fn config(service: &Service) -> Result<client::Config, RegistryError> {
     let named = !(service.user.is_empty() && service.password.is_empty());
     let login = match service.auth_token.as_str() {
         "" if service.user.is_empty() => Login::Anonymous,
         "" => Login::Password { user: service.user.clone(), password: service.password.clone() },
         _ if named => {
-            return Err("Username/Password and Token configurations are mutually exclusive".to_owned());
+            return Err(RegistryError::TwoLogins);
         }
         token => Login::Token(token.to_owned()),
     };
@@ -59,7 +80,7 @@ fn config(service: &Service) -> Result<client::Config, String> {
         max_send_bytes: service.request_bytes_max,
         max_recv_bytes: service.response_bytes_max,
         login,
-        tls: service.tls.clone().map(Tls::new).transpose()?,
+        tls: service.tls.clone().map(Tls::new).transpose().map_err(RegistryError::Tls)?,
         ..client::Config::default()
     })
 }
@@ -75,7 +96,8 @@ struct Registry<'a> {
 type Registrations = BTreeMap<i64, (String, String)>;
 
 impl Registry<'_> {
-    async fn join(&self, member_entry: &str) -> Result<String, String> {
+    /// Returns the members as they have registered, and parsed.
+    async fn join(&self, member_entry: &str) -> Result<(String, InitialMembers), RegistryError> {
         self.read_registry().await?;
         self.retry("register member itself", || self.register(member_entry)).await;
         let (size, mut initial_members, revision) = self.read_registry().await?;
@@ -84,8 +106,8 @@ impl Registry<'_> {
         }
         let all: Vec<&str> = initial_members.values().take(size).map(|(_, value)| value.as_str()).collect();
         let all = all.join(",");
-        InitialMembers::parse(&all).map_err(|_| "discovery: invalid peer URL".to_owned())?;
-        Ok(all)
+        let members = InitialMembers::parse(&all).map_err(|_| RegistryError::PeerUrl)?;
+        Ok((all, members))
     }
 
     fn key(&self, last: &str) -> String {
@@ -93,13 +115,13 @@ impl Registry<'_> {
     }
 
     /// Returns the expected cluster size, the registrations and the revision at which they were read.
-    async fn read_registry(&self) -> Result<(usize, Registrations, i64), String> {
+    async fn read_registry(&self) -> Result<(usize, Registrations, i64), RegistryError> {
         let key = self.key("_config/size");
         let found = self.retry("cluster status check", || self.range(&key, Vec::new())).await;
-        let size = found.kvs.first().ok_or("discovery: size key not found")?;
+        let size = found.kvs.first().ok_or(RegistryError::NoSize)?;
         let size = std::str::from_utf8(&size.value).ok().and_then(|text| text.parse::<i64>().ok());
         let size = size.and_then(|size| usize::try_from(size).ok()).filter(|size| *size > 0);
-        let size = size.ok_or("discovery: size key is bad")?;
+        let size = size.ok_or(RegistryError::BadSize)?;
 
         let prefix = self.key("members");
         let end = prefix_range_end(prefix.as_bytes());
@@ -111,7 +133,7 @@ impl Registry<'_> {
         if !initial_members.values().take(size).any(|(key, _)| *key == self.own)
             && initial_members.len() >= size
         {
-            return Err("discovery: cluster is full".into());
+            return Err(RegistryError::Full);
         }
         Ok((size, initial_members, found.header.map_or(0, |header| header.revision)))
     }

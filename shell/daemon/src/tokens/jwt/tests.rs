@@ -15,7 +15,7 @@ fn file(name: &str, text: &[u8]) -> PathBuf {
     path
 }
 
-fn keys(method: &str, options: &[(&str, &Path)]) -> Result<Keys, String> {
+fn keys(method: &str, options: &[(&str, &Path)]) -> Result<Keys, Error> {
     let mut all = BTreeMap::from([("sign-method", method)]);
     all.extend(options.iter().map(|(name, path)| (*name, path.to_str().unwrap())));
     Keys::read(&all)
@@ -36,7 +36,7 @@ fn tokens_of_go_are_read() {
         assert!(keys.is_slow());
         let changed = token.replacen("eyJleHAi", "eyJleHAj", 1);
         assert_eq!(keys.verify(&changed), None, "{method}: something else was signed");
-        assert_eq!(keys.sign("alice", 7).unwrap_err(), VERIFY_ONLY);
+        assert_eq!(keys.sign("alice", 7).unwrap_err(), Error::VerifyOnly);
     }
     let secret = file("shared", b"secret");
     let token = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJleHAiOjQxMDI0NDQ4MDAsInJldmlzaW9uIjo3LCJ1c2VybmFtZSI6Im\
@@ -86,7 +86,7 @@ fn our_tokens_are_read_by_their_keys_alone() {
         if method != "HS384" {
             assert_eq!(keys(method, &[("priv-key", &other)]).unwrap().verify(&token), None, "{method}");
             let mixed = keys(method, &[("priv-key", &one), ("pub-key", &golden)]);
-            assert_eq!(mixed.unwrap_err(), KEY_MISMATCH, "{method}");
+            assert_eq!(mixed.unwrap_err(), Error::KeyMismatch, "{method}");
         }
         fs::remove_file(one).unwrap();
         fs::remove_file(other).unwrap();
@@ -96,12 +96,12 @@ fn our_tokens_are_read_by_their_keys_alone() {
 #[test]
 fn options_that_give_no_keys() {
     let read = |options: &[(&str, &str)]| Keys::read(&options.iter().copied().collect()).unwrap_err();
-    assert_eq!(read(&[]), INVALID_OPTIONS);
-    assert_eq!(read(&[("sign-method", "RS1")]), INVALID_OPTIONS);
-    assert_eq!(read(&[("sign-method", "RS256"), ("ttl", "x")]), INVALID_OPTIONS);
-    assert_eq!(read(&[("sign-method", "RS256"), ("pub-key", "/nowhere/at/all")]), INVALID_OPTIONS);
+    assert_eq!(read(&[]), Error::InvalidOptions);
+    assert_eq!(read(&[("sign-method", "RS1")]), Error::InvalidOptions);
+    assert_eq!(read(&[("sign-method", "RS256"), ("ttl", "x")]), Error::InvalidOptions);
+    assert_eq!(read(&[("sign-method", "RS256"), ("pub-key", "/nowhere/at/all")]), Error::InvalidOptions);
     for method in ["RS256", "ES256", "EdDSA", "HS256"] {
-        assert_eq!(read(&[("sign-method", method)]), MISSING_KEY, "{method}");
+        assert_eq!(read(&[("sign-method", method)]), Error::MissingKey, "{method}");
     }
 }
 
@@ -114,7 +114,7 @@ fn errors_name_the_file_and_the_cause() {
         ("priv-key", "ENCRYPTED PRIVATE KEY", "the key is encrypted"),
     ] {
         let path = file(option, pem::encode(&pem::Pem::new(label, &short[..])).as_bytes());
-        let error = keys("RS256", &[(option, &path)]).unwrap_err();
+        let error = keys("RS256", &[(option, &path)]).unwrap_err().to_string();
         assert!(error.starts_with(&format!("{}: invalid key: {cause}", path.display())), "{error}");
         fs::remove_file(path).unwrap();
     }

@@ -1,0 +1,92 @@
+//! The errors that end a start. Where etcd has a text for one, this is that text.
+//!
+//! `net/tls` describes its failures as text, in Go's words, and names the file in it.
+
+use crate::{data_dir::DirError, discovery};
+use member::{Cause, Fault, Part};
+use notation::os_error;
+use rpc::Address;
+use std::{io, path::PathBuf};
+use upkeep::repair::StartError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Setting(#[from] config::Unusable),
+    #[error(transparent)]
+    Discovery(#[from] discovery::Error),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    #[error("the system has no random numbers")]
+    NoRandomNumbers,
+
+    #[error("listen {} {address}: bind: {}", .address.network(), os_error(.error))]
+    Bind { address: Address, error: io::Error },
+    #[error("listen tcp: address {0}: no such host")]
+    ListenHost(String),
+    #[error("listen tcp: address {0}: invalid port")]
+    ListenPort(String),
+    #[error("cannot bind both --listen-client-urls and --listen-client-http-urls on the same url {0}")]
+    SharedClientUrl(String),
+
+    #[error("cannot listen on TLS for {address}: KeyFile and CertFile are not presented")]
+    NoPeerCertificate { address: String },
+    #[error("TLS key/cert (--cert-file, --key-file) must be provided for client url {url} with HTTPS scheme")]
+    NoClientCertificate { url: String },
+    #[error("client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url")]
+    NoMetricsCertificate,
+    #[error("failed to get {side} self-signed certs: {error}")]
+    SelfSigned { side: &'static str, error: String },
+    #[error("{0}")]
+    Tls(String),
+
+    #[error(transparent)]
+    Directory(#[from] DirError),
+    #[error(
+        "this data directory is a copy of another running member's; to make this host a member of its own, move {} (and \
+         any --wal-dir) aside and run `etcdctl member add`; to use the copy instead of the original, stop the original \
+         for good and delete {}",
+        .data_dir.display(),
+        .marker.display()
+    )]
+    Cloned { data_dir: PathBuf, marker: PathBuf },
+    /// The data cannot be opened, or a member without data cannot be bootstrapped.
+    #[error(transparent)]
+    Open(#[from] StartError),
+    /// The data has failed after it was opened.
+    #[error(transparent)]
+    Fault(#[from] Fault),
+    #[error("defragment {}: no space left on device", .0.display())]
+    NoSpaceToDefragment(PathBuf),
+    #[error("{0:?}")]
+    HashRefused(state::Reject),
+    #[error("{member_id:x} found data inconsistency with peers")]
+    HashDiffers { member_id: u64 },
+}
+
+impl Error {
+    pub fn cause(&self) -> Cause {
+        match self {
+            Error::Fault(fault) | Error::Open(StartError::Fault(fault)) => fault.cause(),
+            Error::Open(StartError::Unrepaired { damage, .. }) => Cause::Damage(damage.part),
+            Error::HashDiffers { .. } => Cause::Damage(Part::Database),
+            Error::HashRefused(_) => Cause::Bug,
+            _ => Cause::Environment,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use member::restart;
+
+    #[test]
+    fn only_wrong_data_is_damage() {
+        let open = |error: restart::Error| Error::Open(StartError::Fault(error.into())).cause();
+        assert_eq!(open(restart::Error::NoSnapshotDatabase), Cause::Damage(Part::Database));
+        assert_eq!(open(restart::Error::Bootstrap("no cluster".into())), Cause::Environment);
+        assert_eq!(Error::HashDiffers { member_id: 1 }.cause(), Cause::Damage(Part::Database));
+        assert_eq!(Error::from(io::Error::from(io::ErrorKind::StorageFull)).cause(), Cause::Environment);
+    }
+}
