@@ -25,6 +25,8 @@ PREPARE = """set -euo pipefail
 ip link set lo up
 must_fail() { if "$@"; then echo "this command should have failed"; exit 1; fi; }
 """
+# A call at the start of a line, of a pipe's stage or of a substitution: the program, its leading options, and the rest.
+CALL = r"(?:^|[|(]|^ *\$ |\btimeout \d+) *(etcd|etcdctl|etcdutl)((?: --\S+ [^-\s]\S*)*)( [^|)]*|$)"
 LABELS = ("grpc_method", "grpc_code")
 # Some metrics appear only with a peer, a certificate or an alarm. The quota of one byte raises the alarm.
 SCRAPE = """
@@ -98,7 +100,7 @@ def check_metrics(programs, directory):
 
 
 def prose(path):
-    return re.sub(r"^```.*?^```", "", path.read_text(), flags=re.M | re.S)
+    return re.sub(r"^ *```.*?^ *```", "", path.read_text(), flags=re.M | re.S)
 
 
 def check_links(path):
@@ -124,8 +126,16 @@ def help_texts(programs, *command):
     return texts
 
 
-def check_inline_commands(path, helps):
-    for span in re.findall(r"`([^`]+)`", prose(path)):
+def console_commands(path):
+    """Yields the calls of the three programs in `console` blocks, with the options moved behind the subcommand."""
+    for block in re.findall(r"^ *```console\n(.*?)^ *```", path.read_text(), re.M | re.S):
+        for line in re.sub(r"\\\n\s*|#.*", "", block).splitlines():
+            for program, options, rest in re.findall(CALL, line):
+                yield f"{program}{rest}{options}"
+
+
+def check_commands(path, helps):
+    for span in [*re.findall(r"`([^`]+)`", prose(path)), *console_commands(path)]:
         words = span.split()
         if words[0] in helps:
             command = words.pop(0)
@@ -143,7 +153,7 @@ def check_inline_commands(path, helps):
 
 def check_messages():
     """Checks that for each message of errors.md, one source file has all its fixed parts."""
-    paths = (path for top in ("bin", "core", "net") for path in (ROOT / top).glob("*/src/**/*.rs"))
+    paths = (path for top in ("bin", "cli", "core", "lib", "net", "shell") for path in (ROOT / top).glob("*/src/**/*.rs"))
     sources = [re.sub(r"\\\n\s*", "", path.read_text()) for path in paths]
     for cell in re.findall(r"^\| (`.*?) \|", prose(ROOT / "docs/errors.md"), re.M):
         for message in re.findall(r"`([^`]+)`", cell):
@@ -156,7 +166,8 @@ def check_prose(pages, programs):
     for command in ("etcd", "etcd gateway", "etcd grpc-proxy", "etcdctl", "etcdutl"):
         helps |= help_texts(programs, *command.split())
     # etcdctl lists its global flags only under `options`.
-    helps["etcdctl"] += subprocess.check_output([programs / "etcdctl", "options"], stderr=subprocess.STDOUT, text=True)
+    options = subprocess.check_output([programs / "etcdctl", "options"], stderr=subprocess.STDOUT, text=True)
+    helps |= {name: text + options for name, text in helps.items() if name.startswith("etcdctl")}
     # A member accepts the flags of earlier releases, but its help omits them.
     earlier = re.findall(r"^etcd\t(\S+)", (ROOT / "contract/flags-earlier.tsv").read_text(), re.M)
     helps["etcd"] += "".join(f" --{name}" for name in earlier)
@@ -165,7 +176,7 @@ def check_prose(pages, programs):
     # These two pages quote the flags of other programs.
     for path in [*pages, ROOT / "SECURITY.md"]:
         if path.name not in ("conformance.md", "performance.md"):
-            yield from check_inline_commands(path, helps)
+            yield from check_commands(path, helps)
     yield from check_messages()
 
 
