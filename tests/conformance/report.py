@@ -118,7 +118,7 @@ def verdict(attempts):
 def listed(suite, file):
     """Returns the suite's tests and reasons in exceptions.txt or skips.txt."""
     rows = (line.split(" ", 2) for line in lines(HERE / "suites" / file))
-    return {test: reason for name, test, reason in rows if name == suite.removesuffix("-proxy")}
+    return {test: reason for name, test, reason in rows if name in (suite, suite.removesuffix("-proxy"))}
 
 
 def remark(suite, attempts):

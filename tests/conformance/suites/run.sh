@@ -159,7 +159,7 @@ fi
 excepted=0 running=0
 : >"$out/results"
 for name in "$@"; do
-    if grep -q "^${suite%-proxy} $name " "$here/exceptions.txt"; then
+    if grep -qE "^($suite|${suite%-proxy}) $name " "$here/exceptions.txt"; then
         excepted=$((excepted + 1))
         continue
     fi
