@@ -49,7 +49,7 @@ mask() {
         -e '/^log info bbolt/d; /^log [a-z]+ (Trimming|kvstore|restored last)/d' \
         -e '/^log info finished defrag/s/("current-db-size[a-z-]*"): ("[^"]*"|[0-9-]+)/\1: <size>/g' \
         -e 's/"took": "[^"]+"/"took": <time>/' -e 's/^([a-z-]+)\t.*/\1\t~/' \
-        -e '/^\t.*\.(go|rs):[0-9]+$/d; /^(go\.etcd\.io|github\.com|main\.|runtime\.|etcdutl\b)[^ ]*$/d' |
+        -e '/^\t.*\.(go|rs):[0-9]+$/d; /^(go\.etcd\.io|github\.com|main\.|runtime\.|utl::)[^ ]*$/d' |
         awk -f "$here/../usage.awk" | sed -E '/^  tools +~$/d'
 }
 
