@@ -1,5 +1,5 @@
-//! A multi-call binary that runs `etcd`, `etcdctl` or `etcdutl`, depending on the name it is invoked by. Packages ship
-//! it so that the code shared by the three programs is stored once.
+//! The `quorate` program; `tools/toolbox` has its code. Under the name `etcd`, `etcdctl` or `etcdutl` it is that
+//! program, so that packages store the shared code once.
 
 use std::{ffi::OsString, path::Path, process::ExitCode};
 
@@ -11,7 +11,9 @@ fn main() -> ExitCode {
     match Path::new(&called).file_name().and_then(|name| name.to_str()) {
         Some("etcdctl") => ctl::main(),
         Some("etcdutl") => utl::main(),
-        _ => return daemon::main(),
+        // A name such as `etcd-3.7` is etcd too.
+        Some(name) if name.starts_with("etcd") => return daemon::main(),
+        _ => return toolbox::main(),
     }
     ExitCode::SUCCESS
 }

@@ -39,30 +39,45 @@ use proto::etcdserverpb as pb;
 use crate::cli::Invocation;
 use crate::cli::action::Action;
 use crate::cli::table::{GLOBAL, PROGRAM};
-use crate::hints;
 use crate::session::Session;
+use crate::{hints, program};
 use cobra::exit::{self, Failure, Outcome, write_line};
 use cobra::parse::Arg;
 use cobra::{completion, help};
 
 /// Runs a resolved command on a runtime of its own. `argv` is the whole command line.
+///
+/// # Errors
+/// The command fails.
 pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
-    let runtime = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .map_err(notation::os_context("start the event loop"))
-        .map_err(exit::with(exit::ERROR))?;
+    program::remember(run.path.commands[0].name());
     // After these commands fail, the endpoints are probed for hints regardless of the error message. The commands print
     // a separate error for each endpoint, so their final message may not name the cause.
     let per_endpoint = matches!(
         run.path.command().action,
         Some(Action::EndpointHealth | Action::EndpointStatus | Action::EndpointHashKv | Action::Defrag)
     );
-    let outcome = runtime.block_on(async {
+    block_on(async {
         match dispatch(run, argv).await {
-            Err(failure) if per_endpoint && failure.code == exit::ERROR || hints::may_explain(&failure) => {
-                Err(hints::report(failure).await)
-            }
+            Err(failure) if per_endpoint && failure.code == exit::ERROR => Err(hints::report(failure).await),
+            outcome => outcome,
+        }
+    })
+}
+
+/// Runs `command` on a runtime of its own. After a timeout, it prints a hint for each endpoint of the [`Session`].
+///
+/// # Errors
+/// The runtime cannot start, or the command fails.
+pub fn block_on(command: impl Future<Output = Outcome>) -> Outcome {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(notation::os_context("start the event loop"))
+        .map_err(exit::with(exit::ERROR))?;
+    let outcome = runtime.block_on(async {
+        match command.await {
+            Err(failure) if hints::may_explain(&failure) => Err(hints::report(failure).await),
             outcome => outcome,
         }
     });
@@ -127,7 +142,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::MakeMirror => make_mirror::run(run).await,
         Action::Version => version(),
         Action::Completion => completion::script(&PROGRAM, &run.args[0]),
-        Action::Options => options(),
+        Action::Options => options("any command"),
         Action::Help => help::topic(&PROGRAM, &run.args),
         Action::CheckPerf => check::perf(run).await,
         Action::CheckDatascale => check::datascale(run).await,
@@ -141,9 +156,13 @@ fn version() -> Outcome {
     write_line(&format!("etcdctl version: {VERSION}\nAPI version: {}", client::API_VERSION))
 }
 
-fn options() -> Outcome {
+/// Prints the global flags. `commands` names the commands that take them.
+///
+/// # Errors
+/// See [`exit::write_out`].
+pub fn options(commands: &str) -> Outcome {
     let usages = help::flag_usages(&GLOBAL, "etcdctl");
-    write_line(&format!("The following options can be passed to any command:\n\n{usages}"))
+    write_line(&format!("The following options can be passed to {commands}:\n\n{usages}"))
 }
 
 /// Converts an argument to a string, replacing invalid UTF-8, which protobuf strings cannot hold.

@@ -5,6 +5,9 @@
 //! one of five formats. Names, output, errors and exit codes are Go etcdctl's.
 //!
 //! To add a flag or command, add a row to [`cli::table`] and implement its action in [`command`].
+//!
+//! The tools of `quorate` connect as etcdctl does: they inherit the flags [`GLOBAL`], open a [`Session`], and run
+//! under [`block_on`].
 
 mod cli;
 mod command;
@@ -12,9 +15,14 @@ mod discovery;
 mod hints;
 mod logging;
 mod print;
+mod program;
 mod prompt;
 mod scan;
 mod session;
+
+pub use cli::table::{GLOBAL, membership::quorate};
+pub use command::{block_on, options, run};
+pub use session::Session;
 
 /// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {

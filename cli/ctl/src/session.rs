@@ -10,13 +10,13 @@ use std::time::Duration;
 use client::{CallOptions, Client, Config, Login, Tls};
 use tls::{KeyPairFiles, Settings};
 
-use crate::cli::Invocation;
 use crate::discovery;
 use crate::print::{Printer, Style};
 use crate::{hints, logging, prompt};
 use cobra::exit::{self, Failure};
 use cobra::flag::Flags;
 use cobra::format::Format;
+use cobra::resolve::Invocation;
 use zap::Level;
 
 /// The environment variable that supplies the key for `watch`. No other command accepts it.
@@ -39,7 +39,7 @@ impl Session {
     ///
     /// # Errors
     /// A flag conflicts with its variable, or a value is invalid.
-    pub fn open(run: &mut Invocation) -> Result<Session, Failure> {
+    pub fn open<A>(run: &mut Invocation<A>) -> Result<Session, Failure> {
         read_environment(run)?;
         let flags = &run.flags;
         logging::install(if flags.bool("debug") { Level::Debug } else { environment_level() });
@@ -101,7 +101,7 @@ fn variable(flag: &str) -> String {
 }
 
 /// Sets inherited flags from the environment, ignoring values that do not parse.
-fn read_environment(run: &mut Invocation) -> Result<(), Failure> {
+fn read_environment<A>(run: &mut Invocation<A>) -> Result<(), Failure> {
     let mut used = Vec::new();
     let mut shadowed = Vec::new();
     if run.path.command().name() == "watch" {
@@ -149,7 +149,7 @@ fn read_environment(run: &mut Invocation) -> Result<(), Failure> {
 }
 
 /// For `--debug`, prints each inherited flag as the environment variable that would set it.
-fn print_flags(run: &Invocation) {
+fn print_flags<A>(run: &Invocation<A>) {
     let mut names: Vec<&str> = run.path.inherited_flags().map(|flag| flag.name).collect();
     names.sort_unstable();
     names.iter().for_each(|name| complain!("{}={}", variable(name), run.flags.text(name)));

@@ -27,13 +27,19 @@ use cobra::{completion, help};
 use state::version::SERVER;
 use table::{Action, Invocation, PROGRAM};
 
+pub use table::quorate;
+
 /// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {
-    console::install();
     cobra::main(&PROGRAM, run);
 }
 
-fn run(run: Invocation, _argv: &[Arg]) -> Outcome {
+/// Runs a resolved command. A process may call it only once.
+///
+/// # Errors
+/// The command fails.
+pub fn run(run: Invocation, _argv: &[Arg]) -> Outcome {
+    console::install();
     let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
     match action {
         Action::Defrag => defrag::run(&run),

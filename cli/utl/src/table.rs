@@ -34,15 +34,14 @@ pub enum Action {
 pub static PROGRAM: Program<Action> =
     Program { root: &ROOT, groups: &[], flags_hint: None, repeats_usage_errors: true };
 
-static GLOBAL: [Flag; 2] = [
-    Flag::new(
-        "timeout",
-        Kind::Duration,
-        "10s",
-        "time to wait for the database's file lock (0 means no limit)",
-    ),
-    WRITE_OUT,
-];
+const TIMEOUT: Flag = Flag::new(
+    "timeout",
+    Kind::Duration,
+    "10s",
+    "time to wait for the database's file lock (0 means no limit)",
+);
+
+static GLOBAL: [Flag; 2] = [TIMEOUT, WRITE_OUT];
 
 const fn leaf(usage: &'static str, short: &'static str, flags: &'static [Flag], action: Action) -> Command {
     Command { usage, short, flags, action: Some(action), ..Command::NONE }
@@ -203,6 +202,15 @@ const TOOLS: Command = Command {
     children: &[DUMP_DB, DUMP_LOGS, VERIFY],
     ..Command::NONE
 };
+
+/// The commands of `tools` as `quorate` offers them, each with the global flags that it reads.
+pub mod quorate {
+    use super::{Command, TIMEOUT};
+
+    pub static DUMP_DB: Command = Command { persistent: &[TIMEOUT], ..super::DUMP_DB };
+    pub static DUMP_LOGS: Command = super::DUMP_LOGS;
+    pub static VERIFY: Command = Command { persistent: &[TIMEOUT], ..super::VERIFY };
+}
 
 static ROOT: Command = Command {
     usage: "etcdutl",

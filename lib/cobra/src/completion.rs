@@ -47,7 +47,8 @@ pub fn script<A>(program: &Program<A>, shell: &Arg) -> Outcome {
 
 /// Returns `None` unless `args` are a completion request. For a request, returns whether the shell wants a description
 /// with each candidate.
-pub(crate) fn requested(args: &[Arg]) -> Option<bool> {
+#[must_use]
+pub fn requested(args: &[Arg]) -> Option<bool> {
     match args.first().map(Vec::as_slice) {
         Some(COMPLETE) => Some(true),
         Some(COMPLETE_NO_DESCRIPTIONS) => Some(false),

@@ -2,7 +2,7 @@
 
 use notation::quote;
 
-use crate::exit::{Outcome, write_out};
+use crate::exit::{self, Failure, Outcome, write_out};
 use crate::flag::{Flag, Kind};
 use crate::parse::Arg;
 use crate::resolve::{HELP, Path, find};
@@ -30,10 +30,11 @@ pub fn usage<A>(program: &Program<A>, path: &Path<A>) -> String {
 /// the `--help` flag.
 ///
 /// # Errors
-/// See [`write_out`].
+/// The topic is unknown to a [strict](Command::strict) root, or see [`write_out`].
 pub fn topic<A>(program: &Program<A>, words: &[Arg]) -> Outcome {
     let root = match find(program.root, words) {
         Ok((path, _)) => return write_out(help(program, &path).as_bytes()),
+        Err((_, error)) if program.root.strict => return Err(Failure::new(exit::ERROR, error.trim_end())),
         Err((root, _)) => root,
     };
     let words: Vec<String> =
@@ -53,7 +54,8 @@ fn usage_with<A>(program: &Program<A>, path: &Path<A>, flags: impl Iterator<Item
         out.push_str(&format!("\n  {} [command]", path.text()));
     }
     if !command.example.is_empty() {
-        out.push_str(&format!("\n\nExamples:\n{}", command.example));
+        let example = command.example.replace("PROGRAM", program.root.name());
+        out.push_str(&format!("\n\nExamples:\n{example}"));
     }
     push_children(&mut out, program, path);
     // `shown` is the index of the first command in the path whose flags are listed. A program with a `flags_hint` omits

@@ -28,8 +28,18 @@ use spec::Program;
 /// Parses the process's command line and calls `act` with the selected command and the raw arguments. Exits the process
 /// on failure.
 pub fn main<A: Copy>(program: &Program<A>, act: impl FnOnce(Invocation<A>, &[Arg]) -> Outcome) {
-    let argv: Vec<Arg> = std::env::args_os().map(OsStringExt::into_vec).collect();
-    if let Err(Failure { code, message }) = run(program, &argv, act) {
+    finish(run(program, &command_line(), act));
+}
+
+/// Returns the process's arguments, starting with the program's name.
+#[must_use]
+pub fn command_line() -> Vec<Arg> {
+    std::env::args_os().map(OsStringExt::into_vec).collect()
+}
+
+/// On failure, prints the message and exits the process.
+pub fn finish(outcome: Outcome) {
+    if let Err(Failure { code, message }) = outcome {
         if let Some(message) = message {
             complain!("Error: {message}");
         }
@@ -37,7 +47,11 @@ pub fn main<A: Copy>(program: &Program<A>, act: impl FnOnce(Invocation<A>, &[Arg
     }
 }
 
-fn run<A: Copy>(
+/// Like [`main`], for the command line `argv`, which starts with the program's name.
+///
+/// # Errors
+/// The command line is invalid, or `act` fails.
+pub fn run<A: Copy>(
     program: &Program<A>,
     argv: &[Arg],
     act: impl FnOnce(Invocation<A>, &[Arg]) -> Outcome,

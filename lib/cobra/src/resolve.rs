@@ -96,7 +96,8 @@ pub fn resolve<A>(root: &'static Command<A>, args: &[Arg]) -> Resolved<A> {
 /// Returns the selected command, and the arguments without the command names.
 ///
 /// # Errors
-/// The first word is not a subcommand of the root. The message matches cobra's.
+/// The first word is not a subcommand of the root, or under a [strict](Command::strict) root, a later word is not one of
+/// its parent. The message matches cobra's.
 #[allow(clippy::type_complexity)]
 pub fn find<A>(root: &'static Command<A>, args: &[Arg]) -> Result<(Path<A>, Vec<Arg>), (Path<A>, String)> {
     let mut path = Path { commands: vec![root] };
@@ -104,8 +105,8 @@ pub fn find<A>(root: &'static Command<A>, args: &[Arg]) -> Result<(Path<A>, Vec<
     loop {
         let flags = search_flags(&path);
         let Some(at) = first_word(&rest, &flags) else { return Ok((path, rest)) };
-        let Some(child) = child_named(path.command(), &rest[at]) else {
-            let unknown = path.commands.len() == 1 && !path.command().children.is_empty();
+        let Some(child) = child_named(path.command(), &rest[at], root.strict) else {
+            let unknown = (root.strict || path.commands.len() == 1) && !path.command().children.is_empty();
             if unknown {
                 let error = unknown_command(&path, &rest[at]);
                 return Err((path, error));
@@ -156,14 +157,14 @@ fn first_word(args: &[Arg], flags: &Flags) -> Option<usize> {
     None
 }
 
-/// Returns the child named `word`, or the only child whose name starts with it.
-fn child_named<A>(command: &'static Command<A>, word: &[u8]) -> Option<&'static Command<A>> {
+/// Returns the child named `word`, or unless `strict` is set, the only child whose name starts with it.
+fn child_named<A>(command: &'static Command<A>, word: &[u8], strict: bool) -> Option<&'static Command<A>> {
     if let Some(exact) = command.children.iter().find(|child| child.name().as_bytes() == word) {
         return Some(exact);
     }
     let mut matches = command.children.iter().filter(|child| child.name().as_bytes().starts_with(word));
     let first = matches.next()?;
-    matches.next().is_none().then_some(first)
+    (!strict && matches.next().is_none()).then_some(first)
 }
 
 fn check_positional<A>(path: &Path<A>, args: &[Arg]) -> Result<(), String> {

@@ -27,6 +27,7 @@ pub struct Command<A: 'static> {
     pub short: &'static str,
     /// Printed above the usage instead of `short`, unless empty.
     pub long: &'static str,
+    /// `PROGRAM` is a placeholder for the root's name, for a command that several programs offer.
     pub example: &'static str,
     /// The heading under which the root's help lists this command; one of [`Program::groups`].
     pub group: &'static str,
@@ -38,6 +39,9 @@ pub struct Command<A: 'static> {
     /// The action to run. A command without one prints its help.
     pub action: Option<A>,
     pub positional: Positional,
+    /// Set on a root to depart from cobra at all levels: a command cannot be abbreviated, and an unknown subcommand or
+    /// help topic is an error.
+    pub strict: bool,
 }
 
 /// Which positional arguments the parser itself accepts.
@@ -64,6 +68,7 @@ impl<A> Command<A> {
         children: &[],
         action: None,
         positional: Positional::Any,
+        strict: false,
     };
 
     #[must_use]

@@ -27,12 +27,13 @@ pub enum Parsed {
 
 /// The proxy that a `start` command runs.
 #[derive(Clone, Copy, Debug)]
-enum Start {
+pub enum Start {
     Gateway,
     GrpcProxy,
 }
 
-static PROGRAM: Program<Start> = Program {
+/// The proxies' commands and flags.
+pub static PROGRAM: Program<Start> = Program {
     root: &Command {
         usage: "etcd",
         children: &[

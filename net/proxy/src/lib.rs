@@ -12,6 +12,7 @@ mod random;
 mod serve;
 mod task;
 
+pub use flags::PROGRAM;
 pub use metrics::include_metrics;
 
 use failure::Failure;

@@ -21,7 +21,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 }
 
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
-const LAYERS: [Layer; 50] = [
+const LAYERS: &[Layer] = &[
     layer("arguments", "tests/arguments", &[]),
     layer("kit", "tests/kit", &["arguments"]),
     layer("allocator", "lib/allocator", &[]),
@@ -166,10 +166,11 @@ const LAYERS: [Layer; 50] = [
             "telemetry",
         ],
     ),
+    layer("toolbox", "tools/toolbox", &["daemon", "config", "proxy", "ctl", "utl", "cobra", "state"]),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),
     layer("etcdctl", "bin/etcdctl", &["ctl"]),
     layer("etcdutl", "bin/etcdutl", &["utl"]),
-    layer("quorate", "bin/quorate", &["daemon", "ctl", "utl", "allocator"]),
+    layer("quorate", "bin/quorate", &["toolbox", "daemon", "ctl", "utl", "allocator"]),
     layer("history", "tests/history", &[]),
     layer(
         "sim",
@@ -291,7 +292,10 @@ fn check_crate(path: &str, rank: usize, manifest: &Table, findings: &mut Vec<Str
 }
 
 /// Returns the dependencies in a section of a manifest, including target-specific ones.
-fn dependencies<'a>(manifest: &'a Table, section: &'a str) -> impl Iterator<Item = (&'a str, &'a Value)> {
+pub(crate) fn dependencies<'a>(
+    manifest: &'a Table,
+    section: &'a str,
+) -> impl Iterator<Item = (&'a str, &'a Value)> {
     let targets = manifest.get("target").and_then(Value::as_table).into_iter().flat_map(Table::values);
     let tables = std::iter::once(manifest).chain(targets.filter_map(Value::as_table));
     let sections = tables.filter_map(move |table| table.get(section)?.as_table());

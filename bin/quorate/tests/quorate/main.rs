@@ -8,6 +8,7 @@ mod recover;
 mod repair;
 mod spare;
 mod stoppable;
+mod tools;
 
 use std::{
     fs,

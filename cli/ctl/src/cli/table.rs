@@ -2,7 +2,7 @@
 //!
 //! The order of sibling commands affects only the suggestions for a mistyped command.
 
-mod membership;
+pub mod membership;
 
 use cobra::completion;
 use cobra::flag::{Flag, Kind, Values};

@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::{bad_args, text};
 use crate::cli::Invocation;
+use crate::program;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
@@ -95,7 +96,8 @@ fn comparison(sides: &[Value]) -> String {
         );
         lines.push(match side["has_leader"] == true {
             true => format!(
-                "  To keep it: etcdctl cluster keep {id} --endpoints {}",
+                "  To keep it: {} cluster keep {id} --endpoints {}",
+                program::name(),
                 joined(&side["client_urls"])
             ),
             false => "  To keep it, first start a majority of its members, or recover it.".to_owned(),

@@ -31,37 +31,41 @@ pub const MEMBER: Command = Command {
             ..leaf("list", "Lists the members", &[CONSISTENCY], Action::MemberList)
         },
         leaf("promote <memberID>", "Promotes a learner to a voting member", &[], Action::MemberPromote),
-        Command {
-            long: "Replaces a lost member (not in Go's etcdctl): removes the member, adds its successor as a\n\
-                   learner, prints the command to start it, and promotes it once it has caught up.\n\
-                   To resume an interrupted replacement, run the same command again.\n",
-            ..leaf(
-                "replace <memberID|name> [options]",
-                "Replaces a lost member with a new one",
-                &[
-                    PEER_URLS,
-                    Flag::string("name", "", "name of the new member; by default that of the lost one"),
-                    Flag::bool(
-                        "force",
-                        "proceed even if the member is not found, its state is unknown, or a learner exists",
-                    ),
-                ],
-                Action::MemberReplace,
-            )
-        },
-        Command {
-            long: "Asks whether a member is safe to stop (not in Go's etcdctl). The exit code is 0 only for yes.\n\
-                   A yes is a reservation: no other member gets one until this member has restarted, or the\n\
-                   reservation has expired. The default is the member at the endpoint, if there is only one endpoint.\n",
-            ..leaf(
-                "stoppable [memberID|name] [options]",
-                "Asks whether a member is safe to stop",
-                &STOPPABLE_FLAGS,
-                Action::MemberStoppable,
-            )
-        },
+        REPLACE,
+        STOPPABLE,
     ],
     ..Command::NONE
+};
+
+const REPLACE: Command = Command {
+    long: "Replaces a lost member (not in Go's etcdctl): removes the member, adds its successor as a\n\
+           learner, prints the command to start it, and promotes it once it has caught up.\n\
+           To resume an interrupted replacement, run the same command again.\n",
+    ..leaf(
+        "replace <memberID|name> [options]",
+        "Replaces a lost member with a new one",
+        &[
+            PEER_URLS,
+            Flag::string("name", "", "name of the new member; by default that of the lost one"),
+            Flag::bool(
+                "force",
+                "proceed even if the member is not found, its state is unknown, or a learner exists",
+            ),
+        ],
+        Action::MemberReplace,
+    )
+};
+
+const STOPPABLE: Command = Command {
+    long: "Asks whether a member is safe to stop (not in Go's etcdctl). The exit code is 0 only for yes.\n\
+           A yes is a reservation: no other member gets one until this member has restarted, or the\n\
+           reservation has expired. The default is the member at the endpoint, if there is only one endpoint.\n",
+    ..leaf(
+        "stoppable [memberID|name] [options]",
+        "Asks whether a member is safe to stop",
+        &STOPPABLE_FLAGS,
+        Action::MemberStoppable,
+    )
 };
 
 const STOPPABLE_FLAGS: [Flag; 4] = [
@@ -102,7 +106,7 @@ pub const CLUSTER: Command = Command {
                back (not in Go's etcdctl). Without an ID it compares the clusters and changes nothing. With an ID,\n\
                the members of the other cluster set their data aside and join this one, also those that start later.\n\
                One endpoint must belong to the cluster that is kept. It needs --initial-cluster-state=auto.\n",
-            example: "  etcdctl cluster keep\n  etcdctl cluster keep 8e9e05c52164694d --endpoints 10.0.0.2:2379",
+            example: "  PROGRAM cluster keep\n  PROGRAM cluster keep 8e9e05c52164694d --endpoints 10.0.0.2:2379",
             ..leaf(
                 "keep [clusterID]",
                 "Chooses the winner after a recovery by mistake",
@@ -114,8 +118,8 @@ pub const CLUSTER: Command = Command {
             long: "Re-forms a cluster whose majority is lost for good (not in Go's etcdctl). Compares the survivors'\n\
                logs, and turns the most up-to-date one into a new cluster with one member. The old data is kept.\n\
                Begin with --dry-run, which prints the next commands.\n",
-            example: "  etcdctl cluster recover --dry-run --endpoints 10.0.0.1:2379,10.0.0.2:2379\n  \
-                  etcdctl cluster recover --dry-run --data-dir /var/lib/etcd",
+            example: "  PROGRAM cluster recover --dry-run --endpoints 10.0.0.1:2379,10.0.0.2:2379\n  \
+                  PROGRAM cluster recover --dry-run --data-dir /var/lib/etcd",
             ..leaf(
                 "recover [options]",
                 "Re-forms a cluster that has lost its majority",
@@ -126,3 +130,19 @@ pub const CLUSTER: Command = Command {
     ],
     ..Command::NONE
 };
+
+/// The commands that Go's etcdctl lacks, as `quorate` offers them.
+pub mod quorate {
+    use super::{Command, REPLACE, STOPPABLE};
+
+    pub static MEMBER: Command = Command {
+        usage: "member <subcommand>",
+        short: "Replaces a lost member, or asks whether a member is safe to stop",
+        long: "Commands for members. To list, add, promote, update or remove members, use `etcdctl member`.",
+        children: &[REPLACE, STOPPABLE],
+        ..Command::NONE
+    };
+
+    pub static CLUSTER: Command =
+        Command { short: "Recovers a cluster that has lost its majority", ..super::CLUSTER };
+}

@@ -4,10 +4,16 @@ use member::restart::recover::{Peer, Survivor};
 use member::restart::restored::EntryId;
 
 use super::Claims;
+use crate::program;
 
-/// The end of a refusal, after the endpoint that knows a leader.
-pub const HAS_LEADER: &str = "has a leader, so the cluster needs no recovery.\nReplace a lost member with `etcdctl member \
-                              replace`. If members have only just failed, try again in a few seconds.";
+/// The refusal for an endpoint that knows a leader.
+pub fn has_leader(endpoint: &str) -> String {
+    format!(
+        "{endpoint} has a leader, so the cluster needs no recovery.\nReplace a lost member with `{} member replace`. \
+         If members have only just failed, try again in a few seconds.",
+        program::name()
+    )
+}
 
 /// The origin of a survivor's report.
 #[derive(Debug, PartialEq, Eq)]
@@ -77,10 +83,13 @@ pub struct Plan<'a> {
 impl<'a> Plan<'a> {
     /// Matches the survivors and the claims with the members. Directories come first in `survivors`.
     pub fn new(survivors: &'a [(Source, Survivor)], claims: &Claims) -> Result<Plan<'a>, String> {
-        let (newest_source, newest) = survivors.iter().max_by_key(|(_, found)| (found.last, found.commit)).ok_or(
-            "no survivor answers.\nCheck --endpoints and the TLS flags. A member that was restarted without a quorum \
-             serves no clients: stop it, and run on its host:\n  etcdctl cluster recover --dry-run --data-dir DATA_DIR",
-        )?;
+        let (newest_source, newest) = survivors.iter().max_by_key(|(_, found)| (found.last, found.commit)).ok_or_else(|| {
+            format!(
+                "no survivor answers.\nCheck --endpoints and the TLS flags. A member that was restarted without a quorum \
+                 serves no clients: stop it, and run on its host:\n  {} cluster recover --dry-run --data-dir DATA_DIR",
+                program::name()
+            )
+        })?;
         let row = |peer: &'a Peer| {
             let is_unique = newest.members.iter().filter(|other| other.name == peer.name).count() == 1;
             let label =
@@ -104,7 +113,7 @@ impl<'a> Plan<'a> {
             }
             // A learner never campaigns, so it remembers a dead leader.
             if survivor.leader != 0 && survivor.peer(survivor.member_id).is_some_and(|own| own.is_voter) {
-                return Err(format!("{at} {HAS_LEADER}"));
+                return Err(has_leader(at));
             }
             if newest.peer(survivor.member_id).is_none() {
                 return Err(format!(

@@ -5,6 +5,7 @@ use member::restart::recover::Recovered;
 use member::restart::restored::EntryId;
 
 use super::plan::{Plan, Row, Source, Status, place};
+use crate::program;
 
 pub const RESUMED: &str = "Finished an interrupted recovery. The old data is under aside/ in the data directory.\n\
                            Next: start the member with its usual flags, then add the others (docs/recovery.md).";
@@ -89,8 +90,11 @@ pub fn steps_before(plan: &Plan, flags: &Flags) -> String {
         Status::Examined(_, survivor) => (survivor.data_dir.as_deref(), survivor.wal_dir.as_deref()),
         Status::Claimed(_) | Status::Lost | Status::Missing => (None, None),
     };
-    let mut command =
-        format!("etcdctl cluster recover --data-dir {}", list_item(data_dir.unwrap_or("DATA_DIR")));
+    let mut command = format!(
+        "{} cluster recover --data-dir {}",
+        program::name(),
+        list_item(data_dir.unwrap_or("DATA_DIR"))
+    );
     command.extend(wal_dir.map(|dir| format!(" --wal-dir {}", list_item(dir))));
     for row in plan.rows.iter().filter(|row| row.peer.id != best.peer.id) {
         command += &match row.last() {

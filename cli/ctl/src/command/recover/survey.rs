@@ -8,7 +8,8 @@ use cobra::complain;
 use member::restart::recover::{EMPTY_HOST, Peer, Survivor};
 use tokio::task::JoinSet;
 
-use super::plan::{HAS_LEADER, Listener, Occupant, Source};
+use super::plan::{Listener, Occupant, Source, has_leader};
+use crate::program;
 use crate::session::Session;
 
 async fn get(session: &Session, url: &str, path: &str) -> Result<Page, client::Error> {
@@ -52,12 +53,13 @@ async fn explain_missing_report(session: &Session, endpoint: &str) -> String {
         );
     }
     if has("etcd_server_has_leader 1") && !has("etcd_server_is_learner 1") {
-        return format!("{endpoint} {HAS_LEADER}");
+        return has_leader(endpoint);
     }
     format!(
         "{endpoint} runs Go etcd or an older Quorate, which cannot report its last log entry. The raft index and term \
          of `endpoint status` do not identify that entry.\nStop that member, and run on its host:\n  \
-         etcdctl cluster recover --dry-run --data-dir DATA_DIR"
+         {} cluster recover --dry-run --data-dir DATA_DIR",
+        program::name()
     )
 }
 

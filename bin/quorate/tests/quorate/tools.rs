@@ -1,0 +1,154 @@
+//! `quorate` under its own name: its tools, its help, and its member.
+
+use std::{os::unix::process::CommandExt, path::Path};
+
+use kit::{Finished, Invocation, Member};
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
+const ENDPOINT: &str = "unix://localhost:1";
+
+/// Runs `line` under the program name `name`. A member that it starts by mistake refuses its settings and exits.
+fn run(name: &str, line: &str) -> Finished {
+    let mut invocation = Invocation::new(QUORATE, line).env("ETCD_HEARTBEAT_INTERVAL", "0");
+    invocation.command.arg0(name);
+    invocation.run()
+}
+
+/// Checks the exit code, and that the output contains `part`.
+#[track_caller]
+fn expect(finished: Finished, code: i32, part: &str) -> String {
+    let text = finished.stdout + &finished.stderr;
+    assert!(
+        finished.code == Some(code) && text.contains(part),
+        "exit code {:?}, {part:?}:\n{text}",
+        finished.code
+    );
+    text
+}
+
+#[test]
+fn the_help_leads_to_the_tools_and_to_all_flags() {
+    for line in ["--help", "-h", "help"] {
+        let help = expect(run("quorate", line), 0, "quorate member-flags");
+        for name in ["member", "cluster", "dump-db", "dump-logs", "verify", "gateway", "grpc-proxy"] {
+            assert!(help.contains(&format!("\n  {name} ")), "{name}: {help}");
+        }
+    }
+    for (line, part) in [
+        ("member-flags", "  --initial-cluster '"),
+        ("--name a --help", "  --initial-cluster '"),
+        ("options", "--endpoints strings"),
+        ("help member replace", "quorate member replace <memberID|name>"),
+        ("cluster recover --help", "\n  quorate cluster recover --dry-run"),
+        ("help dump-db hash", "--timeout duration"),
+        ("help grpc-proxy start", "--listen-addr"),
+        ("version", concat!("quorate version: ", env!("CARGO_PKG_VERSION"), "\netcd version: 3.")),
+    ] {
+        expect(run("quorate", line), 0, part);
+    }
+    expect(run("etcdctl", "cluster recover --help"), 0, "\n  etcdctl cluster recover --dry-run");
+}
+
+#[test]
+fn a_mistyped_tool_is_an_error_with_a_suggestion() {
+    for (line, suggestion) in [
+        ("membr replace", "member"),
+        ("mem replace", "member"),
+        ("--endpoints a --debug clustr keep", "cluster"),
+        ("member stopable", "stoppable"),
+        ("help verfy", "verify"),
+        ("help cluster recovr", "recover"),
+    ] {
+        let text = expect(run("quorate", line), 1, &format!("Did you mean this?\n\t{suggestion}\n"));
+        assert!(text.starts_with("Error: unknown command"), "{text}");
+    }
+    expect(run("quorate", "--endpoints a verify b"), 1, "unknown flag: --endpoints");
+}
+
+#[test]
+fn flags_alone_go_to_the_member() {
+    for line in ["", "--name member", "-name verify --debug", "--discovery-srv-name cluster"] {
+        expect(run("quorate", line), 1, "failed to verify flags");
+    }
+    expect(run("quorate", "--nme member"), 2, "flag provided but not defined: -nme");
+}
+
+#[test]
+fn the_proxies_run() {
+    for proxy in ["gateway", "grpc-proxy"] {
+        let line = format!("{proxy} start --endpoints {ENDPOINT} --listen-addr 127.0.0.1:99999");
+        expect(run("quorate", &line), 1, "invalid port");
+    }
+}
+
+#[test]
+fn the_other_names_offer_no_tools() {
+    for name in ["etcd", "etcd-3.7"] {
+        expect(run(name, "member replace"), 1, "is not a valid flag");
+        expect(run(name, "version"), 1, "is not a valid flag");
+    }
+    expect(run("etcdctl", "verify a"), 1, "unknown command \"verify\" for \"etcdctl\"");
+    expect(run("etcdutl", "verify a"), 1, "unknown command \"verify\" for \"etcdutl\"");
+}
+
+#[test]
+fn tools_and_flags_are_completed() {
+    for shell in ["bash", "zsh", "fish"] {
+        expect(run("quorate", &format!("completion {shell}")), 0, "_quorate");
+    }
+    for (line, candidates) in [
+        ("dump", "dump-db\ndump-logs\n"),
+        ("--endpoints a member st", "stoppable\n"),
+        ("cluster recover --surv", "--survivor\n"),
+        ("cluster recover --cac", "--cacert\n"),
+        ("--name member --data", "--data-dir\n"),
+    ] {
+        assert_eq!(
+            run("quorate", &format!("__completeNoDesc {line}")).stdout,
+            format!("{candidates}:4\n"),
+            "{line}"
+        );
+    }
+}
+
+#[test]
+fn the_tools_recover_a_member_that_quorate_has_started() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    let (data, peer) = (dir.join("data"), "unix://localhost:2".to_owned());
+    let mut member = Member::new(Path::new(QUORATE), "member", &data, ENDPOINT.to_owned(), peer);
+    member.working_directory = Some(dir.to_owned());
+    member.start().and_then(|()| member.wait_healthy()).expect("it serves");
+
+    let patient = |line: &str| {
+        Invocation::in_directory(QUORATE, dir, line)
+            .env("ETCDCTL_COMMAND_TIMEOUT", "1m")
+            .env("ETCDCTL_DIAL_TIMEOUT", "1m")
+    };
+    let connected = |line: &str| patient(line).env("ETCDCTL_ENDPOINTS", ENDPOINT);
+    expect(patient(&format!("--endpoints {ENDPOINT} cluster keep")).run(), 0, "has no rival");
+    expect(connected("cluster recover --dry-run").run(), 1, "`quorate member replace`");
+    expect(connected("member replace nobody --peer-urls unix://localhost:3").run(), 1, "nothing was changed");
+    expect(connected("member stoppable").run(), 1, "a quorum needs 1");
+
+    let mut add = connected("member add absent --peer-urls unix://localhost:3");
+    add.command.arg0("etcdctl");
+    expect(add.run(), 0, "added to cluster");
+    member.stop().expect("it stops");
+    let plan = expect(patient("cluster recover --dry-run --data-dir data").run(), 0, "found 1 of 2 voters");
+    let printed = plan.lines().find_map(|line| line.trim().strip_prefix("quorate ")).expect("a command");
+    expect(patient(printed).run(), 0, "Recovered: member is the only member");
+
+    for (line, part) in [
+        ("verify data", "successful"),
+        ("dump-db list-bucket data", "members"),
+        ("dump-logs data", "Entry types"),
+    ] {
+        let ours = patient(line).run();
+        let mut etcdutl = patient(&format!("tools {line}"));
+        etcdutl.command.arg0("etcdutl");
+        assert_eq!(ours.stdout, etcdutl.run().stdout, "{line}");
+        expect(ours, 0, part);
+    }
+    member.start().and_then(|()| member.wait_healthy()).expect("it serves again");
+}

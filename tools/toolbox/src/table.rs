@@ -1,0 +1,25 @@
+//! The table of tools.
+
+use std::process::ExitCode;
+
+use cobra::exit::{self, Failure, Outcome};
+
+use crate::tool::Tool;
+
+/// Returns all tools. A tool's name and flags are a promise to scripts.
+pub fn tools() -> Vec<Tool> {
+    let mut tools = vec![
+        Tool::client(&ctl::quorate::MEMBER, ctl::run),
+        Tool::client(&ctl::quorate::CLUSTER, ctl::run),
+        Tool::standalone(&utl::quorate::DUMP_DB, utl::run),
+        Tool::standalone(&utl::quorate::DUMP_LOGS, utl::run),
+        Tool::standalone(&utl::quorate::VERIFY, utl::run),
+    ];
+    tools.extend(proxy::PROGRAM.root.children.iter().map(|proxy| Tool::standalone(proxy, |_, _| serve())));
+    tools
+}
+
+/// Runs a proxy. The daemon reads the process's command line again, and reports its own errors.
+fn serve() -> Outcome {
+    if daemon::main() == ExitCode::SUCCESS { Ok(()) } else { Err(Failure::silent(exit::ERROR)) }
+}
