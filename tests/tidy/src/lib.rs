@@ -5,6 +5,7 @@
 
 mod circles;
 mod docs;
+mod folders;
 mod layers;
 mod leftovers;
 mod length;
@@ -24,8 +25,9 @@ pub use tree::Tree;
 pub type Rule = (&'static str, fn(&Tree) -> Vec<String>);
 
 /// All rules.
-pub const RULES: [Rule; 14] = [
+pub const RULES: &[Rule] = &[
     ("crates import only what the architecture allows", layers::check),
+    ("folders hold what their names say", folders::check),
     ("modules of a crate do not import each other in circles", circles::check),
     ("files are short", length::check),
     ("file names say what is in them", names::check),
