@@ -10,8 +10,9 @@ cd "$here/.."
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 out=${1:-$target/packages}
-version=$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)
-triple=$(rustc -vV | sed -n 's/^host: //p')
+version=$(cargo pkgid --locked --package quorate)
+version=${version##*[#@]}
+triple=$(rustc --print host-tuple)
 # The commit's date replaces the current time: in archives, in the SBOM, and in the __DATE__ that mimalloc compiles in.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
 export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
@@ -25,7 +26,7 @@ out=$(cd "$out" && pwd)
 podman_run=$(mktemp -d)
 trap 'rm -rf "$podman_run"' EXIT
 
-# Builds one static program with three names, so that shared code is stored once. Fat LTO makes it a seventh smaller.
+# Builds one static program with four names, so that shared code is stored once. Cargo.toml has the profile `dist`.
 programs() {
     local loader=$target/no-modules.o program mapping cflags=
     # glibc resolves names by files and DNS itself, but loads a module for any other source in nsswitch.conf, which
@@ -34,25 +35,17 @@ programs() {
     local rustflags="-C target-feature=+crt-static -C link-arg=$loader -C link-arg=-Wl,--wrap=__libc_dlopen_mode"
     # Source paths end up in panic messages and in __FILE__. In rustc and gcc, the last matching prefix wins.
     for mapping in "$PWD=quorate" "${CARGO_HOME:-$HOME/.cargo}=cargo" "$target=target" \
-        "$(rustc --print sysroot)/lib/rustlib/src/rust=/rustc/$(rustc -vV | sed -n 's/^commit-hash: //p')"; do
+        "$(rustc --print sysroot)/lib/rustlib/src/rust=/rustc/$(rustc -vV | awk '/^commit-hash:/ { print $2 }')"; do
         rustflags+=" --remap-path-prefix=$mapping"
         cflags+=" -ffile-prefix-map=$mapping"
     done
-    # Cargo.toml lowers the optimization of some crates to shorten the first build. Undo that.
-    local level=${CARGO_PROFILE_RELEASE_OPT_LEVEL:-3} optimized
-    mapfile -t optimized < <(sed -n "s/^\(.*\.opt-level\) = .*/--config=profile.release.package.\1=$level/p" Cargo.toml)
-    optimized+=(--config=profile.release.package.etcd.debug=false)
-    # With --target, RUSTFLAGS does not apply to build scripts and macros. The linker strips the program, so that the
-    # build ID does not depend on debug information.
-    RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 CARGO_PROFILE_RELEASE_OPT_LEVEL=$level \
-        CARGO_PROFILE_RELEASE_DEBUG=false CARGO_PROFILE_RELEASE_STRIP=symbols \
-        CARGO_PROFILE_RELEASE_LTO=${CARGO_PROFILE_RELEASE_LTO:-fat} \
-        CARGO_PROFILE_RELEASE_CODEGEN_UNITS=${CARGO_PROFILE_RELEASE_CODEGEN_UNITS:-1} \
-        cargo build --release --locked --target "$triple" --package quorate "${optimized[@]}"
-    install "$target/$triple/release/quorate" "$out/bin/etcd"
+    # With --target, RUSTFLAGS does not apply to build scripts and macros.
+    RUSTFLAGS=$rustflags CFLAGS=$cflags CARGO_INCREMENTAL=0 \
+        cargo build --profile dist --locked --target "$triple" --package quorate
+    install "$target/$triple/dist/quorate" "$out/bin/quorate"
     "$here/sbom.py" "$triple" "${linked[@]}" >"$out/quorate-$version.cdx.json"
-    for program in etcdctl etcdutl; do
-        ln -s etcd "$out/bin/$program"
+    for program in etcd etcdctl etcdutl; do
+        ln -s quorate "$out/bin/$program"
     done
 }
 
@@ -72,12 +65,14 @@ debian() {
     "$here/pages.sh" "$out/bin" "$tree/usr/share"
     install -D -t "$tree/DEBIAN" packaging/debian/{postinst,prerm,postrm}
     install packaging/debian/postinst "$tree/DEBIAN/preinst"
-    local architecture kibibytes
+    local architecture kibibytes control
     # The result of du would depend on the file system.
     kibibytes=$(find "$tree/usr" -type f -printf '%s\n' | awk '{ sum += int(($1 + 1023) / 1024) } END { print sum }')
     architecture=$(dpkg --print-architecture)
-    sed -e "s/@VERSION@/$version/" -e "s/@ARCHITECTURE@/$architecture/" \
-        -e "s/@SIZE@/$kibibytes/" packaging/debian/control >"$tree/DEBIAN/control"
+    control=$(<packaging/debian/control)
+    control=${control/@VERSION@/$version}
+    control=${control/@ARCHITECTURE@/$architecture}
+    echo "${control/@SIZE@/$kibibytes}" >"$tree/DEBIAN/control"
     dpkg-deb --root-owner-group --build "$tree" "$out/quorate_${version}_$architecture.deb"
 }
 

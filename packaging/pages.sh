@@ -1,6 +1,6 @@
 #!/bin/bash
-# Generates a manual page and shell completions for every program in a directory, from its `--help` and `completion`
-# output.
+# Generates a manual page and shell completions for each of our programs that is in a directory, from its `--help` and
+# `completion` output.
 #
 #   pages.sh PROGRAMS SHARE        SHARE is laid out as /usr/share
 set -euo pipefail
@@ -12,6 +12,17 @@ cd "$2"
 manual() {
     printf '.TH %s 1\n.SH NAME\n%s \\- %s\n' "${1^^}" "$1" "$(summary "$1")"
     chapter "$1"
+    if [ "$1" = quorate ]; then
+        "$programs/$1" options | section "CONNECTION FLAGS"
+        "$programs/$1" member-flags | section "FLAGS OF A MEMBER"
+    fi
+}
+
+# section TITLE: prints standard input verbatim, escaped for troff.
+section() {
+    printf '.SH "%s"\n.nf\n' "$1"
+    sed -e 's/\\/\\e/g' -e 's/-/\\-/g' -e "s/^[.']/\\\\\&&/"
+    echo .fi
 }
 
 summary() {
@@ -22,14 +33,12 @@ summary() {
     esac
 }
 
-# chapter PROGRAM COMMAND...: prints the help of a command and its subcommands verbatim, escaped for troff.
+# chapter PROGRAM COMMAND...: prints the help of a command and its subcommands.
 chapter() {
     local program=$1 help command
     shift
     help=$("$programs/$program" "$@" --help 2>&1)
-    printf '.SH "%s"\n.nf\n' "$program${*:+ $*}"
-    sed -e 's/\\/\\e/g' -e 's/-/\\-/g' -e "s/^[.']/\\\\\&&/" <<<"$help"
-    echo .fi
+    section "$program${*:+ $*}" <<<"$help"
     for command in $(sed -n 's/^  \([a-z][a-z-]*\)  *[A-Z].*/\1/p' <<<"$help"); do
         [ "$command" = help ] || chapter "$program" "$@" "$command"
     done
@@ -66,8 +75,8 @@ completion() {
     esac
 }
 
-for path in "$programs"/*; do
-    program=$(basename "$path")
+for program in quorate etcd etcdctl etcdutl; do
+    [ -e "$programs/$program" ] || continue
     manual "$program" | gzip -9n >"man/man1/$program.1.gz"
     completion "$program" bash >"bash-completion/completions/$program"
     completion "$program" zsh >"zsh/vendor-completions/_$program"

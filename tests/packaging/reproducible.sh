@@ -10,7 +10,7 @@ cd "$(dirname "$0")/../.."
 case $* in
     '') ;;
     --quick)
-        export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_LTO=off CARGO_PROFILE_RELEASE_CODEGEN_UNITS=16
+        export CARGO_PROFILE_DIST_OPT_LEVEL=0 CARGO_PROFILE_DIST_LTO=off CARGO_PROFILE_DIST_CODEGEN_UNITS=16
         ;;
     *) echo "usage: reproducible.sh [--quick]" >&2; exit 2 ;;
 esac
@@ -35,9 +35,9 @@ build "$second" 077 TZ=Pacific/Kiritimati LC_ALL=C.UTF-8
 fail() { echo "reproducible: FAILED: $*" >&2; exit 1; }
 diff --recursive --brief --no-dereference {"$first","$second"}/target/packages || fail "the builds differ"
 # Both builds share Cargo's home, so the comparison cannot see that path.
-if grep -qF "${CARGO_HOME:-$HOME/.cargo}/registry" "$first/target/packages/bin/etcd"; then
+if grep -qF "${CARGO_HOME:-$HOME/.cargo}/registry" "$first/target/packages/bin/quorate"; then
     fail "the program contains the path of Cargo's home"
 fi
-(cd "$first/target/packages" && sha256sum bin/etcd ./*.*)
+(cd "$first/target/packages" && sha256sum bin/quorate ./*.*)
 rm -rf "$dir"
 echo "reproducible: both builds of $commit are identical"

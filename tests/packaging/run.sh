@@ -83,12 +83,33 @@ the_image_runs() {
         is "$(podman exec $name etcdctl get --print-value-only name)" $name "what $name has stored"
     done
     is "$(podman exec bare etcdutl version | head -n 1)" "etcdutl version: 3.7.5" "what etcdutl says it is"
+    is "$(podman exec bare quorate version | head -n 1)" "quorate version: ${image##*-quorate.}" "what quorate says it is"
     podman stop --time 60 bare called waiting
     for name in bare called; do
         is "$(podman inspect --format '{{.State.ExitCode}}' $name)" 0 "the exit code of $name"
     done
     is "$(podman inspect --format '{{.State.ExitCode}}' waiting)" 2 "the exit code of a member without a quorum"
     podman rm bare called waiting
+}
+
+# The package's `quorate` is the file, and starts a member or runs a tool. Every name has a manual and completions.
+quorate_is_installed() {
+    local name file
+    for name in quorate etcd etcdctl etcdutl; do
+        is "$(inside realpath /usr/bin/$name)" /usr/bin/quorate "the file of $name"
+        # A minimal system may tell dpkg to leave manuals out, so they are read from the package.
+        for file in man/man1/$name.1.gz bash-completion/completions/$name zsh/vendor-completions/_$name \
+            fish/vendor_completions.d/$name.fish; do
+            dpkg-deb --fsys-tarfile "$packages"/*.deb | tar -xO "./usr/share/$file" | zcat -f | grep $name >/dev/null ||
+                fail "the package lacks $file"
+        done
+    done
+    is "$(inside bash -c '. /usr/share/bash-completion/completions/quorate
+        COMP_WORDS=(quorate member st) COMP_CWORD=2 && __quorate_complete; echo "${COMPREPLY[*]}"')" stoppable "the completion"
+    inside systemd-run --quiet --unit=quorate --service-type=notify quorate --name member --data-dir /srv/quorate
+    inside quorate --endpoints localhost:2379 cluster keep | grep 'has no rival' || fail "the tool does not reach the member"
+    inside systemctl stop quorate
+    inside quorate dump-db hash /srv/quorate
 }
 
 # a_unit_serves UNIT KILL...: the member serves as soon as the unit has started, and again after `KILL...` has killed
@@ -355,6 +376,7 @@ the_pods_assemble() {
 
 step the_image_runs
 step the_sbom_is_included
+step quorate_is_installed
 write /etc/systemd/system/etcd-container.service <packaging/systemd/etcd-container.service
 write /etc/systemd/system/etcd-container.service.d/image.conf <<CONF
 [Service]

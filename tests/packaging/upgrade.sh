@@ -42,6 +42,21 @@ upgrade
 [ "$(process)" = "$before" ]
 rm $policy
 
+echo "upgrade: to and from a package in which etcd is the file, and quorate is missing"
+tree=$(mktemp -d)
+dpkg-deb --raw-extract "$package" "$tree"
+mv "$tree"/usr/bin/{quorate,etcd}
+ln -sf etcd "$tree/usr/bin/etcdctl"
+ln -sf etcd "$tree/usr/bin/etcdutl"
+dpkg-deb -Znone --build "$tree" "$tree.deb"
+package=$tree.deb restarts
+[ "$(readlink "/proc/$(process)/exe")" = /usr/bin/etcd ]
+[ ! -e /usr/bin/quorate ]
+restarts
+[ "$(readlink "/proc/$(process)/exe")" = /usr/bin/quorate ]
+[ "$(cat "/proc/$(process)/comm")" = etcd ]
+rm -r "$tree" "$tree.deb"
+
 echo "upgrade: the member loses its quorum, and then is still starting at the next upgrade"
 etcdctl --dial-timeout=60s --command-timeout=60s member add missing --peer-urls http://localhost:1
 restarts
