@@ -3,7 +3,7 @@
 
     docs.py PROGRAMS DIRECTORY [PAGE...]
 
-PROGRAMS holds etcd, etcdctl and etcdutl. The `sh` blocks of a page run in one shell, in a fresh folder of DIRECTORY that
+PROGRAMS holds etcd, etcdctl, etcdutl and quorate. The `sh` blocks of a page run in one shell, in a fresh folder of DIRECTORY that
 holds only the sample configuration file. Each page has its own network and process namespace, which needs root.
 docs/README.md has the rules for blocks. Exit code 3: skipped.
 """
@@ -26,7 +26,7 @@ ip link set lo up
 must_fail() { if "$@"; then echo "this command should have failed"; exit 1; fi; }
 """
 # A call at the start of a line, of a pipe's stage or of a substitution: the program, its leading options, and the rest.
-CALL = r"(?:^|[|(]|^ *\$ |\btimeout \d+) *(etcd|etcdctl|etcdutl)((?: --\S+ [^-\s]\S*)*)( [^|)]*|$)"
+CALL = r"(?:^|[|(]|^ *\$ |\btimeout \d+) *(etcd|etcdctl|etcdutl|quorate)((?: --\S+ [^-\s]\S*)*)( [^|)]*|$)"
 LABELS = ("grpc_method", "grpc_code")
 # Some metrics appear only with a peer, a certificate or an alarm. The quota of one byte raises the alarm.
 SCRAPE = """
@@ -127,7 +127,7 @@ def help_texts(programs, *command):
 
 
 def console_commands(path):
-    """Yields the calls of the three programs in `console` blocks, with the options moved behind the subcommand."""
+    """Yields the calls of the four programs in `console` blocks, with the options moved behind the subcommand."""
     for block in re.findall(r"^ *```console\n(.*?)^ *```", path.read_text(), re.M | re.S):
         for line in re.sub(r"\\\n\s*|#.*", "", block).splitlines():
             for program, options, rest in re.findall(CALL, line):
@@ -163,14 +163,15 @@ def check_messages():
 
 def check_prose(pages, programs):
     helps = {}
-    for command in ("etcd", "etcd gateway", "etcd grpc-proxy", "etcdctl", "etcdutl"):
+    for command in ("etcd", "etcd gateway", "etcd grpc-proxy", "etcdctl", "etcdutl", "quorate"):
         helps |= help_texts(programs, *command.split())
     # etcdctl lists its global flags only under `options`.
     options = subprocess.check_output([programs / "etcdctl", "options"], stderr=subprocess.STDOUT, text=True)
-    helps |= {name: text + options for name, text in helps.items() if name.startswith("etcdctl")}
+    helps |= {name: text + options for name, text in helps.items() if name.startswith(("etcdctl", "quorate"))}
     # A member accepts the flags of earlier releases, but its help omits them.
     earlier = re.findall(r"^etcd\t(\S+)", (ROOT / "contract/flags-earlier.tsv").read_text(), re.M)
     helps["etcd"] += "".join(f" --{name}" for name in earlier)
+    helps["quorate"] += helps["etcd"]
     for path in [*pages, *ROOT.glob("*.md"), ROOT / "packaging/README.md"]:
         yield from check_links(path)
     # These two pages quote the flags of other programs.
