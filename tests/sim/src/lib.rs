@@ -9,13 +9,13 @@
 //!
 //! In a [`liveness`] run some faults stay, and a `probe` on each healthy member must make progress.
 //!
-//! [`fleet`] is a second event loop over the same processes, for clusters that assemble and repair themselves.
+//! [`auto`](mod@crate::auto) is a second event loop over the same processes, for clusters that assemble and repair themselves.
 
+pub mod auto;
 mod backup;
 mod boot;
 mod client;
 mod evidence;
-pub mod fleet;
 mod form;
 mod keeper;
 pub mod lie;

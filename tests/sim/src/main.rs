@@ -4,7 +4,7 @@
 //! fails. `--lying VOTERS` makes the disks lie. `--liveness` lets faults stay, and demands progress of the healthy
 //! members. `--auto` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
 
-use sim::{Ending, Print, Report, fleet, lie::Lie, liveness::Ailment, plan::FaultKind, plant::Bug};
+use sim::{Ending, Print, Report, auto, lie::Lie, liveness::Ailment, plan::FaultKind, plant::Bug};
 use std::{
     collections::BTreeMap,
     fmt::Debug,
@@ -178,14 +178,14 @@ impl LivenessTotals {
 
 /// The totals of `--auto`.
 #[derive(Debug, Default)]
-struct FleetTotals {
+struct AutoTotals {
     writable_after_ms_max: u64,
     whole_after_ms_max: u64,
-    counts: BTreeMap<fleet::Count, u64>,
+    counts: BTreeMap<auto::Count, u64>,
 }
 
-impl FleetTotals {
-    fn add(&mut self, report: &fleet::Report) {
+impl AutoTotals {
+    fn add(&mut self, report: &auto::Report) {
         self.writable_after_ms_max = self.writable_after_ms_max.max(report.writable_after_ms);
         self.whole_after_ms_max = self.whole_after_ms_max.max(report.whole_after_ms);
         for (kind, count) in &report.counts {
@@ -232,10 +232,10 @@ fn run_seeds<T: Debug + Default + Send>(
 
 fn simulate(arguments: &Arguments) -> Result<bool, String> {
     if arguments.is_auto {
-        let bug = named(arguments.bug.as_deref(), &fleet::Bug::ALL)?;
-        let scenario = named(arguments.scenario.as_deref(), &fleet::Scenario::ALL)?;
-        return Ok(run_seeds(arguments, |seed, totals: &Mutex<FleetTotals>| {
-            let report = fleet::run(seed, scenario, bug, arguments.print);
+        let bug = named(arguments.bug.as_deref(), &auto::Bug::ALL)?;
+        let scenario = named(arguments.scenario.as_deref(), &auto::Scenario::ALL)?;
+        return Ok(run_seeds(arguments, |seed, totals: &Mutex<AutoTotals>| {
+            let report = auto::run(seed, scenario, bug, arguments.print);
             totals.lock().expect("no panic while held").add(&report);
             report.violation
         }));

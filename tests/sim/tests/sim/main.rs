@@ -1,6 +1,6 @@
 //! Runs a few hundred seeds, checks determinism, and checks that every planted bug is found.
 
-mod fleet;
+mod auto;
 mod lies;
 mod liveness;
 

@@ -1,6 +1,8 @@
 //! The end of a run: all faults end, and the cluster must take writes, regain its size and still have every write.
 
-use super::{Count, ELECTION, Exemption, Fleet, hosts::Presence, quorum, recovery::Recovery, safety::ensure};
+use super::{
+    AutoWorld, Count, ELECTION, Exemption, hosts::Presence, quorum, recovery::Recovery, safety::ensure,
+};
 use crate::{
     network::LinkQuality,
     schedule::{MS, Micros},
@@ -16,7 +18,7 @@ const DISMISSAL_WITHIN: Micros = 17 * ELECTION;
 /// The time for which a voter counts as failing after a crash loop, so that its successor stays.
 const PROBATION: Micros = 60 * ELECTION;
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn close(&mut self) {
         self.end_faults();
         let result = self.check_liveness().and_then(|()| self.read_everywhere());
@@ -70,8 +72,8 @@ impl Fleet {
 
     pub(super) fn await_write(&mut self) -> Result<(), String> {
         let since = self.now;
-        self.until(WRITABLE_WITHIN, |fleet| {
-            ensure(fleet.clients.last_written > since, || "no write succeeds".into())
+        self.until(WRITABLE_WITHIN, |world| {
+            ensure(world.clients.last_written > since, || "no write succeeds".into())
         })
     }
 
@@ -88,10 +90,10 @@ impl Fleet {
         let has_looped = |id| self.members().any(|observer| self.may_be_looping(observer.id, id, 0));
         let probation = if self.members().any(|member| has_looped(member.id)) { PROBATION } else { 0 };
         let repairs = self.plan.replace_after + changes * REPAIR_WITHIN + probation + DISMISSAL_WITHIN;
-        self.until(reserved + backoff + repairs, |fleet| {
-            fleet.answer_alert();
-            fleet.recall_leaving_member();
-            fleet.check_whole()
+        self.until(reserved + backoff + repairs, |world| {
+            world.answer_alert();
+            world.recall_leaving_member();
+            world.check_whole()
         })
     }
 
@@ -121,10 +123,10 @@ impl Fleet {
     }
 
     fn read_everywhere(&mut self) -> Result<(), String> {
-        self.until(WRITABLE_WITHIN, |fleet| {
-            let mut unread = fleet.voters();
-            unread.retain(|slot| !fleet.clients.read_from.contains(slot));
-            unread.iter().for_each(|slot| fleet.read(*slot));
+        self.until(WRITABLE_WITHIN, |world| {
+            let mut unread = world.voters();
+            unread.retain(|slot| !world.clients.read_from.contains(slot));
+            unread.iter().for_each(|slot| world.read(*slot));
             ensure(unread.is_empty(), || format!("the hosts {unread:?} answer no read"))
         })
     }

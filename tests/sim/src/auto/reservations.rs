@@ -1,7 +1,7 @@
 //! Scripts for the kinds of reservations to stop, and for members that guard their own stop.
 
 use super::{
-    ELECTION, Fault, Fleet,
+    AutoWorld, ELECTION, Fault,
     hosts::{Presence, STOP_WAIT},
     safety::ensure,
 };
@@ -11,7 +11,7 @@ use auto::StopAction::{self, Cancel, CancelLeaving, DryRun, Leave, Reserve};
 /// The time in which a request gets its verdict, and in which a member that may stop finds that out.
 const VERDICT_WITHIN: Micros = 10 * ELECTION;
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn ask_at_random(&mut self, id: u64) {
         let action =
             *self.draw.pick(&[Reserve, Reserve, Reserve, Leave, Leave, DryRun, Cancel, CancelLeaving]);
@@ -36,8 +36,8 @@ impl Fleet {
     /// Asks about the member on `slot` once, and returns true for a yes.
     fn is_granted(&mut self, slot: usize, action: StopAction) -> bool {
         let Some(token) = self.ask_stoppable(self.hosts[slot].identity.member, action) else { return false };
-        let verdict = |fleet: &Fleet| fleet.clients.stop_requests[token].is_allowed;
-        let answered = self.until(VERDICT_WITHIN, |fleet| ensure(verdict(fleet).is_some(), String::new));
+        let verdict = |world: &AutoWorld| world.clients.stop_requests[token].is_allowed;
+        let answered = self.until(VERDICT_WITHIN, |world| ensure(verdict(world).is_some(), String::new));
         answered.is_ok() && verdict(self) == Some(true)
     }
 
@@ -69,8 +69,8 @@ impl Fleet {
         self.await_yes(first, Cancel)?;
         self.await_yes(second, Leave)?;
         self.withdraw(second, Presence::Destroyed);
-        self.cue("the early replacement", |fleet| {
-            fleet.voters().len() == 3 && !fleet.voters().contains(&second)
+        self.cue("the early replacement", |world| {
+            world.voters().len() == 3 && !world.voters().contains(&second)
         })?;
         self.await_yes(first, Reserve)
     }
@@ -95,8 +95,8 @@ impl Fleet {
     /// Starts the hosts on `slots` again, and waits until each has published its attributes.
     fn revive(&mut self, slots: &[usize]) -> Result<(), String> {
         slots.iter().for_each(|slot| self.start(*slot));
-        self.cue("the restart", |fleet| {
-            slots.iter().all(|slot| fleet.hosts[*slot].member().is_some_and(|member| member.is_published()))
+        self.cue("the restart", |world| {
+            slots.iter().all(|slot| world.hosts[*slot].member().is_some_and(|member| member.is_published()))
         })
     }
 

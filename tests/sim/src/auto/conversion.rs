@@ -2,7 +2,7 @@
 //!
 //! A member without `auto` stands for the Go member. At the conversion its database loses what Go does not store.
 
-use super::{ELECTION, Event, Fleet, hosts::Presence, safety::ensure};
+use super::{AutoWorld, ELECTION, Event, hosts::Presence, safety::ensure};
 use crate::{boot, schedule::MS};
 use auto::Beginning;
 use backend::{Bucket, Buffer, Committer};
@@ -13,7 +13,7 @@ use member::{
 use state::Membership;
 use std::error::Error;
 
-impl Fleet {
+impl AutoWorld {
     /// True if every member runs and knows that it has `auto`. No fact is lost then if one member forgets it.
     pub(super) fn may_convert(&self) -> bool {
         let is_up = |slot: usize| {
@@ -94,8 +94,8 @@ impl Fleet {
             // The database must hold the attributes, or the log would bring them back.
             self.run_for(2 * ELECTION);
             self.convert(slot);
-            self.cue("the conversion", |fleet| {
-                !fleet.hosts[slot].lacks_auto && fleet.hosts[slot].member().is_some_and(Member::is_published)
+            self.cue("the conversion", |world| {
+                !world.hosts[slot].lacks_auto && world.hosts[slot].member().is_some_and(Member::is_published)
             })?;
         }
         for slot in slots {

@@ -1,6 +1,6 @@
 //! HTTP requests on the peer port. They reach whichever program has the address, whatever its cluster.
 
-use super::{Event, Fleet, Input};
+use super::{AutoWorld, Event, Input};
 use crate::{
     rpc,
     schedule::{MS, Micros},
@@ -20,7 +20,7 @@ pub(super) struct InFlight {
     token: u64,
 }
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn send_request(&mut self, slot: usize, request: Request) {
         self.requests_made += 1;
         let id = RequestId(self.requests_made);

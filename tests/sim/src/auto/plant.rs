@@ -1,7 +1,7 @@
-//! Bugs planted in a fleet. As in [`crate::plant`], the code under test is unchanged, and each bug is imitated at its
+//! Bugs planted under `auto`. As in [`crate::plant`], the code under test is unchanged, and each bug is imitated at its
 //! boundary.
 
-use super::{Fleet, Input, hosts::Program};
+use super::{AutoWorld, Input, hosts::Program};
 use auto::{Auto, Newcomer, Rejoin, Verdict};
 use proto::raftpb::{ConfChange, ConfChangeType};
 use server::Exit;
@@ -22,7 +22,7 @@ impl Bug {
     pub const ALL: [Bug; 4] = [Bug::PartialList, Bug::EarlyRemoval, Bug::CountedLearner, Bug::HastySurrender];
 }
 
-impl Fleet {
+impl AutoWorld {
     /// Called before a newcomer receives a list of `len` hosts.
     pub(super) fn plant_list(&mut self, slot: usize, len: usize) {
         if self.bug == Some(Bug::PartialList) && len != self.hosts[slot].list.len() {

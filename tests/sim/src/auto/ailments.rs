@@ -1,6 +1,6 @@
 //! Faults that leave a host reachable but useless: a hung disk and a crash loop. They outlast restarts.
 
-use super::{ELECTION, Event, Fault, Fleet, Input, hosts::Presence};
+use super::{AutoWorld, ELECTION, Event, Fault, Input, hosts::Presence};
 use crate::{
     process::Due,
     schedule::{MS, Micros},
@@ -13,7 +13,7 @@ pub(super) struct Ailment {
     pub until: Micros,
 }
 
-impl Fleet {
+impl AutoWorld {
     /// The ailment that the host has now.
     pub(super) fn ailment(&self, slot: usize) -> Option<Ailment> {
         self.ailments.get(&slot).copied().filter(|ailment| self.now < ailment.until)

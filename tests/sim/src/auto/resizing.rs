@@ -1,10 +1,10 @@
 //! Plays the operator who changes `--quorate-cluster-size`. Each host gets the new size at its next start.
 
-use super::{Count, ELECTION, Event, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
+use super::{AutoWorld, Count, ELECTION, Event, Fault, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::schedule::MS;
 use auto::StepKind;
 
-impl Fleet {
+impl AutoWorld {
     /// True if the cluster is whole and has finished its last change of size.
     pub(super) fn may_resize(&self) -> bool {
         self.recovery != Recovery::Pending
@@ -91,9 +91,9 @@ impl Fleet {
         let voters = self.assemble(3, 1)?;
         let slot = *self.draw.pick(&voters);
         self.stop(slot);
-        self.cue("the admission", |fleet| fleet.learner().is_some())?;
+        self.cue("the admission", |world| world.learner().is_some())?;
         self.start(slot);
-        self.cue("the learner's dismissal", |fleet| fleet.members().count() == 3)?;
+        self.cue("the learner's dismissal", |world| world.members().count() == 3)?;
         ensure(self.voters() == voters, || "a voter was replaced".into())
     }
 }

@@ -1,6 +1,6 @@
 //! Injects faults at random times, and right after the steps of a founding or a repair.
 
-use super::{Count, ELECTION, Event, Fault, Fleet, hosts::Presence, quorum};
+use super::{AutoWorld, Count, ELECTION, Event, Fault, hosts::Presence, quorum};
 use crate::{
     network::Slow,
     schedule::{MS, SECOND},
@@ -14,7 +14,7 @@ fn durable_index(member: &Member) -> u64 {
     row.and_then(|row| row[..].try_into().ok()).map_or(0, u64::from_be_bytes)
 }
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn leader(&self) -> Option<usize> {
         let term = |slot: usize| {
             let consensus = self.hosts[slot].member()?.consensus();
@@ -59,7 +59,7 @@ impl Fleet {
         }
     }
 
-    /// Like [`Fleet::trigger`], but may also cut the power within the next `calls` disk operations.
+    /// Like [`AutoWorld::trigger`], but may also cut the power within the next `calls` disk operations.
     pub(super) fn trigger_before_writing(&mut self, slot: usize, calls: u64) {
         self.trigger(slot);
         if !self.closing && self.draw.percent(self.plan.trigger_percent) {

@@ -1,7 +1,7 @@
 //! Destroys a majority, and plays the operator who runs `etcdctl cluster recover`. All other hosts keep running.
 
 use super::{
-    Count, Event, Exemption, Fleet,
+    AutoWorld, Count, Event, Exemption,
     hosts::{Identity, Presence},
     quorum,
 };
@@ -28,7 +28,7 @@ pub(super) struct Split {
     pub winner: Option<u64>,
 }
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn may_lose_majority(&self) -> bool {
         let voters = self.voters();
         self.recovery == Recovery::NotNeeded

@@ -1,11 +1,11 @@
 //! The source that tells hosts where the others are, such as DNS or a cloud's API.
 
-use super::{Fleet, Input};
+use super::{AutoWorld, Input};
 use crate::schedule::{MS, SECOND};
 use auto::{LookupError, Urls};
 use std::{io, sync::Arc};
 
-impl Fleet {
+impl AutoWorld {
     fn true_list(&self) -> Vec<Urls> {
         self.present().map(|slot| vec![self.hosts[slot].url.clone()]).collect()
     }

@@ -3,7 +3,7 @@
 use auto::StepKind;
 use sim::{
     Print,
-    fleet::{Bug, Count, Exemption, Fault, Report, Scenario, run},
+    auto::{Bug, Count, Exemption, Fault, Report, Scenario, run},
 };
 
 /// The number of seeds that `cargo test` runs. `tests/sim/run.sh` runs many more.
@@ -25,7 +25,7 @@ fn no_seed_breaks_a_promise() {
     let reports: Vec<Report> = (0..SEEDS).map(|seed| sound(seed, None)).collect();
     let sum = |count: Count| reports.iter().filter_map(|report| report.counts.get(&count)).sum::<u64>();
     let others = [InterruptedWrite, Recovery, SetAside, Snapshot, StopRefused];
-    // The fleet's operator adds no member by hand.
+    // The simulated operator adds no member by hand.
     let steps: Vec<Count> =
         StepKind::ALL.into_iter().filter(|kind| *kind != StepKind::Withdraw).map(Step).collect();
     for count in [&Fault::ALL.map(Count::Fault)[..], &steps, &others].concat() {

@@ -1,7 +1,7 @@
 //! The checks that hold at all times. They use the simulation's own records, never the reports that hosts exchange.
 
 use super::{
-    Count, ELECTION, Exemption, Fleet,
+    AutoWorld, Count, ELECTION, Exemption,
     hosts::{DRIFT_PPM_MAX, Identity},
     quorum,
 };
@@ -160,7 +160,7 @@ fn change_at(member: &Member, index: u64) -> Option<ConfChange> {
         .filter(|change| change.r#type() != ConfChangeType::ConfChangeUpdateNode)
 }
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn cluster(&self) -> Option<&Cluster> {
         self.clusters.get(&self.current?)
     }

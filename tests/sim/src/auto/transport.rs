@@ -5,7 +5,7 @@
 //! while the stream that the local member has dialled works.
 
 use super::{
-    Event, Fleet, Input,
+    AutoWorld, Event, Input,
     hosts::{Host, Identity, Program},
     peers::Transport,
     safety::ensure,
@@ -30,7 +30,7 @@ pub(super) struct Sender {
     identity: Identity,
 }
 
-impl Fleet {
+impl AutoWorld {
     fn sender(&self, slot: usize) -> Sender {
         Sender { slot, incarnation: self.hosts[slot].incarnation, identity: self.hosts[slot].identity }
     }

@@ -1,7 +1,7 @@
 //! Failures as scripts, most from the public trackers of other systems. The seed still decides all timing, names and addresses,
 //! and all checks of a random run apply.
 
-use super::{Bug, Count, ELECTION, Fault, Fleet, hosts::Presence, recovery::Recovery, safety::ensure};
+use super::{AutoWorld, Bug, Count, ELECTION, Fault, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::schedule::Micros;
 use auto::{StepKind, StopAction};
 
@@ -87,13 +87,13 @@ impl Scenario {
     }
 }
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn play(&mut self, scenario: Scenario) {
         let result = match scenario {
             Scenario::NewcomerDies => self.newcomer_dies(),
             Scenario::StepwiseShrinking => self.stepwise_shrinking(),
-            Scenario::FastRollingReboot => self.roll(0, |fleet, slot| fleet.restart(slot, 3 * ELECTION)),
-            Scenario::EarlyScaleIn => self.roll(3, Fleet::destroy),
+            Scenario::FastRollingReboot => self.roll(0, |world, slot| world.restart(slot, 3 * ELECTION)),
+            Scenario::EarlyScaleIn => self.roll(3, AutoWorld::destroy),
             Scenario::FoundingAlone => self.founding_alone(),
             Scenario::SimultaneousReboots => self.simultaneous_reboots(),
             Scenario::ContactDuringRecovery => self.contact_during_recovery(),
@@ -115,9 +115,9 @@ impl Fleet {
         self.check(result);
     }
 
-    pub(super) fn cue(&mut self, name: &str, has_come: impl Fn(&Fleet) -> bool) -> Result<(), String> {
-        self.until(CUE_WITHIN, |fleet| {
-            ensure(has_come(fleet), || format!("the script still waits for {name}"))
+    pub(super) fn cue(&mut self, name: &str, has_come: impl Fn(&AutoWorld) -> bool) -> Result<(), String> {
+        self.until(CUE_WITHIN, |world| {
+            ensure(has_come(world), || format!("the script still waits for {name}"))
         })
     }
 
@@ -125,7 +125,7 @@ impl Fleet {
     pub(super) fn assemble(&mut self, size: usize, spares: usize) -> Result<Vec<usize>, String> {
         (self.plan.size, self.plan.spares) = (size, spares);
         self.launch();
-        self.cue("the first write", |fleet| fleet.counted(Count::Write) > 0)?;
+        self.cue("the first write", |world| world.counted(Count::Write) > 0)?;
         self.await_whole()?;
         Ok(self.voters())
     }
@@ -137,9 +137,9 @@ impl Fleet {
     fn newcomer_dies(&mut self) -> Result<(), String> {
         self.assemble(3, 0)?;
         let first = self.replace(0, Presence::Destroyed);
-        self.cue("the admission", |fleet| fleet.counted(Count::Step(StepKind::Admit)) == 1)?;
+        self.cue("the admission", |world| world.counted(Count::Step(StepKind::Admit)) == 1)?;
         let second = self.replace(first, Presence::Destroyed);
-        self.cue("the removal", |fleet| fleet.counted(Count::Step(StepKind::Remove)) == 1)?;
+        self.cue("the removal", |world| world.counted(Count::Step(StepKind::Remove)) == 1)?;
         self.replace(second, Presence::Destroyed);
         self.await_write()
     }
@@ -148,7 +148,7 @@ impl Fleet {
         let voters = self.assemble(3, 1)?;
         let slot = *self.draw.pick(&voters);
         self.afflict(slot, fault, 10 * CUE_WITHIN);
-        self.cue("the replacement", |fleet| fleet.voters().len() == 3 && !fleet.voters().contains(&slot))?;
+        self.cue("the replacement", |world| world.voters().len() == 3 && !world.voters().contains(&slot))?;
         self.await_write()
     }
 
@@ -173,19 +173,19 @@ impl Fleet {
     }
 
     /// Asks for all original voters at once, again and again, and calls `stop` on each as soon as it gets a yes.
-    fn roll(&mut self, spares: usize, stop: fn(&mut Fleet, usize)) -> Result<(), String> {
+    fn roll(&mut self, spares: usize, stop: fn(&mut AutoWorld, usize)) -> Result<(), String> {
         let mut waiting: Vec<_> = self.assemble(3, spares)?.into_iter().map(|slot| (slot, None, 0)).collect();
-        self.until(3 * CUE_WITHIN, |fleet| {
+        self.until(3 * CUE_WITHIN, |world| {
             waiting.retain_mut(|(slot, token, deadline)| {
-                let verdict = token.and_then(|token: usize| fleet.clients.stop_requests[token].is_allowed);
+                let verdict = token.and_then(|token: usize| world.clients.stop_requests[token].is_allowed);
                 if verdict == Some(true) {
-                    stop(fleet, *slot);
+                    stop(world, *slot);
                     let running =
-                        fleet.voters().into_iter().filter(|slot| !fleet.hosts[*slot].is_down()).count();
-                    fleet.check(ensure(running >= 2, || format!("stopping h{slot} has cost the quorum")));
-                } else if verdict.is_some() || fleet.now >= *deadline {
-                    *token = fleet.ask_stoppable(fleet.hosts[*slot].identity.member, StopAction::Reserve);
-                    *deadline = fleet.now + 8 * ELECTION;
+                        world.voters().into_iter().filter(|slot| !world.hosts[*slot].is_down()).count();
+                    world.check(ensure(running >= 2, || format!("stopping h{slot} has cost the quorum")));
+                } else if verdict.is_some() || world.now >= *deadline {
+                    *token = world.ask_stoppable(world.hosts[*slot].identity.member, StopAction::Reserve);
+                    *deadline = world.now + 8 * ELECTION;
                 }
                 verdict != Some(true)
             });
@@ -208,9 +208,9 @@ impl Fleet {
 
     fn simultaneous_reboots(&mut self) -> Result<(), String> {
         self.launch();
-        self.cue("the first founder", |fleet| !fleet.clusters.is_empty())?;
+        self.cue("the first founder", |world| !world.clusters.is_empty())?;
         self.inject(Fault::CrashEverywhere, 0);
-        self.cue("the first write", |fleet| fleet.counted(Count::Write) > 0)?;
+        self.cue("the first write", |world| world.counted(Count::Write) > 0)?;
         for slot in 0..3 {
             self.stop(slot);
             let empty = self.add_host(None, None);
@@ -223,7 +223,7 @@ impl Fleet {
     fn contact_during_recovery(&mut self) -> Result<(), String> {
         self.assemble(5, 0)?;
         self.lose_majority();
-        self.cue("the recovery", |fleet| fleet.recovery != Recovery::Pending)?;
-        self.cue("the other survivor to give up its data", |fleet| fleet.counted(Count::SetAside) == 1)
+        self.cue("the recovery", |world| world.recovery != Recovery::Pending)?;
+        self.cue("the other survivor to give up its data", |world| world.counted(Count::SetAside) == 1)
     }
 }

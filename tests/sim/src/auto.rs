@@ -1,6 +1,6 @@
 //! Simulates hosts under `--initial-cluster-state=auto`, which found and repair their cluster without an operator.
 //!
-//! Unlike `world`, a fleet knows no member in advance. Messages are routed by address, and hosts, disks and addresses
+//! Unlike `world`, this simulation knows no member in advance. Messages are routed by address, and hosts, disks and addresses
 //! come and go. The only workload is a few writes. `safety` has the checks that hold at all times, and `closing` those
 //! that hold after the last fault.
 
@@ -138,7 +138,7 @@ enum Event {
 }
 
 #[derive(Debug)]
-struct Fleet {
+struct AutoWorld {
     plan: Plan,
     bug: Option<Bug>,
     now: Micros,
@@ -179,31 +179,31 @@ pub fn run(seed: u64, scenario: Option<Scenario>, bug: Option<Bug>, print: Print
     if let (Some(bug), None) = (bug, scenario) {
         plan.provoke(bug);
     }
-    let mut fleet = Fleet::new(plan, bug, draw, Trace::new(print));
+    let mut world = AutoWorld::new(plan, bug, draw, Trace::new(print));
     match scenario {
-        Some(scenario) => fleet.play(scenario),
+        Some(scenario) => world.play(scenario),
         None => {
-            fleet.launch();
-            fleet.after(0, fleet.plan.pause_between_faults, Event::NextFault);
-            fleet.run_for(fleet.plan.duration);
+            world.launch();
+            world.after(0, world.plan.pause_between_faults, Event::NextFault);
+            world.run_for(world.plan.duration);
         }
     }
-    fleet.close();
-    fleet.tell(format_args!("Violation: {}.", fleet.report.violation.as_deref().unwrap_or("none")));
-    Report { trace: fleet.trace.hash(), ..fleet.report }
+    world.close();
+    world.tell(format_args!("Violation: {}.", world.report.violation.as_deref().unwrap_or("none")));
+    Report { trace: world.trace.hash(), ..world.report }
 }
 
 fn quorum(voters: usize) -> usize {
     voters / 2 + 1
 }
 
-impl Fleet {
-    fn new(plan: Plan, bug: Option<Bug>, draw: Rng, mut trace: Trace) -> Fleet {
+impl AutoWorld {
+    fn new(plan: Plan, bug: Option<Bug>, draw: Rng, mut trace: Trace) -> AutoWorld {
         trace.step(0, &[], || format!("{plan:?} {bug:?}"));
         let mut schedule = Schedule::default();
         schedule.at(0, Event::Dial);
         schedule.at(0, Event::Write);
-        Fleet {
+        AutoWorld {
             network: Network::new(plan.link_quality),
             plan,
             bug,
@@ -289,7 +289,7 @@ impl Fleet {
     fn until(
         &mut self,
         limit: Micros,
-        mut done: impl FnMut(&mut Fleet) -> Result<(), String>,
+        mut done: impl FnMut(&mut AutoWorld) -> Result<(), String>,
     ) -> Result<(), String> {
         let (end, copied) = (self.now + limit, self.copying);
         while !self.is_over

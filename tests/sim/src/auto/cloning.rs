@@ -1,9 +1,9 @@
 //! A cloned disk: a new host starts from a volume snapshot of a running host, and must never act as that host's member.
 
-use super::{Count, ELECTION, Fleet, hosts::Presence, safety::ensure};
+use super::{AutoWorld, Count, ELECTION, hosts::Presence, safety::ensure};
 use crate::machine::power_loss;
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn cloned_disk(&mut self) -> Result<(), String> {
         let (size, spares) = (*self.draw.pick(&[1, 3, 3, 5]), self.draw.below(2) as usize);
         let voters = self.assemble(size, spares)?;
@@ -21,7 +21,7 @@ impl Fleet {
         if let Some(leader) = self.leader().filter(|leader| *leader != original) {
             self.restart(leader, 3 * ELECTION);
         }
-        self.cue("the clone to become a newcomer", |fleet| fleet.hosts[clone].identity.member == 0)?;
+        self.cue("the clone to become a newcomer", |world| world.hosts[clone].identity.member == 0)?;
         ensure(self.counted(Count::SetAside) == u64::from(voters.contains(&original)), || {
             "the original has given up its data".into()
         })?;

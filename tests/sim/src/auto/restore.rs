@@ -1,7 +1,7 @@
 //! Destroys all hosts, and plays the operator who restores a backup on one new host. The others join it.
 
 use super::{
-    ELECTION, Event, Fleet,
+    AutoWorld, ELECTION, Event,
     hosts::{LOCALHOST, Presence},
     recovery::Recovery,
     safety::ensure,
@@ -15,7 +15,7 @@ use member::restart::{
 use state::State;
 use std::error::Error;
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn may_restore(&self) -> bool {
         self.recovery == Recovery::NotNeeded && self.leader().is_some()
     }

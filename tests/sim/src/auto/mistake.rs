@@ -3,7 +3,7 @@
 //! Until that command, no member may set a write aside that its cluster has acknowledged and the other lacks.
 
 use super::{
-    Count, ELECTION, Fault, Fleet, Input,
+    AutoWorld, Count, ELECTION, Fault, Input,
     hosts::Program,
     recovery::{REVISION_BUMP, Split},
     safety::ensure,
@@ -20,7 +20,7 @@ const FAULTS: [Fault; 7] = {
     [Crash, Crash, CrashEverywhere, Pause, Partition, Isolation, BrokenLink]
 };
 
-impl Fleet {
+impl AutoWorld {
     /// The ordinary case: the lost members return after the recovery, and need no operator.
     pub(super) fn lost_members_return(&mut self) -> Result<(), String> {
         let size = *self.draw.pick(&[3, 5]);
@@ -42,8 +42,8 @@ impl Fleet {
         let clusters = [split.survivor.cluster_id, split.recovered.cluster_id];
         self.disturb();
         for cluster in clusters {
-            self.cue("both leaders to report the dispute", |fleet| {
-                fleet.leader_of(cluster).is_some_and(|slot| fleet.has_dispute(slot))
+            self.cue("both leaders to report the dispute", |world| {
+                world.leader_of(cluster).is_some_and(|slot| world.has_dispute(slot))
             })?;
         }
         let winner = *self.draw.pick(&clusters);
@@ -53,17 +53,17 @@ impl Fleet {
                 self.restart(slot, 20 * ELECTION);
             }
         }
-        self.until(20 * ELECTION, |fleet| ensure(fleet.keep(winner), || "the command is refused".into()))?;
+        self.until(20 * ELECTION, |world| ensure(world.keep(winner), || "the command is refused".into()))?;
         self.disturb();
-        self.until(90 * ELECTION, |fleet| {
-            ensure(fleet.hosts_of(loser).is_empty(), || "a loser keeps its data".into())
+        self.until(90 * ELECTION, |world| {
+            ensure(world.hosts_of(loser).is_empty(), || "a loser keeps its data".into())
         })?;
         // The recovery has raised the revision above all of the old cluster's.
         self.clients.acknowledged.retain(|(_, revision)| match winner == clusters[0] {
             true => *revision < REVISION_BUMP,
             false => *revision <= split.survivor.revision || *revision > REVISION_BUMP,
         });
-        self.cue("the alerts to end", |fleet| !fleet.present().any(|slot| fleet.has_dispute(slot)))
+        self.cue("the alerts to end", |world| !world.present().any(|slot| world.has_dispute(slot)))
     }
 
     /// Recovers the cluster from a voter that is cut off, and returns once the majority has acknowledged another write.
@@ -82,7 +82,7 @@ impl Fleet {
                 .for_each(|slot| self.restart(*slot, 5 * ELECTION));
         }
         let split = self.recover_from(survivor).map_err(|error| error.to_string())?;
-        self.cue("a write of the majority", |fleet| fleet.has_unique_write(&split))?;
+        self.cue("a write of the majority", |world| world.has_unique_write(&split))?;
         // In the longer time, each side may replace the other's members.
         let apart = *self.draw.pick(&[0, ELECTION, 20 * ELECTION]);
         self.run_for(apart);

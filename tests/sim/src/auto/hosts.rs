@@ -1,6 +1,6 @@
 //! Starts and stops the program on a host, in the order that the `auto` crate demands of a driver.
 
-use super::{Count, ELECTION, Event, Fleet, Input, peers::Transport};
+use super::{AutoWorld, Count, ELECTION, Event, Input, peers::Transport};
 use crate::{
     boot::{self, Boot},
     machine::power_loss,
@@ -97,7 +97,7 @@ impl Host {
     }
 }
 
-impl Fleet {
+impl AutoWorld {
     pub(super) fn new_address(&mut self) -> String {
         self.addresses_made += 1;
         // The random part varies the order of the addresses, which decides who founds and who is a spare.

@@ -1,7 +1,7 @@
-//! The clients of a fleet: they write distinct keys, read them back, and ask whether members are safe to stop.
+//! The clients under `auto`: they write distinct keys, read them back, and ask whether members are safe to stop.
 
 use super::{
-    Count, Event, Fault, Fleet, quorum,
+    AutoWorld, Count, Event, Fault, quorum,
     safety::{ensure, shortest},
 };
 use crate::{
@@ -60,7 +60,7 @@ pub(super) struct Clients {
     pub stop_requests: Vec<StopRequest>,
 }
 
-impl Fleet {
+impl AutoWorld {
     /// Picks a member that serves clients. It may belong to any cluster.
     fn endpoint(&mut self) -> Option<usize> {
         let serves = |slot: &usize| {
