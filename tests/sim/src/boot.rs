@@ -1,7 +1,7 @@
 //! The configuration of a simulated member. Its limits are low, so that even a small workload exceeds them and tests
 //! what the server does then.
 
-use crate::users;
+use crate::{plan::Limits, users};
 use api::auth::tokens::Kind;
 use member::{
     auto_compaction::Policy,
@@ -30,8 +30,6 @@ pub struct Features {
     pub space: upkeep::SpaceConfig,
     /// The changes at which a batch is full. With a few, the backlog of a hung database fills within seconds.
     pub batch_changes_max: Option<usize>,
-    /// How far the machine's wall clock is ahead, in milliseconds.
-    pub wall_error_ms: i64,
 }
 
 /// The settings that differ between seeds and machines.
@@ -44,27 +42,27 @@ pub struct Boot {
     pub ids: (u64, u64),
     pub seeds: Vec<Vec<String>>,
     pub caretaker: auto::Config,
-    /// How much faster than simulated time the clock runs, in parts per million.
-    pub fast_ppm: i64,
-    pub snapshot_entries: u64,
-    pub catchup_entries: u64,
-    pub trim_entries: u64,
-    pub log_bytes_max: u64,
+    pub limits: Limits,
     pub corruption_checks: Intervals,
     pub features: Features,
 }
 
 impl Boot {
+    pub fn new(name: String, beginning: Bootstrap, limits: Limits) -> Boot {
+        let (ids, seeds, caretaker, corruption_checks, features) = Default::default();
+        Boot { name, beginning, ids, seeds, caretaker, limits, corruption_checks, features }
+    }
+
     pub fn config(&self, member_id: u64, cluster_id: u64, seed: u64) -> Config {
         let defaults = Config::for_tests(member_id, cluster_id);
         Config {
             member: member::Settings {
                 name: self.name.clone(),
                 client_urls: vec![format!("http://{}:2379", self.name)],
-                snapshot_entries: self.snapshot_entries,
-                catchup_entries: self.catchup_entries,
-                trim_entries: self.trim_entries,
-                log_bytes_max: self.log_bytes_max,
+                snapshot_entries: self.limits.snapshot_entries,
+                catchup_entries: self.limits.catchup_entries,
+                trim_entries: self.limits.trim_entries,
+                log_bytes_max: self.limits.log_bytes_max,
                 entry_keys_max: 2,
                 free_bytes_min: 16 << 10,
                 quota_bytes: self.features.quota_bytes.or(defaults.member.quota_bytes),

@@ -4,33 +4,38 @@
 //! network, clocks and clients are simulated on one thread. The seed determines the whole run, so a failure can be
 //! replayed: `cargo run --profile test -p sim -- --seed N --trace`.
 //!
-//! `world` is the event loop, `process` is one run of a member, and [`plan`] holds a seed's parameters. The actors are
-//! `client`, `watcher`, `keeper` and `operator`. [`plant`] injects bugs that the simulation must find.
+//! There are two simulations. In `world`, an operator manages the members, and the actors `client`, `watcher`, `keeper`
+//! and `operator` use the whole API. In a [`liveness`] run some of its faults stay, and a `probe` on each healthy member
+//! must make progress. In `auto`, the hosts found and repair their cluster themselves.
 //!
-//! In a [`liveness`] run some faults stay, and a `probe` on each healthy member must make progress.
-//!
-//! [`auto`](mod@crate::auto) is a second event loop over the same processes, for clusters that assemble and repair themselves.
+//! Both build on `simulation`, which has the event loop, every [`Fault`] and the closing. `process` is one run of a
+//! member, and `plant` injects each [`Bug`] that the simulations must find. [`Mode::run`] runs one seed.
 
-pub mod auto;
+mod auto;
 mod backup;
 mod boot;
 mod client;
 mod evidence;
+mod exemption;
 mod form;
 mod keeper;
 pub mod lie;
+mod listed;
 pub mod liveness;
 mod machine;
+mod mode;
 mod network;
 mod operator;
-pub mod plan;
-pub mod plant;
+mod plan;
+mod plant;
 mod probe;
 mod process;
 mod promise;
+mod report;
 mod rpc;
 mod scene;
 mod schedule;
+mod simulation;
 mod stages;
 mod trace;
 mod transfer;
@@ -39,5 +44,12 @@ mod users;
 mod watcher;
 mod world;
 
-pub use trace::Print;
-pub use world::{Ending, Report, run, run_liveness, run_lying};
+pub use self::{
+    auto::Scenario,
+    exemption::Exemption,
+    mode::Mode,
+    plant::Bug,
+    report::{Count, Measure, Report},
+    simulation::fault::{Fault, Weights},
+    trace::Print,
+};

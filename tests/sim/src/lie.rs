@@ -2,7 +2,7 @@
 //!
 //! A lost write leaves the bytes of an earlier time, and a misdirected one also puts its bytes in the wrong place.
 
-use crate::boot;
+use crate::{boot, exemption::Exemption, listed::listed};
 use backend::HashScope;
 use disk::{Disk, OpenMode, sim::SimDisk, small_file};
 use seeded::Rng;
@@ -18,54 +18,25 @@ const PAGE_BYTES: usize = 4096;
 /// Bytes between the elements and the data of a page with a checksum.
 const CHECKSUM_BYTES: usize = 12;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Lie {
-    FlippedBit,
-    ZeroedSector,
-    Truncated,
-    Deleted,
-    LostWrite,
-    MisdirectedWrite,
-    /// Reads of one sector fail until it is written again.
-    BadSector,
-    /// One read fails.
-    FailedRead,
-    FailedSync,
-    /// The volume of the database goes back to an earlier state, and that of the log does not.
-    OlderDatabase,
-    OlderVolume,
-    /// The database is as Go etcd leaves it, without checksums, and then a bit flips in some file.
-    FlippedBitAfterGo,
-}
-
-impl Lie {
-    pub const ALL: [Lie; 12] = [
-        Lie::FlippedBit,
-        Lie::ZeroedSector,
-        Lie::Truncated,
-        Lie::Deleted,
-        Lie::LostWrite,
-        Lie::MisdirectedWrite,
-        Lie::BadSector,
-        Lie::FailedRead,
-        Lie::FailedSync,
-        Lie::OlderDatabase,
-        Lie::OlderVolume,
-        Lie::FlippedBitAfterGo,
-    ];
-}
-
-/// The kinds of damage that leave no timely evidence. A run ends without a violation when one of them takes effect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Exemption {
-    /// A whole volume went back, and the member votes before it meets anyone who knows better.
-    OlderVolume,
-    /// The log's last write is damaged, which looks like a torn end, and the member votes.
-    LastWrite,
-    /// A page in use is stale, but has a valid checksum.
-    StalePage,
-    /// A page in use has changed before it has got a checksum.
-    UncheckedPage,
+listed! {
+    pub enum Lie {
+        FlippedBit,
+        ZeroedSector,
+        Truncated,
+        Deleted,
+        LostWrite,
+        MisdirectedWrite,
+        /// Reads of one sector fail until it is written again.
+        BadSector,
+        /// One read fails.
+        FailedRead,
+        FailedSync,
+        /// The volume of the database goes back to an earlier state, and that of the log does not.
+        OlderDatabase,
+        OlderVolume,
+        /// The database is as Go etcd leaves it, without checksums, and then a bit flips in some file.
+        FlippedBitAfterGo,
+    }
 }
 
 /// A change to one file.

@@ -3,6 +3,7 @@
 
 use crate::{
     boot::{Features, Tokens},
+    listed::listed,
     schedule::{MS, Micros, SECOND},
 };
 use member::auto_compaction::Policy;
@@ -25,41 +26,26 @@ const MAKING_ROOM: Micros = 15 * SECOND;
 /// The longest sync of a slow disk: two and a half election timeouts.
 const SYNC_MAX: Micros = 2500 * MS;
 
-/// A fault of one member that stays until the final checks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ailment {
-    HungLog,
-    SlowLog,
-    HungDatabase,
-    SlowDatabase,
-    /// The log and the database hang.
-    HungDisk,
-    CannotSend,
-    CannotReceive,
-    /// The link to one other member works in one direction only.
-    OneWayLink,
-    /// Messages and snapshots reach the member seconds late.
-    FarBehind,
-    /// The process is gone, and its host refuses connections.
-    Killed,
-    /// The host is gone, and nothing answers.
-    LostHost,
-}
-
-impl Ailment {
-    pub const ALL: [Ailment; 11] = [
-        Ailment::HungLog,
-        Ailment::SlowLog,
-        Ailment::HungDatabase,
-        Ailment::SlowDatabase,
-        Ailment::HungDisk,
-        Ailment::CannotSend,
-        Ailment::CannotReceive,
-        Ailment::OneWayLink,
-        Ailment::FarBehind,
-        Ailment::Killed,
-        Ailment::LostHost,
-    ];
+listed! {
+    /// A fault of one member that stays until the final checks.
+    pub enum Ailment {
+        HungLog,
+        SlowLog,
+        HungDatabase,
+        SlowDatabase,
+        /// The log and the database hang.
+        HungDisk,
+        CannotSend,
+        CannotReceive,
+        /// The link to one other member works in one direction only.
+        OneWayLink,
+        /// Messages and snapshots reach the member seconds late.
+        FarBehind,
+        /// The process is gone, and its host refuses connections.
+        Killed,
+        /// The host is gone, and nothing answers.
+        LostHost,
+    }
 }
 
 /// The faults that stay after the passing ones have ended.

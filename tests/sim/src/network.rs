@@ -19,6 +19,18 @@ pub struct LinkQuality {
 impl LinkQuality {
     pub const RELIABLE: LinkQuality =
         LinkQuality { delay_max: 2 * MS, lost_permille: 0, repeated_permille: 0, reordered_permille: 0 };
+
+    pub fn draw(draw: &mut Rng) -> LinkQuality {
+        if draw.percent(40) {
+            return LinkQuality::RELIABLE;
+        }
+        LinkQuality {
+            delay_max: draw.between(1, 60) * MS,
+            lost_permille: [0, 10, 100, 300][draw.below(4) as usize],
+            repeated_permille: [0, 10, 100][draw.below(3) as usize],
+            reordered_permille: [0, 10, 200][draw.below(3) as usize],
+        }
+    }
 }
 
 /// One direction of a connection: the indexes of the sending and the receiving machine.
@@ -43,6 +55,8 @@ pub struct Network {
     last: BTreeMap<Link, Micros>,
     /// The time by which all messages that were sent over slow links have arrived, not counting duplicates.
     pub delayed_until: Micros,
+    /// If true, a machine's requests to itself do not use a link.
+    pub has_loopback: bool,
 }
 
 impl Network {
@@ -53,6 +67,7 @@ impl Network {
             slow: BTreeMap::new(),
             last: BTreeMap::new(),
             delayed_until: 0,
+            has_loopback: false,
         }
     }
 

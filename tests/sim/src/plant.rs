@@ -2,7 +2,7 @@
 //!
 //! The code under test is unchanged. Each bug is imitated at the boundary between the server and the simulated world.
 
-use crate::rpc::Frame;
+use crate::{listed::listed, rpc::Frame};
 use backend::{Batch, Bucket, Op, meta};
 use call::{Status, peer::Request};
 use disk::{OpenMode, small_file};
@@ -12,70 +12,65 @@ use server::Exit;
 use upkeep::repair::Files;
 use wal::Wal;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Bug {
-    /// Log writes are reported as durable without an `fdatasync`.
-    SkippedSync,
-    /// The leader takes any heartbeat response as confirmation of its newest ReadIndex request, even if the heartbeat
-    /// was sent before that request.
-    ReusedReadContext,
-    /// A member omits its vote from the hard state in its log, and so forgets the vote when it restarts.
-    LostVote,
-    /// A backend commit omits the consistent index, so a restart applies entries again.
-    AppliedTwice,
-    /// A former leader keeps expiring leases by its old deadlines.
-    StaleLeaseExpiry,
-    /// A progress notification does not wait for the events before it.
-    HastyProgress,
-    /// A proposal that runs out of time is answered `DEADLINE_EXCEEDED`, which makes its client send it again.
-    InvitedRetry,
-    /// A restarted member starts with too low a commit index. It ignores that the membership changes in its log prove
-    /// some earlier entries to be committed.
-    ForgottenCommit,
-    /// A corruption check compares the peers' newest hashes instead of those at the leader's revision.
-    HashOfWrongRevision,
-    /// A long response ends after its first chunk.
-    TruncatedResponse,
-    /// A stream that requires a leader stays open although its member has no leader.
-    UncutStream,
-    /// A member keeps running after the cluster has removed it.
-    IgnoredRemoval,
-    /// A start takes a hole inside the log for its end.
-    HoleTakenForEnd,
-    /// A member votes while it refills its damaged log.
-    DamagedMemberVotes,
-    /// A member removes its mark as soon as it has a new log.
-    MarkClearedEarly,
-    /// A follower forwards a proposal again, although the first copy may be committed.
-    RepeatedProposal,
-    /// A member promises to honor the term tags of proposals, but appends and forwards them in any term.
-    IgnoredTermTag,
-    /// A leader hands over when its log has finished no sync for an election timeout, whatever the other disks do, and
-    /// never for a hung database. Only liveness runs can find this.
-    HandoverByLogAlone,
+listed! {
+    pub enum Bug {
+        /// Log writes are reported as durable without an `fdatasync`.
+        SkippedSync,
+        /// The leader takes any heartbeat response as confirmation of its newest ReadIndex request, even if the heartbeat
+        /// was sent before that request.
+        ReusedReadContext,
+        /// A member omits its vote from the hard state in its log, and so forgets the vote when it restarts.
+        LostVote,
+        /// A backend commit omits the consistent index, so a restart applies entries again.
+        AppliedTwice,
+        /// A former leader keeps expiring leases by its old deadlines.
+        StaleLeaseExpiry,
+        /// A progress notification does not wait for the events before it.
+        HastyProgress,
+        /// A proposal that runs out of time is answered `DEADLINE_EXCEEDED`, which makes its client send it again.
+        InvitedRetry,
+        /// A restarted member starts with too low a commit index. It ignores that the membership changes in its log prove
+        /// some earlier entries to be committed.
+        ForgottenCommit,
+        /// A corruption check compares the peers' newest hashes instead of those at the leader's revision.
+        HashOfWrongRevision,
+        /// A long response ends after its first chunk.
+        TruncatedResponse,
+        /// A stream that requires a leader stays open although its member has no leader.
+        UncutStream,
+        /// A member keeps running after the cluster has removed it.
+        IgnoredRemoval,
+        /// A start takes a hole inside the log for its end.
+        HoleTakenForEnd,
+        /// A member votes while it refills its damaged log.
+        DamagedMemberVotes,
+        /// A member removes its mark as soon as it has a new log.
+        MarkClearedEarly,
+        /// A follower forwards a proposal again, although the first copy may be committed.
+        RepeatedProposal,
+        /// A member promises to honor the term tags of proposals, but appends and forwards them in any term.
+        IgnoredTermTag,
+        /// A leader hands over when its log has finished no sync for an election timeout, whatever the other disks do, and
+        /// never for a hung database. Only liveness runs can find this.
+        HandoverByLogAlone,
+
+        // The bugs below are planted by `auto/plant.rs`.
+        /// A newcomer takes the length of a partial list for the size of the cluster.
+        PartialList,
+        /// The leader removes a dead voter as soon as a successor is admitted.
+        EarlyRemoval,
+        /// A learner counts towards the quorum that must remain when a member stops.
+        CountedLearner,
+        /// A member gives up its data as soon as it meets a cluster that was recovered from its own.
+        HastySurrender,
+    }
 }
 
 impl Bug {
-    pub const ALL: [Bug; 18] = [
-        Bug::SkippedSync,
-        Bug::ReusedReadContext,
-        Bug::LostVote,
-        Bug::AppliedTwice,
-        Bug::StaleLeaseExpiry,
-        Bug::HastyProgress,
-        Bug::InvitedRetry,
-        Bug::ForgottenCommit,
-        Bug::HashOfWrongRevision,
-        Bug::TruncatedResponse,
-        Bug::UncutStream,
-        Bug::IgnoredRemoval,
-        Bug::HoleTakenForEnd,
-        Bug::DamagedMemberVotes,
-        Bug::MarkClearedEarly,
-        Bug::RepeatedProposal,
-        Bug::IgnoredTermTag,
-        Bug::HandoverByLogAlone,
-    ];
+    /// True if the simulation of `auto` plants the bug, and false if `world` does.
+    pub fn is_of_auto(self) -> bool {
+        self >= Bug::PartialList
+    }
 }
 
 /// Injects the planted bug, if there is one, into one machine's process. Each method is a hook at which the simulation

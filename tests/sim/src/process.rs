@@ -91,7 +91,11 @@ pub struct Cx<'a> {
     pub effects: Vec<Effect>,
 }
 
-impl Cx<'_> {
+impl<'a> Cx<'a> {
+    pub fn new(now: Micros, draw: &'a mut Rng, plant: &'a mut Plant) -> Cx<'a> {
+        Cx { now, draw, plant, effects: Vec::new() }
+    }
+
     fn after(&mut self, delay: Micros, due: Due) {
         self.effects.push(Effect::After(delay, due));
     }
@@ -156,14 +160,20 @@ pub struct Process {
 
 impl Process {
     /// Opens the data on the disk and plans the first turn.
-    pub fn start(disk: &Arc<dyn Disk>, boot: &Boot, cx: &mut Cx<'_>) -> Result<Process, StartError> {
+    pub fn start(
+        disk: &Arc<dyn Disk>,
+        boot: &Boot,
+        wall_error_ms: i64,
+        cx: &mut Cx<'_>,
+    ) -> Result<Process, StartError> {
         let (layout, beginning) = (boot::layout(), || Ok(boot.beginning.clone()));
         let files = Files { disk: disk.clone(), layout: layout.clone() };
+        let drift = boot.limits.drift_ppm_max;
         let clock = Clock {
             started: cx.now,
-            fast_ppm: boot.fast_ppm,
+            fast_ppm: cx.draw.between(0, 2 * drift) as i64 - drift as i64,
             origin_ms: cx.now / MS + 1,
-            wall_error_ms: boot.features.wall_error_ms,
+            wall_error_ms,
         };
         let options = StartOptions {
             bolt: boot::bolt_options(),

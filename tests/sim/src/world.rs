@@ -1,61 +1,53 @@
-//! The simulated world: machines, network, clients and the event loop.
+//! Simulates a cluster whose members an operator manages, under clients that use the whole API.
 //!
-//! Every action is a scheduled event and every choice comes from the seed, so the same seed gives the same trace.
 //! Members interact only through the network.
 
 mod actors;
 mod calls;
 mod closing;
 mod duties;
-mod fault;
+mod host;
 mod lasting;
 mod lies;
 mod machines;
-mod peer_requests;
-mod refusals;
+mod plan;
 mod torn_commit;
 
-use self::{calls::OpenCall, peer_requests::PeerRequest};
+use self::{calls::OpenCall, host::Host, plan::Plan};
 use crate::{
     client::Client,
-    evidence::Evidence,
+    exemption::Exemption,
     keeper::{self, Keeper},
-    lie::{Exemption, Lie},
-    liveness::Ailment,
-    machine::Machine,
-    network::Network,
     operator::Operator,
-    plan::{FaultKind, Plan},
+    plan::Common,
     plant::Bug,
     probe::Probe,
-    process::Due,
+    process::{Due, Effect},
+    report::{Count, Report},
     rpc::{CallId, Frame},
     scene::Actor,
-    schedule::{MS, Micros, SECOND, Schedule},
-    trace::{Print, Trace},
+    schedule::{MS, Micros, SECOND},
+    simulation::{
+        Environment, Simulation,
+        closing::Closing,
+        fault::{Fault, Timer, effects},
+    },
+    trace::Trace,
     transfer::Transfer,
     users::Administrator,
     watcher::Watcher,
 };
-use call::peer::{ReceivedResponse, Request, RequestError, RequestId};
-use disk::sim::Crash;
+use call::peer::{Request, RequestId};
 use history::{Keys, lock::Acquisition};
+use member::raft::Role;
 use proto::raftpb;
 use seeded::Rng;
+use server::PeerEvent;
 use std::collections::BTreeMap;
 
-/// A run fails if it has not ended after this many events.
-const EVENTS_MAX: u64 = 3_000_000;
-
-/// A scheduled event. `slot`, `from` and `to` are indexes of machines. An `incarnation` identifies one run of a
-/// machine's process, so that a restart can be detected.
+/// A scheduled event. `slot`, `from` and `to` are indexes of machines.
 #[derive(Debug)]
 enum Event {
-    Due {
-        slot: usize,
-        incarnation: u64,
-        due: Due,
-    },
     Message {
         to: usize,
         message: Box<raftpb::Message>,
@@ -87,100 +79,22 @@ enum Event {
         id: RequestId,
         request: Box<Request>,
     },
-    PeerResponse {
-        id: RequestId,
-        result: Result<ReceivedResponse, RequestError>,
-    },
     Wake(Actor),
-    Start(usize),
-    Stop {
-        slot: usize,
-        incarnation: u64,
-        crash: Crash,
-        down: Micros,
-    },
-    SpaceFreed(usize),
-    /// Cuts a machine's outgoing links.
-    Mute(usize),
-    Heal,
-    Fault,
     Lie,
     StepWallClock,
     /// The time of the passing faults is over.
     Close,
 }
 
-/// The reason why a run ends before its final checks, without a violation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ending {
-    Exempt(Exemption),
-    /// A majority of the copies was damaged, and the cluster stays unavailable.
-    NoIntactMajority,
-}
-
-/// The result of one seed.
-#[derive(Clone, Debug, Default)]
-pub struct Report {
-    pub violation: Option<String>,
-    /// The hash of all steps, which is equal for two runs of one seed.
-    pub trace: u64,
-    pub steps: u64,
-    pub operations: u64,
-    pub answered: u64,
-    /// Requests that a client library sent again.
-    pub retries: u64,
-    pub revisions: i64,
-    /// The number of elections won.
-    pub leaders: u64,
-    /// The number of snapshots installed.
-    pub installs: u64,
-    /// The number of times that any member applied a membership change.
-    pub changes: u64,
-    pub leases_ended: u64,
-    /// Locks that a client acquired after waiting.
-    pub locks_passed_on: u64,
-    pub commits_torn: u64,
-    pub hash_requests: u64,
-    pub chunked_responses: u64,
-    /// Streams that ended because their member had no leader.
-    pub streams_cut: u64,
-    pub removals: u64,
-    pub shutdowns: u64,
-    /// Proposals that were made again after a change of leader, by processes that stopped later in the run.
-    pub repeated_proposals: u64,
-    pub faults: BTreeMap<FaultKind, u64>,
-    pub lies: BTreeMap<Lie, u64>,
-    /// Starts of a process with a damaged database, and with a new log after a damaged one.
-    pub database_repairs: u64,
-    pub log_repairs: u64,
-    pub ending: Option<Ending>,
-    pub ailments: BTreeMap<Ailment, u64>,
-    /// 1 if all disks were slow.
-    pub slow_runs: u64,
-    /// The longest wait of a healthy member's probe, in percent of its bound.
-    pub wait_percent_max: u64,
-    pub logins: u64,
-    /// Puts of probes that the quota refused.
-    pub refused_puts: u64,
-    /// Puts of probes that succeeded after a refused one.
-    pub resumptions: u64,
-    pub clock_steps: u64,
-}
-
 #[derive(Debug)]
-pub struct World {
+struct World {
     plan: Plan,
-    bug: Option<Bug>,
-    now: Micros,
+    env: Environment<Event>,
+    /// One for each machine.
+    hosts: Vec<Host>,
     /// When the actors started.
     started: Micros,
-    schedule: Schedule<Event>,
-    /// The seeded random number generator.
-    draw: Rng,
-    trace: Trace,
-    machines: Vec<Machine>,
     cluster_id: u64,
-    network: Network,
     clients: Vec<Client>,
     watchers: Vec<Watcher>,
     keepers: Vec<Keeper>,
@@ -189,58 +103,34 @@ pub struct World {
     administrator: Administrator,
     /// The tokens of the actors that log in. Root's latest token is the administrator's.
     tokens: BTreeMap<Actor, String>,
-    evidence: Evidence,
     /// The client API's method table. Calls refer to methods by index.
     methods: Vec<call::Method>,
     calls: BTreeMap<CallId, OpenCall>,
     calls_made: u64,
-    peer_requests: BTreeMap<RequestId, PeerRequest>,
-    peer_requests_made: u64,
-    /// True once the final checks have begun.
-    closing: bool,
     has_lost_majority: bool,
-    report: Report,
 }
 
-/// Runs one seed to its end.
-pub fn run(seed: u64, bug: Option<Bug>, print: Print) -> Report {
-    run_lying(seed, None, bug, print)
-}
-
-/// Like [`run`]. With a number of `voters`, the cluster starts with that many, and their disks lie.
-pub fn run_lying(seed: u64, voters: Option<usize>, bug: Option<Bug>, print: Print) -> Report {
+/// Runs one seed to its end. `adjust` changes the random plan.
+pub fn run(seed: u64, adjust: impl FnOnce(&mut Plan, &mut Rng), bug: Option<Bug>, trace: Trace) -> Report {
     let mut draw = Rng::new(seed);
     let mut plan = Plan::draw(&mut draw.fork());
-    if let Some(voters) = voters {
-        plan.add_lies(voters, &mut draw);
-    }
-    run_plan(plan, bug, draw, print)
-}
-
-/// Like [`run`], but some faults stay, and the clients of the healthy members must make progress.
-pub fn run_liveness(seed: u64, bug: Option<Bug>, print: Print) -> Report {
-    let mut draw = Rng::new(seed);
-    let mut plan = Plan::draw(&mut draw.fork());
-    plan.add_liveness(&mut draw);
-    run_plan(plan, bug, draw, print)
-}
-
-fn run_plan(mut plan: Plan, bug: Option<Bug>, draw: Rng, print: Print) -> Report {
+    adjust(&mut plan, &mut draw);
     if let Some(bug) = bug {
         plan.provoke(bug);
     }
-    let mut world = World::new(plan, bug, draw, Trace::new(print));
+    let mut world = World::new(plan, bug, draw, trace);
     world.bootstrap();
     if world.plan.tears_commit {
         world.tear_commit();
     }
     world.run_passing_faults();
     if let Some(liveness) = world.plan.liveness.clone() {
-        world.closing = false;
+        world.env.closing = false;
         world.check_liveness(&liveness);
-        world.closing = true;
+        world.env.closing = true;
     }
     world.close();
+    world.check_histories();
     world.finish()
 }
 
@@ -266,14 +156,10 @@ impl World {
             })
             .collect();
         World {
-            bug,
-            now: 0,
+            env: Environment::new(&plan.common, bug, draw, trace),
+            hosts: Vec::new(),
             started: 0,
-            schedule: Schedule::default(),
-            trace,
-            machines: Vec::new(),
             cluster_id: 0,
-            network: Network::new(plan.link_quality),
             clients,
             watchers,
             keepers: (0..plan.keepers).map(|n| Keeper::new(n + 100)).collect(),
@@ -281,58 +167,49 @@ impl World {
             probes,
             administrator: Administrator::default(),
             tokens: BTreeMap::new(),
-            evidence: Evidence::default(),
             methods: api::table(),
             calls: BTreeMap::new(),
             calls_made: 0,
-            peer_requests: BTreeMap::new(),
-            peer_requests_made: 0,
-            closing: false,
             has_lost_majority: false,
-            report: Report::default(),
             plan,
-            draw,
         }
     }
 
     /// Starts the initial members, and schedules the actors and the first fault.
     fn bootstrap(&mut self) {
         let Plan { initial_members, clients, watchers, keepers, .. } = self.plan;
-        self.trace.tell(
-            0,
-            format_args!(
-                "Members: {initial_members}. Clients: {clients} use keys, {watchers} watch, {keepers} hold leases."
-            ),
-        );
+        self.env.tell(format_args!("Members: {initial_members}. Clients: {clients} use keys, {watchers} watch, {keepers} hold leases."));
         self.make_initial_members();
-        for slot in 0..self.machines.len() {
+        for slot in 0..self.env.machines.len() {
             self.start(slot);
         }
         if self.has_users() {
             self.administrator.enable_authentication();
             self.administer();
         }
-        let now = self.now;
+        let now = self.env.now;
         self.started = now;
         for n in 0..self.probes.len() {
-            self.schedule.at(now, Event::Wake(Actor::Probe(n)));
+            self.env.at(now, Event::Wake(Actor::Probe(n)));
         }
-        if self.plan.liveness.is_some() && self.draw.percent(50) {
-            self.schedule.at(now + SECOND, Event::StepWallClock);
+        if self.plan.liveness.is_some() && self.env.draw.percent(50) {
+            self.env.at(now + SECOND, Event::StepWallClock);
         }
         for n in 0..self.clients.len() {
-            self.schedule.at(now + self.draw.between(500, 1500) * MS, Event::Wake(Actor::Client(n)));
+            let wait = self.env.draw.between(500, 1500) * MS;
+            self.env.at(now + wait, Event::Wake(Actor::Client(n)));
         }
         for n in 0..self.watchers.len() {
-            self.schedule.at(now + self.draw.between(10, 3000) * MS, Event::Wake(Actor::Watcher(n)));
+            let wait = self.env.draw.between(10, 3000) * MS;
+            self.env.at(now + wait, Event::Wake(Actor::Watcher(n)));
         }
         for n in 0..self.keepers.len() {
-            let wait = keeper::first_wait(&mut self.draw);
-            self.schedule.at(now + wait, Event::Wake(Actor::Keeper(n)));
+            let wait = keeper::first_wait(&mut self.env.draw);
+            self.env.at(now + wait, Event::Wake(Actor::Keeper(n)));
         }
-        self.schedule.at(now + 2 * SECOND, Event::Wake(Actor::Operator));
-        self.schedule.at(now + SECOND, Event::Fault);
-        self.schedule.at(now + 2 * SECOND, Event::Lie);
+        self.env.at(now + 2 * SECOND, Event::Wake(Actor::Operator));
+        self.env.set_timer(SECOND, Timer::Next);
+        self.env.at(now + 2 * SECOND, Event::Lie);
     }
 
     fn has_users(&self) -> bool {
@@ -340,75 +217,68 @@ impl World {
     }
 
     fn run_passing_faults(&mut self) {
-        self.schedule.at(self.started + self.plan.duration, Event::Close);
-        while !self.closing && !self.is_over() {
+        self.env.at(self.started + self.plan.common.duration, Event::Close);
+        while !self.env.closing && !self.env.is_over() {
             self.step();
         }
     }
 
     /// Runs the simulation until `done` returns `Ok`. It is a violation if that takes longer than `limit`; `what` names
     /// the awaited state in the message.
-    fn until(&mut self, limit: Micros, what: &str, done: impl Fn(&World) -> Result<(), String>) {
-        let end = self.now + limit;
-        let mut next_look = self.now;
-        while !self.is_over() {
-            if self.now >= next_look {
-                next_look = self.now + 20 * MS;
-                match done(self) {
-                    Ok(()) => return,
-                    Err(_) if self.now > end && self.has_lost_majority => {
-                        return self.end_early(Ending::NoIntactMajority);
-                    }
-                    Err(missing) if self.now > end => {
-                        return self.evidence.report_violation(format!(
-                            "not {what}, {} s after all was mended: {missing}",
-                            limit / SECOND
-                        ));
-                    }
-                    Err(_) => {}
-                }
+    fn await_state(&mut self, limit: Micros, what: &str, done: impl Fn(&World) -> Result<(), String>) {
+        match self.until(limit, |world| done(world)) {
+            Ok(()) => {}
+            Err(_) if self.has_lost_majority => self.env.exempt(Exemption::NoIntactMajority),
+            Err(missing) => self.env.fail(format!("not {what} {missing}")),
+        }
+    }
+
+    fn finish(mut self) -> Report {
+        let Environment { evidence, report, .. } = &mut self.env;
+        let operations = evidence.recorder.operations();
+        let (all, answered) =
+            (operations.len(), operations.iter().filter(|o| o.response().is_some()).count());
+        report.add(Count::Operation, all as u64);
+        report.add(Count::Answer, answered as u64);
+        let ended = evidence.leases.values().filter(|lease| lease.seen_gone.is_some());
+        report.add(Count::LeaseEnd, ended.count() as u64);
+        let entered = |held: &&Acquisition| {
+            evidence.revisions.changes(held.revision).iter().any(|change| change.key == held.key)
+        };
+        report.add(Count::LockPassedOn, evidence.locks.iter().filter(|held| !entered(held)).count() as u64);
+        for probe in &self.probes {
+            report.add(Count::Login, probe.logins);
+            report.add(Count::RefusedPut, probe.refused_puts);
+            report.add(Count::Resumption, probe.resumptions);
+        }
+        self.env.tell(format_args!("{answered} of {all} operations were answered."));
+        self.env.finish()
+    }
+}
+
+impl Simulation for World {
+    type Event = Event;
+
+    fn env(&mut self) -> &mut Environment<Event> {
+        &mut self.env
+    }
+
+    fn plan(&self) -> &Common {
+        &self.plan.common
+    }
+
+    fn recipient(event: &Event) -> Option<usize> {
+        match event {
+            Event::Transmit { slot, .. } => Some(*slot),
+            Event::Message { to, .. } | Event::Snapshot { to, .. } | Event::PeerRequest { to, .. } => {
+                Some(*to)
             }
-            self.step();
+            _ => None,
         }
-    }
-
-    fn is_over(&self) -> bool {
-        self.evidence.violation().is_some() || self.report.ending.is_some()
-    }
-
-    fn end_early(&mut self, ending: Ending) {
-        self.trace.tell(self.now, format_args!("The run ends early: {ending:?}."));
-        self.report.ending.get_or_insert(ending);
-    }
-
-    fn step(&mut self) {
-        if self.trace.steps() > EVENTS_MAX {
-            return self.evidence.report_violation("the simulation finds no end");
-        }
-        let Some((time, made, event)) = self.schedule.pop() else {
-            return self.evidence.report_violation("nothing will ever happen again");
-        };
-        self.now = self.now.max(time);
-        if let Some(until) = self.paused(&event) {
-            return self.schedule.postpone(until, made, event);
-        }
-        self.handle(event);
-    }
-
-    /// If the event is for a paused process, returns the time at which that process resumes.
-    fn paused(&self, event: &Event) -> Option<Micros> {
-        let slot = match event {
-            Event::Due { slot, .. } | Event::Transmit { slot, .. } => *slot,
-            Event::Message { to, .. } | Event::Snapshot { to, .. } | Event::PeerRequest { to, .. } => *to,
-            _ => return None,
-        };
-        let until = self.machines[slot].paused_until;
-        (until > self.now).then_some(until)
     }
 
     fn handle(&mut self, event: Event) {
         match event {
-            Event::Due { slot, incarnation, due } => self.due(slot, incarnation, due),
             Event::Message { to, message } => self.message(to, *message),
             Event::Snapshot { from, incarnation, to, transfer } => {
                 self.snapshot(from, incarnation, to, *transfer)
@@ -417,50 +287,81 @@ impl World {
             Event::Frame { call, frame } => self.deliver_to_client(call, frame),
             Event::GiveUp { call } => self.give_up(call),
             Event::PeerRequest { to, id, request } => self.deliver_peer_request(to, id, *request),
-            Event::PeerResponse { id, result } => self.end_peer_request(id, result),
             Event::Wake(actor) => self.wake(actor),
-            Event::Start(slot) => self.start(slot),
-            Event::Stop { slot, incarnation, crash, down } => {
-                if self.machines[slot].incarnation == incarnation {
-                    self.stop(slot, crash, Some(down));
-                }
-            }
-            Event::SpaceFreed(slot) => self.free_space(slot),
-            Event::Mute(slot) => self.cut_off(slot, false, true),
-            Event::Heal => {
-                self.trace.tell(self.now, format_args!("All links work again."));
-                self.network.heal();
-            }
-            Event::Fault => self.fault(),
             Event::Lie => self.lie(),
             Event::StepWallClock => self.step_wall_clock(),
-            Event::Close => self.closing = true,
+            Event::Close => self.env.closing = true,
         }
     }
 
-    fn finish(mut self) -> Report {
-        let operations = self.evidence.recorder.operations();
-        self.report.operations = operations.len() as u64;
-        self.report.answered = operations.iter().filter(|o| o.response().is_some()).count() as u64;
-        self.report.revisions = self.evidence.revisions.last();
-        self.report.leases_ended =
-            self.evidence.leases.values().filter(|lease| lease.seen_gone.is_some()).count() as u64;
-        let entered = |held: &&Acquisition| {
-            self.evidence.revisions.changes(held.revision).iter().any(|change| change.key == held.key)
-        };
-        self.report.locks_passed_on = self.evidence.locks.iter().filter(|held| !entered(held)).count() as u64;
-        self.report.logins = self.probes.iter().map(|probe| probe.logins).sum();
-        self.report.refused_puts = self.probes.iter().map(|probe| probe.refused_puts).sum();
-        self.report.resumptions = self.probes.iter().map(|probe| probe.resumptions).sum();
-        self.report.trace = self.trace.hash();
-        self.report.steps = self.trace.steps();
-        self.report.violation = self.evidence.violation().cloned();
-        let Report { answered, operations, .. } = self.report;
-        let verdict = self.report.violation.as_deref().unwrap_or("none");
-        self.trace.tell(
-            self.now,
-            format_args!("{answered} of {operations} operations were answered. Violation: {verdict}."),
-        );
-        self.report
+    fn leader(&self) -> Option<usize> {
+        let status = |slot| Some((self.env.member(slot)?.consensus().status(), slot));
+        let leaders =
+            (0..self.hosts.len()).filter_map(status).filter(|(status, _)| status.role == Role::Leader);
+        leaders.map(|(status, slot)| (status.term, slot)).max().map(|(_, slot)| slot)
+    }
+
+    fn any_machine(&mut self) -> usize {
+        self.env.draw.below(self.hosts.len() as u64) as usize
+    }
+
+    fn is_up(&self, slot: usize) -> bool {
+        self.env.process(slot).is_some()
+    }
+
+    fn start(&mut self, slot: usize) {
+        if !self.is_up(slot) && !self.hosts[slot].removed {
+            self.start_member(slot);
+        }
+    }
+
+    fn due(&mut self, slot: usize, due: Due) {
+        match self.run_process(slot, due) {
+            Ok(true) => {
+                self.hosts[slot].note_serving(&self.env.machines[slot]);
+                self.observe(slot);
+                self.check_duties(slot);
+            }
+            Ok(false) => {}
+            Err(fault) => self.faulted(slot, &fault),
+        }
+    }
+
+    fn carry_out(&mut self, slot: usize, effect: Effect) {
+        match effect {
+            Effect::After(delay, due) => self.env.due_at(self.env.now + delay, slot, due),
+            Effect::Send(message) => self.send(slot, message),
+            Effect::SendSnapshot(job) => self.send_snapshot(slot, job),
+            Effect::Exit(exit) => self.exited(slot, exit),
+            Effect::Transmit(call, frame) => self.answer(slot, call, frame),
+            Effect::PeerRequest(request) => self.send_peer_request(slot, request),
+            Effect::Respond(id, response) => self.env.respond(slot, id, response),
+            // This network knows all members.
+            Effect::Auto(auto::Event::Introduce(_)) => {}
+            Effect::Auto(event) => panic!("{event:?} without auto"),
+            Effect::HashMismatch => self.env.fail(format!("m{slot} reports a hash mismatch")),
+            Effect::Notice(notice) => self.notice(slot, &notice),
+        }
+    }
+
+    fn stopping(&mut self, slot: usize) {
+        let repeated = self.env.member(slot).map_or(0, |member| member.consensus().repeated_proposals());
+        self.env.report.add(Count::RepeatedProposal, repeated);
+        let host = &mut self.hosts[slot];
+        host.last_promise = host.promise(&self.env.machines[slot]);
+        (host.removed_since, host.leaderless_since) = (None, None);
+        self.break_calls(slot);
+    }
+
+    fn refuse(&mut self, slot: usize, peer: usize, delay: Micros) {
+        let id = self.hosts[peer].member_id;
+        for event in [PeerEvent::Disconnected(id), PeerEvent::Refused(id)] {
+            self.env.due_at(self.env.now + delay, slot, Due::Peer(event));
+        }
+    }
+
+    fn inject(&mut self, fault: Fault, slot: usize) {
+        self.env.count_fault(fault, slot);
+        effects::strike(self, fault, slot, None);
     }
 }

@@ -1,9 +1,10 @@
-//! Faults that leave a host reachable but useless: a hung disk and a crash loop. They outlast restarts.
+//! Faults that leave a host reachable but useless: a hung or slow disk, and a crash loop. They outlast restarts.
 
-use super::{AutoWorld, ELECTION, Event, Fault, Input, hosts::Presence};
+use super::{AutoWorld, ELECTION, Event, Fault, hosts::Presence};
 use crate::{
-    process::Due,
     schedule::{MS, Micros},
+    simulation::Simulation,
+    stages::{DiskPace, Pace},
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,40 +17,48 @@ pub(super) struct Ailment {
 impl AutoWorld {
     /// The ailment that the host has now.
     pub(super) fn ailment(&self, slot: usize) -> Option<Ailment> {
-        self.ailments.get(&slot).copied().filter(|ailment| self.now < ailment.until)
+        self.ailments.get(&slot).copied().filter(|ailment| self.env.now < ailment.until)
     }
 
     pub(super) fn afflict(&mut self, slot: usize, fault: Fault, duration: Micros) {
-        self.tell(format_args!("h{slot} has the fault {fault:?} for {} ms.", duration / MS));
-        self.ailments.insert(slot, Ailment { fault, since: self.now, until: self.now + duration });
+        self.env.tell(format_args!("m{slot} has the fault {fault:?} for {} ms.", duration / MS));
+        self.ailments.insert(slot, Ailment { fault, since: self.env.now, until: self.env.now + duration });
+        self.env.at(self.env.now + duration, Event::Convalesce(slot));
+        self.update_pace(slot);
         if fault == Fault::CrashLoop {
-            self.crash_again(slot, self.now);
+            self.crash_again(slot, self.env.now);
         }
     }
 
     /// Ends the ailment at once, but keeps its record.
     pub(super) fn cure(&mut self, slot: usize) {
         if let Some(ailment) = self.ailments.get_mut(&slot) {
-            ailment.until = ailment.until.min(self.now);
+            ailment.until = ailment.until.min(self.env.now);
         }
+        self.update_pace(slot);
     }
 
-    /// True if the input is the end of a write to a disk that hangs.
-    pub(super) fn is_stuck(&self, slot: usize, input: &Input) -> bool {
-        matches!(
-            (self.ailment(slot).map(|ailment| ailment.fault), input),
-            (Some(Fault::HungLog), Input::Due(Due::Log))
-                | (Some(Fault::HungDatabase), Input::Due(Due::Commit))
-        )
+    /// Sets the pace of the host's disk to match its ailment.
+    pub(super) fn update_pace(&mut self, slot: usize) {
+        let (log, database) = match self.ailment(slot).map(|ailment| ailment.fault) {
+            Some(Fault::HungLog) => (Pace::Hung, Pace::Fast),
+            Some(Fault::HungDatabase) => (Pace::Fast, Pace::Hung),
+            Some(Fault::SlowDisk) => {
+                let slow = Pace::Slow(self.env.draw.between(300 * MS, 2500 * MS));
+                (slow, slow)
+            }
+            _ => (Pace::Fast, Pace::Fast),
+        };
+        self.set_pace(slot, DiskPace { log, database });
     }
 
     /// Continues the crash loop that began at `since`. The host is never down for long enough to count as unreachable.
     pub(super) fn crash_again(&mut self, slot: usize, since: Micros) {
         let continues = self.ailment(slot).is_some_and(|ailment| ailment.since == since);
         if continues && self.hosts[slot].presence == Presence::Present {
-            self.stop(slot);
-            self.after(ELECTION / 2, ELECTION, Event::Start(slot));
-            self.after(3 * ELECTION / 2, 3 * ELECTION, Event::CrashAgain(slot, since));
+            self.crash(slot);
+            self.env.start_after(ELECTION / 2, ELECTION, slot);
+            self.env.after(3 * ELECTION / 2, 3 * ELECTION, Event::CrashAgain(slot, since));
         }
     }
 
@@ -57,9 +66,9 @@ impl AutoWorld {
     pub(super) fn has_hung(&self, id: u64, duration: Micros, since: Micros) -> bool {
         let mut own = self.ailments.iter().filter(|(slot, _)| self.hosts[**slot].identity.member == id);
         own.any(|(_, ailment)| {
-            ailment.fault != Fault::CrashLoop
+            matches!(ailment.fault, Fault::HungLog | Fault::HungDatabase)
                 && ailment.until >= since
-                && ailment.until.min(self.now) - ailment.since >= duration
+                && ailment.until.min(self.env.now) - ailment.since >= duration
         })
     }
 }

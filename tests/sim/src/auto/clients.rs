@@ -7,6 +7,7 @@ use super::{
 use crate::{
     rpc::{CallId, Frame, Request, call_id},
     schedule::{MS, Micros},
+    simulation::Simulation,
 };
 use auto::{StopAction, Verdict};
 use bytes::Bytes;
@@ -60,15 +61,20 @@ pub(super) struct Clients {
     pub stop_requests: Vec<StopRequest>,
 }
 
+impl Clients {
+    pub fn forget_reads(&mut self) {
+        self.calls.retain(|_, call| matches!(call, Call::Write { .. }));
+        self.read_from.clear();
+    }
+}
+
 impl AutoWorld {
     /// Picks a member that serves clients. It may belong to any cluster.
     fn endpoint(&mut self) -> Option<usize> {
-        let serves = |slot: &usize| {
-            let host = &self.hosts[*slot];
-            host.paused_until <= self.now && host.member().is_some_and(|member| member.is_published())
-        };
+        let serves =
+            |slot: &usize| self.env.machines[*slot].paused_until <= self.env.now && self.is_published(*slot);
         let serving: Vec<usize> = self.present().filter(serves).collect();
-        self.draw.try_pick(&serving).copied()
+        self.env.draw.try_pick(&serving).copied()
     }
 
     fn call(&mut self, slot: usize, request: &Request, call: Call) {
@@ -82,11 +88,11 @@ impl AutoWorld {
     }
 
     pub(super) fn write(&mut self) {
-        self.after(MS, 1500 * MS, Event::Write);
+        self.env.after(MS, 1500 * MS, Event::Write);
         let Some(slot) = self.endpoint() else { return };
         let key = Bytes::from(format!("k{}", self.clients.calls_made));
         let request = Request::Put(pb::PutRequest { key: key.clone(), ..Default::default() });
-        self.call(slot, &request, Call::Write { key, sent: self.now });
+        self.call(slot, &request, Call::Write { key, sent: self.env.now });
     }
 
     pub(super) fn read(&mut self, slot: usize) {
@@ -109,14 +115,14 @@ impl AutoWorld {
                 let header = pb::PutResponse::decode(body).expect("a response").header.unwrap_or_default();
                 self.clients.acknowledged.push((key, header.revision));
                 self.clients.last_written = self.clients.last_written.max(sent);
-                self.count(Count::Write);
+                self.env.count(Count::Write);
             }
             Call::Read { slot, expected } => {
                 let found = pb::RangeResponse::decode(body).expect("a response").kvs;
                 let lost: Vec<_> =
                     expected.iter().filter(|key| !found.iter().any(|kv| kv.key == **key)).collect();
                 self.check(ensure(lost.is_empty(), || {
-                    format!("h{slot} lacks the acknowledged writes {lost:?}")
+                    format!("m{slot} lacks the acknowledged writes {lost:?}")
                 }));
                 self.clients.read_from.push(slot);
             }
@@ -126,19 +132,20 @@ impl AutoWorld {
     /// Asks any member whether `member` is safe to stop, and returns the token of the request.
     pub(super) fn ask_stoppable(&mut self, member: u64, action: StopAction) -> Option<usize> {
         let (slot, token) = (self.endpoint()?, self.clients.stop_requests.len());
-        let is_up = |slot: &usize| self.hosts[*slot].member().is_some_and(|member| member.is_published());
-        let process = self.host_of(member).filter(is_up).map(|slot| (slot, self.hosts[slot].incarnation));
+        let is_up = |slot: &usize| self.is_published(*slot);
+        let process =
+            self.host_of(member).filter(is_up).map(|slot| (slot, self.env.machines[slot].incarnation));
         let cluster = self.hosts[slot].identity.cluster;
         self.clients.stop_requests.push(StopRequest {
             cluster,
             member,
             action,
-            asked: self.now,
+            asked: self.env.now,
             answered: Micros::MAX,
             process,
             is_allowed: None,
         });
-        self.tell(format_args!("h{slot} is asked whether {member:x} is safe to stop ({action:?})."));
+        self.env.tell(format_args!("m{slot} is asked whether {member:x} is safe to stop ({action:?})."));
         self.with_process(slot, |process, _| {
             process.server.ask_stoppable(token as u64, Some(&format!("{member:x}")), action)
         });
@@ -148,24 +155,27 @@ impl AutoWorld {
     pub(super) fn on_verdict(&mut self, token: u64, verdict: Verdict) {
         let (request, is_allowed) =
             (self.clients.stop_requests[token as usize], matches!(verdict, Verdict::Yes(_)));
-        self.tell(format_args!("The verdict on stopping {:x} is {verdict:?}.", request.member));
+        self.env.tell(format_args!("The verdict on stopping {:x} is {verdict:?}.", request.member));
         self.check(ensure(request.is_allowed.is_none(), || "a request has two verdicts".into()));
         self.clients.stop_requests[token as usize].is_allowed = Some(is_allowed);
-        self.clients.stop_requests[token as usize].answered = self.now;
+        self.clients.stop_requests[token as usize].answered = self.env.now;
         if request.cancels() {
             return;
         }
-        self.count(if is_allowed { Count::StopAllowed } else { Count::StopRefused });
+        self.env.count(if is_allowed { Count::StopAllowed } else { Count::StopRefused });
         if !is_allowed {
             return;
         }
         self.check(self.check_permission(&request));
         // Some clients never use their reservation. A scenario stops the member itself.
         if let Some((slot, _)) = request.process.filter(|_| {
-            request.action != StopAction::DryRun && !self.plan.faults.is_empty() && self.draw.percent(70)
+            request.action != StopAction::DryRun
+                && !self.plan.common.faults.is_empty()
+                && self.env.draw.percent(70)
         }) {
-            let fault = *self.draw.pick(&[Fault::Crash, Fault::LostHost]);
-            self.after(MS, 2000 * MS, Event::Fault(fault, slot));
+            let fault =
+                *self.env.draw.pick(&[Fault::Kill, Fault::PowerLoss, Fault::LostHost, Fault::LostHost]);
+            self.env.after(MS, 2000 * MS, Event::Fault(fault, slot));
         }
     }
 
@@ -189,8 +199,7 @@ impl AutoWorld {
     /// True if the request was granted, its reservation has not ended, and its member is not removed.
     fn is_reserved(&self, request: &StopRequest) -> bool {
         let has_not_restarted = |(slot, incarnation): (usize, u64)| {
-            let host = &self.hosts[slot];
-            host.incarnation == incarnation + u64::from(host.is_down())
+            self.env.machines[slot].incarnation == incarnation + u64::from(!self.is_up(slot))
         };
         // A cancellation that has timed out may still take effect.
         let may_be_cancelled = self.clients.stop_requests.iter().any(|other| {
@@ -199,7 +208,7 @@ impl AutoWorld {
         });
         let lasts = match request.action {
             StopAction::Reserve => {
-                self.now < request.asked + shortest(self.plan.stop_reservation)
+                self.env.now < request.asked + shortest(self.plan.stop_reservation)
                     && request.process.is_some_and(has_not_restarted)
             }
             StopAction::Leave => self.current == Some(request.cluster),

@@ -1,11 +1,11 @@
-//! The end of a run: all faults end, and the cluster must take writes, regain its size and still have every write.
+//! The final checks: the cluster must take writes, regain its size and still have every write.
 
-use super::{
-    AutoWorld, Count, ELECTION, Exemption, hosts::Presence, quorum, recovery::Recovery, safety::ensure,
-};
+use super::{AutoWorld, Count, ELECTION, hosts::Presence, quorum, recovery::Recovery, safety::ensure};
 use crate::{
-    network::LinkQuality,
+    exemption::Exemption,
+    report::Measure,
     schedule::{MS, Micros},
+    simulation::{Simulation, closing::Closing},
 };
 use auto::StepKind;
 
@@ -17,61 +17,60 @@ const REPAIR_WITHIN: Micros = 15 * ELECTION;
 const DISMISSAL_WITHIN: Micros = 17 * ELECTION;
 /// The time for which a voter counts as failing after a crash loop, so that its successor stays.
 const PROBATION: Micros = 60 * ELECTION;
+/// The time in which a graceful shutdown ends. Each of its three steps may take a request timeout of seven seconds.
+const SHUTDOWN_WITHIN: Micros = 22 * ELECTION;
 
-impl AutoWorld {
-    pub(super) fn close(&mut self) {
-        self.end_faults();
-        let result = self.check_liveness().and_then(|()| self.read_everywhere());
-        self.check(result);
-    }
-
+impl Closing for AutoWorld {
     fn end_faults(&mut self) {
-        self.closing = true;
-        while self.recovery == Recovery::Pending && !self.is_over {
+        while self.recovery == Recovery::Pending && !self.env.is_over() {
             self.step();
         }
-        if self.is_over {
-            return;
-        }
-        self.tell(format_args!("All faults end."));
-        self.network.heal();
-        self.network.set_link_quality(LinkQuality::RELIABLE);
+        self.env.cancel_faults();
         for slot in 0..self.hosts.len() {
             self.cure(slot);
             let has_old_size = self.has_old_size(slot);
             let host = &mut self.hosts[slot];
             host.wrong_list = None;
-            if host.presence == Presence::Absent && self.draw.percent(30) {
+            if host.presence == Presence::Absent && self.env.draw.percent(30) {
                 host.presence = Presence::Destroyed;
             }
             // A leader without `auto` repairs nothing.
-            if std::mem::take(&mut host.lacks_auto) || host.has_disk_fault || has_old_size {
-                self.stop(slot);
+            if std::mem::take(&mut host.lacks_auto) || has_old_size {
+                self.crash(slot);
             }
             self.bring_back(slot);
-            self.start(slot);
         }
-        let end =
-            self.hosts.iter().map(|host| host.paused_until).fold(self.network.delayed_until, Micros::max);
-        self.run_for(end.saturating_sub(self.now));
+        self.heal();
+        self.run_for(self.env.disturbed_until().saturating_sub(self.env.now));
+        let result = self.until(SHUTDOWN_WITHIN, |world| {
+            ensure(!world.env.is_any_shutting_down(), || "a shutdown does not end".into())
+        });
+        self.check(result);
     }
 
+    fn check_recovery(&mut self, _: bool) {
+        let result = self.check_liveness().and_then(|()| self.read_everywhere());
+        self.check(result);
+    }
+}
+
+impl AutoWorld {
     fn check_liveness(&mut self) -> Result<(), String> {
-        let healed = self.now;
+        let healed = self.env.now;
         let writable = self.await_write();
         if writable.is_err() && self.founders_lost >= quorum(self.plan.size) && self.clients.last_written == 0
         {
-            self.exempt(Exemption::FoundersLost);
+            self.env.exempt(Exemption::FoundersLost);
         }
         writable?;
-        self.report.writable_after_ms = (self.now - healed) / MS;
+        self.env.report.measure(Measure::WritableAfterMs, (self.env.now - healed) / MS);
         self.await_whole()?;
-        self.report.whole_after_ms = (self.now - healed) / MS;
+        self.env.report.measure(Measure::WholeAfterMs, (self.env.now - healed) / MS);
         Ok(())
     }
 
     pub(super) fn await_write(&mut self) -> Result<(), String> {
-        let since = self.now;
+        let since = self.env.now;
         self.until(WRITABLE_WITHIN, |world| {
             ensure(world.clients.last_written > since, || "no write succeeds".into())
         })
@@ -101,28 +100,29 @@ impl AutoWorld {
     fn check_whole(&self) -> Result<(), String> {
         let (voters, size) = (self.voters().len(), self.plan.size);
         ensure(voters == size, || format!("the cluster has {voters} of {size} voters"))?;
-        let leader = self.leader().and_then(|slot| self.hosts[slot].member()).ok_or("there is no leader")?;
+        let leader = self.leader().and_then(|slot| self.env.member(slot)).ok_or("there is no leader")?;
         ensure(leader.applied_index() == leader.consensus().node().last_index(), || {
             "the leader has unapplied entries".into()
         })?;
         ensure(self.members().count() == size, || "a learner or a dead voter remains".into())?;
         for slot in self.present() {
             let host = &self.hosts[slot];
-            ensure(!host.is_down(), || format!("h{slot} is down"))?;
-            let Some(member) = host.member() else { continue };
+            ensure(self.is_up(slot), || format!("m{slot} is down"))?;
+            let Some(member) = self.env.member(slot) else { continue };
             let registered = self.members().find(|member| member.id == host.identity.member);
             let registered =
-                registered.ok_or_else(|| format!("h{slot} runs a member that the cluster does not have"))?;
+                registered.ok_or_else(|| format!("m{slot} runs a member that the cluster does not have"))?;
             ensure(registered.peer_urls[0] == host.url, || {
-                format!("h{slot} is registered at another address")
+                format!("m{slot} is registered at another address")
             })?;
-            ensure(member.is_published(), || format!("h{slot} does not serve clients"))?;
-            ensure(self.is_known_as_auto(slot), || format!("a member does not know that h{slot} has auto"))?;
+            ensure(member.is_published(), || format!("m{slot} does not serve clients"))?;
+            ensure(self.is_known_as_auto(slot), || format!("a member does not know that m{slot} has auto"))?;
         }
         Ok(())
     }
 
     fn read_everywhere(&mut self) -> Result<(), String> {
+        self.clients.forget_reads();
         self.until(WRITABLE_WITHIN, |world| {
             let mut unread = world.voters();
             unread.retain(|slot| !world.clients.read_from.contains(slot));

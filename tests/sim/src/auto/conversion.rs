@@ -3,53 +3,47 @@
 //! A member without `auto` stands for the Go member. At the conversion its database loses what Go does not store.
 
 use super::{AutoWorld, ELECTION, Event, hosts::Presence, safety::ensure};
-use crate::{boot, schedule::MS};
+use crate::{boot, schedule::MS, simulation::Simulation};
 use auto::Beginning;
 use backend::{Bucket, Buffer, Committer};
-use member::{
-    Member,
-    restart::{Bootstrap, InitialMember, NewCluster},
-};
+use member::restart::{Bootstrap, InitialMember, NewCluster};
 use state::Membership;
 use std::error::Error;
 
 impl AutoWorld {
     /// True if every member runs and knows that it has `auto`. No fact is lost then if one member forgets it.
     pub(super) fn may_convert(&self) -> bool {
-        let is_up = |slot: usize| {
-            let host = &self.hosts[slot];
-            !host.lacks_auto && host.member().is_some_and(Member::is_published)
-        };
+        let is_up = |slot: usize| !self.hosts[slot].lacks_auto && self.is_published(slot);
         self.current.is_some() && self.members().all(|member| self.host_of(member.id).is_some_and(is_up))
     }
 
     /// Restarts a member as a Go member, and converts it soon afterwards.
     pub(super) fn begin_conversion(&mut self, slot: usize) {
-        self.tell(format_args!("h{slot} will run Go etcd for a while."));
+        self.env.tell(format_args!("m{slot} will run Go etcd for a while."));
         self.hosts[slot].lacks_auto = true;
         self.restart(slot, ELECTION);
-        self.after(ELECTION, 4 * ELECTION, Event::Convert(slot));
+        self.env.after(ELECTION, 4 * ELECTION, Event::Convert(slot));
     }
 
     pub(super) fn convert(&mut self, slot: usize) {
         let host = &self.hosts[slot];
-        if self.closing || !host.lacks_auto || host.presence != Presence::Present {
+        if self.env.closing || !host.lacks_auto || host.presence != Presence::Present {
             return;
         }
-        if !host.member().is_some_and(Member::is_published) {
-            return self.after(100 * MS, ELECTION, Event::Convert(slot));
+        if !self.is_published(slot) {
+            return self.env.after(100 * MS, ELECTION, Event::Convert(slot));
         }
-        self.stop(slot);
+        self.crash(slot);
         let result = self.forget_auto(slot).map_err(|error| format!("the conversion failed: {error}"));
         self.check(result);
-        self.tell(format_args!("h{slot} is converted to auto."));
+        self.env.tell(format_args!("m{slot} is converted to auto."));
         self.hosts[slot].lacks_auto = false;
-        self.after(MS, ELECTION, Event::Start(slot));
+        self.env.start_after(MS, ELECTION, slot);
     }
 
     /// Clears the mark in the rows of the members that have started, and can therefore tell.
     fn forget_auto(&self, slot: usize) -> Result<(), Box<dyn Error>> {
-        let disk = self.hosts[slot].data_dir().disk;
+        let disk = self.data_dir(slot).disk;
         let mut committer = Committer::open(disk, &boot::layout().backend(), boot::bolt_options())?;
         let read_tx = committer.reader();
         let stored = Membership::restore(&read_tx, usize::MAX)?;
@@ -67,8 +61,8 @@ impl AutoWorld {
     /// True if all running members of the cluster know that the member on `slot` has `auto`, or do not list it.
     pub(super) fn is_known_as_auto(&self, slot: usize) -> bool {
         let identity = self.hosts[slot].identity;
-        let peers = self.hosts.iter().filter(|host| host.identity.cluster == identity.cluster);
-        let listed = peers.filter_map(|host| host.member()?.state().members().get(identity.member));
+        let peers = self.present().filter(|peer| self.hosts[*peer].identity.cluster == identity.cluster);
+        let listed = peers.filter_map(|peer| self.env.member(peer)?.state().members().get(identity.member));
         identity.member == 0 || listed.into_iter().all(|member| member.attributes.is_auto)
     }
 
@@ -94,9 +88,7 @@ impl AutoWorld {
             // The database must hold the attributes, or the log would bring them back.
             self.run_for(2 * ELECTION);
             self.convert(slot);
-            self.cue("the conversion", |world| {
-                !world.hosts[slot].lacks_auto && world.hosts[slot].member().is_some_and(Member::is_published)
-            })?;
+            self.cue("the conversion", |world| !world.hosts[slot].lacks_auto && world.is_published(slot))?;
         }
         for slot in slots {
             self.await_whole()?;

@@ -1,35 +1,24 @@
 //! Starts and stops the program on a host, in the order that the `auto` crate demands of a driver.
 
-use super::{AutoWorld, Count, ELECTION, Event, Input, peers::Transport};
+use super::{AutoWorld, Count, ELECTION, peers::Transport};
 use crate::{
     boot::{self, Boot},
-    machine::power_loss,
-    plant::Plant,
-    process::{Cx, Due, Effect, Process},
+    machine::{Machine, power_loss},
+    process::Due,
     schedule::{MS, Micros, SECOND},
+    simulation::Simulation,
 };
 use auto::{Action, Addresses, Auto, Beginning, DataDir, Newcomer, Rejoin, Urls};
-use disk::sim::{Crash, SimDisk};
+use disk::sim::Crash;
 use member::{Member, Notice, raft::Role, restart::Bootstrap};
 use server::{Exit, Fault, PeerEvent};
-use std::sync::Arc;
 use upkeep::repair::StartError;
 
 /// The peer URL that `etcdutl snapshot restore` registers by default. Each host reaches itself there.
 pub(super) const LOCALHOST: &str = "http://localhost:2380";
 
-/// Maximum clock drift of a member in either direction, in parts per million.
-pub(super) const DRIFT_PPM_MAX: u64 = 10_000;
 /// `--quorate-stop-wait` of all members.
 pub(super) const STOP_WAIT: Micros = 60 * ELECTION;
-
-#[derive(Debug, Default)]
-pub(super) enum Program {
-    #[default]
-    Down,
-    Newcomer(Box<Newcomer>),
-    Member(Box<Process>),
-}
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Presence {
@@ -46,25 +35,20 @@ pub(super) struct Identity {
     pub member: u64,
 }
 
-/// A machine with one disk. A machine that gets a new disk counts as a new host.
+/// The facts that `auto` keeps about a machine. A machine that gets a new disk counts as a new host.
 #[derive(Debug, Default)]
 pub(super) struct Host {
     pub name: String,
     pub url: String,
-    pub disk: SimDisk,
     pub presence: Presence,
-    pub program: Program,
+    /// The program that runs while the disk has no data.
+    pub newcomer: Option<Newcomer>,
     pub transport: Transport,
-    /// Incremented whenever a program ends.
-    pub incarnation: u64,
     /// The member whose data is on the disk; zeroes if there is none.
     pub identity: Identity,
     pub lacks_auto: bool,
     /// The `--quorate-cluster-size` of the last start.
     pub size: usize,
-    /// True if a power loss is injected into the disk. A disk error is then no violation.
-    pub has_disk_fault: bool,
-    pub paused_until: Micros,
     /// When the last program ended.
     pub stopped: Micros,
     /// The answer that the source gives this host until the given time.
@@ -75,40 +59,19 @@ pub(super) struct Host {
     pub asked: Vec<Option<usize>>,
 }
 
-impl Host {
-    pub fn member(&self) -> Option<&Member> {
-        match &self.program {
-            Program::Member(process) => Some(process.member()),
-            _ => None,
-        }
-    }
-
-    pub fn is_down(&self) -> bool {
-        matches!(self.program, Program::Down)
-    }
-
-    pub fn data_dir(&self) -> DataDir {
-        DataDir { disk: Arc::new(self.disk.clone()), path: "d".into(), layout: boot::layout() }
-    }
-
-    fn end_program(&mut self) {
-        (self.program, self.transport, self.paused_until) = Default::default();
-        self.incarnation += 1;
-    }
-}
-
 impl AutoWorld {
     pub(super) fn new_address(&mut self) -> String {
         self.addresses_made += 1;
         // The random part varies the order of the addresses, which decides who founds and who is a spare.
-        format!("http://10.0.{}.{}:2380", self.draw.below(10), self.addresses_made)
+        format!("http://10.0.{}.{}:2380", self.env.draw.below(10), self.addresses_made)
     }
 
     /// Adds an empty host that is not started yet. It gets a new name and address unless they are given.
     pub(super) fn add_host(&mut self, name: Option<String>, url: Option<String>) -> usize {
         let slot = self.hosts.len();
         let (name, url) = (name.unwrap_or(format!("n{slot}")), url.unwrap_or_else(|| self.new_address()));
-        self.tell(format_args!("h{slot} is created as {name} at {url}."));
+        self.env.tell(format_args!("m{slot} is created as {name} at {url}."));
+        self.env.machines.push(Machine::new(self.env.bug));
         self.hosts.push(Host { name, url, size: self.plan.size, ..Host::default() });
         slot
     }
@@ -143,141 +106,95 @@ impl AutoWorld {
         }
     }
 
-    pub(super) fn start(&mut self, slot: usize) {
-        let host = &self.hosts[slot];
-        if host.is_down()
-            && host.presence == Presence::Present
-            && let Err(error) = self.try_start(slot)
-        {
-            self.failed(slot, &error);
-        }
+    pub(super) fn data_dir(&self, slot: usize) -> DataDir {
+        DataDir { disk: self.env.machines[slot].seen_disk(), path: "d".into(), layout: boot::layout() }
     }
 
-    fn try_start(&mut self, slot: usize) -> Result<(), StartError> {
+    /// True if a member runs on the host, and has published its attributes.
+    pub(super) fn is_published(&self, slot: usize) -> bool {
+        self.env.member(slot).is_some_and(Member::is_published)
+    }
+
+    /// Ends the program without a crash, so that the next one can follow in the same process.
+    fn end_program(&mut self, slot: usize) {
+        (self.hosts[slot].newcomer, self.hosts[slot].transport) = Default::default();
+        self.env.machines[slot].end_program();
+    }
+
+    pub(super) fn try_start(&mut self, slot: usize) -> Result<(), StartError> {
         self.hosts[slot].size = self.plan.size;
-        let dir = self.hosts[slot].data_dir();
+        let dir = self.data_dir(slot);
         if auto::has_data(&dir).map_err(Fault::from)? {
             // A member with a log ignores the bootstrap.
             let bootstrap = Bootstrap::Join { member_id: 0, cluster_id: 0 };
             return self.start_member(slot, Beginning { bootstrap, remotes: Vec::new() });
         }
-        self.tell(format_args!("h{slot} starts as a newcomer."));
-        let newcomer = Newcomer::open(dir, self.auto(slot), self.draw.number())?;
+        self.env.tell(format_args!("m{slot} starts as a newcomer."));
+        let newcomer = Newcomer::open(dir, self.auto(slot), self.env.draw.number())?;
         let host = &mut self.hosts[slot];
-        (host.program, host.identity) = (Program::Newcomer(Box::new(newcomer)), Identity::default());
-        self.input_at(self.now, slot, Input::Tick);
+        (host.newcomer, host.identity) = (Some(newcomer), Identity::default());
+        self.env.due_at(self.env.now, slot, Due::Turn(self.env.now));
         Ok(())
     }
 
     pub(super) fn start_member(&mut self, slot: usize, beginning: Beginning) -> Result<(), StartError> {
-        let dir = self.hosts[slot].data_dir();
+        let dir = self.data_dir(slot);
         let boot = Boot {
-            name: self.hosts[slot].name.clone(),
-            beginning: beginning.bootstrap,
-            ids: (0, 0),
-            seeds: Vec::new(),
             caretaker: auto::Config {
                 auto: (!self.hosts[slot].lacks_auto).then(|| self.auto(slot)),
                 stop_reservation_ms: self.plan.stop_reservation / MS,
                 stop_wait_ms: STOP_WAIT / MS,
                 lineage: dir.read_lineage(self.hosts[slot].identity.cluster)?,
             },
-            fast_ppm: self.draw.between(0, 2 * DRIFT_PPM_MAX) as i64 - DRIFT_PPM_MAX as i64,
-            snapshot_entries: self.plan.snapshot_entries,
-            catchup_entries: self.plan.snapshot_entries,
-            trim_entries: self.plan.snapshot_entries,
-            log_bytes_max: 1 << 20,
-            corruption_checks: Default::default(),
-            features: Default::default(),
+            ..Boot::new(self.hosts[slot].name.clone(), beginning.bootstrap, self.plan.common.limits)
         };
-        let mut cx =
-            Cx { now: self.now, draw: &mut self.draw, plant: &mut Plant::default(), effects: Vec::new() };
-        let process = Process::start(&dir.disk, &boot, &mut cx)?;
+        let effects = self.env.start_process(slot, &boot)?;
         auto::finish_start(&dir)?;
-        let (effects, settings) = (cx.effects, process.member().settings());
+        let settings = self.env.member(slot).expect("a process has started").settings();
         let (cluster, member) = (settings.cluster_id, settings.member_id);
-        self.tell(format_args!("h{slot} starts as member {member:x} of cluster {cluster:x}."));
+        self.env.tell(format_args!("m{slot} starts as member {member:x} of cluster {cluster:x}."));
         let host = &mut self.hosts[slot];
-        (host.program, host.identity) = (Program::Member(Box::new(process)), Identity { cluster, member });
+        host.identity = Identity { cluster, member };
         host.transport.introduce(beginning.remotes.iter().map(|remote| (remote.id, &remote.peer_urls)));
         self.update_peers(slot);
         self.effects(slot, effects);
         Ok(())
     }
 
-    /// Kills the program or cuts the power.
-    pub(super) fn stop(&mut self, slot: usize) {
-        let host = &mut self.hosts[slot];
-        let crash = if !host.has_disk_fault && self.draw.percent(30) {
-            Crash::Killed
-        } else {
-            power_loss(&mut self.draw)
-        };
-        host.end_program();
-        host.disk.crash(crash);
-        (host.has_disk_fault, host.stopped) = (false, self.now);
-        self.tell(format_args!(
-            "h{slot} {}.",
-            if crash == Crash::Killed { "is killed" } else { "loses power" }
-        ));
+    /// Kills the program or cuts the power, which also ends a fault of the disk.
+    pub(super) fn crash(&mut self, slot: usize) {
+        let has_power = self.env.machines[slot].disk_fault.is_none() && self.env.draw.percent(30);
+        let crash = if has_power { Crash::Killed } else { power_loss(&mut self.env.draw) };
+        self.stop(slot, crash, None);
     }
 
     pub(super) fn restart(&mut self, slot: usize, down_max: Micros) {
-        self.stop(slot);
-        self.after(MS, down_max, Event::Start(slot));
+        self.crash(slot);
+        self.env.start_after(MS, down_max, slot);
     }
 
-    /// Handles a fatal error of a program. It is a violation unless a disk fault was injected.
-    pub(super) fn failed(&mut self, slot: usize, error: &dyn std::fmt::Display) {
-        if !self.hosts[slot].has_disk_fault {
-            return self.check(Err(format!("h{slot} stopped: {error}")));
+    /// Passes an input to a newcomer, which makes a turn once per heartbeat interval and after each response.
+    pub(super) fn run_newcomer(&mut self, slot: usize, due: Due) -> Result<(), StartError> {
+        if let Due::Peer(PeerEvent::Addresses(Ok(list))) = &due {
+            self.plant_list(slot, list.len());
+            self.hosts[slot].list = list.clone();
         }
-        self.count(Count::InterruptedWrite);
-        self.restart(slot, 2 * SECOND);
-    }
-
-    pub(super) fn input(&mut self, slot: usize, input: Input) {
-        if matches!(self.hosts[slot].program, Program::Newcomer(_)) {
-            return self.newcomer_input(slot, input).unwrap_or_else(|error| self.failed(slot, &error));
-        }
-        self.plant_surrender(slot, &input);
-        match input {
-            Input::Due(due) => self.due(slot, due),
-            Input::Message(sender, message) => self.receive(sender, slot, *message),
-            Input::Addresses(addresses) => self.peer_event(slot, PeerEvent::Addresses(addresses)),
-            Input::Request(id, request) => self
-                .peer_event(slot, PeerEvent::Request { id, request: crate::rpc::received_request(*request) }),
-            Input::Response(token, result) => self.peer_event(slot, PeerEvent::Response { token, result }),
-            Input::Tick => unreachable!("a member plans its own turns"),
-        }
-    }
-
-    fn newcomer_input(&mut self, slot: usize, input: Input) -> Result<(), StartError> {
-        match &input {
-            Input::Tick => self.input_at(self.now + ELECTION / 10, slot, Input::Tick),
-            Input::Addresses(Ok(list)) => {
-                self.plant_list(slot, list.len());
-                self.hosts[slot].list = list.clone();
+        let Some(newcomer) = &mut self.hosts[slot].newcomer else { return Ok(()) };
+        match due {
+            Due::Turn(at) => self.env.due_at(self.env.now + ELECTION / 10, slot, Due::Turn(at)),
+            Due::Peer(PeerEvent::Addresses(addresses)) => newcomer.on_addresses(addresses),
+            Due::Peer(PeerEvent::Response { token, result }) => newcomer.on_response(token, result),
+            Due::Peer(PeerEvent::Request { id, request }) => {
+                self.env.respond(slot, id, newcomer.on_request(&request));
+                return Ok(());
             }
             _ => {}
         }
-        let Host { program: Program::Newcomer(newcomer), disk, .. } = &mut self.hosts[slot] else {
-            return Ok(());
-        };
-        match input {
-            Input::Addresses(addresses) => newcomer.on_addresses(addresses),
-            Input::Response(token, response) => newcomer.on_response(token, response),
-            Input::Request(id, request) => {
-                let response = newcomer.on_request(&crate::rpc::received_request(*request));
-                self.respond(slot, id, response);
-                return Ok(());
-            }
-            Input::Tick | Input::Due(_) | Input::Message(..) => {}
-        }
+        let disk = &self.env.machines[slot].disk;
         let changes = disk.changes();
-        let actions = newcomer.turn(self.now / MS)?;
+        let actions = newcomer.turn(self.env.now / MS)?;
         if disk.changes() != changes {
-            self.tell(format_args!("h{slot} updates its ticket."));
+            self.env.tell(format_args!("m{slot} updates its ticket."));
             self.trigger(slot);
         }
         if actions.iter().any(|action| matches!(action, Action::Request(_))) {
@@ -288,10 +205,10 @@ impl AutoWorld {
             match action {
                 Action::LookUp => self.look_up(slot),
                 Action::Request(request) => self.send_request(slot, request),
-                Action::Waiting(reason) => self.tell(format_args!("h{slot} waits: {reason}.")),
+                Action::Waiting(reason) => self.env.tell(format_args!("m{slot} waits: {reason}.")),
                 Action::Begin(beginning) => {
                     self.note_beginning(slot, &beginning.bootstrap);
-                    self.hosts[slot].end_program();
+                    self.end_program(slot);
                     self.trigger_before_writing(slot, 40);
                     self.start_member(slot, beginning)?;
                 }
@@ -300,65 +217,7 @@ impl AutoWorld {
         Ok(())
     }
 
-    /// Runs `act` on the member's process, if there is one, and carries out its effects.
-    pub(super) fn with_process<R>(
-        &mut self,
-        slot: usize,
-        act: impl FnOnce(&mut Process, &mut Cx<'_>) -> R,
-    ) -> Option<R> {
-        let Program::Member(process) = &mut self.hosts[slot].program else { return None };
-        let mut cx =
-            Cx { now: self.now, draw: &mut self.draw, plant: &mut Plant::default(), effects: Vec::new() };
-        let result = act(process, &mut cx);
-        let effects = cx.effects;
-        self.effects(slot, effects);
-        Some(result)
-    }
-
-    pub(super) fn peer_event(&mut self, slot: usize, event: PeerEvent) {
-        self.with_process(slot, |process, cx| process.on_peer_event(event, cx));
-    }
-
-    fn due(&mut self, slot: usize, due: Due) {
-        if matches!(&self.hosts[slot].program, Program::Member(process) if process.is_obsolete(&due)) {
-            return;
-        }
-        self.trace.step(self.now, &[10, slot as u64], || format!("h{slot} {}", due.name()));
-        let is_turn = matches!(due, Due::Turn(_));
-        if is_turn {
-            self.plant_removal(slot);
-        }
-        match self.with_process(slot, |process, cx| process.due(due, cx)) {
-            // An effect of the same turn has already hit the disk fault and stopped the process.
-            Some(Err(_)) if self.hosts[slot].is_down() => {}
-            Some(Err(error)) => self.failed(slot, &error),
-            _ if is_turn => self.observe(slot),
-            _ => {}
-        }
-    }
-
-    fn effects(&mut self, slot: usize, effects: Vec<Effect>) {
-        let incarnation = self.hosts[slot].incarnation;
-        for effect in effects {
-            if self.hosts[slot].incarnation != incarnation {
-                return;
-            }
-            match effect {
-                Effect::After(delay, due) => self.input_at(self.now + delay, slot, Input::Due(due)),
-                Effect::Send(message) => self.send(slot, message),
-                Effect::SendSnapshot(job) => self.send_snapshot(slot, job),
-                Effect::Transmit(call, frame) => self.on_frame(call, frame),
-                Effect::PeerRequest(request) => self.send_request(slot, request),
-                Effect::Respond(id, response) => self.respond(slot, id, response),
-                Effect::HashMismatch => self.check(Err(format!("h{slot} reports a hash mismatch"))),
-                Effect::Notice(notice) => self.notice(slot, &notice),
-                Effect::Auto(event) => self.auto_event(slot, event),
-                Effect::Exit(exit) => self.exited(slot, exit),
-            }
-        }
-    }
-
-    fn auto_event(&mut self, slot: usize, event: auto::Event) {
+    pub(super) fn auto_event(&mut self, slot: usize, event: auto::Event) {
         match event {
             auto::Event::LookUp => self.look_up(slot),
             auto::Event::Introduce(members) => self.hosts[slot]
@@ -366,39 +225,32 @@ impl AutoWorld {
                 .introduce(members.iter().map(|member| (member.id, &member.peer_urls))),
             auto::Event::Redirect { id, urls } => self.hosts[slot].transport.redirect(id, &urls),
             auto::Event::Record { cluster_id, lineage } => {
-                if let Err(error) = self.hosts[slot].data_dir().write_lineage(cluster_id, lineage) {
+                if let Err(error) = self.data_dir(slot).write_lineage(cluster_id, lineage) {
                     self.failed(slot, &error);
                 }
             }
             auto::Event::Step(step) => {
-                self.tell(format_args!(
-                    "h{slot} has {}: {} ({:x}).",
+                self.env.tell(format_args!(
+                    "m{slot} has {}: {} ({:x}).",
                     step.kind.texts().1,
                     step.name,
                     step.member_id
                 ));
-                self.count(Count::Step(step.kind));
+                self.env.count(Count::Step(step.kind));
                 self.trigger(slot);
             }
             auto::Event::Verdict { token, verdict } => self.on_verdict(token, self.plant_verdict(verdict)),
         }
     }
 
-    fn notice(&mut self, slot: usize, notice: &Notice) {
-        self.trace.step(self.now, &[23, slot as u64], || format!("h{slot} {notice:?}"));
+    pub(super) fn notice(&mut self, slot: usize, notice: &Notice) {
+        self.env.note(slot, notice);
         match notice {
             Notice::RaftStatusChanged { now, .. } if now.role == Role::Leader => {
-                self.tell(format_args!("h{slot} becomes the leader of term {}.", now.term));
-                self.count(Count::Election);
                 self.note_leader(slot);
                 self.trigger(slot);
             }
-            Notice::SnapshotInstalled { index } => {
-                self.tell(format_args!("h{slot} installs the leader's snapshot at index {index}."));
-                self.count(Count::Snapshot);
-                self.update_peers(slot);
-            }
-            Notice::MembersChanged(_) => self.update_peers(slot),
+            Notice::SnapshotInstalled { .. } | Notice::MembersChanged(_) => self.update_peers(slot),
             _ => {}
         }
     }
@@ -406,23 +258,28 @@ impl AutoWorld {
     pub(super) fn exited(&mut self, slot: usize, exit: Exit) {
         // An exit waits for the disk, so the host returns only when that works again.
         self.cure(slot);
-        self.hosts[slot].end_program();
+        if exit == Exit::ShutDown {
+            self.env.count(Count::Shutdown);
+            let down = self.env.draw.between(MS, 2 * SECOND);
+            return self.stop(slot, Crash::Killed, Some(down));
+        }
+        self.end_program(slot);
         // The cluster may remove a member before it learns that the member has restarted without `auto`.
         self.hosts[slot].lacks_auto = false;
         if let Exit::Rejoin(reason) = exit {
-            self.tell(format_args!("h{slot} sets its data aside: {reason}."));
+            self.env.tell(format_args!("m{slot} sets its data aside: {reason}."));
             self.check(self.check_rejoin(slot));
             self.check(self.check_surrender(slot, reason));
-            self.count(if reason == Rejoin::FoundingFailed {
+            self.env.count(if reason == Rejoin::FoundingFailed {
                 Count::AbandonedFounding
             } else {
                 Count::SetAside
             });
             self.trigger_before_writing(slot, 16);
-            if let Err(error) = auto::set_aside(&self.hosts[slot].data_dir(), reason) {
+            if let Err(error) = auto::set_aside(&self.data_dir(slot), reason) {
                 return self.failed(slot, &error);
             }
         }
-        self.after(MS, 50 * MS, Event::Start(slot));
+        self.env.start_after(MS, 50 * MS, slot);
     }
 }

@@ -3,29 +3,29 @@
 //! Until that command, no member may set a write aside that its cluster has acknowledged and the other lacks.
 
 use super::{
-    AutoWorld, Count, ELECTION, Fault, Input,
-    hosts::Program,
+    AutoWorld, Count, ELECTION, Fault,
     recovery::{REVISION_BUMP, Split},
     safety::ensure,
 };
-use crate::boot;
+use crate::{boot, process::Due, simulation::Simulation};
 use auto::Rejoin;
 use disk::Disk;
 use member::restart::recover;
+use server::PeerEvent;
 use std::sync::Arc;
 
 /// The faults that strike both clusters while they are rivals. None of them destroys data.
-const FAULTS: [Fault; 7] = {
+const FAULTS: [Fault; 8] = {
     use Fault::*;
-    [Crash, Crash, CrashEverywhere, Pause, Partition, Isolation, BrokenLink]
+    [Kill, PowerLoss, PowerLossEverywhere, Pause, Partition, OneWay, LongIsolation, BrokenLink]
 };
 
 impl AutoWorld {
     /// The ordinary case: the lost members return after the recovery, and need no operator.
     pub(super) fn lost_members_return(&mut self) -> Result<(), String> {
-        let size = *self.draw.pick(&[3, 5]);
+        let size = *self.env.draw.pick(&[3, 5]);
         let voters = self.assemble(size, 0)?;
-        voters.iter().for_each(|slot| self.stop(*slot));
+        voters.iter().for_each(|slot| self.crash(*slot));
         let survivor = self.best_survivor().map_err(|error| error.to_string())?;
         self.recover_from(survivor).map_err(|error| error.to_string())?;
         self.await_write()?;
@@ -35,9 +35,9 @@ impl AutoWorld {
     }
 
     pub(super) fn recovery_by_mistake(&mut self) -> Result<(), String> {
-        let (size, spares) = (*self.draw.pick(&[3, 3, 5]), self.draw.below(4) as usize);
+        let (size, spares) = (*self.env.draw.pick(&[3, 3, 5]), self.env.draw.below(4) as usize);
         let voters = self.assemble(size, spares)?;
-        let survivor = *self.draw.pick(&voters);
+        let survivor = *self.env.draw.pick(&voters);
         let split = self.split_off(survivor, &voters)?;
         let clusters = [split.survivor.cluster_id, split.recovered.cluster_id];
         self.disturb();
@@ -46,10 +46,10 @@ impl AutoWorld {
                 world.leader_of(cluster).is_some_and(|slot| world.has_dispute(slot))
             })?;
         }
-        let winner = *self.draw.pick(&clusters);
+        let winner = *self.env.draw.pick(&clusters);
         let loser = clusters[usize::from(winner == clusters[0])];
         for slot in self.hosts_of(loser) {
-            if self.draw.percent(50) {
+            if self.env.draw.percent(50) {
                 self.restart(slot, 20 * ELECTION);
             }
         }
@@ -69,13 +69,10 @@ impl AutoWorld {
     /// Recovers the cluster from a voter that is cut off, and returns once the majority has acknowledged another write.
     fn split_off(&mut self, survivor: usize, voters: &[usize]) -> Result<Split, String> {
         // A host on the survivor's side of the partition can join the recovered cluster.
-        let is_near = |slot: &usize| *slot == survivor || !voters.contains(slot) && self.draw.percent(50);
+        let is_near = |slot: &usize| *slot == survivor || !voters.contains(slot) && self.env.draw.percent(50);
         let (near, far): (Vec<_>, Vec<_>) = (0..self.hosts.len()).partition(is_near);
-        for (a, b) in near.iter().flat_map(|a| far.iter().map(move |b| (*a, *b))) {
-            self.network.cut((a, b));
-            self.network.cut((b, a));
-        }
-        if self.draw.percent(40) {
+        self.env.separate(&near, &far);
+        if self.env.draw.percent(40) {
             voters
                 .iter()
                 .filter(|slot| **slot != survivor)
@@ -84,18 +81,19 @@ impl AutoWorld {
         let split = self.recover_from(survivor).map_err(|error| error.to_string())?;
         self.cue("a write of the majority", |world| world.has_unique_write(&split))?;
         // In the longer time, each side may replace the other's members.
-        let apart = *self.draw.pick(&[0, ELECTION, 20 * ELECTION]);
+        let apart = *self.env.draw.pick(&[0, ELECTION, 20 * ELECTION]);
         self.run_for(apart);
         Ok(split)
     }
 
     /// Heals the network, and then injects some faults.
     fn disturb(&mut self) {
-        self.heal();
-        for _ in 0..self.draw.below(6) {
-            let (fault, slot) = (*self.draw.pick(&FAULTS), self.draw.below(self.hosts.len() as u64) as usize);
+        self.env.heal_links();
+        for _ in 0..self.env.draw.below(6) {
+            let (fault, slot) =
+                (*self.env.draw.pick(&FAULTS), self.env.draw.below(self.hosts.len() as u64) as usize);
             self.inject(fault, slot);
-            let pause = self.draw.below(3 * ELECTION);
+            let pause = self.env.draw.below(3 * ELECTION);
             self.run_for(pause);
         }
     }
@@ -106,12 +104,12 @@ impl AutoWorld {
 
     fn leader_of(&self, cluster: u64) -> Option<usize> {
         let leads =
-            |slot: &usize| self.hosts[*slot].member().is_some_and(|member| member.consensus().is_leader());
+            |slot: &usize| self.env.member(*slot).is_some_and(|member| member.consensus().is_leader());
         self.hosts_of(cluster).into_iter().find(leads)
     }
 
     fn has_dispute(&self, slot: usize) -> bool {
-        matches!(&self.hosts[slot].program, Program::Member(process) if process.server.caretaker().dispute_count() > 0)
+        self.env.process(slot).is_some_and(|process| process.server.caretaker().dispute_count() > 0)
     }
 
     /// True if the old cluster has acknowledged a write that the recovered one lacks.
@@ -122,15 +120,16 @@ impl AutoWorld {
 
     /// Runs `etcdctl cluster keep`, and returns whether it has succeeded.
     fn keep(&mut self, winner: u64) -> bool {
-        let Some(slot) = self.leader_of(winner).filter(|slot| self.hosts[*slot].paused_until <= self.now)
+        let Some(slot) =
+            self.leader_of(winner).filter(|slot| self.env.machines[*slot].paused_until <= self.env.now)
         else {
             return false;
         };
         if !matches!(self.with_process(slot, |process, _| process.server.keep_cluster()), Some(Ok(_))) {
             return false;
         }
-        self.tell(format_args!("The operator keeps cluster {winner:x}."));
-        self.count(Count::Kept);
+        self.env.tell(format_args!("The operator keeps cluster {winner:x}."));
+        self.env.count(Count::Kept);
         self.split.iter_mut().for_each(|split| split.winner = Some(winner));
         self.clusters.iter_mut().for_each(|(id, cluster)| cluster.is_superseded = *id != winner);
         self.current = Some(winner);
@@ -157,19 +156,19 @@ impl AutoWorld {
             return Ok(());
         }
         ensure(reason == Rejoin::Recovered && cluster == split.survivor.cluster_id, || {
-            format!("h{slot} gives up its data although no operator has decided against its cluster")
+            format!("m{slot} gives up its data although no operator has decided against its cluster")
         })?;
-        let copy: Arc<dyn Disk> = Arc::new(self.hosts[slot].disk.fork());
+        let copy: Arc<dyn Disk> = Arc::new(self.env.machines[slot].disk.fork());
         let is_ahead =
             recover::inspect(&copy, &boot::layout()).is_ok_and(|own| own.last > split.survivor.last);
         ensure(!(is_ahead && self.has_unique_write(split)), || {
-            format!("h{slot} sets acknowledged writes aside without the operator's command")
+            format!("m{slot} sets acknowledged writes aside without the operator's command")
         })
     }
 
-    /// True if `input` shows the member on `slot` that its cluster was recovered.
-    pub(super) fn shows_recovery(&self, slot: usize, input: &Input) -> bool {
-        let Input::Response(_, Ok(response)) = input else { return false };
+    /// True if `due` shows the member on `slot` that its cluster was recovered.
+    pub(super) fn shows_recovery(&self, slot: usize, due: &Due) -> bool {
+        let Due::Peer(PeerEvent::Response { result: Ok(response), .. }) = due else { return false };
         let former = format!("\"former_cluster_ids\":[{}", self.hosts[slot].identity.cluster);
         String::from_utf8_lossy(&response.body).contains(&former)
     }

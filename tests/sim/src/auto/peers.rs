@@ -13,6 +13,8 @@ pub(super) struct Peer {
     pub is_listed: bool,
     /// While the peer counts as connected, the last time at which its stream worked.
     pub connected_at: Option<Micros>,
+    /// The time from which the next attempt to dial the peer is refused.
+    pub refused_at: Option<Micros>,
 }
 
 #[derive(Debug, Default)]

@@ -1,11 +1,11 @@
 //! Destroys a majority, and plays the operator who runs `etcdctl cluster recover`. All other hosts keep running.
 
 use super::{
-    AutoWorld, Count, Event, Exemption,
+    AutoWorld, Count, Event,
     hosts::{Identity, Presence},
     quorum,
 };
-use crate::{boot, schedule::SECOND};
+use crate::{boot, exemption::Exemption, schedule::SECOND, simulation::Simulation};
 use disk::Disk;
 use member::restart::recover::{self, Recovered, Survivor};
 use std::{error::Error, sync::Arc};
@@ -40,11 +40,11 @@ impl AutoWorld {
     pub(super) fn lose_majority(&mut self) {
         let mut voters = self.voters();
         for _ in 0..quorum(voters.len()) {
-            let slot = voters.swap_remove(self.draw.below(voters.len() as u64) as usize);
+            let slot = voters.swap_remove(self.env.draw.below(voters.len() as u64) as usize);
             self.replace(slot, Presence::Destroyed);
         }
         self.recovery = Recovery::Pending;
-        self.after(3 * SECOND, 8 * SECOND, Event::Recover);
+        self.env.after(3 * SECOND, 8 * SECOND, Event::Recover);
     }
 
     pub(super) fn recover(&mut self) {
@@ -56,7 +56,7 @@ impl AutoWorld {
         let Split { survivor, .. } = self.recover_from(self.best_survivor()?)?;
         let uncertain =
             self.clients.acknowledged.extract_if(.., |(_, revision)| *revision > survivor.revision).count();
-        (0..uncertain).for_each(|_| self.exempt(Exemption::WriteOfLostMajority));
+        (0..uncertain).for_each(|_| self.env.exempt(Exemption::WriteOfLostMajority));
         Ok(())
     }
 
@@ -64,7 +64,7 @@ impl AutoWorld {
     pub(super) fn best_survivor(&self) -> Result<usize, Box<dyn Error>> {
         let mut logs = Vec::new();
         for slot in self.voters() {
-            let copy: Arc<dyn Disk> = Arc::new(self.hosts[slot].disk.fork());
+            let copy: Arc<dyn Disk> = Arc::new(self.env.machines[slot].disk.fork());
             logs.push((recover::inspect(&copy, &boot::layout())?.last, slot));
         }
         Ok(logs.into_iter().max().ok_or("no voter has survived")?.1)
@@ -72,13 +72,13 @@ impl AutoWorld {
 
     /// Stops the member on `slot`, recovers the cluster from it, and starts it again.
     pub(super) fn recover_from(&mut self, slot: usize) -> Result<Split, Box<dyn Error>> {
-        self.stop(slot);
-        let (disk, layout) = (self.hosts[slot].data_dir().disk, boot::layout());
+        self.crash(slot);
+        let (disk, layout) = (self.data_dir(slot).disk, boot::layout());
         let survivor = recover::inspect(&disk, &layout)?;
         let recovered =
-            recover::prepare(&disk, &layout, self.draw.number(), REVISION_BUMP)?.commit(&*disk)?;
-        self.tell(format_args!("The operator recovers the cluster from h{slot}."));
-        self.count(Count::Recovery);
+            recover::prepare(&disk, &layout, self.env.draw.number(), REVISION_BUMP)?.commit(&*disk)?;
+        self.env.tell(format_args!("The operator recovers the cluster from m{slot}."));
+        self.env.count(Count::Recovery);
         self.clusters.entry(survivor.cluster_id).or_default().is_superseded = true;
         self.clusters.insert(recovered.cluster_id, self.new_cluster());
         (self.current, self.recovery) = (Some(recovered.cluster_id), Recovery::Done);

@@ -5,7 +5,7 @@ use super::{
     hosts::{Presence, STOP_WAIT},
     safety::ensure,
 };
-use crate::schedule::Micros;
+use crate::{schedule::Micros, simulation::Simulation};
 use auto::StopAction::{self, Cancel, CancelLeaving, DryRun, Leave, Reserve};
 
 /// The time in which a request gets its verdict, and in which a member that may stop finds that out.
@@ -14,7 +14,7 @@ const VERDICT_WITHIN: Micros = 10 * ELECTION;
 impl AutoWorld {
     pub(super) fn ask_at_random(&mut self, id: u64) {
         let action =
-            *self.draw.pick(&[Reserve, Reserve, Reserve, Leave, Leave, DryRun, Cancel, CancelLeaving]);
+            *self.env.draw.pick(&[Reserve, Reserve, Reserve, Leave, Leave, DryRun, Cancel, CancelLeaving]);
         let reserved = self.members().find(|member| member.is_reserved()).map(|member| member.id);
         self.ask_stoppable(
             reserved.filter(|_| matches!(action, Cancel | CancelLeaving)).unwrap_or(id),
@@ -46,7 +46,7 @@ impl AutoWorld {
             self.run_for(ELECTION / 2);
             self.is_granted(slot, action)
         });
-        ensure(granted, || format!("h{slot} gets no yes for {action:?}"))
+        ensure(granted, || format!("m{slot} gets no yes for {action:?}"))
     }
 
     pub(super) fn held_after_release(&mut self) -> Result<(), String> {
@@ -77,13 +77,13 @@ impl AutoWorld {
 
     /// Signals the members on `slots`, and stops each as soon as it agrees. Returns the ones that still run after `time`.
     fn signal(&mut self, slots: &[usize], time: Micros) -> Vec<usize> {
-        let (mut waiting, end) = (slots.to_vec(), self.now + time);
-        while !waiting.is_empty() && self.now < end {
+        let (mut waiting, end) = (slots.to_vec(), self.env.now + time);
+        while !waiting.is_empty() && self.env.now < end {
             waiting.retain(|slot| {
                 let agrees =
                     self.with_process(*slot, |process, _| process.server.request_stop()) == Some(true);
                 if agrees {
-                    self.stop(*slot);
+                    self.crash(*slot);
                 }
                 !agrees
             });
@@ -95,14 +95,12 @@ impl AutoWorld {
     /// Starts the hosts on `slots` again, and waits until each has published its attributes.
     fn revive(&mut self, slots: &[usize]) -> Result<(), String> {
         slots.iter().for_each(|slot| self.start(*slot));
-        self.cue("the restart", |world| {
-            slots.iter().all(|slot| world.hosts[*slot].member().is_some_and(|member| member.is_published()))
-        })
+        self.cue("the restart", |world| slots.iter().all(|slot| world.is_published(*slot)))
     }
 
     pub(super) fn guarded_stops(&mut self) -> Result<(), String> {
         let mut voters = self.assemble(3, 0)?;
-        voters.rotate_left(self.draw.between(0, 2) as usize);
+        voters.rotate_left(self.env.draw.between(0, 2) as usize);
         let waiting = self.signal(&voters[..2], 2 * VERDICT_WITHIN);
         ensure(waiting.len() == 1, || format!("{} of two members wait", waiting.len()))?;
         self.revive(&voters)?;
@@ -116,7 +114,7 @@ impl AutoWorld {
         })?;
 
         self.revive(&voters)?;
-        self.stop(voters[0]);
+        self.crash(voters[0]);
         let waiting = self.signal(&voters[1..2], STOP_WAIT - VERDICT_WITHIN);
         ensure(waiting.len() == 1, || "a member stops while another is down".into())?;
         ensure(self.signal(&waiting, 2 * VERDICT_WITHIN).is_empty(), || "the wait does not end".into())?;

@@ -1,7 +1,7 @@
 //! Plays the operator who changes `--quorate-cluster-size`. Each host gets the new size at its next start.
 
 use super::{AutoWorld, Count, ELECTION, Event, Fault, hosts::Presence, recovery::Recovery, safety::ensure};
-use crate::schedule::MS;
+use crate::{schedule::MS, simulation::Simulation};
 use auto::StepKind;
 
 impl AutoWorld {
@@ -15,7 +15,7 @@ impl AutoWorld {
     }
 
     pub(super) fn has_old_size(&self, slot: usize) -> bool {
-        !self.hosts[slot].is_down() && self.hosts[slot].size != self.plan.size
+        self.is_up(slot) && self.hosts[slot].size != self.plan.size
     }
 
     /// True while the leader may remove a voter that runs.
@@ -27,24 +27,25 @@ impl AutoWorld {
     pub(super) fn resize_at_random(&mut self) {
         let size = if self.plan.size == 3 { 5 } else { 3 };
         for _ in size..self.plan.size {
-            let slot = *self.draw.pick(&self.voters());
-            if self.draw.percent(60) && self.is_replaceable(slot) {
+            let slot = *self.env.draw.pick(&self.voters());
+            if self.env.draw.percent(60) && self.is_replaceable(slot) {
                 self.withdraw(slot, Presence::Destroyed);
             }
         }
         self.resize(size);
         for slot in self.present().collect::<Vec<_>>() {
-            self.after(MS, 8 * ELECTION, Event::Fault(Fault::Crash, slot));
+            let fault = *self.env.draw.pick(&[Fault::Kill, Fault::PowerLoss]);
+            self.env.after(MS, 8 * ELECTION, Event::Fault(fault, slot));
         }
     }
 
     fn resize(&mut self, size: usize) {
-        self.tell(format_args!("The operator sets the size to {size}."));
+        self.env.tell(format_args!("The operator sets the size to {size}."));
         self.plan.size = size;
         self.clusters.values_mut().for_each(|cluster| _ = cluster.sizes.insert(size));
         for _ in self.present().count()..size {
             let slot = self.add_host(None, None);
-            self.after(MS, 5 * ELECTION, Event::Start(slot));
+            self.env.start_after(MS, 5 * ELECTION, slot);
         }
     }
 
@@ -73,7 +74,7 @@ impl AutoWorld {
         let voters = self.assemble(3, 0)?;
         self.plan.size = 1;
         for slot in &voters[1..] {
-            self.stop(*slot);
+            self.crash(*slot);
             self.start(*slot);
             self.run_for(4 * ELECTION);
         }
@@ -89,8 +90,8 @@ impl AutoWorld {
     pub(super) fn short_restart(&mut self) -> Result<(), String> {
         self.plan.replace_after = 60 * ELECTION;
         let voters = self.assemble(3, 1)?;
-        let slot = *self.draw.pick(&voters);
-        self.stop(slot);
+        let slot = *self.env.draw.pick(&voters);
+        self.crash(slot);
         self.cue("the admission", |world| world.learner().is_some())?;
         self.start(slot);
         self.cue("the learner's dismissal", |world| world.members().count() == 3)?;

@@ -1,12 +1,12 @@
 //! Destroys all hosts, and plays the operator who restores a backup on one new host. The others join it.
 
 use super::{
-    AutoWorld, ELECTION, Event,
+    AutoWorld, ELECTION,
     hosts::{LOCALHOST, Presence},
     recovery::Recovery,
     safety::ensure,
 };
-use crate::{boot, schedule::MS};
+use crate::{boot, schedule::MS, simulation::Simulation};
 use disk::{Disk, OpenMode, sim::Crash};
 use member::restart::{
     InitialMember, NewCluster,
@@ -30,15 +30,15 @@ impl AutoWorld {
         for slot in 0..self.hosts.len() {
             self.withdraw(slot, Presence::Destroyed);
         }
-        let backup = self.hosts[leader].disk.open(&layout.backend(), OpenMode::Read)?;
+        let backup = self.env.machines[leader].disk.open(&layout.backend(), OpenMode::Read)?;
         let mut bytes = vec![0; backup.len()? as usize];
         backup.read_at(&mut bytes, 0)?;
 
         let slot = self.add_host(None, None);
-        let disk = self.hosts[slot].data_dir().disk;
+        let disk = self.data_dir(slot).disk;
         disk.create_dir_all(&layout.snap_dir)?;
         disk.open(&layout.backend(), OpenMode::Create)?.write_at(&bytes, 0)?;
-        let url = if self.draw.percent(60) { LOCALHOST.to_owned() } else { self.hosts[slot].url.clone() };
+        let url = if self.env.draw.percent(60) { LOCALHOST.to_owned() } else { self.hosts[slot].url.clone() };
         let member = InitialMember { name: "default".into(), peer_urls: vec![url] };
         let cluster = NewCluster { token: slot.to_string(), name: "default".into(), members: vec![member] };
         let (members, id, first) = (cluster.members(), cluster.local_id()?, EntryId::FIRST);
@@ -47,18 +47,18 @@ impl AutoWorld {
         Log { dir, snap_dir, segment_bytes, first }.write(&disk, &members, id)?;
         let read_tx = bolt::Store::read(&*disk, &layout.backend(), 1 << 20)?;
         let revision = State::open(read_tx, boot::state_options())?.revision();
-        self.hosts[slot].disk.crash(Crash::KeepUnsynced);
-        self.tell(format_args!("The operator restores revision {revision} on h{slot}."));
+        self.env.machines[slot].disk.crash(Crash::KeepUnsynced);
+        self.env.tell(format_args!("The operator restores revision {revision} on m{slot}."));
 
         self.clients.acknowledged.retain(|(_, written)| *written <= revision);
         self.clusters.values_mut().for_each(|old| old.is_superseded = true);
         let cluster_id = state::member::cluster_id(&[id]);
         self.clusters.insert(cluster_id, self.new_cluster());
         self.current = Some(cluster_id);
-        self.after(MS, 3 * ELECTION, Event::Start(slot));
+        self.env.start_after(MS, 3 * ELECTION, slot);
         for _ in 1..self.plan.size + self.plan.spares {
             let empty = self.add_host(None, None);
-            self.after(MS, 3 * ELECTION, Event::Start(empty));
+            self.env.start_after(MS, 3 * ELECTION, empty);
         }
         Ok(())
     }

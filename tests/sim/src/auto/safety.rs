@@ -1,11 +1,7 @@
 //! The checks that hold at all times. They use the simulation's own records, never the reports that hosts exchange.
 
-use super::{
-    AutoWorld, Count, ELECTION, Exemption,
-    hosts::{DRIFT_PPM_MAX, Identity},
-    quorum,
-};
-use crate::schedule::Micros;
+use super::{AutoWorld, Count, ELECTION, hosts::Identity, plan::DRIFT_PPM_MAX, quorum};
+use crate::{exemption::Exemption, schedule::Micros, simulation::Simulation};
 use member::{Member, restart::Bootstrap};
 use proto::{
     Message,
@@ -171,10 +167,10 @@ impl AutoWorld {
     }
 
     pub(super) fn new_cluster(&self) -> Cluster {
-        let running = self.hosts.iter().filter(|host| !host.is_down()).map(|host| host.size);
+        let running = self.present().filter(|slot| self.is_up(*slot)).map(|slot| self.hosts[slot].size);
         let sizes = running.chain([self.plan.size]).collect();
         Cluster {
-            started: self.now,
+            started: self.env.now,
             replace_after: shortest(self.plan.replace_after),
             sizes,
             ..Cluster::default()
@@ -202,7 +198,7 @@ impl AutoWorld {
             .map(|(id, _)| *id)
             .collect();
         self.clusters.insert(id, Cluster { listed, founders, blind_to, ..self.new_cluster() });
-        self.count(Count::Founding);
+        self.env.count(Count::Founding);
     }
 
     /// True if a list is long enough, but none of its hosts can know that `earlier` may be running. A host that only took
@@ -231,7 +227,7 @@ impl AutoWorld {
             return;
         }
         if self.clusters[&id].blind_to.contains(&first) || self.clusters[&first].blind_to.contains(&id) {
-            return self.exempt(Exemption::BlindFounding);
+            return self.env.exempt(Exemption::BlindFounding);
         }
         self.check(Err(format!("two clusters have elected leaders: {first:x} and {id:x}")));
     }
@@ -246,21 +242,21 @@ impl AutoWorld {
             regained: cluster.started,
         };
         let contact = cluster.contacts.entry((member, peer)).or_insert(first);
-        if self.now - contact.last >= cluster.replace_after {
-            contact.silence_ended = Some(self.now);
+        if self.env.now - contact.last >= cluster.replace_after {
+            contact.silence_ended = Some(self.env.now);
         }
-        if self.now - contact.last >= shortest(LEFT_AFTER) {
-            contact.short_silence_ended = Some(self.now);
+        if self.env.now - contact.last >= shortest(LEFT_AFTER) {
+            contact.short_silence_ended = Some(self.env.now);
         }
         if cluster.losses.get(&(member, peer)).and_then(|losses| losses.last()) >= Some(&contact.last) {
-            contact.regained = self.now;
+            contact.regained = self.env.now;
         }
-        contact.last = self.now;
+        contact.last = self.env.now;
     }
 
     pub(super) fn note_loss(&mut self, observer: Identity, peer: u64) {
         let cluster = self.clusters.get_mut(&observer.cluster).expect("a recorded cluster");
-        cluster.losses.entry((observer.member, peer)).or_default().push(self.now);
+        cluster.losses.entry((observer.member, peer)).or_default().push(self.env.now);
     }
 
     /// True if the observer has lost the peer at least three times over `duration`, and the peer has crashed or is gone.
@@ -272,7 +268,7 @@ impl AutoWorld {
         };
         let [first, _, .., last] = cluster.losses[&(observer, peer)][..] else { return false };
         let has_crashed = self.hosts.iter().any(|host| host.identity.member == peer && host.stopped > 0);
-        last - first >= duration && (has_crashed || cluster.was_away(observer, peer, self.now))
+        last - first >= duration && (has_crashed || cluster.was_away(observer, peer, self.env.now))
     }
 
     /// A member that holds entries of the current cluster may give up its data only after its removal, or as a clone.
@@ -280,14 +276,15 @@ impl AutoWorld {
         let is_member = self.members().any(|member| member.id == self.hosts[slot].identity.member);
         let has_entries = self.cluster().is_some_and(|cluster| cluster.witnesses.contains(&slot));
         ensure(!(is_member && has_entries) || self.is_clone(slot), || {
-            format!("h{slot} gives up its data although it is a member")
+            format!("m{slot} gives up its data although it is a member")
         })
     }
 
     /// Records a member's state after its turn, and checks the changes that it has proposed as the leader.
     pub(super) fn observe(&mut self, slot: usize) {
         let host = &self.hosts[slot];
-        let (Some(member), Some(cluster)) = (host.member(), self.clusters.get_mut(&host.identity.cluster))
+        let (Some(member), Some(cluster)) =
+            (self.env.member(slot), self.clusters.get_mut(&host.identity.cluster))
         else {
             return;
         };
@@ -295,7 +292,7 @@ impl AutoWorld {
             (member.consensus().node(), member.applied_index(), member.state().members());
         let progress = cluster.progress.entry(host.identity.member).or_default();
         progress.stored = progress.stored.max(node.last_index());
-        (progress.applied, progress.last_turn) = (progress.applied.max(applied), self.now);
+        (progress.applied, progress.last_turn) = (progress.applied.max(applied), self.env.now);
         let mut proposed = Vec::new();
         if member.consensus().is_leader() {
             let term = member.consensus().status().term;
@@ -311,8 +308,8 @@ impl AutoWorld {
         if member.state().applied_term() > 1 {
             cluster.witnesses.insert(slot);
         }
-        if applied > cluster.applied_at(self.now) {
-            cluster.applied.push((self.now, applied));
+        if applied > cluster.applied_at(self.env.now) {
+            cluster.applied.push((self.env.now, applied));
             if cluster.members().is_none_or(|known| !known.iter().eq(members.iter())) {
                 cluster.memberships.push((applied, members.clone()));
                 let result = cluster.check_membership(members);
@@ -320,7 +317,7 @@ impl AutoWorld {
             }
         }
         for (index, change) in proposed {
-            self.tell(format_args!("h{slot} proposes {:?} for {:x}.", change.r#type(), change.node_id()));
+            self.env.tell(format_args!("m{slot} proposes {:?} for {:x}.", change.r#type(), change.node_id()));
             self.check(self.check_change(slot, index, &change));
             self.trigger(slot);
         }
@@ -329,23 +326,24 @@ impl AutoWorld {
     /// Checks a change that the leader on `slot` has just appended at `index`.
     fn check_change(&self, slot: usize, index: u64, change: &ConfChange) -> Result<(), String> {
         let (host, id) = (&self.hosts[slot], change.node_id());
-        let (leader, cluster) = (host.member().expect("a leader"), &self.clusters[&host.identity.cluster]);
+        let (leader, cluster) =
+            (self.env.member(slot).expect("a leader"), &self.clusters[&host.identity.cluster]);
         let members = leader.state().members();
         let on_majority = |holds: &dyn Fn(u64) -> bool| {
             members.voters().filter(|voter| holds(voter.id)).count() >= quorum(members.voters().count())
         };
-        ensure(!host.lacks_auto, || format!("h{slot} changes the membership without auto"))?;
+        ensure(!host.lacks_auto, || format!("m{slot} changes the membership without auto"))?;
         let previous = (1..index).rfind(|index| change_at(leader, *index).is_some()).unwrap_or(0);
         let has_applied = |id| cluster.progress.get(&id).is_some_and(|progress| progress.applied >= previous);
         ensure(on_majority(&has_applied), || {
-            format!("h{slot} proposes a change before a majority has applied the last")
+            format!("m{slot} proposes a change before a majority has applied the last")
         })?;
         let Some(target) = members.get(id) else { return Ok(()) };
         ensure(target.attributes.is_auto, || {
             format!("{id:x} is replaced or promoted although it lacks auto")
         })?;
 
-        let since = self.now.saturating_sub(EVIDENCE_AGE_MAX);
+        let since = self.env.now.saturating_sub(EVIDENCE_AGE_MAX);
         let needed = cluster.applied_at(since).min(leader.applied_index()).max(previous);
         let has_successor =
             members.iter().any(|member| member.is_learner && cluster.has_caught_up(member.id, needed, since));
@@ -361,13 +359,13 @@ impl AutoWorld {
                 return Ok(());
             }
             let has_missed = |observer| {
-                cluster.was_silent(observer, id, since, self.now)
-                    || target.is_leaving() && cluster.has_left(observer, id, since, self.now)
+                cluster.was_silent(observer, id, since, self.env.now)
+                    || target.is_leaving() && cluster.has_left(observer, id, since, self.env.now)
                     || self.may_be_looping(observer, id, cluster.replace_after)
             };
             let hung_for = cluster.replace_after.max(shortest(HUNG_AFTER));
             let is_hung = self.has_hung(id, hung_for, since)
-                && on_majority(&|voter| !self.has_hung(voter, HUNG_AFTER, self.now));
+                && on_majority(&|voter| !self.has_hung(voter, HUNG_AFTER, self.env.now));
             ensure(is_hung || has_missed(host.identity.member) && on_majority(&has_missed), || {
                 format!("{id:x} is removed before a majority has missed it for long enough")
             })?;

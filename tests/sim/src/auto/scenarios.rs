@@ -2,80 +2,54 @@
 //! and all checks of a random run apply.
 
 use super::{AutoWorld, Bug, Count, ELECTION, Fault, hosts::Presence, recovery::Recovery, safety::ensure};
-use crate::schedule::Micros;
+use crate::{listed::listed, schedule::Micros, simulation::Simulation};
 use auto::{StepKind, StopAction};
 
 /// The time that a script waits for its next cue.
 const CUE_WITHIN: Micros = 60 * ELECTION;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Scenario {
-    /// A newcomer dies before its promotion, and must not block the next (k3s#2329, talos#13710).
-    NewcomerDies,
-    /// Voters die one by one, and the cluster must not shrink until the rest has a quorum (consul#5922).
-    StepwiseShrinking,
-    /// Each member reboots as soon as it is allowed to (consul#8118).
-    FastRollingReboot,
-    /// Old hosts are destroyed as soon as that is allowed, while the new ones have no vote yet (consul#3472).
-    EarlyScaleIn,
-    /// Hosts that see only themselves found nothing, even with an expected size of zero (nomad#9672).
-    FoundingAlone,
-    /// All hosts reboot at once, during the founding and after it, beside as many empty hosts (nomad#5917).
-    SimultaneousReboots,
-    /// Old members and newcomers connect while a survivor is being recovered (k3s#5693).
-    ContactDuringRecovery,
-    /// A voter's log hangs for good, and a spare takes its place.
-    HungLog,
-    HungDatabase,
-    CrashLoop,
-    /// All databases hang again and again and recover at different times, and no voter is replaced.
-    SlowDisks,
-    /// The lost members return with their data after a recovery, and give it up without an operator.
-    LostMembersReturn,
-    /// The majority goes on beside a member that was recovered by mistake, until the operator keeps one side.
-    RecoveryByMistake,
-    /// A host starts from a copy of a running host's disk.
-    ClonedDisk,
-    /// A static cluster is converted, and then loses each of its hosts.
-    Conversion,
-    Restore,
-    Resize,
-    MistypedSize,
-    ShortRestart,
-    /// A host that may leave runs on for long, and no other voter may stop meanwhile.
-    HeldAfterRelease,
-    /// Members that get a stop signal wait while a quorum needs them, and no longer.
-    GuardedStops,
+listed! {
+    pub enum Scenario {
+        /// A newcomer dies before its promotion, and must not block the next (k3s#2329, talos#13710).
+        NewcomerDies,
+        /// Voters die one by one, and the cluster must not shrink until the rest has a quorum (consul#5922).
+        StepwiseShrinking,
+        /// Each member reboots as soon as it is allowed to (consul#8118).
+        FastRollingReboot,
+        /// Old hosts are destroyed as soon as that is allowed, while the new ones have no vote yet (consul#3472).
+        EarlyScaleIn,
+        /// Hosts that see only themselves found nothing, even with an expected size of zero (nomad#9672).
+        FoundingAlone,
+        /// All hosts reboot at once, during the founding and after it, beside as many empty hosts (nomad#5917).
+        SimultaneousReboots,
+        /// Old members and newcomers connect while a survivor is being recovered (k3s#5693).
+        ContactDuringRecovery,
+        /// A voter's log hangs for good, and a spare takes its place.
+        HungLog,
+        HungDatabase,
+        CrashLoop,
+        /// All databases hang again and again and recover at different times, and no voter is replaced.
+        SlowDisks,
+        /// The lost members return with their data after a recovery, and give it up without an operator.
+        LostMembersReturn,
+        /// The majority goes on beside a member that was recovered by mistake, until the operator keeps one side.
+        RecoveryByMistake,
+        /// A host starts from a copy of a running host's disk.
+        ClonedDisk,
+        /// A static cluster is converted, and then loses each of its hosts.
+        Conversion,
+        Restore,
+        Resize,
+        MistypedSize,
+        ShortRestart,
+        /// A host that may leave runs on for long, and no other voter may stop meanwhile.
+        HeldAfterRelease,
+        /// Members that get a stop signal wait while a quorum needs them, and no longer.
+        GuardedStops,
+    }
 }
 
 impl Scenario {
-    pub const ALL: [Scenario; 21] = {
-        use Scenario::*;
-        [
-            NewcomerDies,
-            StepwiseShrinking,
-            FastRollingReboot,
-            EarlyScaleIn,
-            FoundingAlone,
-            SimultaneousReboots,
-            ContactDuringRecovery,
-            HungLog,
-            HungDatabase,
-            CrashLoop,
-            SlowDisks,
-            LostMembersReturn,
-            RecoveryByMistake,
-            ClonedDisk,
-            Conversion,
-            Restore,
-            Resize,
-            MistypedSize,
-            ShortRestart,
-            HeldAfterRelease,
-            GuardedStops,
-        ]
-    };
-
     /// One seed in ten plays a script, because random faults never give two hosts the same data.
     pub(super) fn of_seed(seed: u64, bug: Option<Bug>) -> Option<Scenario> {
         match (bug, seed % 40) {
@@ -146,7 +120,7 @@ impl AutoWorld {
 
     fn failing_voter(&mut self, fault: Fault) -> Result<(), String> {
         let voters = self.assemble(3, 1)?;
-        let slot = *self.draw.pick(&voters);
+        let slot = *self.env.draw.pick(&voters);
         self.afflict(slot, fault, 10 * CUE_WITHIN);
         self.cue("the replacement", |world| world.voters().len() == 3 && !world.voters().contains(&slot))?;
         self.await_write()
@@ -156,7 +130,7 @@ impl AutoWorld {
         let voters = self.assemble(3, 1)?;
         for _ in 0..4 {
             for slot in &voters {
-                let duration = self.draw.between(14 * ELECTION, 20 * ELECTION);
+                let duration = self.env.draw.between(14 * ELECTION, 20 * ELECTION);
                 self.afflict(*slot, Fault::HungDatabase, duration);
             }
             self.run_for(21 * ELECTION);
@@ -166,7 +140,7 @@ impl AutoWorld {
 
     fn stepwise_shrinking(&mut self) -> Result<(), String> {
         for slot in self.assemble(5, 0)?.into_iter().skip(1) {
-            self.stop(slot);
+            self.crash(slot);
             self.run_for(3 * self.plan.replace_after);
         }
         ensure(self.voters().len() == 5 && self.leader().is_none(), || "the cluster has shrunk".into())
@@ -180,12 +154,11 @@ impl AutoWorld {
                 let verdict = token.and_then(|token: usize| world.clients.stop_requests[token].is_allowed);
                 if verdict == Some(true) {
                     stop(world, *slot);
-                    let running =
-                        world.voters().into_iter().filter(|slot| !world.hosts[*slot].is_down()).count();
-                    world.check(ensure(running >= 2, || format!("stopping h{slot} has cost the quorum")));
-                } else if verdict.is_some() || world.now >= *deadline {
+                    let running = world.voters().into_iter().filter(|slot| world.is_up(*slot)).count();
+                    world.check(ensure(running >= 2, || format!("stopping m{slot} has cost the quorum")));
+                } else if verdict.is_some() || world.env.now >= *deadline {
                     *token = world.ask_stoppable(world.hosts[*slot].identity.member, StopAction::Reserve);
-                    *deadline = world.now + 8 * ELECTION;
+                    *deadline = world.env.now + 8 * ELECTION;
                 }
                 verdict != Some(true)
             });
@@ -209,10 +182,10 @@ impl AutoWorld {
     fn simultaneous_reboots(&mut self) -> Result<(), String> {
         self.launch();
         self.cue("the first founder", |world| !world.clusters.is_empty())?;
-        self.inject(Fault::CrashEverywhere, 0);
+        self.inject(Fault::PowerLossEverywhere, 0);
         self.cue("the first write", |world| world.counted(Count::Write) > 0)?;
         for slot in 0..3 {
-            self.stop(slot);
+            self.crash(slot);
             let empty = self.add_host(None, None);
             self.start(empty);
         }

@@ -1,8 +1,12 @@
 //! The source that tells hosts where the others are, such as DNS or a cloud's API.
 
-use super::{AutoWorld, Input};
-use crate::schedule::{MS, SECOND};
+use super::AutoWorld;
+use crate::{
+    process::Due,
+    schedule::{MS, SECOND},
+};
 use auto::{LookupError, Urls};
+use server::PeerEvent;
 use std::{io, sync::Arc};
 
 impl AutoWorld {
@@ -12,35 +16,35 @@ impl AutoWorld {
 
     pub(super) fn look_up(&mut self, slot: usize) {
         let addresses = match &self.hosts[slot].wrong_list {
-            Some((until, addresses)) if self.now < *until => addresses.clone(),
+            Some((until, addresses)) if self.env.now < *until => addresses.clone(),
             _ => Ok(self.true_list()),
         };
-        let at = self.now + self.draw.between(MS, 300 * MS);
-        self.input_at(at, slot, Input::Addresses(addresses));
+        let at = self.env.now + self.env.draw.between(MS, 300 * MS);
+        self.env.due_at(at, slot, Due::Peer(PeerEvent::Addresses(addresses)));
     }
 
     /// Freezes each host's list for a while. Hosts share one of two partial lists, so that groups of them can agree.
     pub(super) fn distort_lists(&mut self) {
-        self.tell(format_args!("The source gives partial or stale lists for a while."));
+        self.env.tell(format_args!("The source gives partial or stale lists for a while."));
         let whole = self.true_list();
         // A third choice omits a host from neither part, so that the parts overlap.
-        let choices = self.draw.between(2, 3);
+        let choices = self.env.draw.between(2, 3);
         let mut parts = [Vec::new(), Vec::new()];
         for urls in &whole {
             // With a size of one, every part would be a complete list for a cluster of its own.
-            let omitted = if self.plan.size == 1 { 2 } else { self.draw.below(choices) as usize };
+            let omitted = if self.plan.size == 1 { 2 } else { self.env.draw.below(choices) as usize };
             (0..2).filter(|part| *part != omitted).for_each(|part| parts[part].push(urls.clone()));
         }
         for host in &mut self.hosts {
             let own: Vec<_> =
                 parts.iter().filter(|part| part.iter().any(|urls| urls[0] == host.url)).collect();
-            let addresses = match self.draw.below(10) {
+            let addresses = match self.env.draw.below(10) {
                 0 => Err(Arc::new(io::Error::other("the source is down")) as LookupError),
-                1 => Ok(self.draw.pick(&parts).clone()),
+                1 => Ok(self.env.draw.pick(&parts).clone()),
                 2 | 3 => Ok(whole.clone()),
-                _ => Ok(self.draw.try_pick(&own).map_or_else(Vec::new, |part| part.to_vec())),
+                _ => Ok(self.env.draw.try_pick(&own).map_or_else(Vec::new, |part| part.to_vec())),
             };
-            host.wrong_list = Some((self.now + self.draw.between(SECOND, 10 * SECOND), addresses));
+            host.wrong_list = Some((self.env.now + self.env.draw.between(SECOND, 10 * SECOND), addresses));
         }
     }
 }

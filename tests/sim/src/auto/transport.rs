@@ -5,19 +5,21 @@
 //! while the stream that the local member has dialled works.
 
 use super::{
-    AutoWorld, Event, Input,
-    hosts::{Host, Identity, Program},
+    AutoWorld, Event,
+    hosts::{Host, Identity},
     peers::Transport,
     safety::ensure,
 };
 use crate::{
     boot,
     process::Due,
+    rpc,
     schedule::{MS, SECOND},
+    simulation::{Scheduled, Simulation},
     trace::brief,
     transfer::{self, Transfer},
 };
-use call::peer::RequestId;
+use call::peer::{Request, RequestId};
 use member::SnapshotJob;
 use proto::raftpb::{Message, MessageType};
 use server::PeerEvent;
@@ -32,20 +34,18 @@ pub(super) struct Sender {
 
 impl AutoWorld {
     fn sender(&self, slot: usize) -> Sender {
-        Sender { slot, incarnation: self.hosts[slot].incarnation, identity: self.hosts[slot].identity }
+        Sender { slot, incarnation: self.env.machines[slot].incarnation, identity: self.hosts[slot].identity }
     }
 
     fn notify(&mut self, Sender { slot, incarnation, .. }: Sender, event: PeerEvent) {
-        self.after(100, 5 * MS, Event::Input { slot, incarnation, input: Input::Due(Due::Peer(event)) });
+        let at = self.env.later(100, 5 * MS);
+        self.env.schedule.at(at, Scheduled::Due { slot, incarnation, due: Due::Peer(event) });
     }
 
     /// Updates the transport's peers to match the membership.
     pub(super) fn update_peers(&mut self, slot: usize) {
-        let Host { program: Program::Member(process), transport, identity, .. } = &mut self.hosts[slot]
-        else {
-            return;
-        };
-        let members = process.member().state().members();
+        let Some(member) = self.env.member(slot) else { return };
+        let (Host { transport, identity, .. }, members) = (&mut self.hosts[slot], member.state().members());
         for member in members.iter().filter(|member| member.id != identity.member) {
             let peer = transport.peers.entry(member.id).or_default();
             if peer.registered_url != member.peer_urls[0] {
@@ -63,14 +63,18 @@ impl AutoWorld {
     }
 
     fn can_connect(&self, from: usize, to: usize) -> bool {
-        let is_awake = |slot: usize| self.hosts[slot].paused_until <= self.now;
-        is_awake(from) && is_awake(to) && !self.network.is_cut((from, to)) && !self.network.is_cut((to, from))
+        let is_awake = |slot: usize| self.env.machines[slot].paused_until <= self.env.now;
+        is_awake(from)
+            && is_awake(to)
+            && !self.env.network.is_cut((from, to))
+            && !self.env.network.is_cut((to, from))
     }
 
     /// Makes the checks of the receiver on `slot`, and tells a removed sender so.
     fn accepts(&mut self, slot: usize, sender: Sender, recipient: u64) -> bool {
         let host = &self.hosts[slot];
-        let Some(member) = host.member().filter(|_| host.identity.cluster == sender.identity.cluster) else {
+        let Some(member) = self.env.member(slot).filter(|_| host.identity.cluster == sender.identity.cluster)
+        else {
             return false;
         };
         if member.state().members().is_removed(sender.identity.member) {
@@ -90,11 +94,12 @@ impl AutoWorld {
     fn look_up_members(&mut self, slot: usize) {
         let Transport { peers, next_lookup, last_asked } = &mut self.hosts[slot].transport;
         let next = peers.keys().find(|id| *id > last_asked).or(peers.keys().next());
-        let Some(&peer) = next.filter(|_| self.now >= *next_lookup) else { return };
-        (*next_lookup, *last_asked) = (self.now + SECOND, peer);
+        let Some(&peer) = next.filter(|_| self.env.now >= *next_lookup) else { return };
+        (*next_lookup, *last_asked) = (self.env.now + SECOND, peer);
         let Some(to) = self.addressee(slot, peer).filter(|to| self.can_connect(slot, *to)) else { return };
         if let Ok([host, asked]) = self.hosts.get_disjoint_mut([slot, to])
-            && let Some(member) = asked.member().filter(|_| asked.identity.cluster == host.identity.cluster)
+            && let Some(member) =
+                self.env.member(to).filter(|_| asked.identity.cluster == host.identity.cluster)
         {
             let others = member.state().members().iter().filter(|other| other.id != host.identity.member);
             host.transport.introduce(others.map(|other| (other.id, &other.peer_urls)));
@@ -102,7 +107,7 @@ impl AutoWorld {
     }
 
     pub(super) fn dial_all(&mut self) {
-        self.after(150 * MS, 300 * MS, Event::Dial);
+        self.env.after(150 * MS, 300 * MS, Event::Dial);
         for slot in 0..self.hosts.len() {
             let listed = self.hosts[slot].transport.peers.iter().filter(|(_, peer)| peer.is_listed);
             for id in listed.map(|(id, _)| *id).collect::<Vec<_>>() {
@@ -113,30 +118,37 @@ impl AutoWorld {
 
     fn dial(&mut self, sender: Sender, id: u64) {
         let reached = self.addressee(sender.slot, id).filter(|to| self.can_connect(sender.slot, *to));
-        let works = reached.is_some_and(|to| {
-            self.accepts(to, sender, id) && self.hosts[to].transport.listed(sender.identity.member).is_some()
-        });
+        let peer = self.hosts[sender.slot].transport.peers.get_mut(&id).expect("a listed peer");
+        let is_refused = peer.refused_at.take_if(|at| *at <= self.env.now).is_some();
+        let works = !is_refused
+            && reached.is_some_and(|to| {
+                self.accepts(to, sender, id)
+                    && self.hosts[to].transport.listed(sender.identity.member).is_some()
+            });
         let peer = self.hosts[sender.slot].transport.peers.get_mut(&id).expect("a listed peer");
         if works {
-            if peer.connected_at.replace(self.now).is_none() {
+            if peer.connected_at.replace(self.env.now).is_none() {
                 self.notify(sender, PeerEvent::Connected(id));
                 self.notify(sender, PeerEvent::TermTags { id, honored: true });
             }
             self.note_contact(sender.slot, id);
         } else if peer
             .connected_at
-            .take_if(|at| reached.is_some() || self.now >= *at + self.plan.read_timeout)
+            .take_if(|at| is_refused || reached.is_some() || self.env.now >= *at + self.plan.read_timeout)
             .is_some()
         {
             self.note_loss(sender.identity, id);
             self.notify(sender, PeerEvent::Disconnected(id));
+        }
+        if is_refused {
+            self.notify(sender, PeerEvent::Refused(id));
         }
     }
 
     pub(super) fn send(&mut self, slot: usize, message: Message) {
         let (sender, id) = (self.sender(slot), message.to());
         self.check(ensure(!self.is_clone(slot), || {
-            format!("h{slot} is a clone, and sends {}", brief(&message))
+            format!("m{slot} is a clone, and sends {}", brief(&message))
         }));
         if !self.hosts[slot].transport.peers.contains_key(&id) {
             return;
@@ -146,19 +158,23 @@ impl AutoWorld {
             peer.is_some_and(|peer| peer.connected_at.is_some() && peer.url == self.hosts[slot].url)
         };
         let to = self.host_of(id).filter(has_dialled).or_else(|| self.addressee(slot, id));
-        let Some(to) = to.filter(|to| self.hosts[*to].member().is_some()) else {
+        let Some(to) = to.filter(|to| self.env.member(*to).is_some()) else {
             return self.peer_event(slot, PeerEvent::Unreachable(id));
         };
+        if self.plan.common.voters_die {
+            self.env.endanger_voter(slot, &message);
+        }
+        let incarnation = self.env.machines[to].incarnation;
         let is_repeatable = message.r#type() != MessageType::MsgProp;
-        for at in self.network.send((slot, to), self.now, is_repeatable, &mut self.draw) {
-            self.input_at(at, to, Input::Message(sender, Box::new(message.clone())));
+        for at in self.env.network.send((slot, to), self.env.now, is_repeatable, &mut self.env.draw) {
+            self.env.at(at, Event::Message { sender, to, incarnation, message: Box::new(message.clone()) });
         }
     }
 
     pub(super) fn receive(&mut self, sender: Sender, slot: usize, message: Message) {
         let numbers = [12, slot as u64, message.r#type() as u64, message.term(), message.index()];
-        self.trace.step(self.now, &numbers, || format!("h{slot} <- {}", brief(&message)));
-        if self.network.is_cut((sender.slot, slot)) || !self.accepts(slot, sender, message.to()) {
+        self.env.record(&numbers, || format!("m{slot} <- {}", brief(&message)));
+        if self.env.network.is_cut((sender.slot, slot)) || !self.accepts(slot, sender, message.to()) {
             return self.notify(sender, PeerEvent::Unreachable(message.to()));
         }
         // A forwarded message does not name the member that has forwarded it.
@@ -168,30 +184,48 @@ impl AutoWorld {
         self.peer_event(slot, PeerEvent::Messages(vec![message]));
     }
 
+    /// Sends an HTTP request to whichever program has the address, whatever its cluster.
+    pub(super) fn send_request(&mut self, slot: usize, request: Request) {
+        let id = self.env.open_request(slot, &request);
+        match self.reached(slot, &request.urls[0]).filter(|to| self.is_up(*to)) {
+            Some(to) => {
+                if let Some(at) = self.env.arrival(slot, to) {
+                    let request = rpc::received_request(request);
+                    self.env.due_at(at, to, Due::Peer(PeerEvent::Request { id, request }));
+                }
+            }
+            None if request.urls[0].starts_with("unix:") || self.env.draw.percent(50) => {
+                let delay = self.env.draw.between(MS, 20 * MS);
+                self.env.fail_request(id, delay, "connection refused");
+            }
+            None => {}
+        }
+    }
+
     pub(super) fn send_snapshot(&mut self, slot: usize, job: SnapshotJob) {
         let (sender, id) = (self.sender(slot), job.message.to());
         let to = self
             .addressee(slot, id)
             .filter(|to| self.can_connect(slot, *to) && self.accepts(*to, sender, id));
-        let duration = to.map_or(0, |_| self.draw.between(MS, self.plan.snapshot_time_max));
+        let duration = to.map_or(0, |_| self.env.draw.between(MS, self.plan.snapshot_time_max));
         match Transfer::begin(job.message, &job.read_tx).map(Box::new) {
             Ok(transfer) => {
-                self.schedule.at(self.now + duration + MS, Event::Snapshot { sender, to, transfer })
+                self.env.at(self.env.now + duration + MS, Event::Snapshot { sender, to, transfer })
             }
             Err(error) => self.failed(slot, &error),
         }
-        self.copying += duration;
+        self.env.copying += duration;
     }
 
     pub(super) fn end_snapshot(&mut self, sender: Sender, to: Option<usize>, transfer: Transfer) {
         let (id, is_sending) =
-            (transfer.message.to(), self.hosts[sender.slot].incarnation == sender.incarnation);
+            (transfer.message.to(), self.env.machines[sender.slot].incarnation == sender.incarnation);
         let to =
             to.filter(|to| is_sending && self.can_connect(sender.slot, *to) && self.accepts(*to, sender, id));
         let arrived = to.and_then(|to| Some((to, transfer.end().ok()?)));
         self.notify(sender, PeerEvent::SnapshotSent { to: id, delivered: arrived.is_some() });
         let Some((to, (message, image))) = arrived else { return };
-        match transfer::save(&self.hosts[to].disk, &boot::layout(), &message, &image) {
+        match transfer::save(&self.env.machines[to].disk, &boot::layout(), &message, &image) {
             // No request has the ID 0, so the server's response is dropped.
             Ok(()) => self
                 .peer_event(to, PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message) }),

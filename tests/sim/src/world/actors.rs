@@ -4,6 +4,7 @@ use super::{Event, World};
 use crate::{
     rpc::{CallId, CallResult},
     scene::{Act, Actor, MachineView, Scene},
+    simulation::Simulation,
 };
 use bytes::Bytes;
 use member::raft::Role;
@@ -12,12 +13,12 @@ use proto::{Message, etcdserverpb::WatchResponse};
 impl World {
     /// Returns what the actors can see of each machine.
     fn seen(&self) -> Vec<MachineView> {
-        let seen = self.machines.iter().map(|machine| {
+        let seen = self.env.machines.iter().zip(&self.hosts).map(|(machine, host)| {
             let member = machine.process.as_ref().map(|process| process.member());
             let standing = member.map(|member| member.consensus().status());
-            let own = member.and_then(|member| member.state().members().get(machine.member_id));
+            let own = member.and_then(|member| member.state().members().get(host.member_id));
             MachineView {
-                member_id: machine.member_id,
+                member_id: host.member_id,
                 up: own.is_some()
                     && machine.process.as_ref().is_some_and(|process| process.repair_step().is_none()),
                 leads: standing.is_some_and(|standing| standing.role == Role::Leader),
@@ -32,23 +33,23 @@ impl World {
     /// Builds a [`Scene`], passes it to `act`, and then carries out the requested actions on behalf of `actor`.
     pub(super) fn with_scene(&mut self, actor: Actor, act: impl FnOnce(&mut World, &mut Scene<'_>)) {
         let slots = self.seen();
-        let leader = self.leader().and_then(|slot| self.machines[slot].process.as_ref());
+        let leader = self.leader().and_then(|slot| self.env.machines[slot].process.as_ref());
         let voters = leader.map_or(0, |process| process.member().state().members().voters().count());
-        let (mut draw, mut evidence) = (self.draw.fork(), std::mem::take(&mut self.evidence));
+        let (mut draw, mut evidence) = (self.env.draw.fork(), std::mem::take(&mut self.env.evidence));
         let mut calls_made = self.calls_made;
         let mut scene = Scene {
-            now: self.now,
+            now: self.env.now,
             draw: &mut draw,
             evidence: &mut evidence,
             slots: &slots,
             voters,
-            closing: self.closing,
+            closing: self.env.closing,
             acts: Vec::new(),
             calls_made: &mut calls_made,
         };
         act(self, &mut scene);
         let acts = scene.acts;
-        self.evidence = evidence;
+        self.env.evidence = evidence;
         self.calls_made = calls_made;
         for act in acts {
             self.act(actor, act);
@@ -80,7 +81,7 @@ impl World {
 
     /// Delivers a stream message to a watcher.
     pub(super) fn watched(&mut self, watcher: usize, call: CallId, message: &Bytes) {
-        self.trace.step(self.now, &[32, watcher as u64, message.len() as u64], || {
+        self.env.record(&[32, watcher as u64, message.len() as u64], || {
             format!("w{} <- {:?}", watcher + 1, WatchResponse::decode(&message[..]))
         });
         self.with_scene(Actor::Watcher(watcher), |world, scene| {
@@ -90,7 +91,7 @@ impl World {
 
     fn act(&mut self, actor: Actor, act: Act) {
         match act {
-            Act::Wake(after) => self.schedule.at(self.now + after, Event::Wake(actor)),
+            Act::Wake(after) => self.env.at(self.env.now + after, Event::Wake(actor)),
             Act::Call { call, slot, request, timeout } => self.call(actor, call, slot, &request, timeout),
             Act::Open { call, slot, request, needs_leader } => {
                 self.open(actor, call, slot, &request, needs_leader);

@@ -5,9 +5,11 @@
 use super::{Event, World};
 use crate::{
     boot::BACKLOG_BYTES_MAX,
+    report::Count,
     rpc::{CallId, CallResult, Frame, Request, call_id},
     scene::Actor,
     schedule::{MS, Micros},
+    simulation::Simulation,
 };
 use bytes::Bytes;
 use call::{Metadata, Status};
@@ -91,16 +93,16 @@ impl World {
 
     /// Starts a call whose client waits up to `timeout` for the complete response.
     pub(super) fn call(&mut self, actor: Actor, id: CallId, slot: usize, request: &Request, timeout: Micros) {
-        self.trace.step(self.now, &[11, slot as u64, id.connection], || {
+        self.env.record(&[11, slot as u64, id.connection], || {
             format!("call {} to m{slot}: {request:?}", id.connection)
         });
         self.open_call(actor, id, slot);
-        let deadline = self.now + timeout;
+        let deadline = self.env.now + timeout;
         if let (Actor::Client(_), Some(open)) = (actor, self.calls.get_mut(&id)) {
             open.attempt = Some(Attempt { first: id, number: 1, request: request.clone(), deadline });
         }
-        self.schedule.at(deadline, Event::GiveUp { call: id });
-        let told = self.draw.percent(50);
+        self.env.at(deadline, Event::GiveUp { call: id });
+        let told = self.env.draw.percent(50);
         let metadata =
             Metadata { timeout: told.then(|| Duration::from_micros(timeout)), ..self.metadata(actor, false) };
         let (method, body) = (self.method(request.path()), request.body());
@@ -124,7 +126,7 @@ impl World {
     ) {
         self.open_call(actor, id, slot);
         if let Some(open) = self.calls.get_mut(&id) {
-            open.requires_leader_since = needs_leader.then_some(self.now);
+            open.requires_leader_since = needs_leader.then_some(self.env.now);
         }
         let method = self.method(request.path());
         self.send_to_member(
@@ -136,22 +138,21 @@ impl World {
 
     /// Sends a request on an open stream.
     pub(super) fn request(&mut self, id: CallId, request: &Request) {
-        self.trace
-            .step(self.now, &[14, id.connection], || format!("call {} goes on: {request:?}", id.connection));
+        self.env.record(&[14, id.connection], || format!("call {} goes on: {request:?}", id.connection));
         self.send_to_member(id, call::Event::Message { id, body: request.body() });
     }
 
     fn send_to_member(&mut self, call: CallId, event: call::Event) {
         let Some(open) = self.calls.get_mut(&call) else { return };
-        open.last_at_member = (open.last_at_member + 1).max(self.now + self.draw.between(50, 2 * MS));
-        self.schedule.at(open.last_at_member, Event::Transmit { slot: open.slot, call, event });
+        open.last_at_member = (open.last_at_member + 1).max(self.env.now + self.env.draw.between(50, 2 * MS));
+        self.env.at(open.last_at_member, Event::Transmit { slot: open.slot, call, event });
     }
 
     /// Delivers a client's event to the member on machine `slot`. If it is down or under repair, a new call is refused. The
     /// events of an existing call have no effect once the process has stopped or restarted.
     pub(super) fn deliver_to_member(&mut self, slot: usize, call: CallId, event: call::Event) {
         let begins = matches!(event, call::Event::Call { .. } | call::Event::Open { .. });
-        if self.machines[slot].process.as_ref().is_none_or(|process| process.repair_step().is_some()) {
+        if self.env.machines[slot].process.as_ref().is_none_or(|process| process.repair_step().is_some()) {
             if begins {
                 let refused =
                     Status { code: call::code::UNAVAILABLE, message: "connection refused".to_owned() };
@@ -173,15 +174,15 @@ impl World {
         {
             // Count the streams that the member ended after losing its leader. A stream that fails within two seconds
             // is taken to have been refused from the start.
-            self.report.streams_cut += u64::from(self.now - since > 2000 * MS);
+            self.env.report.add(Count::StreamCut, u64::from(self.env.now - since > 2000 * MS));
         }
         let longest = if matches!(open.actor, Actor::Watcher(_)) { 20 * MS } else { 2 * MS };
-        let mut at = self.now + self.draw.between(50, longest);
-        if !self.machines[slot].plant.overtakes(&frame) {
+        let mut at = self.env.now + self.env.draw.between(50, longest);
+        if !self.env.machines[slot].plant.overtakes(&frame) {
             at = at.max(open.last_at_client + 1);
             open.last_at_client = at;
         }
-        self.schedule.at(at, Event::Frame { call, frame });
+        self.env.at(at, Event::Frame { call, frame });
     }
 
     pub(super) fn deliver_to_client(&mut self, call: CallId, frame: Frame) {
@@ -232,10 +233,9 @@ impl World {
                     .replace(remaining)
                     .is_some_and(|announced| announced != bytes.len() + remaining)
                 {
-                    self.evidence
-                        .report_violation("the chunks of a response do not have the announced length");
+                    self.env.fail("the chunks of a response do not have the announced length");
                 }
-                self.report.chunked_responses += u64::from(remaining == 0);
+                self.env.report.add(Count::ChunkedResponse, u64::from(remaining == 0));
                 self.read(call, if remaining == 0 { Frame::Reply(bytes) } else { Frame::Message(bytes) });
             }
             Frame::Finish => self.end(call, None),
@@ -248,19 +248,19 @@ impl World {
     fn retry_or_end(&mut self, call: CallId, status: Status) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         let retries = |attempt: &mut Attempt| {
-            self.now < attempt.deadline
+            self.env.now < attempt.deadline
                 && attempt.number < ATTEMPTS_MAX
                 && attempt.request.is_retried_after(&status)
         };
         let Some(attempt) = open.attempt.take_if(retries) else {
             return self.end(call, Some(CallResult::of_status(status)));
         };
-        let (actor, slot) = (open.actor, (open.slot + 1) % self.machines.len());
+        let (actor, slot) = (open.actor, (open.slot + 1) % self.env.machines.len());
         self.calls.remove(&call);
         self.calls_made += 1;
-        self.report.retries += 1;
+        self.env.count(Count::Retry);
         let id = call_id(self.calls_made);
-        self.call(actor, id, slot, &attempt.request, attempt.deadline - self.now);
+        self.call(actor, id, slot, &attempt.request, attempt.deadline - self.env.now);
         if let Some(open) = self.calls.get_mut(&id) {
             open.attempt = Some(Attempt { number: attempt.number + 1, ..attempt });
         }
@@ -270,8 +270,7 @@ impl World {
     fn end(&mut self, call: CallId, response: Option<CallResult>) {
         let Some(OpenCall { actor, messages, attempt, .. }) = self.calls.remove(&call) else { return };
         let response = response.unwrap_or(CallResult::Done(messages));
-        self.trace
-            .step(self.now, &[30, call.connection], || format!("call {} -> {response}", call.connection));
+        self.env.record(&[30, call.connection], || format!("call {} -> {response}", call.connection));
         self.answered(actor, attempt.map_or(call, |attempt| attempt.first), &response);
     }
 
@@ -294,8 +293,8 @@ impl World {
         let broken = self.calls.iter().filter(|(_, open)| open.slot == slot && open.reached);
         let broken: Vec<CallId> = broken.map(|(call, _)| *call).collect();
         for call in broken {
-            let at = self.now + self.draw.between(1, 100) * MS;
-            self.schedule.at(at, Event::Frame { call, frame: Frame::Broken });
+            let at = self.env.now + self.env.draw.between(1, 100) * MS;
+            self.env.at(at, Event::Frame { call, frame: Frame::Broken });
         }
     }
 }

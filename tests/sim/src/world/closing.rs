@@ -1,8 +1,11 @@
-//! The end of a run: heals all faults, waits for the cluster to become idle, and checks the histories.
+//! The final checks: the cluster becomes idle, its members agree, and the histories are legal.
 
 use super::World;
-use crate::{network::LinkQuality, scene::Actor, schedule::SECOND, stages::DiskPace};
-use disk::sim::Crash;
+use crate::{
+    scene::Actor,
+    schedule::SECOND,
+    simulation::{Simulation, closing::Closing},
+};
 use history::{lease, linear, lock, order, watch};
 use mvcc::HashJob;
 
@@ -13,61 +16,34 @@ const RECOVERY_TIMEOUT: u64 = 60 * SECOND;
 /// The number of iterations after which the linearizability search gives up on a key. Giving up does not fail the run.
 const SEARCH_STEPS_MAX: u64 = 100_000;
 
-impl World {
-    pub(super) fn close(&mut self) {
-        if !self.is_over() {
-            self.recover_and_compare();
-        }
-        self.check_histories();
-    }
-
-    fn recover_and_compare(&mut self) {
-        self.trace.tell(self.now, format_args!("All faults end. The cluster must recover."));
-        self.heal_everything();
+impl Closing for World {
+    fn end_faults(&mut self) {
+        self.heal();
         if self.has_users() {
-            // Tokens do not survive the power loss below, and the watchers and the last reads need none this way.
+            // Tokens do not survive the final power loss, and the watchers and the last reads need none this way.
             self.administrator.disable_authentication();
             self.administer();
         }
         self.reveal_damage();
-        self.until(RECOVERY_TIMEOUT, "at rest", World::is_quiescent);
-        self.compare_states();
-        self.read_everywhere();
-        if self.is_over() {
-            return;
-        }
-        self.trace.tell(
-            self.now,
-            format_args!("The members were compared. All data must now survive a power loss."),
-        );
-        let revision = self.evidence.revisions.last();
-        for slot in 0..self.machines.len() {
-            if self.machines[slot].process.is_some() {
-                self.stop(slot, Crash::DropUnsynced, Some(SECOND));
-            }
-        }
-        self.until(RECOVERY_TIMEOUT, "at rest after a loss of power", World::is_quiescent);
-        self.compare_states();
-        self.read_everywhere();
-        if !self.is_over() && self.evidence.revisions.last() != revision {
-            self.evidence.report_violation("the history went on though nobody wrote");
-        }
     }
 
-    pub(super) fn heal_everything(&mut self) {
-        self.network.heal();
-        self.network.set_link_quality(LinkQuality::RELIABLE);
-        for slot in 0..self.machines.len() {
-            self.free_space(slot);
-            self.set_pace(slot, DiskPace::default());
-            self.start(slot);
+    fn check_recovery(&mut self, is_after_power_loss: bool) {
+        let revision = self.env.evidence.revisions.last();
+        let what = if is_after_power_loss { "at rest since the power loss" } else { "at rest" };
+        self.await_state(RECOVERY_TIMEOUT, what, World::is_quiescent);
+        self.compare_states();
+        self.read_everywhere();
+        if is_after_power_loss && !self.env.is_over() && self.env.evidence.revisions.last() != revision {
+            self.env.fail("the history went on though nobody wrote");
         }
     }
+}
 
+impl World {
     /// Returns the machine indexes of the current members. Uses the leader's member list, because a removed member may
     /// not know of its removal yet.
     fn members(&self) -> Vec<usize> {
-        let leader = self.leader().and_then(|leader| self.machines[leader].process.as_ref());
+        let leader = self.leader().and_then(|leader| self.env.machines[leader].process.as_ref());
         let members = leader.map(|process| process.member().state().members());
         let ids = members.into_iter().flat_map(|members| members.iter().map(|member| member.id));
         ids.filter_map(|id| self.slot_of(id)).collect()
@@ -75,33 +51,25 @@ impl World {
 
     /// Succeeds once no call is pending, all members and watchers have caught up, and all leases have ended.
     fn is_quiescent(&self) -> Result<(), String> {
-        // A write may be queued for a paused process.
-        if self.machines.iter().any(|machine| machine.paused_until + SECOND > self.now) {
-            return Err("a process stands still, or has just gone on".into());
+        // A write may be queued for a paused process, or be in a delayed message.
+        if self.env.disturbed_until() + SECOND > self.env.now {
+            return Err("a pause or a delay has only just ended".into());
         }
-        if self.network.delayed_until + SECOND > self.now {
-            return Err("a delayed message, perhaps a write, is on its way".into());
-        }
-        if self
-            .machines
-            .iter()
-            .flat_map(|machine| &machine.process)
-            .any(|process| process.server.is_shutting_down())
-        {
+        if self.env.is_any_shutting_down() {
             return Err("a process is shutting down".into());
         }
         let leader = self.leader().ok_or("there is no leader")?;
-        let Some(process) = &self.machines[leader].process else { return Err("no process".into()) };
+        let Some(process) = &self.env.machines[leader].process else { return Err("no process".into()) };
         let last = process.member().consensus().node().last_index();
         for member in process.member().state().members().iter() {
             let Some(slot) = self.slot_of(member.id) else { continue };
-            let Some(process) = &self.machines[slot].process else {
+            let Some(process) = &self.env.machines[slot].process else {
                 return Err(format!("m{slot} is down"));
             };
             if let Some(step) = process.repair_step() {
                 return Err(format!("m{slot}: {step}"));
             }
-            if self.machines[slot].is_suspect() {
+            if self.hosts[slot].is_suspect() {
                 return Err(format!("m{slot} has not served since its damage"));
             }
             if member.attributes.client_urls.is_empty() {
@@ -131,17 +99,17 @@ impl World {
 
     /// Makes a linearizable read of all keys on each voter.
     fn read_everywhere(&mut self) {
-        if self.is_over() {
+        if self.env.is_over() {
             return;
         }
         for slot in self.members() {
-            let Some(process) = &self.machines[slot].process else { continue };
-            let own = process.member().state().members().get(self.machines[slot].member_id);
+            let Some(process) = &self.env.machines[slot].process else { continue };
+            let own = process.member().state().members().get(self.hosts[slot].member_id);
             if own.is_none_or(|own| own.is_learner) {
                 continue;
             }
             self.with_scene(Actor::Client(0), |world, scene| world.clients[0].read_all(slot, scene));
-            self.until(RECOVERY_TIMEOUT, "answered", |world| {
+            self.await_state(RECOVERY_TIMEOUT, "answered", |world| {
                 if world.clients[0].is_idle() { Ok(()) } else { Err("a read is open".into()) }
             });
         }
@@ -149,13 +117,13 @@ impl World {
 
     /// Checks that all members have the same keys, membership, leases, alarms and versions, and intact files.
     fn compare_states(&mut self) {
-        if self.is_over() {
+        if self.env.is_over() {
             return;
         }
         let mut first: Option<(String, String)> = None;
         for slot in self.members() {
-            let name = self.machines[slot].name.clone();
-            let Some(process) = &mut self.machines[slot].process else { continue };
+            let name = format!("m{slot}");
+            let Some(process) = &mut self.env.machines[slot].process else { continue };
             let hash = match process.server.member_mut().state_mut().hash_kv(0) {
                 Ok(HashJob::Done(hash)) => Ok(hash),
                 Ok(HashJob::Work(work)) => work.run().map_err(|error| error.to_string()),
@@ -165,7 +133,7 @@ impl World {
             match state.read_tx().check() {
                 Ok(problems) if problems.is_empty() => {}
                 found => {
-                    return self.evidence.report_violation(format!("{name}: the file is damaged: {found:?}"));
+                    return self.env.fail(format!("{name}: the file is damaged: {found:?}"));
                 }
             }
             let leases: Vec<_> = state.leases().iter().collect();
@@ -182,38 +150,38 @@ impl World {
                 Some((_, same)) if *same == text => {}
                 Some((other, differs)) => {
                     let text = format!("states differ:\n  {other}: {differs}\n  {name}: {text}");
-                    return self.evidence.report_violation(text);
+                    return self.env.fail(text);
                 }
             }
         }
     }
 
-    fn check_histories(&mut self) {
-        if self.evidence.violation().is_some() {
+    pub(super) fn check_histories(&mut self) {
+        if self.env.evidence.violation().is_some() {
             return;
         }
-        let operations = self.evidence.recorder.operations().to_vec();
-        let checked = order::check(&operations, &self.evidence.revisions);
-        self.evidence.check(checked);
+        let operations = self.env.evidence.recorder.operations().to_vec();
+        let checked = order::check(&operations, &self.env.evidence.revisions);
+        self.env.evidence.check(checked);
         let checked = linear::check_within(&operations, SEARCH_STEPS_MAX).map(drop);
-        self.evidence.check(checked);
-        let checked = lock::check(&self.evidence.locks, &self.evidence.revisions);
-        self.evidence.check(checked);
-        let last = self.evidence.revisions.last();
+        self.env.evidence.check(checked);
+        let checked = lock::check(&self.env.evidence.locks, &self.env.evidence.revisions);
+        self.env.evidence.check(checked);
+        let last = self.env.evidence.revisions.last();
         for watcher in &mut self.watchers {
-            if self.report.ending.is_none() {
+            if !self.env.has_ended_early {
                 watcher.watched.through = last;
             }
             for watched in watcher.past.iter().chain([&watcher.watched]) {
-                let checked = watch::check(watched, &self.evidence.revisions);
-                self.evidence.check(checked);
+                let checked = watch::check(watched, &self.env.evidence.revisions);
+                self.env.evidence.check(checked);
             }
         }
         // Clocks drift in both directions, so allow twice the maximum.
-        let fast_ppm = 2 * self.plan.drift_ppm_max;
-        let leases: Vec<lease::LeaseHistory> = self.evidence.leases.values().cloned().collect();
+        let fast_ppm = 2 * self.plan.common.limits.drift_ppm_max;
+        let leases: Vec<lease::LeaseHistory> = self.env.evidence.leases.values().cloned().collect();
         for lease in leases {
-            self.evidence.check(lease::check(&lease, fast_ppm));
+            self.env.evidence.check(lease::check(&lease, fast_ppm));
         }
     }
 }

@@ -14,28 +14,30 @@ const RUNNING_AFTER_REMOVAL_MAX: Micros = 2 * SECOND;
 
 impl World {
     pub(super) fn check_duties(&mut self, slot: usize) {
-        let machine = &mut self.machines[slot];
+        let (host, machine) = (&mut self.hosts[slot], &self.env.machines[slot]);
         let Some(process) = &machine.process else { return };
-        let (member, now, resumed) = (process.member(), self.now, machine.paused_until);
+        let (member, now, resumed) = (process.member(), self.env.now, machine.paused_until);
         // Returns how long `holds` has been true. The count restarts when a paused machine resumes.
         let lasted = |since: &mut Option<Micros>, holds: bool| {
             *since = holds.then(|| since.unwrap_or(now));
             since.map_or(0, |since| now.saturating_sub(since.max(resumed)))
         };
         if !member.state().alarms().list(AlarmType::Corrupt as i32).is_empty() {
-            self.evidence
+            self.env
+                .evidence
                 .report_violation(format!("m{slot} has a CORRUPT alarm, though no data was damaged"));
         }
         let removed =
-            member.state().members().is_removed(machine.member_id) && !process.server.is_shutting_down();
-        if lasted(&mut machine.removed_since, removed) > RUNNING_AFTER_REMOVAL_MAX {
-            self.evidence.report_violation(format!("m{slot} keeps running after its removal"));
+            member.state().members().is_removed(host.member_id) && !process.server.is_shutting_down();
+        if lasted(&mut host.removed_since, removed) > RUNNING_AFTER_REMOVAL_MAX {
+            self.env.evidence.report_violation(format!("m{slot} keeps running after its removal"));
         }
         let leaderless = member.consensus().status().leader == 0;
-        if lasted(&mut machine.leaderless_since, leaderless) > LEADERLESS_STREAM_MAX
+        if lasted(&mut host.leaderless_since, leaderless) > LEADERLESS_STREAM_MAX
             && self.calls.values().any(|call| call.required_leader_before(slot, now - LEADERLESS_STREAM_MAX))
         {
-            self.evidence
+            self.env
+                .evidence
                 .report_violation(format!("m{slot} has no leader, but keeps a stream that requires one"));
         }
     }

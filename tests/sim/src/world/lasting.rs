@@ -6,8 +6,10 @@ use super::{Event, World};
 use crate::{
     liveness::{Ailment, Liveness, Trouble},
     network::Slow,
+    report::{Count, Measure},
     scene::Actor,
     schedule::{MS, Micros, SECOND},
+    simulation::{LOOK_INTERVAL, Simulation, closing::Closing, fault::Fault},
     stages::{DiskPace, Pace},
 };
 use disk::sim::Crash;
@@ -26,11 +28,11 @@ struct Demand {
 
 impl World {
     pub(super) fn check_liveness(&mut self, liveness: &Liveness) {
-        if self.is_over() {
+        if self.env.is_over() {
             return;
         }
         let mut demand = Demand {
-            slots: (0..self.machines.len()).collect(),
+            slots: (0..self.env.machines.len()).collect(),
             from: self.end_passing_faults(),
             wait_max: liveness.wait_max(),
             makes_room: liveness.makes_room(),
@@ -42,16 +44,16 @@ impl World {
             Trouble::Minority(ailments) => {
                 let mut unharmed = demand.slots.clone();
                 for (n, ailment) in ailments.iter().enumerate() {
-                    if n > 0 && self.draw.percent(50) {
-                        let next = self.now + self.draw.below(5 * SECOND);
+                    if n > 0 && self.env.draw.percent(50) {
+                        let next = self.env.now + self.env.draw.below(5 * SECOND);
                         self.demand_writes(&demand, next);
                     }
-                    if self.is_over() {
+                    if self.env.is_over() {
                         return;
                     }
                     self.afflict(*ailment, &mut unharmed, &mut demand);
                 }
-                self.demand_writes(&demand, self.now + liveness.duration);
+                self.demand_writes(&demand, self.env.now + liveness.duration);
             }
             Trouble::SlowDisks(sync) => self.check_slow_disks(*sync, liveness, &mut demand),
         }
@@ -59,31 +61,25 @@ impl World {
 
     /// Heals everything, and returns the time by which the paused processes run and the delayed messages have arrived.
     fn end_passing_faults(&mut self) -> Micros {
-        self.trace.tell(self.now, format_args!("The passing faults end."));
-        self.schedule.retain(|event| {
-            !matches!(
-                event,
-                Event::Fault | Event::Heal | Event::Mute(_) | Event::Stop { .. } | Event::Start(_)
-            )
-        });
-        (self.plan.voters_die, self.operator.moves_leader) = (false, false);
-        self.heal_everything();
-        let resumed = self.machines.iter().map(|machine| machine.paused_until);
-        resumed.fold(self.now.max(self.network.delayed_until), Micros::max)
+        self.env.tell(format_args!("The passing faults end."));
+        self.env.cancel_faults();
+        (self.plan.common.voters_die, self.operator.moves_leader) = (false, false);
+        self.heal();
+        self.env.now.max(self.env.disturbed_until())
     }
 
     /// Gives the ailment to one of the `unharmed` members, more often than not to the leader.
     fn afflict(&mut self, ailment: Ailment, unharmed: &mut BTreeSet<usize>, demand: &mut Demand) {
-        let any = *self.draw.pick(&Vec::from_iter(unharmed.iter().copied()));
+        let any = *self.env.draw.pick(&Vec::from_iter(unharmed.iter().copied()));
         let slot =
-            self.leader().filter(|slot| unharmed.contains(slot) && self.draw.percent(60)).unwrap_or(any);
+            self.leader().filter(|slot| unharmed.contains(slot) && self.env.draw.percent(60)).unwrap_or(any);
         unharmed.remove(&slot);
         demand.slots.remove(&slot);
-        demand.from = demand.from.max(self.now);
-        *self.report.ailments.entry(ailment).or_default() += 1;
-        self.trace.step(self.now, &[43, ailment as u64, slot as u64], || format!("{ailment:?} m{slot}"));
-        self.trace.tell(self.now, format_args!("m{slot} gets a fault that stays: {ailment:?}."));
-        let slow = Pace::Slow(self.draw.between(300 * MS, 2500 * MS));
+        demand.from = demand.from.max(self.env.now);
+        self.env.count(Count::Ailment(ailment));
+        self.env.record(&[43, ailment as u64, slot as u64], || format!("{ailment:?} m{slot}"));
+        self.env.tell(format_args!("m{slot} gets a fault that stays: {ailment:?}."));
+        let slow = Pace::Slow(self.env.draw.between(300 * MS, 2500 * MS));
         let pace = |log, database| DiskPace { log, database };
         match ailment {
             Ailment::HungLog => self.set_pace(slot, pace(Pace::Hung, Pace::Fast)),
@@ -91,20 +87,20 @@ impl World {
             Ailment::HungDatabase => self.set_pace(slot, pace(Pace::Fast, Pace::Hung)),
             Ailment::SlowDatabase => self.set_pace(slot, pace(Pace::Fast, slow)),
             Ailment::HungDisk => self.set_pace(slot, pace(Pace::Hung, Pace::Hung)),
-            Ailment::CannotSend => self.cut_links(slot, false, true),
-            Ailment::CannotReceive => self.cut_links(slot, true, false),
+            Ailment::CannotSend => self.env.cut_links(slot, false, true),
+            Ailment::CannotReceive => self.env.cut_links(slot, true, false),
             Ailment::OneWayLink => {
                 // If one end leads, the other cannot serve its clients, and raft sees no reason for an election. So
                 // neither end counts as healthy.
-                let other = *self.draw.pick(&Vec::from_iter(unharmed.iter().copied()));
-                let link = if self.draw.percent(50) { (slot, other) } else { (other, slot) };
-                self.trace.tell(self.now, format_args!("m{} cannot reach m{}.", link.0, link.1));
-                self.network.cut(link);
+                let other = *self.env.draw.pick(&Vec::from_iter(unharmed.iter().copied()));
+                let link = if self.env.draw.percent(50) { (slot, other) } else { (other, slot) };
+                self.env.tell(format_args!("m{} cannot reach m{}.", link.0, link.1));
+                self.env.network.cut(link);
                 demand.slots.remove(&other);
             }
             Ailment::FarBehind => {
-                let delay = Slow::By(self.draw.between(2 * SECOND, 6 * SECOND));
-                (0..self.machines.len()).for_each(|other| self.network.slow_down((other, slot), delay));
+                let delay = Slow::By(self.env.draw.between(2 * SECOND, 6 * SECOND));
+                self.env.delay_links(slot, true, delay);
             }
             Ailment::Killed => self.stop(slot, Crash::Killed, None),
             Ailment::LostHost => self.stop(slot, Crash::DropUnsynced, None),
@@ -113,69 +109,59 @@ impl World {
 
     /// Slows all disks down. A leader that has served every member's clients must then stay.
     fn check_slow_disks(&mut self, sync: Micros, liveness: &Liveness, demand: &mut Demand) {
-        self.trace.tell(self.now, format_args!("Every sync now takes up to {} ms.", sync / MS));
-        self.report.slow_runs += 1;
-        demand.from = demand.from.max(self.now);
-        for slot in 0..self.machines.len() {
+        self.env.tell(format_args!("Every sync now takes up to {} ms.", sync / MS));
+        self.env.count(Count::AllDisksSlow);
+        demand.from = demand.from.max(self.env.now);
+        for slot in 0..self.env.machines.len() {
             self.set_pace(slot, DiskPace { log: Pace::Slow(sync), database: Pace::Slow(sync) });
         }
         if !liveness.begins_calm {
-            if let Some(leader) = self.leader().filter(|_| self.draw.percent(50)) {
-                let down = self.draw.between(MS, 3 * SECOND);
+            if let Some(leader) = self.leader().filter(|_| self.env.draw.percent(50)) {
+                let down = self.env.draw.between(MS, 3 * SECOND);
                 self.stop(leader, Crash::Killed, Some(down));
             }
             self.demand_writes(demand, demand.from);
         }
         // A leader whose passing hang outlasts the other faults is right to hand over.
-        let hang = self.machines.iter().map(|machine| machine.longest_hang).max().unwrap_or(0);
+        let hang = self.env.machines.iter().map(|machine| machine.longest_hang).max().unwrap_or(0);
         if hang > 0 {
-            self.demand_writes(demand, self.now + hang);
+            self.demand_writes(demand, self.env.now + hang);
         }
         let term = self.highest_term();
-        self.demand_writes(demand, self.now + liveness.duration);
-        if !self.is_over() && self.highest_term() != term {
+        self.demand_writes(demand, self.env.now + liveness.duration);
+        if !self.env.is_over() && self.highest_term() != term {
             let last = self.highest_term();
-            self.evidence.report_violation(format!(
+            self.env.fail(format!(
                 "no stable leader while all disks are slow: the term rose from {term} to {last}"
             ));
         }
     }
 
     fn highest_term(&self) -> u64 {
-        let processes = self.machines.iter().flat_map(|machine| &machine.process);
+        let processes = self.env.machines.iter().flat_map(|machine| &machine.process);
         processes.map(|process| process.member().consensus().status().term).max().unwrap_or_default()
-    }
-
-    pub(super) fn set_pace(&mut self, slot: usize, pace: DiskPace) {
-        if std::mem::replace(&mut self.machines[slot].pace, pace) != pace {
-            self.with_process(slot, |process, cx| process.set_pace(pace, cx));
-        }
     }
 
     /// Runs until each healthy member has completed a write that was called after `time`. It is a violation if a
     /// probe of such a member waits too long meanwhile.
     fn demand_writes(&mut self, demand: &Demand, time: Micros) {
-        let mut next_look = self.now;
-        while !self.is_over() {
-            if self.now >= next_look {
-                next_look = self.now + 20 * MS;
-                demand.slots.iter().for_each(|slot| self.check_wait(*slot, demand));
-                if demand.slots.iter().all(|slot| self.probes[*slot].wrote_at > time) {
-                    return;
-                }
+        while !self.env.is_over() {
+            demand.slots.iter().for_each(|slot| self.check_wait(*slot, demand));
+            if demand.slots.iter().all(|slot| self.probes[*slot].wrote_at > time) {
+                return;
             }
-            self.step();
+            self.run_for(LOOK_INTERVAL);
         }
     }
 
     fn check_wait(&mut self, slot: usize, demand: &Demand) {
         self.probes[slot].accepts_full = !demand.makes_room || self.has_lasting_alarm(slot, demand);
         let probe = &self.probes[slot];
-        let wait = self.now.saturating_sub(probe.since.max(demand.from));
-        self.report.wait_percent_max = self.report.wait_percent_max.max(100 * wait / demand.wait_max);
+        let wait = self.env.now.saturating_sub(probe.since.max(demand.from));
+        self.env.report.measure(Measure::WaitPercent, 100 * wait / demand.wait_max);
         if wait > demand.wait_max {
             let last = probe.last_result.as_ref().map_or("none".into(), ToString::to_string);
-            self.evidence.report_violation(format!(
+            self.env.fail(format!(
                 "no progress: a client of the healthy m{slot} has tried a {:?} for {} s; last result: {last}",
                 probe.step(),
                 wait / SECOND,
@@ -185,7 +171,7 @@ impl World {
 
     /// True if the member on `slot` knows of a NOSPACE alarm of a faulty member. Only that member can end it.
     fn has_lasting_alarm(&self, slot: usize, demand: &Demand) -> bool {
-        let Some(process) = &self.machines[slot].process else { return false };
+        let Some(process) = &self.env.machines[slot].process else { return false };
         let alarms = process.member().state().alarms().list(AlarmType::Nospace as i32);
         alarms
             .iter()
@@ -196,26 +182,19 @@ impl World {
     /// Runs the administrator's script to its end.
     pub(super) fn administer(&mut self) {
         self.wake(Actor::Administrator);
-        self.until(60 * SECOND, "administered", |world| {
+        self.await_state(60 * SECOND, "administered", |world| {
             world.administrator.pending().map_or(Ok(()), |request| Err(format!("{request:?} fails")))
         });
     }
 
     /// Sets the wall clock of one machine forwards or backwards, and schedules the next step.
     pub(super) fn step_wall_clock(&mut self) {
-        if self.closing {
+        if self.env.closing {
             return;
         }
-        self.schedule.at(self.now + self.draw.between(SECOND, 8 * SECOND), Event::StepWallClock);
-        let slot = self.draw.below(self.machines.len() as u64) as usize;
-        let error_ms_max = *self.draw.pick(&[0, 2000, 3_600_000, 400 * 86_400_000]);
-        let error_ms = self.draw.between(0, 2 * error_ms_max) as i64 - error_ms_max as i64;
-        self.trace
-            .tell(self.now, format_args!("The wall clock of m{slot} steps to an error of {error_ms} ms."));
-        self.report.clock_steps += 1;
-        self.machines[slot].boot.features.wall_error_ms = error_ms;
-        if let Some(process) = &mut self.machines[slot].process {
-            process.set_wall_error(error_ms);
-        }
+        self.env.after(SECOND, 8 * SECOND, Event::StepWallClock);
+        let slot = self.any_machine();
+        self.env.count(Count::Fault(Fault::ClockStep));
+        self.env.step_wall_clock(slot);
     }
 }

@@ -6,7 +6,7 @@
 //! voters but a minority of the new ones. If they elect a leader, the usual checks detect a diverging history.
 
 use super::World;
-use crate::{boot, schedule::SECOND};
+use crate::{boot, report::Count, schedule::SECOND, simulation::Simulation};
 use disk::sim::Crash;
 use member::Member;
 use proto::raftpb;
@@ -17,37 +17,33 @@ const TIMEOUT: u64 = 30 * SECOND;
 
 impl World {
     pub(super) fn tear_commit(&mut self) {
-        self.until(TIMEOUT, "led", |world| world.leader().map(drop).ok_or_else(String::new));
-        self.run_for(SECOND);
+        self.await_state(TIMEOUT, "led", |world| world.leader().map(drop).ok_or_else(String::new));
+        self.wait(SECOND);
         self.stop(0, Crash::Killed, None);
         for voters in [4, 5] {
             self.add_voter(voters);
         }
-        for (few, many) in (0..2).flat_map(|few| (2..5).map(move |many| (few, many))) {
-            self.network.cut((few, many));
-            self.network.cut((many, few));
-        }
-        self.run_for(3 * SECOND);
+        self.env.separate(&[0, 1], &[2, 3, 4]);
+        self.wait(3 * SECOND);
         match self.copy_log_without_commit() {
-            Ok(()) => self.report.commits_torn += 1,
-            Err(error) => return self.evidence.report_violation(format!("the torn write: {error}")),
+            Ok(()) => self.env.count(Count::TornCommit),
+            Err(error) => return self.env.fail(format!("the torn write: {error}")),
         }
-        self.trace.tell(
-            self.now,
-            format_args!("m0 and m1 are cut off, and m0 has lost its commit index in a torn write."),
-        );
+        self.env.tell(format_args!("m0 has lost its commit index in a torn write."));
         self.start(0);
-        self.run_for(6 * SECOND);
+        self.wait(6 * SECOND);
     }
 
-    fn run_for(&mut self, time: u64) {
-        let end = self.now + time;
-        self.until(time + SECOND, "later", |world| if world.now < end { Err(String::new()) } else { Ok(()) });
+    fn wait(&mut self, time: u64) {
+        let end = self.env.now + time;
+        self.await_state(time + SECOND, "later", |world| {
+            if world.env.now < end { Err(String::new()) } else { Ok(()) }
+        });
     }
 
     /// Returns member m1, which runs throughout the script.
     fn survivor(&mut self) -> &mut Member {
-        self.machines[1].process.as_mut().expect("nothing stops m1").server.member_mut()
+        self.env.machines[1].process.as_mut().expect("nothing stops m1").server.member_mut()
     }
 
     /// Adds one voter, so that there are `voters` in total. That number is also the new member's ID. The change is
@@ -66,13 +62,13 @@ impl World {
             if self.leader().is_some() {
                 self.survivor().propose_change(change.clone()).expect("few changes are queued");
             }
-            self.run_for(2 * SECOND);
+            self.wait(2 * SECOND);
         }
-        self.evidence.report_violation("no voter can be added");
+        self.env.fail("no voter can be added");
     }
 
     fn copy_log_without_commit(&mut self) -> wal::Result<()> {
-        let (disk, layout) = (self.machines[0].seen_disk(), boot::layout());
+        let (disk, layout) = (self.env.machines[0].seen_disk(), boot::layout());
         let snapshot = Wal::newest_snapshot(&*disk, &layout.wal_dir)?.unwrap_or_default();
         let (mut log, replay) = Wal::open_sized(disk, &layout.wal_dir, &snapshot, layout.segment_bytes)?;
         let node = self.survivor().consensus().node();

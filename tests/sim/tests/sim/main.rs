@@ -4,74 +4,93 @@ mod auto;
 mod lies;
 mod liveness;
 
-use sim::{Print, Report, plan::FaultKind, plant::Bug, run};
-use std::{collections::BTreeSet, panic, thread};
+use sim::{Bug, Count, Fault, Mode, Print, Report};
+use std::thread;
 
 /// The number of seeds that `cargo test` runs. `tests/sim/run.sh` runs many more.
 const SEEDS: u64 = 400;
 
-/// Runs a seed; a panic is a violation too.
-fn report(seed: u64, bug: Option<Bug>) -> Report {
-    panic::catch_unwind(|| run(seed, bug, Print::Nothing)).unwrap_or_else(|_| Report {
-        violation: Some("a panic, printed above".to_owned()),
-        ..Report::default()
-    })
-}
-
 /// Runs a seed without a planted bug, and panics if there is a violation.
-fn sound(seed: u64) -> Report {
-    let report = report(seed, None);
+fn sound(mode: Mode, seed: u64) -> Report {
+    let report = mode.run(seed, None, Print::Nothing);
     if let Some(violation) = &report.violation {
-        panic!(
-            "seed {seed}: {violation}\n  replay: cargo run --profile test -p sim -- --seed {seed} --trace"
-        );
+        panic!("seed {seed}: {violation}\n  replay: {}", mode.replay(seed, None));
     }
     report
+}
+
+/// Runs this many seeds on two threads, panics if there is a violation, and returns the totals.
+fn sound_totals(mode: Mode, seeds: u64) -> Report {
+    let run_from =
+        |first: u64| move || Vec::from_iter((first..seeds).step_by(2).map(|seed| sound(mode, seed)));
+    let mut totals = Report::default();
+    for thread in [thread::spawn(run_from(0)), thread::spawn(run_from(1))] {
+        thread.join().expect("a seed failed, see above").iter().for_each(|report| totals.merge(report));
+    }
+    totals
+}
+
+fn assert_all_counted(totals: &Report, counts: impl IntoIterator<Item = Count>) {
+    counts.into_iter().for_each(|count| assert!(totals.counted(count) > 0, "no seed has {count:?}"));
+}
+
+/// Runs a seed twice, and panics if the runs differ.
+fn repeated(mode: Mode, seed: u64) -> Report {
+    let report = sound(mode, seed);
+    assert_eq!(report, sound(mode, seed), "seed {seed}");
+    report
+}
+
+/// The violations that a planted bug causes within `seeds` seeds, with their reports.
+fn failures(mode: Mode, bug: Bug, seeds: u64) -> impl Iterator<Item = (String, Report)> {
+    let reports = (0..seeds).map(move |seed| mode.run(seed, Some(bug), Print::Nothing));
+    reports.filter_map(|report| Some((report.violation.clone()?, report)))
+}
+
+fn assert_found(mode: Mode, bug: Bug, seeds: u64, symptom: &str) {
+    let is_found = failures(mode, bug, seeds).any(|(violation, _)| violation.contains(symptom));
+    assert!(is_found, "{bug:?} was not found in {seeds} seeds");
 }
 
 /// No seed causes a violation, and the seeds together exercise every intended scenario.
 #[test]
 fn no_seed_breaks_a_promise() {
-    let run_from = |first: u64| move || (first..SEEDS).step_by(2).map(sound).collect::<Vec<Report>>();
-    let threads = [thread::spawn(run_from(0)), thread::spawn(run_from(1))];
-    let reports: Vec<Report> =
-        threads.into_iter().flat_map(|thread| thread.join().expect("a seed failed, see above")).collect();
-    let sum = |count: fn(&Report) -> u64| reports.iter().map(count).sum::<u64>();
-    let (operations, answered) = (sum(|r| r.operations), sum(|r| r.answered));
-    assert!(operations > 50 * SEEDS, "{operations} operations");
+    let totals = sound_totals(Mode::Plain, SEEDS);
+    let (operations, answered) = (totals.counted(Count::Operation), totals.counted(Count::Answer));
     assert!(answered > operations / 2 && answered < operations, "{answered} of {operations} answered");
-    assert!(sum(|r| r.leaders) > 2 * SEEDS, "leaders change");
-    assert!(sum(|r| r.installs) > SEEDS / 20, "{} snapshots installed", sum(|r| r.installs));
-    assert!(sum(|r| r.leases_ended) > SEEDS / 2, "leases end");
-    assert!(sum(|r| r.changes) > 20 * SEEDS, "members come and go");
-    assert!(sum(|r| r.retries) > SEEDS / 2, "clients retry");
-    assert!(sum(|r| r.repeated_proposals) > SEEDS / 4, "members propose lost writes again");
-    assert!(sum(|r| r.commits_torn) > 2, "commit indexes are lost");
-    assert!(sum(|r| r.hash_requests) > SEEDS, "corruption checks run");
-    assert!(sum(|r| r.chunked_responses) > 10, "responses come in chunks");
-    assert!(sum(|r| r.streams_cut) > 2, "streams end without a leader");
-    assert!(sum(|r| r.removals) > 5, "removed members exit");
-    assert!(sum(|r| r.shutdowns) > 10, "members shut down");
-    let faults: BTreeSet<FaultKind> = reports.iter().flat_map(|r| r.faults.keys().copied()).collect();
-    assert_eq!(faults, BTreeSet::from(FaultKind::ALL), "every kind of trouble came");
+    for (count, floor) in [
+        (Count::Operation, 50 * SEEDS),
+        (Count::Election, 2 * SEEDS),
+        (Count::Snapshot, SEEDS / 20),
+        (Count::LeaseEnd, SEEDS / 2),
+        (Count::MemberChange, 20 * SEEDS),
+        (Count::Retry, SEEDS / 2),
+        (Count::RepeatedProposal, SEEDS / 4),
+        (Count::TornCommit, 2),
+        (Count::HashRequest, SEEDS),
+        (Count::ChunkedResponse, 10),
+        (Count::StreamCut, 2),
+        (Count::Removal, 5),
+        (Count::Shutdown, 10),
+    ] {
+        assert!(totals.counted(count) > floor, "{count:?} came {} times", totals.counted(count));
+    }
+    let faults = Fault::ALL.into_iter().filter(|fault| fault.weights().world > 0);
+    assert_all_counted(&totals, faults.map(Count::Fault));
 }
 
 #[test]
 fn the_same_seed_is_the_same_run() {
     for seed in 0..40 {
-        let (first, second) = (sound(seed), sound(seed));
-        assert_eq!((first.steps, first.trace), (second.steps, second.trace), "seed {seed}");
-        assert_ne!(first.trace, sound(seed + 1000).trace);
+        assert_ne!(repeated(Mode::Plain, seed).trace, sound(Mode::Plain, seed + 1000).trace);
     }
 }
 
 /// Returns the first violation that a planted bug causes within `seeds` seeds. Any kind of violation counts, because
 /// the symptom is often indirect.
 fn finds(bug: Bug, seeds: u64) -> String {
-    let violation = (0..seeds).find_map(|seed| report(seed, Some(bug)).violation.map(|text| (seed, text)));
-    let Some((seed, text)) = violation else { panic!("{bug:?} was not found in {seeds} seeds") };
-    println!("{bug:?} found by seed {seed}: {text}");
-    text
+    let first = failures(Mode::Plain, bug, seeds).next();
+    first.unwrap_or_else(|| panic!("{bug:?} was not found in {seeds} seeds")).0
 }
 
 #[test]
@@ -106,8 +125,7 @@ fn a_hasty_progress_notification_is_found() {
 
 #[test]
 fn an_ignored_term_tag_is_found() {
-    let mut violations = (0..40).filter_map(|seed| report(seed, Some(Bug::IgnoredTermTag)).violation);
-    assert!(violations.any(|text| text.starts_with("one write was done twice")));
+    assert_found(Mode::Plain, Bug::IgnoredTermTag, 40, "one write was done twice");
 }
 
 #[test]
@@ -117,8 +135,7 @@ fn a_write_that_its_client_repeats_is_found() {
 
 #[test]
 fn a_write_that_a_member_proposes_twice_is_found() {
-    let mut violations = (0..20).filter_map(|seed| report(seed, Some(Bug::RepeatedProposal)).violation);
-    assert!(violations.any(|text| text.starts_with("one write was done twice")));
+    assert_found(Mode::Plain, Bug::RepeatedProposal, 20, "one write was done twice");
 }
 
 #[test]
@@ -139,8 +156,7 @@ fn a_truncated_response_is_found() {
 #[test]
 fn a_stream_that_outlives_the_leader_is_found() {
     // The bug also drops the refusal of a new stream, which some seeds report as a watcher that never catches up.
-    let mut violations = (0..100).filter_map(|seed| report(seed, Some(Bug::UncutStream)).violation);
-    assert!(violations.any(|text| text.contains("keeps a stream")));
+    assert_found(Mode::Plain, Bug::UncutStream, 100, "keeps a stream");
 }
 
 #[test]

@@ -1,0 +1,56 @@
+//! Runs one seed in one of the simulations.
+
+use crate::{
+    auto::Scenario,
+    plant::Bug,
+    report::Report,
+    trace::{Print, Trace},
+};
+use std::{fmt, panic};
+
+#[derive(Clone, Copy, Debug)]
+pub enum Mode {
+    Plain,
+    /// The cluster starts with this many voters, and their disks lie.
+    Lying(usize),
+    /// Some faults stay, and the clients of the healthy members must make progress.
+    Liveness,
+    /// The hosts found and repair their cluster themselves. A scenario replaces the random faults.
+    Auto(Option<Scenario>),
+}
+
+impl Mode {
+    /// Runs one seed to its end. A panic is a violation too.
+    pub fn run(self, seed: u64, bug: Option<Bug>, print: Print) -> Report {
+        let trace = Trace::new(print);
+        let run = || match self {
+            Mode::Plain => crate::world::run(seed, |_, _| {}, bug, trace),
+            Mode::Lying(voters) => {
+                crate::world::run(seed, |plan, draw| plan.add_lies(voters, draw), bug, trace)
+            }
+            Mode::Liveness => crate::world::run(seed, |plan, draw| plan.add_liveness(draw), bug, trace),
+            Mode::Auto(scenario) => crate::auto::run(seed, scenario, bug, trace),
+        };
+        let panicked = |_| Report { violation: Some("a panic, printed above".into()), ..Report::default() };
+        panic::catch_unwind(run).unwrap_or_else(panicked)
+    }
+
+    /// The command that replays a seed.
+    pub fn replay(self, seed: u64, bug: Option<Bug>) -> String {
+        let bug = bug.map(|bug| format!(" --bug {bug:?}")).unwrap_or_default();
+        format!("cargo run --profile test -p sim --{self}{bug} --seed {seed} --trace")
+    }
+}
+
+/// Writes the mode's flags, each after a space.
+impl fmt::Display for Mode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Mode::Plain => Ok(()),
+            Mode::Lying(voters) => write!(f, " --lying {voters}"),
+            Mode::Liveness => write!(f, " --liveness"),
+            Mode::Auto(None) => write!(f, " --auto"),
+            Mode::Auto(Some(scenario)) => write!(f, " --auto --scenario {scenario:?}"),
+        }
+    }
+}

@@ -1,0 +1,102 @@
+//! The result of a run, or the totals of many.
+
+use crate::{exemption::Exemption, lie::Lie, liveness::Ailment, simulation::fault::Fault};
+use auto::StepKind;
+use std::collections::BTreeMap;
+
+/// An occurrence that a run counts, to show how much it has exercised.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Count {
+    /// A step in the trace.
+    Event,
+    Operation,
+    Answer,
+    /// A client library has sent a request again.
+    Retry,
+    Election,
+    Snapshot,
+    /// A member has applied a membership change.
+    MemberChange,
+    LeaseEnd,
+    /// A client has acquired a lock after waiting.
+    LockPassedOn,
+    TornCommit,
+    HashRequest,
+    ChunkedResponse,
+    /// A stream has ended because its member had no leader.
+    StreamCut,
+    Removal,
+    Shutdown,
+    /// A process that stops later in the run has made a proposal again after a change of leader.
+    RepeatedProposal,
+    /// Power has failed in the middle of a disk operation.
+    InterruptedWrite,
+    /// A process has started with a damaged database.
+    DatabaseRepair,
+    /// A process has started with a new log after a damaged one.
+    LogRepair,
+    AllDisksSlow,
+    Login,
+    /// The quota has refused the put of a probe.
+    RefusedPut,
+    /// The put of a probe has succeeded after a refused one.
+    Resumption,
+    /// The first founder has started a cluster, which may never elect a leader.
+    Founding,
+    AbandonedFounding,
+    Write,
+    SetAside,
+    StopAllowed,
+    StopRefused,
+    Recovery,
+    /// An operator has run `etcdctl cluster keep`.
+    Kept,
+    Step(StepKind),
+    Fault(Fault),
+    Lie(Lie),
+    Ailment(Ailment),
+    Exempt(Exemption),
+}
+
+/// A measurement whose maximum shows how close the runs come to a bound.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Measure {
+    /// The wait of a healthy member's probe, in percent of its bound.
+    WaitPercent,
+    /// Milliseconds from the end of all faults until a write succeeded.
+    WritableAfterMs,
+    /// Milliseconds from the end of all faults until the cluster had its full size.
+    WholeAfterMs,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Report {
+    pub violation: Option<String>,
+    /// The hash of all steps, which is equal for two runs of one seed.
+    pub trace: u64,
+    pub counts: BTreeMap<Count, u64>,
+    pub maxima: BTreeMap<Measure, u64>,
+}
+
+impl Report {
+    pub fn counted(&self, count: Count) -> u64 {
+        self.counts.get(&count).copied().unwrap_or(0)
+    }
+
+    pub(crate) fn add(&mut self, count: Count, times: u64) {
+        if times > 0 {
+            *self.counts.entry(count).or_default() += times;
+        }
+    }
+
+    pub(crate) fn measure(&mut self, measure: Measure, value: u64) {
+        let maximum = self.maxima.entry(measure).or_default();
+        *maximum = value.max(*maximum);
+    }
+
+    /// Adds the counts and measurements of another run.
+    pub fn merge(&mut self, other: &Report) {
+        other.counts.iter().for_each(|(count, times)| self.add(*count, *times));
+        other.maxima.iter().for_each(|(measure, value)| self.measure(*measure, *value));
+    }
+}

@@ -1,0 +1,78 @@
+//! The facts that `world` keeps about a machine and its member.
+
+use crate::{
+    boot::Boot, exemption::Exemption, machine::Machine, process::Process, promise::Promise, schedule::Micros,
+};
+use disk::sim::SimDisk;
+
+/// A promise that a member has forgotten, and not yet made up for.
+#[derive(Clone, Copy, Debug)]
+pub struct Debt {
+    pub promise: Promise,
+    /// Set if the member cannot know of it.
+    pub exemption: Option<Exemption>,
+}
+
+#[derive(Debug)]
+pub struct Host {
+    pub peer_url: String,
+    pub boot: Boot,
+    pub member_id: u64,
+    /// The last revision of the member's store that has been recorded for the history checkers.
+    pub noted: i64,
+    /// True once the member has exited after its removal from the cluster. The machine never starts again.
+    pub removed: bool,
+    /// When the running process applied its own removal from the cluster.
+    pub removed_since: Option<Micros>,
+    /// The time since which the running process has had no leader.
+    pub leaderless_since: Option<Micros>,
+    pub has_served: bool,
+    /// A copy of the disk from an earlier time, at which the member had served.
+    pub earlier_disk: Option<SimDisk>,
+    /// The incarnation in which the disk was last damaged, until a later process serves.
+    pub damaged_in: Option<u64>,
+    pub was_damaged: bool,
+    /// The promise of the last process that has stopped.
+    pub last_promise: Promise,
+    /// The reason why the next start may miss the latest damage, and the promise until which that holds.
+    pub excuse: Option<(Exemption, Option<Promise>)>,
+    pub debt: Option<Debt>,
+}
+
+impl Host {
+    pub fn new(peer_url: String, boot: Boot) -> Host {
+        Host {
+            peer_url,
+            boot,
+            member_id: 0,
+            noted: 0,
+            removed: false,
+            removed_since: None,
+            leaderless_since: None,
+            has_served: false,
+            earlier_disk: None,
+            damaged_in: None,
+            was_damaged: false,
+            last_promise: Promise::default(),
+            excuse: None,
+            debt: None,
+        }
+    }
+
+    pub fn promise(&self, machine: &Machine) -> Promise {
+        machine.process.as_ref().map_or(self.last_promise, Process::promise)
+    }
+
+    /// True while the machine's copy of the data may be damaged.
+    pub fn is_suspect(&self) -> bool {
+        !self.removed && self.damaged_in.is_some()
+    }
+
+    /// Clears the suspicion once a process that started after the damage serves.
+    pub fn note_serving(&mut self, machine: &Machine) {
+        if machine.process.as_ref().is_some_and(Process::is_serving) {
+            self.has_served = true;
+            self.damaged_in.take_if(|incarnation| *incarnation < machine.incarnation);
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! The parameters that a seed determines before the run: cluster size, workload and faults.
+
+use crate::{
+    lie::Lie,
+    liveness::{Liveness, Trouble},
+    network::LinkQuality,
+    plan::{Common, Limits},
+    plant::Bug,
+    schedule::{MS, Micros, SECOND},
+    simulation::fault::Fault,
+    watcher,
+};
+use member::corruption::Intervals;
+use seeded::Rng;
+
+#[derive(Clone, Debug)]
+pub struct Plan {
+    pub common: Common,
+    pub initial_members: usize,
+    pub clients: u64,
+    /// The number of keys that one client puts at the start, so that ranges are long.
+    pub filled: u64,
+    /// The minimum size of the value of each `filled` key, in bytes.
+    pub filled_bytes: usize,
+    pub corruption_checks: Intervals,
+    pub watchers: u64,
+    /// The number of lease clients.
+    pub keepers: u64,
+    /// Maximum time between two actions of a watcher, such as progress requests.
+    pub watch_pause: Micros,
+    /// The ways in which disks lie. Empty in most plans.
+    pub lies: Vec<Lie>,
+    /// If true, disks lie even if that leaves no intact majority.
+    pub damages_majority: bool,
+    pub reconfigures: bool,
+    /// If true, the run starts with the script in `world/torn_commit.rs`: a torn write keeps two membership changes in
+    /// a member's log, but loses the commit index that follows them.
+    pub tears_commit: bool,
+    pub compacts: bool,
+    /// Set if faults stay after the passing ones.
+    pub liveness: Option<Liveness>,
+}
+
+impl Plan {
+    /// Generates a random plan.
+    pub fn draw(draw: &mut Rng) -> Plan {
+        let initial_members = [3, 3, 3, 3, 5, 1][draw.below(6) as usize];
+        // Some plans use few fault kinds, because many at once mask effects that take time to develop.
+        let share = [40, 40, 15, 8][draw.below(4) as usize];
+        let faults = Fault::draw(share, |weights| weights.world, draw);
+        let snapshot_entries = draw.between(10, 120);
+        let (clients, filled) = (draw.between(2, 5), if draw.percent(1) { 1100 } else { 0 });
+        let corruption_checks = Intervals {
+            periodic_ms: draw.percent(40).then(|| draw.between(500, 4000)),
+            compaction_ms: draw.percent(50).then(|| draw.between(300, 3000)),
+        };
+        let (watchers, keepers) = (draw.between(1, 3), draw.below(4));
+        let duration = if draw.percent(15) { draw.between(15, 40) } else { draw.between(5, 14) } * SECOND;
+        let (pause_between_faults, voters_die) = (draw.between(200, 2500) * MS, draw.percent(15));
+        let (reconfigures, compacts) = (draw.percent(35), draw.percent(50));
+        let link_quality = LinkQuality::draw(draw);
+        let limits = Limits {
+            drift_ppm_max: [0, 1000, 20_000][draw.below(3) as usize],
+            snapshot_entries,
+            catchup_entries: draw.between(1, snapshot_entries),
+            trim_entries: draw.between(20, 200),
+            log_bytes_max: draw.between(1000, 30_000),
+        };
+        let mut plan = Plan {
+            common: Common { duration, faults, pause_between_faults, voters_die, link_quality, limits },
+            initial_members,
+            clients,
+            filled,
+            filled_bytes: 0,
+            corruption_checks,
+            watchers,
+            keepers,
+            watch_pause: watcher::PAUSE_MAX,
+            reconfigures,
+            compacts,
+            tears_commit: false,
+            lies: Vec::new(),
+            damages_majority: false,
+            liveness: None,
+        };
+        if draw.percent(2) {
+            plan.use_large_values();
+        }
+        if draw.percent(2) {
+            plan.tear_commit();
+        }
+        plan
+    }
+
+    /// Makes the disks of this many voters lie.
+    pub fn add_lies(&mut self, voters: usize, draw: &mut Rng) {
+        let share = [100, 40, 20][draw.below(3) as usize];
+        self.lies = Lie::ALL.into_iter().filter(|_| draw.percent(share)).collect();
+        self.lies.push(Lie::ALL[draw.below(Lie::ALL.len() as u64) as usize]);
+        (self.initial_members, self.tears_commit) = (voters, false);
+        (self.common.duration, self.damages_majority) =
+            (self.common.duration.max(12 * SECOND), draw.percent(15));
+        // Removing one of three voters would leave no intact majority beside a damaged one.
+        self.reconfigures &= voters > 3;
+    }
+
+    /// Turns the plan into a liveness run: a few seconds of passing faults, and then the faults that stay.
+    pub fn add_liveness(&mut self, draw: &mut Rng) {
+        self.initial_members = if draw.percent(70) { 3 } else { 5 };
+        let liveness = Liveness::draw(self.initial_members, draw);
+        (self.reconfigures, self.tears_commit, self.filled) = (false, false, 0);
+        (self.clients, self.watchers, self.keepers) = (2, 1, self.keepers.min(2));
+        self.common.duration = draw.between(2, 6) * SECOND;
+        // These faults take longer than that.
+        let long = [Fault::LateAndMute, Fault::LongIsolation, Fault::Shutdown];
+        self.common.faults.retain(|fault| !long.contains(fault));
+        if liveness.features.quota_bytes.is_some() || matches!(liveness.trouble, Trouble::SlowDisks(_)) {
+            // The log in memory must hold the writes that all clients make during a few syncs.
+            self.common.limits.log_bytes_max = self.common.limits.log_bytes_max.max(16 << 10);
+        }
+        self.liveness = Some(liveness);
+    }
+
+    /// The number of voters below which the operator removes none.
+    pub fn voters_min(&self) -> usize {
+        if self.lies.is_empty() { 2 } else { 4 }
+    }
+
+    /// Makes the values so large that the response to a range over all keys is sent in three chunks.
+    fn use_large_values(&mut self) {
+        (self.filled, self.filled_bytes, self.common.limits.log_bytes_max) = (7, 90 << 10, 1 << 20);
+    }
+
+    /// Enables the script in `world/torn_commit.rs`. The script needs three members, no other faults, and the whole log
+    /// in memory.
+    fn tear_commit(&mut self) {
+        (self.tears_commit, self.initial_members, self.filled, self.common.duration) =
+            (true, 3, 0, 15 * SECOND);
+        (self.common.faults, self.common.link_quality) = (Vec::new(), LinkQuality::RELIABLE);
+        (self.common.voters_die, self.reconfigures) = (false, false);
+        (self.common.limits.catchup_entries, self.common.limits.log_bytes_max) = (100_000, 100 << 20);
+    }
+
+    /// Adjusts the plan so that it is likely to expose `bug`. A random plan can expose the bug too, but rarely does.
+    pub fn provoke(&mut self, bug: Bug) {
+        self.tears_commit = false;
+        match bug {
+            Bug::ReusedReadContext => {
+                (self.initial_members, self.clients) = (3, 5);
+                (self.common.faults, self.common.pause_between_faults) =
+                    (vec![Fault::LateAndMute], 20 * SECOND);
+                self.common.duration = 13 * SECOND;
+            }
+            Bug::LostVote => {
+                self.initial_members = 3;
+                self.common.faults = vec![Fault::BrokenLink, Fault::IsolateLeader];
+                (self.common.voters_die, self.common.pause_between_faults) = (true, 1000 * MS);
+            }
+            Bug::InvitedRetry | Bug::IgnoredTermTag => {
+                (self.initial_members, self.clients, self.common.limits.drift_ppm_max) = (3, 5, 20_000);
+                self.common.faults = vec![Fault::Pause, Fault::SlowLinks];
+            }
+            Bug::ForgottenCommit => self.tear_commit(),
+            Bug::HashOfWrongRevision => self.corruption_checks.periodic_ms = Some(500),
+            Bug::TruncatedResponse => self.use_large_values(),
+            Bug::UncutStream => {
+                (self.initial_members, self.watchers, self.common.faults) = (3, 8, vec![Fault::LongIsolation])
+            }
+            Bug::IgnoredRemoval => (self.initial_members, self.reconfigures) = (5, true),
+            Bug::HandoverByLogAlone => {
+                // With much longer syncs, the successor rarely catches up before the hand-over times out.
+                if let Some(Liveness { trouble: Trouble::SlowDisks(sync), .. }) = &mut self.liveness {
+                    *sync = 1300 * MS;
+                }
+            }
+            Bug::HastyProgress => self.watch_pause = 20 * MS,
+            Bug::HoleTakenForEnd | Bug::DamagedMemberVotes | Bug::MarkClearedEarly => {
+                (self.initial_members, self.reconfigures, self.common.duration) = (3, false, 20 * SECOND);
+                self.lies = vec![Lie::ZeroedSector];
+            }
+            Bug::RepeatedProposal => {
+                (self.initial_members, self.common.link_quality.repeated_permille) = (3, 20)
+            }
+            _ => {}
+        }
+    }
+}
