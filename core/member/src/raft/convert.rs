@@ -218,6 +218,20 @@ mod tests {
         }
     }
 
+    /// The crate's protobuf parser recurses into unknown groups without a limit; see SECURITY.md.
+    #[test]
+    fn unknown_groups_never_reach_the_crate() {
+        const START_GROUP: u8 = 15 << 3 | 3;
+        const END_GROUP: u8 = 15 << 3 | 4;
+        let plain = change(raftpb::ConfChangeType::ConfChangeAddNode, 5);
+        let nested = |depth: usize| {
+            let data = [plain.data(), &vec![START_GROUP; depth], &vec![END_GROUP; depth]].concat();
+            entry_in(&raftpb::Entry { data: Some(data.into()), ..plain.clone() }).map(|entry| entry.data)
+        };
+        assert_eq!(nested(10), Ok(entry_in(&plain).unwrap().data));
+        assert_eq!(nested(1_000_000), Err(Refused::ConfChange));
+    }
+
     #[test]
     fn local_and_unknown_types_are_refused() {
         for kind in [0, 1, 10, 11, 12, 19, 23, 99] {
