@@ -20,6 +20,9 @@ pub enum Error {
     /// An operation failed although it had been validated: a bug or a damaged database.
     #[error("inconsistent state: {0}")]
     Inconsistent(String),
+    /// A `.snap` file has keys or users of the v2 API under this top-level directory. The data is intact.
+    #[error("v2 store: user data under /{0}; remove it with Go etcd first, see docs/upgrade.md#v2-data")]
+    V2UserData(String),
     /// The cluster is newer than this server.
     #[error(
         "invalid downgrade; server version is lower than determined cluster version ({server} < {cluster})"

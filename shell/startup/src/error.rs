@@ -86,6 +86,7 @@ mod tests {
         let open = |error: restart::Error| Error::Open(StartError::Fault(error.into())).cause();
         assert_eq!(open(restart::Error::NoSnapshotDatabase), Cause::Damage(Part::Database));
         assert_eq!(open(restart::Error::Bootstrap("no cluster".into())), Cause::Environment);
+        assert_eq!(open(restart::Error::State(state::Error::V2UserData("1".into()))), Cause::Environment);
         assert_eq!(Error::HashDiffers { member_id: 1 }.cause(), Cause::Damage(Part::Database));
         assert_eq!(Error::from(io::Error::from(io::ErrorKind::StorageFull)).cause(), Cause::Environment);
     }

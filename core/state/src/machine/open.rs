@@ -1,6 +1,8 @@
 //! Restores the state from a database, and adds the few rows that must exist before the first entry.
 
-use crate::{Alarms, Auth, Error, Leases, Membership, State, Version, kv::KvStore, rows, version};
+use crate::{
+    Alarms, Auth, Error, Leases, Membership, State, Unreadable, Version, kv::KvStore, rows, version,
+};
 use backend::{Bucket, Buffer, ReadTx, meta};
 use bytes::Bytes;
 use mvcc::{Indexer, Mvcc, Restored};
@@ -121,8 +123,12 @@ fn open_members(
     let stored = Membership::restore(read_tx, options.learners_max)?;
     let legacy = storage_version.is_none();
     let members = match &options.v2_store {
-        Some(store) if legacy => Membership::from_v2(store, options.learners_max)
-            .map_err(|reason| Error::row(Bucket::Members, reason))?,
+        Some(store) if legacy => {
+            Membership::from_v2(store, options.learners_max).map_err(|reason| match reason {
+                Unreadable::V2UserData(directory) => Error::V2UserData(directory),
+                reason => Error::row(Bucket::Members, reason),
+            })?
+        }
         None if legacy && options.replay_from == 0 => Membership::new(options.learners_max),
         _ => return Ok((stored, false)),
     };

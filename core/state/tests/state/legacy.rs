@@ -59,6 +59,14 @@ fn v2_put(path: &str, value: &str) -> Vec<u8> {
 }
 
 #[test]
+fn v2_keys_are_no_wrong_row() {
+    let store = r#"{"Root":{"Children":{"1":{"Children":{"key":{}}}}}}"#;
+    let options = Options { replay_from: 11, v2_store: Some(store.into()), ..Options::default() };
+    let error = state::State::open(damaged().reader(), options).err();
+    assert!(matches!(&error, Some(state::Error::V2UserData(directory)) if directory == "1"), "{error:?}");
+}
+
+#[test]
 fn the_v2_store_and_the_log_decide() {
     let options = Options { replay_from: 11, v2_store: v2_store(), ..Options::default() };
     let mut world = World::open(damaged(), options);
