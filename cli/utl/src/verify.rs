@@ -50,11 +50,15 @@ fn check(read_tx: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> 
     let text = |error: &dyn std::error::Error| error.to_string();
     let snapshots = Wal::valid_snapshots(&RealDisk, wal).map_err(|error| text(&error))?;
     let snapshot = snapshots.last().cloned().unwrap_or_default();
-    let state = Wal::read(&RealDisk, wal, &snapshot).map_err(|error| text(&error))?.hard_state;
+    let wal::Replay { hard_state: state, entries, .. } =
+        Wal::read(&RealDisk, wal, &snapshot).map_err(|error| text(&error))?;
     let index = meta::number(read_tx, meta::CONSISTENT_INDEX).map_err(|error| text(&error))?;
     let term = meta::number(read_tx, meta::TERM).map_err(|error| text(&error))?;
+    // Quorate logs a new commit index only with the next entries. An entry that it has applied was committed.
+    let is_logged = entries.iter().any(|entry| (entry.index(), entry.term()) == (index, term));
+    let commit = if is_logged && !exact { state.commit().max(index) } else { state.commit() };
     for (name, stored, logged, log_name) in [
-        ("backend.ConsistentIndex", index, state.commit(), "WAL.HardState.commit"),
+        ("backend.ConsistentIndex", index, commit, "WAL.HardState.commit"),
         ("backend.Term", term, state.term(), "WAL.HardState.term"),
     ] {
         if exact && stored != logged {

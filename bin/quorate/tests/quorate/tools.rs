@@ -135,6 +135,8 @@ fn the_tools_recover_a_member_that_quorate_has_started() {
     add.command.arg0("etcdctl");
     expect(add.run(), 0, "added to cluster");
     member.stop().expect("it stops");
+    // The database has the last entry, and the log's commit index may not cover it.
+    expect(patient("verify data").run(), 0, "successful");
     let plan = expect(patient("cluster recover --dry-run --data-dir data").run(), 0, "found 1 of 2 voters");
     let printed = plan.lines().find_map(|line| line.trim().strip_prefix("quorate ")).expect("a command");
     expect(patient(printed).run(), 0, "Recovered: member is the only member");
