@@ -1,4 +1,4 @@
-//! What a member's process tells about itself on request: its metrics, and its CPU and heap profiles.
+//! The metrics of a member's process, and its CPU and heap profiles.
 
 pub mod metrics;
 pub mod profiles;

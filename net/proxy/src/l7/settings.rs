@@ -11,6 +11,8 @@ use std::{
 use tls::{KeyPairFiles, Subject, Versions};
 
 /// The values of the command-line flags, which have the same meaning as in etcd.
+///
+/// Many fields: one for each flag.
 #[derive(Clone, Debug)]
 pub struct Settings {
     pub listen_addr: String,
