@@ -2,19 +2,26 @@
 //!
 //! This module runs both Go etcd and Quorate: it uses their common flags and finds the leader through `/metrics`.
 
-use crate::process::{Server, Setup, Target, Usage};
+use crate::process::{self, Setup, Target, Usage};
+use kit::{Addresses, Member};
 use std::fs;
-use std::io::{self, Read, Write};
-use std::net::{SocketAddr, TcpStream};
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::io;
+use std::net::SocketAddr;
+use std::time::Duration;
 
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
-const METRICS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The flags of every server.
+const FLAGS: [&str; 2] = ["--log-level=warn", "--quota-backend-bytes=68719476736"];
 
+/// Waits until a member serves at its target.
+pub type Ready = fn(&mut Member, &Target) -> io::Result<()>;
+
+/// Dropping a cluster kills the members and removes their data. Their logs stay until the next run.
 #[derive(Debug)]
 pub struct Cluster {
-    members: Vec<Server>,
+    running: kit::Cluster,
+    /// The client endpoint of each member.
+    targets: Vec<Target>,
+    ready: Ready,
     leader: usize,
 }
 
@@ -28,57 +35,70 @@ pub struct Turns {
 }
 
 impl Cluster {
-    /// Starts every member on its data directory, which may exist, and calls `ready` to wait for each.
-    pub fn start(setup: &Setup, ready: impl Fn(&mut Server) -> io::Result<()>) -> io::Result<Cluster> {
-        let members = (0..setup.members).map(|n| setup.start(n)).collect::<io::Result<Vec<_>>>()?;
-        let mut cluster = Cluster { members, leader: 0 };
-        for member in &mut cluster.members {
-            ready(member)?;
-            member.check_owns_port()?;
+    /// Starts every member on an empty data directory, and calls `ready` to wait for each.
+    pub fn start(setup: &Setup, ready: Ready) -> io::Result<Cluster> {
+        let directory = setup.directory.join(format!("data-{}", std::process::id()));
+        let secure_flags = setup.secure.as_ref().map_or(&[][..], |secure| &secure.flags);
+        let mut running = kit::Cluster::new(&kit::Setup {
+            addresses: Addresses::Ports(setup.port),
+            flags: [&FLAGS.map(str::to_owned), secure_flags, &setup.flags].concat(),
+            ..kit::Setup::new(&setup.binary, setup.members.into(), &directory)
+        })?;
+        let mut targets = Vec::new();
+        for (n, member) in (0..).zip(&mut running.members) {
+            let address = SocketAddr::from(([127, 0, 0, 1], setup.port + 2 * n));
+            let connector = setup.secure.as_ref().map(|secure| secure.connector.clone());
+            if connector.is_some() {
+                // The port also serves plain HTTP, over which the metrics are read.
+                member.client_urls.push(format!("https://{address}"));
+            }
+            targets.push(Target { address, connector, token: None });
         }
-        cluster.find_leader()?;
+        let mut cluster = Cluster { running, targets, ready, leader: 0 };
+        cluster.start_again()?;
         Ok(cluster)
     }
 
-    fn find_leader(&mut self) -> io::Result<()> {
-        let start_time = Instant::now();
-        while start_time.elapsed() < READY_TIMEOUT {
-            for (n, member) in self.members.iter().enumerate() {
-                if metrics(member.target().address)?.lines().any(|line| line == "etcd_server_is_leader 1") {
-                    self.leader = n;
-                    return Ok(());
-                }
-            }
-            std::thread::sleep(Duration::from_millis(50));
+    /// Starts the stopped members on their data.
+    pub fn start_again(&mut self) -> io::Result<()> {
+        self.running.start_all()?;
+        for (member, target) in self.running.members.iter_mut().zip(&self.targets) {
+            (self.ready)(member, target)?;
+            member.check_owns_port()?;
         }
-        Err(io::Error::other("no member leads"))
+        self.leader = self.running.leader()?;
+        Ok(())
     }
 
     /// Returns the leader's client endpoint.
     pub fn target(&self) -> Target {
-        self.members[self.leader].target()
+        self.targets[self.leader].clone()
     }
 
-    pub fn members(&self) -> &[Server] {
-        &self.members
+    pub fn targets(&self) -> &[Target] {
+        &self.targets
     }
 
-    pub fn pid(&self) -> u32 {
-        self.members[self.leader].pid()
+    pub fn members(&self) -> &[Member] {
+        &self.running.members
+    }
+
+    pub fn pid(&self) -> io::Result<u32> {
+        Ok(self.members()[self.leader].pid()?)
     }
 
     /// Returns the leader's resource usage and the total CPU time of all members.
     pub fn usage(&self) -> io::Result<(Usage, Duration)> {
         let mut all = Duration::ZERO;
-        for member in &self.members {
-            all += member.usage()?.cpu;
+        for member in self.members() {
+            all += kit::usage::cpu_time(member.pid()?)?;
         }
-        Ok((self.members[self.leader].usage()?, all))
+        Ok((process::usage(self.pid()?)?, all))
     }
 
     /// Reads the leader's turn counts, which need `--metrics=extensive`. They are 0 if the server lacks the metric.
     pub fn turns(&self) -> io::Result<Turns> {
-        let text = metrics(self.target().address)?;
+        let text = self.members()[self.leader].request("GET /metrics")?.body;
         let up_to = |seconds: &str| {
             let bucket = format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}} ");
             let count = text.lines().find_map(|line| line.strip_prefix(&bucket)?.parse::<u64>().ok());
@@ -89,22 +109,18 @@ impl Cluster {
     }
 
     /// Stops every member with SIGTERM.
-    pub fn stop(self) -> io::Result<()> {
-        self.members.into_iter().try_for_each(Server::stop)
+    pub fn stop(&mut self) -> io::Result<()> {
+        Ok(self.running.stop_all()?)
     }
 }
 
-/// Removes the data directories. The members must have stopped.
-pub fn remove(setup: &Setup) -> io::Result<()> {
-    let paths: Vec<PathBuf> = (0..setup.members).map(|n| setup.data(n)).collect();
-    paths.iter().filter(|path| path.exists()).try_for_each(fs::remove_dir_all)
-}
-
-fn metrics(address: SocketAddr) -> io::Result<String> {
-    let mut stream = TcpStream::connect_timeout(&address, METRICS_TIMEOUT)?;
-    stream.set_read_timeout(Some(METRICS_TIMEOUT))?;
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nHost: bench\r\nConnection: close\r\n\r\n")?;
-    let mut text = String::new();
-    stream.read_to_string(&mut text)?;
-    Ok(text)
+impl Drop for Cluster {
+    fn drop(&mut self) {
+        for member in &mut self.running.members {
+            // A running server keeps creating files.
+            member.kill();
+            // A member that did not start has no data.
+            let _ = fs::remove_dir_all(&member.data);
+        }
+    }
 }

@@ -13,10 +13,11 @@ mod watcher;
 
 pub use model::Model;
 
-use crate::cluster::{self, Cluster};
-use crate::process::{Server, Setup};
+use crate::cluster::Cluster;
+use crate::process::Setup;
 use crate::report::{Better, Figure, Figures};
 use generator::Generator;
+use kit::Member;
 use monitor::Monitor;
 use std::time::{Duration, Instant};
 use std::{fs, io};
@@ -49,10 +50,7 @@ pub fn run(setup: &Setup, model: &Model, length: Duration, logs_steps: bool) -> 
     if logs_steps {
         setup.flags.insert(0, format!("--warning-unary-request-duration={}ms", slow::LIMIT.as_millis() / 2));
     }
-    let outcome = Cluster::start(&setup, crate::run::ready)
-        .and_then(|cluster| measure(&setup, &cluster, model, length));
-    cluster::remove(&setup)?;
-    outcome
+    measure(&setup, &Cluster::start(&setup, crate::run::ready)?, model, length)
 }
 
 fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) -> io::Result<Outcome> {
@@ -61,8 +59,8 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     let list_start = Instant::now();
     generator.list_and_watch()?;
     let listing = list_start.elapsed();
-    let pids: Vec<u32> = cluster.members().iter().map(Server::pid).collect();
-    eprintln!("  measuring {}: processes {pids:?}, leader {}", setup.binary.display(), cluster.pid());
+    let pids = cluster.members().iter().map(Member::pid).collect::<Result<Vec<u32>, _>>()?;
+    eprintln!("  measuring {}: processes {pids:?}, leader {}", setup.binary.display(), cluster.pid()?);
 
     let mut monitor = Monitor::start(setup, cluster)?;
     let start = generator.start()?;
@@ -77,8 +75,8 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
 
     let tally = generator.finish();
     let mut explained = 0;
-    for (member, writes) in (0..).zip(&tally.slow_writes) {
-        let log = io::BufReader::new(fs::File::open(setup.log(member))?);
+    for (member, writes) in cluster.members().iter().zip(&tally.slow_writes) {
+        let log = io::BufReader::new(fs::File::open(&member.log)?);
         explained += slow::SyncWaits::read(log, start)?.explain(writes);
     }
     let mut figures = tally.figures(explained);

@@ -23,6 +23,7 @@ mod secure;
 mod storm;
 mod streams;
 
+use arguments::Syntax;
 use load::Load;
 use process::Setup;
 use report::Figures;
@@ -147,45 +148,31 @@ fn measure(arguments: &Arguments, name: &str, run: Run) -> Result<String, String
     })
 }
 
-fn parse(arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
-    let (mut ours, mut one, mut go) = (None, None, None);
-    let mut arguments = arguments.peekable();
-    let mut kubernetes = arguments.next_if_eq("kubernetes").map(|_| kubernetes::Model::default());
-    let (mut pairs, mut seconds) = if kubernetes.is_some() { (1, 1200.0) } else { (5, 5.0) };
-    let (mut loads, mut members) = (None, 1);
-    let (mut port, mut directory, mut flags) = (21_300, PathBuf::from("target/bench"), Vec::new());
-    let mut tls = false;
-    while let Some(name) = arguments.next() {
-        if name == "--tls" {
-            tls = true;
-            continue;
-        }
-        let value = arguments.next().ok_or_else(|| format!("{name} without a value"))?;
-        let wrong = |e: &dyn std::fmt::Display| format!("{name} {value}: {e}");
-        match name.as_str() {
-            "--ours" => ours = Some(PathBuf::from(value)),
-            "--go" => go = Some(PathBuf::from(value)),
-            "--one" => one = Some(PathBuf::from(value)),
-            "--loads" if kubernetes.is_none() => loads = Some(value),
-            "--pairs" => pairs = value.parse().map_err(|e| wrong(&e))?,
-            "--seconds" => seconds = value.parse().map_err(|e| wrong(&e))?,
-            "--members" => members = value.parse().map_err(|e| wrong(&e))?,
-            "--port" => port = value.parse().map_err(|e| wrong(&e))?,
-            "--dir" => directory = PathBuf::from(value),
-            "--flag" => flags.push(value),
-            _ => match &mut kubernetes {
-                Some(model) => model.set(&name, &value).map_err(|e| wrong(&e))?,
-                None => return Err(format!("{name} is not an option")),
-            },
+fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
+    let mut words = words.peekable();
+    let mut kubernetes = words.next_if_eq("kubernetes").map(|_| kubernetes::Model::default());
+    let (own, pairs, seconds): (&[&str], _, _) =
+        if kubernetes.is_some() { (&kubernetes::Model::OPTIONS, 1, 1200.0) } else { (&["loads"], 5, 5.0) };
+    let options =
+        &[own, &["ours", "go", "one", "pairs", "seconds", "members", "port", "dir", "flag"]].concat();
+    let given =
+        arguments::Arguments::parse(words, Syntax { switches: &["tls"], options, ..Syntax::default() })?;
+    for name in kubernetes::Model::OPTIONS {
+        if let (Some(model), Some(value)) = (&mut kubernetes, given.text(name)) {
+            model.set(name, value).map_err(|e| format!("--{name} {value}: {e}"))?;
         }
     }
+    let (pairs, seconds) = (given.value_or("pairs", pairs)?, given.value_or("seconds", seconds)?);
+    let (members, port) = (given.value_or("members", 1)?, given.value_or("port", 21_300)?);
+    let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
+    let (flags, tls) = (given.values("flag")?, given.has("tls"));
     if ![1, 3].contains(&members) {
         return Err("1 member or 3".into());
     }
     if pairs == 0 || port >= 32_767 - 2 * members {
         return Err("at least one pair, and a port below 32767".into());
     }
-    let (ours, go) = match (ours, go, one) {
+    let (ours, go) = match (given.value("ours")?, given.value("go")?, given.value("one")?) {
         (Some(ours), Some(go), None) => (ours, Some(go)),
         (None, None, Some(one)) => (one, None),
         _ => return Err("want --ours and --go, or --one".into()),
@@ -193,7 +180,9 @@ fn parse(arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
     let loads = match kubernetes {
         Some(_) => Vec::new(),
-        None => loads.as_deref().unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?,
+        None => {
+            given.text("loads").unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?
+        }
     };
     let length = Duration::try_from_secs_f64(seconds).map_err(|e| e.to_string())?;
     let secure = tls.then(|| TlsSetup::make(&directory)).transpose().map_err(|e| e.to_string())?;

@@ -1,17 +1,18 @@
 //! Runs one load against one server on a fresh data directory. For a read load, it first writes keys and restarts.
 
-use crate::cluster::{self, Cluster};
+use crate::cluster::Cluster;
 use crate::connects;
 use crate::driver::{self, Driver, Measurement, Meter, Request, SETTLE};
 use crate::held;
 use crate::load::{Kind, Load, READ_KEYS, Unary, WRITE_KEYS};
 use crate::logins;
 use crate::pauses;
-use crate::process::{Server, Setup, Target};
+use crate::process::{Setup, Target};
 use crate::report::{Better, Figure, Figures, MIB};
 use crate::request::{self, RANGE_KEYS, VALUE_BYTES, path};
 use crate::storm::{self, Storm};
 use crate::streams;
+use kit::Member;
 use seeded::Xorshift;
 use std::io;
 use std::sync::atomic::AtomicBool;
@@ -23,7 +24,6 @@ const READY_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Runs `load` for `length` and removes the data directory.
 pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
-    cluster::remove(setup)?;
     let mut setup = setup.clone();
     if matches!(load.kind, Kind::Pauses { .. }) {
         setup.flags.push("--metrics=extensive".into());
@@ -31,14 +31,14 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
     let setup = &setup;
     let mut server = Cluster::start(setup, ready)?;
     let figures = if let Kind::Memory { keys, value_bytes } = load.kind {
-        memory(setup, server, (u64::from(keys), value_bytes as usize), length)?
+        memory(server, (u64::from(keys), value_bytes as usize), length)?
     } else {
         if load.needs_keys() {
             driver::fill(&server, 0..READ_KEYS, VALUE_BYTES)?;
             server.stop()?;
-            server = Cluster::start(setup, ready)?;
+            server.start_again()?;
         }
-        eprintln!("  {load}: {} is process {}", setup.binary.display(), server.pid());
+        eprintln!("  {load}: {} is process {}", setup.binary.display(), server.pid()?);
         let figures = match load.kind {
             Kind::Storm { connections } => {
                 let target = server.target();
@@ -56,19 +56,17 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
             Kind::Held => held::run(&server, &|| measure(&server, PUTS, length))?,
             _ => figures(&measure(&server, load, length)?),
         };
-        // Stop before removing the directory: a running server keeps creating files.
         server.stop()?;
         figures
     };
-    cluster::remove(setup)?;
     Ok(figures)
 }
 
 /// Waits for the first successful serializable get.
-pub fn ready(server: &mut Server) -> io::Result<()> {
+pub fn ready(server: &mut Member, target: &Target) -> io::Result<()> {
     let start_time = Instant::now();
     loop {
-        let response = Driver::connect(&server.target(), 1).and_then(|mut driver| {
+        let response = Driver::connect(target, 1).and_then(|mut driver| {
             driver::complete(&mut driver, 1, 1, &mut |body| {
                 request::get(0, true, body);
                 Request { path: path::RANGE, response_bytes_min: 1 }
@@ -77,9 +75,9 @@ pub fn ready(server: &mut Server) -> io::Result<()> {
         match response {
             Ok(()) => return Ok(()),
             Err(e) if start_time.elapsed() > READY_TIMEOUT => return Err(e),
-            Err(_) if server.alive()? => std::thread::sleep(Duration::from_millis(1)),
+            Err(_) if server.is_running() => std::thread::sleep(Duration::from_millis(1)),
             Err(_) => {
-                let text = format!("the server ended; its log is beside {}", server.data().display());
+                let text = format!("the server ended; its log is {}", server.log.display());
                 return Err(io::Error::other(text));
             }
         }
@@ -191,7 +189,7 @@ fn storm(
 }
 
 /// Loads keys, measures idle memory, restarts, and then measures puts and gets. `data` is (keys, bytes per value).
-fn memory(setup: &Setup, server: Cluster, data: (u64, usize), length: Duration) -> io::Result<Figures> {
+fn memory(mut server: Cluster, data: (u64, usize), length: Duration) -> io::Result<Figures> {
     let keys = data.0;
     let start_time = Instant::now();
     driver::fill(&server, 0..keys, data.1)?;
@@ -200,7 +198,7 @@ fn memory(setup: &Setup, server: Cluster, data: (u64, usize), length: Duration) 
     let (filled, _) = server.usage()?;
     server.stop()?;
     let start_time = Instant::now();
-    let server = Cluster::start(setup, ready)?;
+    server.start_again()?;
     let restart = start_time.elapsed();
     let (restarted, _) = server.usage()?;
     let put = measure_existing_keys(&server, data, true, length)?;

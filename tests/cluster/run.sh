@@ -27,7 +27,7 @@ if [ "$(id -u)" != 0 ]; then
     exit 3
 fi
 missing=()
-for pair in ip:iproute2 tc:iproute2 nft:nftables unshare:util-linux setpriv:util-linux make:make; do
+for pair in ip:iproute2 tc:iproute2 nft:nftables unshare:util-linux make:make; do
     command -v "${pair%:*}" >/dev/null || missing+=("${pair#*:}")
 done
 if [ ${#missing[@]} -gt 0 ]; then

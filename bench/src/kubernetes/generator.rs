@@ -8,7 +8,6 @@ use super::{resource::Resource, tally::Tally, watcher::Watcher};
 use crate::cluster::Cluster;
 use crate::connection::Done;
 use crate::driver::{self, Driver, Request, SETTLE, STALL_TIMEOUT};
-use crate::process::Server;
 use crate::request::path;
 use crate::response::{self, KeyValue, field};
 use prost::Message;
@@ -87,7 +86,7 @@ pub struct Generator {
 
 impl Generator {
     pub fn connect(cluster: &Cluster, model: &Model, length: Duration) -> io::Result<Generator> {
-        let targets: Vec<_> = cluster.members().iter().map(Server::target).collect();
+        let targets = cluster.targets();
         let (resources, interval) = (model.resources(), model.compaction_interval);
         Ok(Generator {
             driver: Driver::connect_each(targets.iter().flat_map(|target| [target; RESOURCES]))?,

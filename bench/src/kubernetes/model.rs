@@ -65,13 +65,16 @@ impl fmt::Display for Model {
 }
 
 impl Model {
-    /// Applies a command-line option.
+    /// The names of the model's command-line options.
+    pub const OPTIONS: [&str; 4] = ["nodes", "scale", "node-bytes", "compact-seconds"];
+
+    /// Applies one of [`Model::OPTIONS`].
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {
-            "--nodes" => self.nodes = within(value, 1..=1_000_000)?,
-            "--scale" => self.scale = within(value, 0.05..=1.0)?,
-            "--node-bytes" => self.node_bytes = within(value, 200..=1_000_000)?,
-            "--compact-seconds" => self.compaction_interval = Duration::from_secs(within(value, 1..=86_400)?),
+            "nodes" => self.nodes = within(value, 1..=1_000_000)?,
+            "scale" => self.scale = within(value, 0.05..=1.0)?,
+            "node-bytes" => self.node_bytes = within(value, 200..=1_000_000)?,
+            "compact-seconds" => self.compaction_interval = Duration::from_secs(within(value, 1..=86_400)?),
             _ => return Err("not an option of bench kubernetes".into()),
         }
         Ok(())
@@ -143,12 +146,12 @@ mod tests {
     #[test]
     fn scale_shrinks_sizes_and_rates() {
         let mut model = Model::default();
-        model.set("--nodes", "25000").unwrap();
+        model.set("nodes", "25000").unwrap();
         let calls = |model: &Model| model.flows().iter().map(|flow| flow.rate).sum::<f64>();
         assert_eq!(calls(&model), 13_177.0);
         assert_eq!((model.disk_bytes(Duration::from_secs(1200)) / 1e9).round(), 13.0);
-        model.set("--scale", "0.5").unwrap();
+        model.set("scale", "0.5").unwrap();
         assert_eq!((calls(&model), model.resources()[NODES].value_bytes()), (6588.5, 27_500));
-        assert!(model.set("--scale", "NaN").is_err() && model.set("--nodes", "0").is_err());
+        assert!(model.set("scale", "NaN").is_err() && model.set("nodes", "0").is_err());
     }
 }

@@ -104,12 +104,12 @@ impl<'a> Monitor<'a> {
 fn read(cluster: &Cluster) -> io::Result<Sample> {
     let mut sample = Sample { generator_cpu: process::usage(std::process::id())?.cpu, ..Sample::default() };
     for member in cluster.members() {
-        let usage = member.usage()?;
+        let usage = process::usage(member.pid()?)?;
         sample.cpu += usage.cpu;
         sample.written += usage.written;
         sample.sizes[0] += usage.resident;
         sample.sizes[1] += usage.resident_anonymous;
-        sample.sizes[2] += fs::metadata(member.data().join("member/snap/db"))?.len();
+        sample.sizes[2] += fs::metadata(member.data.join("member/snap/db"))?.len();
     }
     Ok(sample)
 }

@@ -12,7 +12,7 @@ use tonic::{Code, Request, Status, Streaming};
 use tonic_prost::ProstCodec;
 
 use crate::Failure;
-use crate::network::client_url;
+use kit::network::client_url;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_millis(500);
 

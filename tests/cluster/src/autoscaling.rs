@@ -10,11 +10,11 @@ mod writer;
 
 use crate::Failure;
 use crate::api::Api;
-use crate::arguments::Arguments;
 use crate::cluster::{WAIT_MAX, hash, revision, status};
 use crate::load::CALL_TIMEOUT;
-use crate::network::{Network, address, client_url, namespace, run};
+use arguments::Arguments;
 use client::method;
+use kit::network::{Network, address, client_url, namespace, run};
 use proto::etcdserverpb as pb;
 use std::collections::BTreeMap;
 use std::os::unix::fs::{PermissionsExt, symlink};

@@ -3,8 +3,8 @@
 use crate::Failure;
 use crate::api::{Api, CallError};
 use crate::member::{Launch, Member, name};
-use crate::network::{CLIENT_PORT, Network, address, client_url, peer_url};
 use client::method;
+use kit::network::{CLIENT_PORT, Network, address, client_url, peer_url};
 use prost::Message;
 use proto::etcdserverpb as pb;
 use std::path::{Path, PathBuf};
@@ -225,13 +225,13 @@ impl Cluster {
     pub async fn wait_serving(&mut self, number: usize) -> Result<i64, Failure> {
         let deadline = Instant::now() + WAIT_MAX;
         loop {
-            if !self.member(number).is_running() {
-                return Err(format!("member {number} has ended:\n{}", self.member(number).tail()));
+            if !self.member(number).process.is_running() {
+                return Err(format!("member {number} has ended:\n{}", self.member(number).process.tail()));
             }
             match revision(number).await {
                 Ok(revision) => return Ok(revision),
                 Err(error) if Instant::now() > deadline => {
-                    let tail = self.member(number).tail();
+                    let tail = self.member(number).process.tail();
                     return Err(format!("member {number} does not serve: {}\n{tail}", Failure::from(error)));
                 }
                 Err(_) => tokio::time::sleep(POLL).await,
@@ -249,7 +249,7 @@ impl Cluster {
         while Instant::now() < deadline {
             let mut seen: Vec<(u64, u64, usize)> = Vec::new();
             for number in self.numbers() {
-                if self.member(number).is_running()
+                if self.member(number).process.is_running()
                     && let Ok(status) = status(number).await
                 {
                     seen.push((status.header.unwrap_or_default().member_id, status.leader, number));

@@ -5,18 +5,16 @@
 //! a subcommand that builds a [`cluster`], runs a scenario and reports the result. This needs root; see `run.sh`.
 
 mod api;
-mod arguments;
 mod audit;
 mod autoscaling;
 mod cluster;
 mod load;
 mod member;
-mod network;
 mod plans;
 mod release;
-mod sandbox;
 
-use arguments::Arguments;
+use kit::sandbox;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const HELP: &str = "\
@@ -40,7 +38,7 @@ cluster auto-life --server ETCD --etcdctl ETCDCTL --go DIR     likewise, convert
                  --etcdutl ETCDUTL
 cluster auto-rivals --server ETCD --etcdctl ETCDCTL --go DIR   likewise, with recoveries by mistake and a cloned disk
 
-[--dir D] (target/cluster) holds data and logs, which are kept when a plan fails. Needs root, ip, tc, nft, unshare, setpriv;
+[--dir D] (target/cluster) holds data and logs, which are kept when a plan fails. Needs root, ip, tc, nft, unshare;
 without them nothing is run, and the exit code is 3.
 ";
 
@@ -48,24 +46,28 @@ without them nothing is run, and the exit code is 3.
 type Failure = String;
 
 fn main() -> ExitCode {
-    let line: Vec<String> = std::env::args().skip(1).collect();
-    let Some((plan, rest)) = line.split_first() else {
+    let mut words = std::env::args().skip(1);
+    let Some(plan) = &words.next() else {
         eprint!("{HELP}");
         return ExitCode::from(2);
     };
-    let arguments = match Arguments::parse(rest)
-        .and_then(|arguments| plans::check(plan, &arguments).map(|()| arguments))
-    {
+    let arguments = match plans::parse(plan, words) {
         Ok(arguments) => arguments,
         Err(text) => {
             eprintln!("{text}\n\n{HELP}");
             return ExitCode::from(2);
         }
     };
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     if !sandbox::is_inside() {
-        return runtime.block_on(sandbox::enter(&line));
+        if let Some(reason) = sandbox::missing_prerequisite() {
+            println!("cluster: SKIPPED: {reason}");
+            return ExitCode::from(sandbox::SKIPPED);
+        }
+        return sandbox::enter()
+            .inspect_err(|error| println!("cluster: {error}"))
+            .unwrap_or(ExitCode::FAILURE);
     }
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     match runtime.block_on(plans::run(plan, &arguments)) {
         Ok(text) => {
             println!("cluster {plan}: {text}");
@@ -76,4 +78,10 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+/// # Errors
+/// The path does not exist.
+fn absolute(path: &Path) -> Result<PathBuf, Failure> {
+    path.canonicalize().map_err(|error| format!("{}: {error}", path.display()))
 }

@@ -1,16 +1,18 @@
-//! Controls one server process in its network namespace, started the way an operator would.
+//! Runs one member in its network namespace with the words of an operator's run-book, and tampers with its disk.
 //!
 //! The member's directory is mounted at `/mnt`. Its data directory is `/mnt/data `, with a trailing space. A second
 //! directory without the space detects a server that trims the path.
+//!
+//! The waits here poll without blocking, because the load runs on the same thread.
 
 use crate::Failure;
-use crate::network::{client_url, namespace, peer_url, run};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
-use std::fs::{File, OpenOptions};
-use std::io::{Read, Seek, SeekFrom, Write};
+use kit::Signal;
+use kit::network::{self, client_url, namespace, peer_url, run};
+use std::ffi::OsString;
+use std::fs::File;
+use std::io::{Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 /// The shell script that starts a server. Its first argument is the member's directory; the rest are the server and its
@@ -18,8 +20,6 @@ use std::time::Duration;
 const START: &str = "
 mount --bind \"$1\" /mnt || exit 97
 shift
-unset ETCD_LISTEN_CLIENT_URLS ETCD_ADVERTISE_CLIENT_URLS
-export ETCD_DATA_DIR='/mnt/data '
 exec \"$@\"";
 const DATA: &str = "data ";
 const DATA_WITHOUT_SPACE: &str = "data";
@@ -29,11 +29,9 @@ const FILLER: &str = "filler";
 const OLD_DATA: &str = "old data";
 /// Bytes of a database page.
 const PAGE: usize = 4096;
-/// How long a server may take to exit.
+/// How long a server may take to exit or to pause.
 const END_WAIT: Duration = Duration::from_secs(20);
 const END_POLL: Duration = Duration::from_millis(10);
-/// The number of log lines included in a failure message.
-const TAIL_LINES: usize = 12;
 
 /// How a cluster is started or joined.
 #[derive(Clone, Debug)]
@@ -49,13 +47,13 @@ pub struct Launch {
 #[derive(Debug)]
 pub struct Member {
     pub number: usize,
-    pub server: PathBuf,
+    /// Its flags and its `--initial-cluster` are set from `launch` at each start.
+    pub process: kit::Member,
     pub launch: Launch,
     /// The member's directory, which its process sees as `/mnt`.
     root: PathBuf,
     /// Whether `root` is a tmpfs that must be unmounted.
     mounted: bool,
-    process: Option<Child>,
 }
 
 impl Member {
@@ -80,7 +78,15 @@ impl Member {
         for name in [DATA, DATA_WITHOUT_SPACE] {
             std::fs::create_dir(root.join(name)).map_err(error)?;
         }
-        Ok(Member { number, server: server.to_owned(), launch, root, mounted: size.is_some(), process: None })
+        // The log lies beside the member's directory, which may be full.
+        let mut process =
+            kit::Member::new(server, &name(number), &root, client_url(number), peer_url(number));
+        process.data = root.join(DATA);
+        process.environment.push(("ETCD_DATA_DIR".to_owned(), format!("/mnt/{DATA}")));
+        process.wrapper = network::enter(number);
+        process.wrapper.extend(["sh", "-c", START, "sh"].map(OsString::from));
+        process.wrapper.push(root.clone().into());
+        Ok(Member { number, process, launch, root, mounted: size.is_some() })
     }
 
     /// Starts the server on its current data directory.
@@ -88,63 +94,35 @@ impl Member {
     /// # Errors
     /// The process could not be spawned.
     pub fn start(&mut self) -> Result<(), Failure> {
-        let error = |e: std::io::Error| format!("member {}: {e}", self.number);
-        let log = OpenOptions::new().append(true).create(true).open(self.log()).map_err(error)?;
-        let (client, peer) = (client_url(self.number), peer_url(self.number));
-        let initial: Vec<String> =
-            self.launch.initial.iter().map(|i| format!("{}={}", name(*i), peer_url(*i))).collect();
-        let mut command = Command::new("ip");
-        command.args(["netns", "exec", &namespace(self.number), "sh", "-c", START, "sh"]);
-        command.arg(&self.root).arg(&self.server).args(["--name", &name(self.number)]);
-        command.args(["--listen-client-urls", &client, "--advertise-client-urls", &client]);
-        command.args(["--listen-peer-urls", &peer, "--initial-advertise-peer-urls", &peer]);
-        command.args([
+        let Launch { initial, existing, flags } = &self.launch;
+        let state = if *existing { "existing" } else { "new" };
+        let always = [
             "--initial-cluster-token",
             "etcd-cluster-pecs",
-            "--initial-cluster",
-            &initial.join(","),
-        ]);
-        command.args(["--initial-cluster-state", if self.launch.existing { "existing" } else { "new" }]);
-        command.args(["--logger=zap", "--log-outputs=stderr"]).args(&self.launch.flags);
-        command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(log);
-        command.env_clear().env("PATH", std::env::var_os("PATH").unwrap_or_default());
-        self.process = Some(command.spawn().map_err(error)?);
-        Ok(())
-    }
-
-    pub fn is_running(&mut self) -> bool {
-        self.exited().is_none() && self.process.is_some()
-    }
-
-    /// Returns the exit status if the process has exited, without blocking.
-    pub fn exited(&mut self) -> Option<ExitStatus> {
-        let status = self.process.as_mut()?.try_wait().ok().flatten()?;
-        self.process = None;
-        Some(status)
+            "--initial-cluster-state",
+            state,
+            "--logger=zap",
+            "--log-outputs=stderr",
+        ];
+        self.process.flags = [&always.map(str::to_owned), &flags[..]].concat();
+        self.process.initial_cluster =
+            initial.iter().map(|i| format!("{}={}", name(*i), peer_url(*i))).collect();
+        Ok(self.process.start()?)
     }
 
     /// # Errors
     /// The member is not running.
-    pub fn signal(&mut self, signal: Signal) -> Result<(), Failure> {
-        let pid = self.pid().ok_or_else(|| format!("member {} is not running", self.number))?;
-        kill(pid, signal).map_err(|e| format!("member {}: {signal}: {e}", self.number))
+    pub fn signal(&self, signal: Signal) -> Result<(), Failure> {
+        Ok(self.process.signal(signal)?)
     }
 
     /// Sends SIGSTOP and waits until all threads have stopped, so that the files do not change any more.
     ///
     /// # Errors
-    /// The member is not running.
+    /// The member is not running, or does not pause.
     pub async fn pause(&mut self) -> Result<(), Failure> {
         self.signal(Signal::SIGSTOP)?;
-        let threads = format!("/proc/{}/task", self.pid().expect("it got the signal"));
-        let is_active = |thread: std::fs::DirEntry| {
-            let status = std::fs::read_to_string(thread.path().join("status")).unwrap_or_default();
-            ["R", "S", "D"].iter().any(|state| status.contains(&format!("State:\t{state}")))
-        };
-        while std::fs::read_dir(&threads).map_err(|e| format!("{threads}: {e}"))?.flatten().any(is_active) {
-            tokio::time::sleep(END_POLL).await;
-        }
-        Ok(())
+        self.poll("pause", |process| process.is_paused().then_some(())).await
     }
 
     /// Kills the process with SIGKILL.
@@ -152,9 +130,7 @@ impl Member {
     /// # Errors
     /// The member is not running.
     pub fn kill(&mut self) -> Result<(), Failure> {
-        self.signal(Signal::SIGKILL)?;
-        self.process.take().map(|mut process| process.wait());
-        Ok(())
+        self.signal(Signal::SIGKILL).map(|()| self.process.kill())
     }
 
     /// Sends SIGTERM and waits for the process to exit.
@@ -171,14 +147,22 @@ impl Member {
     /// # Errors
     /// It is still running after [`END_WAIT`].
     pub async fn wait_for_exit(&mut self) -> Result<ExitStatus, Failure> {
+        self.poll("exit", kit::Member::exited).await
+    }
+
+    async fn poll<T>(
+        &mut self,
+        verb: &str,
+        done: impl Fn(&mut kit::Member) -> Option<T>,
+    ) -> Result<T, Failure> {
         let deadline = tokio::time::Instant::now() + END_WAIT;
         while tokio::time::Instant::now() < deadline {
-            if let Some(status) = self.exited() {
-                return Ok(status);
+            if let Some(value) = done(&mut self.process) {
+                return Ok(value);
             }
             tokio::time::sleep(END_POLL).await;
         }
-        Err(format!("member {} does not exit", self.number))
+        Err(format!("member {} does not {verb}", self.number))
     }
 
     pub fn data_directory(&self) -> PathBuf {
@@ -271,54 +255,11 @@ impl Member {
             }
         }
     }
-
-    /// Whether the member's log contains `text`.
-    pub fn has_logged(&self, text: &str) -> bool {
-        std::fs::read_to_string(self.log()).is_ok_and(|log| log.contains(text))
-    }
-
-    /// Returns the member's log from byte `offset` on.
-    pub fn logged_from(&self, offset: usize) -> String {
-        let mut bytes = Vec::new();
-        // A member that has never started has no log.
-        let _ = File::open(self.log()).and_then(|mut log| {
-            log.seek(SeekFrom::Start(offset as u64))?;
-            log.read_to_end(&mut bytes)
-        });
-        String::from_utf8_lossy(&bytes).into_owned()
-    }
-
-    pub fn resident_bytes(&self) -> Option<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()?)).ok()?;
-        let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
-        Some(line.trim().strip_suffix(" kB")?.parse::<u64>().ok()? * 1024)
-    }
-
-    /// Returns the last lines of the member's log.
-    pub fn tail(&self) -> String {
-        let text = std::fs::read_to_string(self.log()).unwrap_or_default();
-        let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(TAIL_LINES)..].join("\n")
-    }
-
-    /// The log's path. It is outside the member's directory, which may be full.
-    fn log(&self) -> PathBuf {
-        self.root.with_extension("log")
-    }
-
-    fn pid(&self) -> Option<Pid> {
-        let process = self.process.as_ref()?;
-        Some(Pid::from_raw(i32::try_from(process.id()).expect("process ids are small")))
-    }
 }
 
 impl Drop for Member {
     fn drop(&mut self) {
-        if let Some(mut process) = self.process.take() {
-            // Errors are ignored because the process may have exited already.
-            let _ = process.kill();
-            let _ = process.wait();
-        }
+        self.process.kill();
         if self.mounted {
             // If this fails, the mount disappears with the sandbox.
             let _ = run(&format!("umount {}", self.root.display()));

@@ -1,5 +1,5 @@
 //! The plans: the test scenarios of this program, one for each subcommand. A plan runs inside the namespaces that
-//! [`crate::sandbox`] creates, and returns a one-line summary if it passes.
+//! [`kit::sandbox`] creates, and returns a one-line summary if it passes.
 
 mod auto;
 mod auto_life;
@@ -16,27 +16,29 @@ mod runbook;
 mod users;
 
 use crate::Failure;
-use crate::arguments::Arguments;
+use arguments::{Arguments, Syntax};
 use std::path::PathBuf;
 
+/// Parses the words after the plan's name.
+///
 /// # Errors
 /// The plan is unknown, or does not accept one of the options.
-pub fn check(plan: &str, arguments: &Arguments) -> Result<(), Failure> {
-    match plan {
-        "runbook" => arguments.only(&["dir", "server", "etcdctl"]),
-        "faults" => arguments.only(&["dir", "server", "etcdctl", "rounds", "seed", "fault"]),
-        "corruption" => arguments.only(&["dir", "server"]),
-        "damage" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds", "beside-go", "seed"]),
-        "mixed" => arguments.only(&["dir", "ours", "go", "release"]),
-        "roll" => arguments.only(&["dir", "from", "to"]),
-        "failover" => arguments.only(&["dir", "server", "client", "rounds"]),
-        "lagging" => arguments.only(&["dir", "server", "writes"]),
-        "auto" => arguments.only(&["dir", "server", "etcdctl", "go", "rounds"]),
-        "auto-rivals" => arguments.only(&["dir", "server", "etcdctl", "go"]),
-        "auto-life" => arguments.only(&["dir", "server", "etcdctl", "etcdutl", "go"]),
-        "auto-mixed" => arguments.only(&["dir", "server", "etcdctl", "go"]),
-        _ => Err(format!("there is no plan {plan}")),
-    }
+pub fn parse(plan: &str, words: impl Iterator<Item = String>) -> Result<Arguments, Failure> {
+    let (options, lists): (&[&str], &[&str]) = match plan {
+        "runbook" => (&["dir", "server", "etcdctl"], &[]),
+        "faults" => (&["dir", "etcdctl", "rounds", "seed", "fault"], &["server"]),
+        "corruption" => (&["dir", "server"], &[]),
+        "damage" => (&["dir", "server", "etcdctl", "go", "rounds", "beside-go", "seed"], &[]),
+        "mixed" => (&["dir", "ours", "go", "release"], &[]),
+        "roll" => (&["dir", "from", "to"], &[]),
+        "failover" => (&["dir", "client", "rounds"], &["server"]),
+        "lagging" => (&["dir", "server", "writes"], &[]),
+        "auto" => (&["dir", "server", "etcdctl", "go", "rounds"], &[]),
+        "auto-rivals" | "auto-mixed" => (&["dir", "server", "etcdctl", "go"], &[]),
+        "auto-life" => (&["dir", "server", "etcdctl", "etcdutl", "go"], &[]),
+        _ => return Err(format!("there is no plan {plan}")),
+    };
+    Arguments::parse(words, Syntax { options, lists, ..Syntax::default() })
 }
 
 /// # Errors
@@ -63,5 +65,5 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
 fn directory(arguments: &Arguments) -> Result<PathBuf, Failure> {
     let given = PathBuf::from(arguments.text("dir").unwrap_or("target/cluster"));
     std::fs::create_dir_all(&given).map_err(|e| format!("{}: {e}", given.display()))?;
-    crate::arguments::absolute(&given)
+    crate::absolute(&given)
 }

@@ -11,6 +11,5 @@ pub mod allowance;
 pub mod mask;
 pub mod schema;
 pub mod script;
-pub mod server;
 pub mod session;
 pub mod transport;

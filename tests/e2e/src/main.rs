@@ -1,5 +1,6 @@
 //! Runs the scripts against server binaries and shows where their responses differ from the recorded ones.
 
+use arguments::Syntax;
 use e2e::schema::Schema;
 use e2e::{script, session};
 use std::path::{Path, PathBuf};
@@ -104,31 +105,20 @@ async fn compare(
     Ok((responses.len(), found))
 }
 
-fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
+fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
+    let options = &["server", "server-flag", "other", "etcdutl", "port", "dir"];
+    let syntax = Syntax { switches: &["rewrite"], options, has_operands: true, ..Syntax::default() };
+    let given = arguments::Arguments::parse(words, syntax)?;
     let mut parsed = Arguments {
-        servers: Vec::new(),
-        server_flags: Vec::new(),
-        other: None,
-        etcdutl: None,
-        rewrite: false,
-        port: 21_400,
-        directory: PathBuf::from("target/e2e"),
-        scripts: Vec::new(),
+        servers: given.values("server")?,
+        server_flags: given.values("server-flag")?,
+        other: given.value("other")?,
+        etcdutl: given.value("etcdutl")?,
+        rewrite: given.has("rewrite"),
+        port: given.value_or("port", 21_400)?,
+        directory: given.value_or("dir", "target/e2e".into())?,
+        scripts: given.operands().iter().map(PathBuf::from).collect(),
     };
-    while let Some(name) = arguments.next() {
-        let mut value = || arguments.next().ok_or_else(|| format!("{name} without a value"));
-        match name.as_str() {
-            "--server" => parsed.servers.push(value()?.into()),
-            "--server-flag" => parsed.server_flags.push(value()?),
-            "--other" => parsed.other = Some(value()?.into()),
-            "--etcdutl" => parsed.etcdutl = Some(value()?.into()),
-            "--rewrite" => parsed.rewrite = true,
-            "--port" => parsed.port = value()?.parse().map_err(|_| "--port wants a number")?,
-            "--dir" => parsed.directory = value()?.into(),
-            _ if name.starts_with('-') => return Err(format!("{name} is not an option")),
-            _ => parsed.scripts.push(name.into()),
-        }
-    }
     if parsed.scripts.is_empty() {
         parsed.scripts = scripts()?;
     }

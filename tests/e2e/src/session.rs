@@ -4,10 +4,9 @@ use crate::allowance::Allowance;
 use crate::mask::{MaskContext, Variable, mask, mask_text};
 use crate::schema::{Method, Schema};
 use crate::script::Script;
-use crate::server::Server;
 use crate::transport::{Failure, Item, RESPONSE_TIMEOUT, Raw, Requests, client, path, pump, request, unary};
 use bytes::Bytes;
-use nix::sys::signal::Signal;
+use kit::{Member, Signal};
 use prost_reflect::text_format::FormatOptions;
 use prost_reflect::{DynamicMessage, Value};
 use sha2::{Digest, Sha256};
@@ -70,7 +69,7 @@ pub struct Session<'a> {
     setup: &'a Setup<'a>,
     /// Whether the other binary is running.
     switched: bool,
-    server: Server,
+    server: Member,
     channel: Channel,
     context: MaskContext,
     streams: BTreeMap<String, Stream>,
@@ -99,10 +98,19 @@ pub async fn run(script: &Script, schema: &Schema, setup: &Setup<'_>) -> Result<
     Ok(responses)
 }
 
+/// Starts `binary` on an empty data directory. It listens for clients on `port` and for peers on `port + 1`.
+pub fn start(binary: &Path, flags: &[String], data: &Path, port: u16) -> Result<Member, Failure> {
+    let mut server = Member::on_loopback(binary, "e2e", data, port);
+    server.flags = flags.to_vec();
+    server.erase()?;
+    server.start()?;
+    Ok(server)
+}
+
 /// Waits until the server serves requests.
-pub async fn ready(server: &mut Server) -> Result<Channel, Failure> {
+pub async fn ready(server: &mut Member) -> Result<Channel, Failure> {
     let started = Instant::now();
-    let endpoint = Endpoint::from_shared(server.client_url()).map_err(|e| e.to_string())?;
+    let endpoint = Endpoint::from_shared(server.client_url().to_owned()).map_err(|e| e.to_string())?;
     loop {
         let response = match endpoint.connect().await {
             // A linearizable read of an absent key. With authentication on, a rejection also shows readiness.
@@ -121,10 +129,11 @@ pub async fn ready(server: &mut Server) -> Result<Channel, Failure> {
             Err(text) if started.elapsed() > READY_TIMEOUT => return Err(text),
             Err(_) => {}
         }
-        if let Some(status) = server.ended().map_err(|e| e.to_string())? {
+        if let Some(status) = server.exited() {
             return Err(format!(
-                "the server ended ({status}), its log is beside {}",
-                server.data().display()
+                "the server ended ({status}); {} ends with:\n{}",
+                server.log.display(),
+                server.tail()
             ));
         }
         tokio::time::sleep(Duration::from_millis(10)).await;
@@ -139,10 +148,10 @@ impl<'a> Session<'a> {
         setup: &'a Setup<'a>,
     ) -> Result<Session<'a>, Failure> {
         let flags = setup.flags_of(false, script);
-        let mut server =
-            Server::start(setup.binary, &flags, setup.data, setup.port).map_err(|e| e.to_string())?;
+        let mut server = start(setup.binary, &flags, setup.data, setup.port)?;
         let channel = ready(&mut server).await?;
-        let texts = vec![(server.client_url(), "CLIENT_URL"), (server.peer_url(), "PEER_URL")];
+        let texts =
+            vec![(server.client_url().to_owned(), "CLIENT_URL"), (server.peer_url().to_owned(), "PEER_URL")];
         let context = MaskContext { texts, variables: BTreeMap::new() };
         let streams = BTreeMap::new();
         let allowance = Allowance::None;
@@ -430,7 +439,13 @@ impl<'a> Session<'a> {
 
     async fn restart(&mut self, signal: Signal, binary: Option<&Path>) -> Result<String, Failure> {
         self.streams.clear();
-        self.server.restart(signal, binary).map_err(|e| e.to_string())?;
+        if let Some(binary) = binary {
+            self.server.program = binary.to_owned();
+        }
+        if signal == Signal::SIGKILL {
+            self.server.kill();
+        }
+        self.server.restart()?;
         self.channel = ready(&mut self.server).await?;
         Ok(String::new())
     }
@@ -438,7 +453,7 @@ impl<'a> Session<'a> {
     /// Returns the binary to switch to, and sets the server's flags for it.
     fn next_binary(&mut self) -> &'a Path {
         self.switched = !self.switched;
-        self.server.set_flags(self.setup.flags_of(self.switched, self.script));
+        self.server.flags = self.setup.flags_of(self.switched, self.script);
         if self.switched { self.setup.other.unwrap_or(self.setup.binary) } else { self.setup.binary }
     }
 
@@ -446,19 +461,11 @@ impl<'a> Session<'a> {
     async fn refused(&mut self) -> Result<String, Failure> {
         self.streams.clear();
         let other = self.setup.other.ok_or("refused needs --other")?;
-        self.server.set_flags(self.setup.flags_of(true, self.script));
-        self.server.restart(Signal::SIGTERM, Some(other)).map_err(|e| e.to_string())?;
-        let started = Instant::now();
-        let ended = loop {
-            match self.server.ended().map_err(|e| e.to_string())? {
-                Some(status) => break status,
-                None if started.elapsed() > READY_TIMEOUT => {
-                    return Err("the other binary keeps running".into());
-                }
-                None => tokio::time::sleep(Duration::from_millis(10)).await,
-            }
-        };
-        self.server.set_flags(self.setup.flags_of(false, self.script));
+        self.server.flags = self.setup.flags_of(true, self.script);
+        self.server.program = other.to_owned();
+        self.server.restart()?;
+        let ended = self.server.wait_for_exit()?;
+        self.server.flags = self.setup.flags_of(false, self.script);
         self.restart(Signal::SIGTERM, Some(self.setup.binary)).await?;
         if ended.success() {
             Err("the other binary ended without failure".into())
@@ -489,18 +496,16 @@ impl<'a> Session<'a> {
             .arg(&file)
             .arg("--data-dir")
             .arg(&restored)
-            .args(["--name", "e2e", "--initial-advertise-peer-urls", &peer])
-            .args(["--initial-cluster", &format!("e2e={peer}")])
+            .args(["--name", "e2e", "--initial-advertise-peer-urls", peer])
+            .args(["--initial-cluster", &self.server.entry()])
             .output()
             .map_err(|e| e.to_string())?;
         if !done.status.success() {
             return Err(String::from_utf8_lossy(&done.stderr).into_owned());
         }
-        self.streams.clear();
+        self.server.data = restored;
         let next = self.next_binary();
-        self.server.move_to(&restored, next).map_err(|e| e.to_string())?;
-        self.channel = ready(&mut self.server).await?;
-        Ok(String::new())
+        self.restart(Signal::SIGTERM, Some(next)).await
     }
 
     fn show(&self, method: &Method, body: &Bytes) -> Result<String, Failure> {

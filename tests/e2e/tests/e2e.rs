@@ -3,8 +3,6 @@
 use e2e::{schema::Schema, script, session};
 use std::path::{Path, PathBuf};
 
-const PORT: u16 = 21_420;
-
 fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("QUORATE_ETCD") {
         return path.into();
@@ -21,21 +19,19 @@ fn responses_match_the_recorded_ones() {
     let schema = Schema::load();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let binary = binary();
-    let data = Path::new(env!("CARGO_TARGET_TMPDIR"));
+    // A failure keeps the servers' data and logs.
+    let mut directory = tempfile::tempdir().unwrap();
+    directory.disable_cleanup(true);
+    println!("data and logs are in {}", directory.path().display());
+    let port = kit::ports::free_range(2);
     let mut differences = Vec::new();
     for entry in std::fs::read_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("scripts")).unwrap() {
         let path = entry.unwrap().path();
         let name = path.file_stem().unwrap();
         let script = script::parse(&std::fs::read_to_string(&path).unwrap());
-        let data = data.join(name);
-        let setup = session::Setup {
-            binary: &binary,
-            other: None,
-            etcdutl: None,
-            data: &data,
-            port: PORT,
-            flags: &[],
-        };
+        let data = directory.path().join(name);
+        let setup =
+            session::Setup { binary: &binary, other: None, etcdutl: None, data: &data, port, flags: &[] };
         let run = session::run(&script, &schema, &setup);
         let responses = runtime.block_on(run).unwrap_or_else(|e| panic!("{}: {e}", path.display()));
         for (step, response) in script.steps.iter().zip(responses) {
@@ -46,4 +42,5 @@ fn responses_match_the_recorded_ones() {
         }
     }
     assert!(differences.is_empty(), "{} differences\n{}", differences.len(), differences.join("\n"));
+    directory.close().unwrap();
 }

@@ -1,22 +1,21 @@
 //! Runs three members on loopback ports and observes them from outside.
 
-use crate::{http2::Connection, identity::Identity};
+use crate::{
+    http2::Connection,
+    identity::{COMMON_NAME, Identity},
+};
+use kit::{Addresses, usage};
 use proto::{
     Message,
     etcdserverpb::{StatusRequest, StatusResponse},
 };
 use std::{
-    fs::{self, File},
     net::SocketAddr,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    thread,
-    time::{Duration, Instant},
+    time::Duration,
 };
 
 pub const MEMBERS: usize = 3;
-const START_MAX: Duration = Duration::from_secs(30);
-const POLL: Duration = Duration::from_millis(50);
 
 /// The members' configuration.
 #[derive(Clone, Debug)]
@@ -32,55 +31,32 @@ pub struct Setup {
 pub struct Cluster {
     setup: Setup,
     identity: Identity,
-    members: Vec<Child>,
+    running: kit::Cluster,
 }
 
 impl Cluster {
     /// Starts members with empty directories and waits until they have a leader.
     pub fn start(setup: Setup) -> Result<Cluster, String> {
-        let identity =
-            Identity::generate(&setup.dir).map_err(|e| format!("cannot make certificates: {e}"))?;
-        let mut cluster = Cluster { setup, identity, members: Vec::new() };
+        let running = kit::Cluster::new(&kit::Setup {
+            addresses: Addresses::Ports(setup.port),
+            has_client_tls: true,
+            has_peer_tls: true,
+            common_name: Some(COMMON_NAME.to_owned()),
+            descriptors: Some(setup.descriptors),
+            ..kit::Setup::new(&setup.server, MEMBERS, &setup.dir)
+        })?;
+        let mut cluster = Cluster { identity: Identity::load(&setup.dir), setup, running };
         for n in 0..MEMBERS {
-            let started = cluster.start_member(n).map_err(|e| format!("cannot start member {n}: {e}"))?;
-            cluster.members.push(started);
+            let (client, peer, secure_peer) = (cluster.client(n), cluster.peer(n), cluster.secure_peer(n));
+            let member = &mut cluster.running.members[n];
+            member.client_urls = vec![format!("http://{client}"), format!("https://{client}")];
+            member.peer_urls = vec![format!("https://{secure_peer}"), format!("http://{peer}")];
         }
-        let end = Instant::now() + START_MAX;
-        while let Err(error) = cluster.leader() {
-            if Instant::now() > end {
-                return Err(format!("no leader after {START_MAX:?}: {error}"));
-            }
-            thread::sleep(POLL);
-        }
+        cluster.running.introduce();
+        cluster.running.start_all()?;
+        cluster.running.wait_healthy()?;
+        kit::wait::until(|| cluster.leader())?;
         Ok(cluster)
-    }
-
-    fn start_member(&self, n: usize) -> std::io::Result<Child> {
-        let Setup { server, dir, descriptors, .. } = &self.setup;
-        let data = dir.join(format!("m{n}"));
-        if data.exists() {
-            fs::remove_dir_all(&data)?;
-        }
-        let log = File::create(dir.join(format!("m{n}.log")))?;
-        let peer = |n: usize| format!("https://{}", self.secure_peer(n));
-        let initial: Vec<String> = (0..MEMBERS).map(|n| format!("m{n}={}", peer(n))).collect();
-        let client = format!("http://{}", self.client(n));
-        Command::new("sh")
-            .args(["-c", &format!("ulimit -n {descriptors} && exec \"$0\" \"$@\"")])
-            .arg(server)
-            .args(["--name", &format!("m{n}")])
-            .arg("--data-dir")
-            .arg(data)
-            .args(["--listen-client-urls", &format!("{client},https://{}", self.client(n))])
-            .args(["--advertise-client-urls", &client])
-            .args(self.identity.flags())
-            .args(["--listen-peer-urls", &format!("http://{},{}", self.peer(n), peer(n))])
-            .args(["--initial-advertise-peer-urls", &peer(n)])
-            .args(["--initial-cluster", &initial.join(",")])
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()
     }
 
     /// Replaces the cluster with a new, empty one that has the same configuration.
@@ -142,8 +118,8 @@ impl Cluster {
     /// `resident_max` bytes.
     pub fn problems(&mut self, resident_max: u64) -> Vec<String> {
         let mut problems = Vec::new();
-        for (n, member) in self.members.iter_mut().enumerate() {
-            if let Ok(Some(status)) = member.try_wait() {
+        for (n, member) in self.running.members.iter_mut().enumerate() {
+            if let Some(status) = member.exited() {
                 problems.push(format!("member {n} ended with {status}"));
             }
         }
@@ -156,44 +132,22 @@ impl Cluster {
 
     /// The highest peak resident memory of any member, in bytes.
     pub fn resident_peak(&self) -> u64 {
-        let peak = |member: &Child| proc_status(member, "VmHWM:").map(|kib| kib << 10);
-        self.members.iter().filter_map(peak).max().unwrap_or_default()
+        let peaks =
+            self.running.members.iter().flat_map(|member| member.pid().and_then(usage::resident_peak));
+        peaks.max().unwrap_or_default()
     }
 
     /// A member's current resident memory, in bytes.
     pub fn resident(&self, n: usize) -> u64 {
-        proc_status(&self.members[n], "VmRSS:").unwrap_or_default() << 10
+        self.running.members[n].pid().and_then(usage::resident).unwrap_or_default()
     }
 
     /// The CPU time that a member has used so far, including that of threads that have ended.
     pub fn cpu_time(&self, n: usize) -> Result<Duration, String> {
-        let stat =
-            fs::read_to_string(format!("/proc/{}/stat", self.members[n].id())).map_err(|e| e.to_string())?;
-        // The user and system times are the 12th and 13th fields after the program's name, in hundredths of a second.
-        let times = stat.rsplit(')').next().unwrap_or_default().split_whitespace().skip(11).take(2);
-        let ticks: Result<u64, _> = times.map(str::parse::<u64>).sum();
-        ticks.map(|ticks| Duration::from_millis(10 * ticks)).map_err(|e| format!("{stat}: {e}"))
+        Ok(self.running.members[n].pid().and_then(usage::cpu_time)?)
     }
 
     pub fn threads(&self, n: usize) -> usize {
-        proc_status(&self.members[n], "Threads:").unwrap_or_default() as usize
-    }
-}
-
-/// Reads a numeric field of /proc/PID/status.
-fn proc_status(process: &Child, name: &str) -> Option<u64> {
-    let status = fs::read_to_string(format!("/proc/{}/status", process.id())).ok()?;
-    let line = status.lines().find(|line| line.starts_with(name))?;
-    line.split_whitespace().nth(1)?.parse().ok()
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        for member in &mut self.members {
-            // The member may have exited already.
-            if member.kill().is_ok() {
-                drop(member.wait());
-            }
-        }
+        self.running.members[n].pid().and_then(usage::threads).unwrap_or_default() as usize
     }
 }

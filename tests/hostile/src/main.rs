@@ -15,9 +15,10 @@ mod identity;
 mod probe;
 mod record;
 
+use arguments::{Arguments, Syntax};
 use cluster::{Cluster, Setup};
 use probe::Probe;
-use std::{path::PathBuf, process::ExitCode, time::Duration};
+use std::{process::ExitCode, time::Duration};
 
 /// Resident memory that no member may exceed, in bytes.
 const RESIDENT_BYTES_MAX: u64 = 1536 << 20;
@@ -41,26 +42,15 @@ impl Options {
 }
 
 fn options() -> Result<Options, String> {
-    let setup = Setup { server: PathBuf::new(), dir: PathBuf::new(), port: 21_700, descriptors: 1200 };
-    let mut options = Options { setup, only: None };
-    let mut args = std::env::args().skip(1);
-    while let Some(arg) = args.next() {
-        let mut value = || args.next().ok_or(format!("{arg} needs a value"));
-        match arg.as_str() {
-            "--server" => options.setup.server = value()?.into(),
-            "--dir" => options.setup.dir = value()?.into(),
-            "--port" => options.setup.port = value()?.parse().map_err(|e| format!("--port: {e}"))?,
-            "--descriptors" => {
-                options.setup.descriptors = value()?.parse().map_err(|e| format!("--descriptors: {e}"))?;
-            }
-            "--only" => options.only = Some(value()?),
-            other => return Err(format!("unknown: {other}")),
-        }
-    }
-    if options.setup.server.as_os_str().is_empty() || options.setup.dir.as_os_str().is_empty() {
-        return Err("--server and --dir are needed".into());
-    }
-    Ok(options)
+    let syntax = Syntax { options: &["server", "dir", "port", "descriptors", "only"], ..Syntax::default() };
+    let given = Arguments::parse(std::env::args().skip(1), syntax)?;
+    let setup = Setup {
+        server: given.required("server")?,
+        dir: given.required("dir")?,
+        port: given.value_or("port", 21_700)?,
+        descriptors: given.value_or("descriptors", 1200)?,
+    };
+    Ok(Options { setup, only: given.value("only")? })
 }
 
 fn main() -> ExitCode {

@@ -1,7 +1,7 @@
 //! Log lines that tell an operator what to do.
 
 use crate::{
-    Invocation, flags, free_ports,
+    Logged, Start, etcd, flags, free_ports,
     node::{Node, eventually, response, send},
     url,
 };
@@ -17,8 +17,7 @@ fn metrics(node: &Node) -> String {
 }
 
 fn kill(node: &mut Node) {
-    node.member.process.kill().expect("it was started");
-    node.member.process.wait().expect("it was started");
+    node.member.process.kill();
 }
 
 /// Restarts the member with an empty log file and further flags, and waits until it serves.
@@ -61,7 +60,7 @@ fn a_joining_member_is_told_the_right_initial_cluster() {
     let (first_url, own_url) = (url(first.ports[1]), url(ports[1]));
     let others = format!(",listed={first_url},extra={} --initial-cluster-state existing", url(ports[0]));
     let advice = |key: &str| {
-        let ran = Invocation::new("joiner", &flags("joiner", ports, &others)).run();
+        let ran = etcd(&flags("joiner", ports, &others)).run();
         assert!(ran.code == Some(1) && ran.stderr.contains("member count is unequal"), "{}", ran.stderr);
         ran.lines().iter().find_map(|(_, _, fields)| fields.get(key).cloned()).expect(key)
     };
@@ -165,8 +164,7 @@ fn a_static_member_at_a_new_address_says_that_its_registered_url_is_stale() {
     let (ports, [other, moved]) = (free_ports(), free_ports());
     let mut node = Node::start("stale-url", ports, &format!(",other={}", url(other)));
     node.await_log("added member", 2);
-    node.member.process.kill().expect("it runs");
-    node.member.process.wait().expect("it ends");
+    node.member.process.kill();
     let flags =
         ["--listen-peer-urls", "--initial-advertise-peer-urls"].map(|flag| format!("{flag}={}", url(moved)));
     node.call.command.args(flags);

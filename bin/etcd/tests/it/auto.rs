@@ -1,8 +1,12 @@
 //! Hosts that run with `--initial-cluster-state=auto`.
 
 use crate::{
-    Invocation, free_ports,
+    Start, etcd, free_ports,
     node::{Node, eventually, response, send},
+};
+use kit::{
+    Invocation,
+    Signal::{SIGSTOP, SIGTERM},
 };
 use serde_json::Value;
 use std::{
@@ -22,7 +26,7 @@ fn host(scheme: &str, [client, peer]: [u16; 2], all: &[[u16; 2]], more: &[&str])
          --heartbeat-interval=50 --election-timeout=500 --listen-client-urls=http://127.0.0.1:{client} \
          --listen-peer-urls={scheme}://127.0.0.1:{peer} --name=h{peer}"
     );
-    let mut call = Invocation::new(&format!("auto-{peer}"), &line);
+    let mut call = etcd(&line);
     call.command.args(more);
     let lines: Vec<String> =
         all.iter().map(|[_, peer]| format!("{peer}={scheme}://127.0.0.1:{peer}")).collect();
@@ -44,8 +48,7 @@ fn found(scheme: &str, more: &[&str]) -> [Node; 3] {
 }
 
 fn kill(node: &mut Node) {
-    node.member.process.kill().expect("it runs");
-    node.member.process.wait().expect("it ends");
+    node.member.process.kill();
     fs::remove_file(node.call.dir.join("log")).expect("removed");
 }
 
@@ -137,7 +140,7 @@ fn all_members_return_with_their_data_at_other_addresses() {
 #[test]
 fn without_a_quorum_empty_hosts_wait_and_name_the_command() {
     let [_survivor, mut b, mut c] = found("http", &[FILE]);
-    c.member.signal("-STOP");
+    c.member.signal(SIGSTOP);
     restart_empty(&mut b);
     restart_empty(&mut c);
     for node in [b, c] {
@@ -162,7 +165,7 @@ fn a_waiting_host_reports_to_systemd_refuses_clients_and_can_be_stopped() {
     }
     node.await_log("stderr: denied", 1);
     assert!(TcpStream::connect(("127.0.0.1", ports[0])).is_err());
-    node.member.signal("-TERM");
+    node.member.signal(SIGTERM);
     assert_eq!(node.member.end().1.signal(), Some(15));
 }
 

@@ -1,13 +1,11 @@
 //! A member whose stderr nobody reads.
 
-use super::{Invocation, Member, flags, free_ports};
+use crate::{Member, etcd, flags, free_ports, node::eventually, url};
+use kit::{Invocation, Signal::SIGTERM};
 use std::{
-    io::{BufRead, BufReader, Read, Write},
-    net::TcpStream,
+    io::{BufRead, BufReader, Write},
     os::{fd::OwnedFd, unix::net::UnixStream},
     process::Stdio,
-    thread,
-    time::Duration,
 };
 
 /// Starts the program with a full socket as its stderr, and returns the socket's other end. The member's log is stdout.
@@ -16,29 +14,25 @@ fn start_blocked(invocation: &mut Invocation) -> (Member, UnixStream) {
     stderr.set_nonblocking(true).unwrap();
     while stderr.write(b"\n").is_ok() {}
     stderr.set_nonblocking(false).unwrap();
-    let command = invocation.command.stdout(Stdio::piped()).stderr(OwnedFd::from(stderr));
-    let mut process = command.spawn().unwrap();
-    let stdout = OwnedFd::from(process.stdout.take().unwrap());
+    let mut process = invocation.spawn(Stdio::piped(), OwnedFd::from(stderr)).unwrap();
+    let stdout = OwnedFd::from(process.take_stdout().unwrap());
     (Member { process, log: BufReader::new(stdout.into()).lines() }, reader)
 }
 
-fn get(port: u16, path: &str) -> Option<String> {
-    let (mut stream, mut response) = (TcpStream::connect(("127.0.0.1", port)).ok()?, String::new());
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n\r\n").ok()?;
-    stream.read_to_string(&mut response).ok().map(|_| response)
+fn get(port: u16, path: &str) -> Result<String, String> {
+    let response = kit::http::request(&url(port), &format!("GET {path}"), None)?;
+    if response.status == 200 { Ok(response.body) } else { Err(format!("{response:?}")) }
 }
 
 #[test]
 fn a_member_serves_and_stops() {
     let ports = free_ports();
     let line = format!("{} --log-outputs stderr,stdout", flags("a", ports, ""));
-    let mut invocation = Invocation::new("blocked-log-serves", &line);
+    let mut invocation = etcd(&line);
     let (member, _unread) = start_blocked(&mut invocation);
-    while !get(ports[0], "/readyz").is_some_and(|response| response.starts_with("HTTP/1.1 200")) {
-        thread::sleep(Duration::from_millis(20));
-    }
+    eventually(|| get(ports[0], "/readyz"));
     assert!(get(ports[0], "/metrics").unwrap().contains("\nquorate_log_lines_dropped_total 0\n"));
-    member.signal("-TERM");
+    member.signal(SIGTERM);
     assert!(member.end().0.iter().any(|message| message == "closed etcd server"));
 }
 
@@ -46,7 +40,7 @@ fn a_member_serves_and_stops() {
 fn a_failed_start_ends_the_process_and_reaches_the_other_output() {
     let line =
         format!("{} --log-outputs stderr,stdout --cert-file x --key-file y", flags("a", free_ports(), ""));
-    let mut invocation = Invocation::new("blocked-log-fails", &line.replace("http:", "https:"));
+    let mut invocation = etcd(&line.replace("http:", "https:"));
     let (member, _unread) = start_blocked(&mut invocation);
     let (messages, status) = member.end();
     assert!(messages.last().unwrap().starts_with("cannot start"), "{messages:?}");

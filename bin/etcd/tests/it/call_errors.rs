@@ -4,6 +4,7 @@ use crate::{
     free_ports,
     node::{Node, response, send},
 };
+use kit::Signal::SIGTERM;
 use std::io::{BufRead, BufReader, Write};
 
 #[test]
@@ -19,7 +20,7 @@ fn a_json_stream_answers_while_its_body_is_open_and_ends_with_an_error_line() {
         write!(socket, "{:x}\r\n{create}\r\n{end}", create.len()).expect("it reads");
         assert!(lines.any(|line| line.contains(r#""created":true"#)));
     }
-    node.member.signal("-TERM");
+    node.member.signal(SIGTERM);
     let last = r#"{"error":{"code":14,"message":"error reading from server: EOF"}}"#;
     assert!(lines.any(|line| line == last));
 }

@@ -1,7 +1,11 @@
 //! Output and exit codes for various command lines and environments, and the log of a member's start and stop. The
 //! expected values come from etcd 3.7.4.
 
-use crate::{Invocation, flags, free_ports, line, url};
+use crate::{Logged, Start, etcd, flags, free_ports, line, url};
+use kit::{
+    Invocation,
+    Signal::{SIGPIPE, SIGTERM},
+};
 use serde_json::Value;
 use std::{
     fs,
@@ -17,12 +21,12 @@ const SINGLE_PORT: &str =
 
 #[test]
 fn version_and_help_are_printed() {
-    let ran = Invocation::new("version", "--version").run();
+    let ran = etcd("--version").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(0), ""));
     assert_eq!(ran.stdout.lines().next(), Some("etcd Version: 3.7.5"));
     assert_eq!(ran.stdout.lines().count(), 4);
     for line in ["-h", "--help", "--name x --help --nope"] {
-        let ran = Invocation::new("help", line).run();
+        let ran = etcd(line).run();
         assert_eq!(ran.code, Some(0));
         assert!(ran.stderr.starts_with("Usage:\n\n  etcd [flags]\n"), "{}", ran.stderr);
         assert!(ran.stdout.starts_with("Member:\n  --name 'default'\n"), "{}", ran.stdout);
@@ -34,10 +38,10 @@ fn a_closed_pipe_raises_sigpipe() {
     for line in ["--help", "--version", "--nope"] {
         let (reader, writer) = std::io::pipe().expect("a pipe");
         drop(reader);
-        let mut call = Invocation::new("reader", line);
-        call.command.stdout(writer.try_clone().expect("a descriptor")).stderr(writer);
-        let status = call.command.status().expect("the program runs");
-        assert_eq!(status.signal(), Some(signal_hook::consts::SIGPIPE), "{line}: {status}");
+        let mut call = etcd(line);
+        let process = call.spawn(writer.try_clone().expect("a descriptor"), writer);
+        let status = process.and_then(|mut process| process.wait()).expect("the program runs");
+        assert_eq!(status.signal(), Some(SIGPIPE as i32), "{line}: {status}");
     }
 }
 
@@ -51,7 +55,7 @@ fn an_invalid_command_line_prints_the_usage() {
             "invalid value \"not-yet\" for flag -v2-deprecation: invalid value \"not-yet\"",
         ),
     ] {
-        let ran = Invocation::new("mistake", line).run();
+        let ran = etcd(line).run();
         assert_eq!((ran.code, ran.stdout.as_str()), (Some(2), ""));
         assert!(ran.stderr.starts_with(&format!("{text}\nUsage:\n")), "{}", ran.stderr);
     }
@@ -59,13 +63,13 @@ fn an_invalid_command_line_prints_the_usage() {
 
 #[test]
 fn an_unknown_log_level_is_a_panic() {
-    let ran = Invocation::new("level", "--log-level bad").run();
+    let ran = etcd("--log-level bad").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(2), "panic: unrecognized level: \"bad\"\n"));
 }
 
 #[test]
 fn an_invalid_configuration_is_logged() {
-    let ran = Invocation::new("invalid", "--name x --heartbeat-interval 0").run();
+    let ran = etcd("--name x --heartbeat-interval 0").run();
     assert_eq!((ran.code, ran.stdout.as_str()), (Some(1), ""));
     let lines = ran.lines();
     assert_eq!(ran.messages(), [SINGLE_PORT, "info Running: ", "warn failed to verify flags"]);
@@ -74,11 +78,11 @@ fn an_invalid_configuration_is_logged() {
     assert_eq!(arguments[1..], ["--name", "x", "--heartbeat-interval", "0"]);
     assert_eq!(lines[2].2, serde_json::json!({"error": "--heartbeat-interval must be >0 (set to 0ms)"}));
 
-    let ran = Invocation::new("positional", "foo --version").run();
+    let ran = etcd("foo --version").run();
     assert_eq!(ran.code, Some(1));
     assert_eq!(ran.lines()[1].2["error"], "\"foo\" is not a valid flag");
 
-    let ran = Invocation::new("unset", "--name x --listen-client-urls http://127.0.0.1:1").run();
+    let ran = etcd("--name x --listen-client-urls http://127.0.0.1:1").run();
     assert_eq!(ran.code, Some(1));
     assert_eq!(
         ran.messages(),
@@ -93,10 +97,7 @@ fn an_invalid_configuration_is_logged() {
 
 #[test]
 fn the_discovery_password_in_the_environment_is_not_logged() {
-    let ran = Invocation::new("env-password", "")
-        .env("ETCD_DISCOVERY_PASSWORD", "secret")
-        .env("ETCD_HEARTBEAT_INTERVAL", "x")
-        .run();
+    let ran = etcd("").env("ETCD_DISCOVERY_PASSWORD", "secret").env("ETCD_HEARTBEAT_INTERVAL", "x").run();
     let expected =
         serde_json::json!({"variable-name": "ETCD_DISCOVERY_PASSWORD", "variable-value": "<hidden>"});
     assert_eq!(ran.lines()[0].2, expected);
@@ -104,7 +105,7 @@ fn the_discovery_password_in_the_environment_is_not_logged() {
 
 #[test]
 fn variables_are_used_reported_or_refused() {
-    let ran = Invocation::new("env", "")
+    let ran = etcd("")
         .env("ETCD_NAME", "zed")
         .env("ETCD_HEARTBEAT_INTERVAL", "x")
         .env("ETCD_FOO", "1")
@@ -126,7 +127,7 @@ fn variables_are_used_reported_or_refused() {
     assert_eq!(lines[2].2, serde_json::json!({"environment-variable": "ETCD_FOO=1"}));
     assert_eq!(lines[4].2["error"], "invalid value \"x\" for ETCD_HEARTBEAT_INTERVAL: parse error");
 
-    let ran = Invocation::new("shadow", "--name x").env("ETCD_NAME", "").run();
+    let ran = etcd("--name x").env("ETCD_NAME", "").run();
     assert_eq!(ran.code, Some(1));
     let lines = ran.lines();
     assert_eq!(
@@ -142,12 +143,12 @@ fn variables_are_used_reported_or_refused() {
 
 #[test]
 fn lines_go_where_the_flags_send_them() {
-    let ran = Invocation::new("stdout", "--name x --heartbeat-interval 0 --log-outputs stdout").run();
+    let ran = etcd("--name x --heartbeat-interval 0 --log-outputs stdout").run();
     assert_eq!((ran.code, ran.stderr.as_str(), ran.stdout.lines().count()), (Some(1), "", 3));
-    let ran = Invocation::new("null", "--name x --heartbeat-interval 0 --log-outputs stdout,/dev/null").run();
+    let ran = etcd("--name x --heartbeat-interval 0 --log-outputs stdout,/dev/null").run();
     assert_eq!((ran.code, ran.stderr.as_str(), ran.stdout.as_str()), (Some(1), "", ""));
 
-    let mut call = Invocation::new("file", "--name x --heartbeat-interval 0 --log-outputs log,stderr");
+    let mut call = etcd("--name x --heartbeat-interval 0 --log-outputs log,stderr");
     for runs in 1..=2 {
         let ran = call.run();
         assert_eq!(ran.stderr.lines().count(), 3);
@@ -156,24 +157,20 @@ fn lines_go_where_the_flags_send_them() {
         assert!(file.ends_with(&ran.stderr));
     }
 
-    let ran = Invocation::new("console", "--name x --heartbeat-interval 0 --log-format console").run();
+    let ran = etcd("--name x --heartbeat-interval 0 --log-format console").run();
     let last = ran.stderr.lines().last().expect("a line");
     let columns: Vec<&str> = last.split('\t').collect();
     assert_eq!(columns.len(), 5, "{last}");
     assert_eq!((columns[1], columns[3]), ("warn", "failed to verify flags"));
     assert_eq!(columns[4], "{\"error\": \"--heartbeat-interval must be >0 (set to 0ms)\"}");
 
-    let ran = Invocation::new("quiet", "--name x --heartbeat-interval 0 --log-level error").run();
+    let ran = etcd("--name x --heartbeat-interval 0 --log-level error").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(1), ""));
 }
 
 #[test]
 fn deprecated_flags_are_warned_of() {
-    let ran = Invocation::new(
-        "deprecated",
-        "--name x --max-snapshots 5 --v2-deprecation gone --heartbeat-interval 0",
-    )
-    .run();
+    let ran = etcd("--name x --max-snapshots 5 --v2-deprecation gone --heartbeat-interval 0").run();
     assert_eq!(
         ran.messages(),
         [
@@ -210,7 +207,7 @@ fn get(port: u16, path: &str) -> (String, String) {
 fn metrics_and_health_are_served_on_their_urls_while_there_is_no_leader() {
     let [client, peer, other, metrics] = free_ports();
     let line = flags("a", [client, peer], &format!(",b={}", url(other)));
-    let mut call = Invocation::new("metrics", &format!("{line} --listen-metrics-urls {}", url(metrics)));
+    let mut call = etcd(&format!("{line} --listen-metrics-urls {}", url(metrics)));
     let member = call.start();
     for (path, status, body) in [
         ("/health", "503 Service Unavailable", "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"),
@@ -272,7 +269,7 @@ fn log_until(call: &mut Invocation, message: &str) -> Vec<String> {
         let text = text.expect("text");
         let (_, found, _) = line(&text);
         if found == message {
-            member.signal("-TERM");
+            member.signal(SIGTERM);
         }
         lines.push(format!("{found}: {}", keys(&text)).trim_end().to_string());
     }
@@ -294,7 +291,7 @@ fn keys(text: &str) -> String {
 fn start_and_stop_log_lines_match_etcd() {
     let [client, peer, metrics] = free_ports();
     let line = flags("a", [client, peer], "");
-    let mut call = Invocation::new("log", &format!("{line} --listen-metrics-urls {}", url(metrics)));
+    let mut call = etcd(&format!("{line} --listen-metrics-urls {}", url(metrics)));
     for (until, expected) in [
         ("cluster version is updated", FIRST_RUN),
         ("serving client traffic insecurely; this is strongly discouraged!", SECOND_RUN),
@@ -314,7 +311,7 @@ fn memory_is_locked_or_startup_fails() {
 }
 
 fn lock_memory(flag: &str) {
-    let mut call = Invocation::new("mlock", &format!("{} {flag}", flags("a", free_ports(), "")));
+    let mut call = etcd(&format!("{} {flag}", flags("a", free_ports(), "")));
     let mut member = call.start();
     let last = member.log.by_ref().map(|text| line(&text.expect("text")).1).find(|message| {
         ["ready to serve client requests", "failed to open database"].contains(&message.as_str())

@@ -1,15 +1,14 @@
 //! File descriptor use: client connections beyond the limit wait while the member keeps serving, and the old database
 //! file is closed after defragmentation.
 
-use crate::{Invocation, diagnostics::runtime, flags, free_ports, url};
+use crate::{ETCD, Start, diagnostics::runtime, etcd, flags, free_ports, url};
 use client::{Client, Config, method};
+use kit::Member;
 use proto::etcdserverpb::{DefragmentRequest, PutRequest};
 use std::{
     fs,
     io::{Read, Write},
     net::TcpStream,
-    process::Command,
-    thread,
     time::Duration,
 };
 
@@ -28,15 +27,11 @@ fn health(stream: &mut TcpStream) -> String {
 
 #[test]
 fn idle_connections_leave_descriptors_for_the_data() {
-    let [client, peer] = free_ports();
-    let mut call = Invocation::new("descriptors", "");
-    let line =
-        format!("ulimit -n 300 && exec {} {}", env!("CARGO_BIN_EXE_etcd"), flags("a", [client, peer], ""));
-    let mut shell = Command::new("sh");
-    shell.current_dir(&call.dir).args(["-c", &line]);
-    call.command = shell;
-    let mut member = call.start();
-    member.until("serving client traffic insecurely; this is strongly discouraged!");
+    let (dir, client) = (tempfile::tempdir().unwrap(), kit::ports::free_range(2));
+    let mut member = Member::on_loopback(ETCD.as_ref(), "a", &dir.path().join("d"), client);
+    member.descriptors = Some(300);
+    member.start().unwrap();
+    member.wait_for_log("serving client traffic insecurely; this is strongly discouraged!").unwrap();
     let connect = || TcpStream::connect(("127.0.0.1", client)).expect("the kernel takes the connection");
     let mut idle: Vec<TcpStream> = (0..600).map(|_| connect()).collect();
     // The first connection is within the limit, so it is served. The 20 requests give the member time to accept as many
@@ -44,7 +39,7 @@ fn idle_connections_leave_descriptors_for_the_data() {
     for _ in 0..20 {
         assert!(health(&mut idle[0]).starts_with("HTTP/1.1 200 OK"));
     }
-    let open = std::fs::read_dir(format!("/proc/{}/fd", member.process.id())).expect("it lives").count();
+    let open = std::fs::read_dir(format!("/proc/{}/fd", member.pid().unwrap())).expect("it lives").count();
     assert!((150..250).contains(&open), "{open} of 300 descriptors are in use");
     drop(idle);
     assert!(health(&mut connect()).starts_with("HTTP/1.1 200 OK"));
@@ -54,7 +49,7 @@ fn idle_connections_leave_descriptors_for_the_data() {
 #[test]
 fn an_idle_member_closes_the_old_file_after_defragmentation() {
     let ports = free_ports();
-    let mut call = Invocation::new("rewritten", &flags("a", ports, ""));
+    let mut call = etcd(&flags("a", ports, ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(async {
@@ -73,9 +68,5 @@ fn an_idle_member_closes_the_old_file_after_defragmentation() {
         let mut names = files.filter_map(|file| fs::read_link(file.path()).ok());
         names.any(|name| name.to_string_lossy().ends_with("/db (deleted)"))
     };
-    let gone = (0..600).any(|_| {
-        thread::sleep(Duration::from_millis(100));
-        !holds()
-    });
-    assert!(gone, "it still holds the old database");
+    kit::wait::until(|| (!holds()).then_some(()).ok_or("it still holds the old database")).unwrap();
 }

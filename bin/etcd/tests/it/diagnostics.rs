@@ -1,8 +1,9 @@
 //! Diagnostics of a running member: profiles, `/debug/requests` and exported spans.
 
-use crate::{Invocation, flags, free_ports, scrape::get, scrape::work, url};
+use crate::{Start, etcd, flags, free_ports, scrape::get, scrape::work, url};
 use call::{Budget, Event, Method, Outbox};
 use client::{Client, Config, method};
+use kit::Signal::SIGTERM;
 use otlp::messages::{ExportRequest, KeyValue, ScopeSpans, Span, Value};
 use prost::Message;
 use proto::etcdserverpb::PutRequest;
@@ -35,7 +36,7 @@ fn profile(port: u16, path: &str) -> String {
 #[test]
 fn profiles_name_who_uses_time_and_memory() {
     let ports = free_ports();
-    let mut call = Invocation::new("profiles", &(flags("a", ports, "") + " --enable-pprof"));
+    let mut call = etcd(&(flags("a", ports, "") + " --enable-pprof"));
     let mut member = call.start();
     assert_eq!(member.until("pprof is enabled")["path"], "/debug/pprof");
     member.until("ready to serve client requests");
@@ -73,7 +74,7 @@ fn profiles_name_who_uses_time_and_memory() {
 #[test]
 fn the_last_requests_are_shown_while_debugging() {
     let ports = free_ports();
-    let mut call = Invocation::new("requests", &(flags("a", ports, "") + " --log-level=debug"));
+    let mut call = etcd(&(flags("a", ports, "") + " --log-level=debug"));
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(ports[0]));
@@ -145,12 +146,12 @@ fn spans_reach_the_collector() {
         " --enable-distributed-tracing --distributed-tracing-address=127.0.0.1:{port} \
          --distributed-tracing-sampling-rate=1000000 --distributed-tracing-instance-id=first"
     );
-    let mut call = Invocation::new("spans", &(flags("a", [client, peer], "") + &tracing));
+    let mut call = etcd(&(flags("a", [client, peer], "") + &tracing));
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(client));
     // The member flushes its pending spans before it exits.
-    member.signal("-TERM");
+    member.signal(SIGTERM);
     member.end();
 
     let mut spans: Vec<Span> = Vec::new();

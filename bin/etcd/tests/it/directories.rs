@@ -1,11 +1,11 @@
 //! Starts in directories that the member shares with others.
 
-use crate::{Invocation, flags, free_ports};
+use crate::{Logged, Start, etcd, flags, free_ports};
 use std::{fs, os::unix::fs::symlink};
 
 #[test]
 fn a_member_keeps_a_linked_wal_directory_and_files_that_are_not_its_own() {
-    let mut call = Invocation::new("shared", &(flags("a", free_ports(), "") + " --wal-dir link"));
+    let mut call = etcd(&(flags("a", free_ports(), "") + " --wal-dir link"));
     let others = ["ssd/postgres/table", "ssd/other.wal", "link.tmp/notes", "d/member/snap/tmp/notes"];
     let others = others.map(|name| call.dir.join(name));
     for path in &others {
@@ -23,7 +23,7 @@ fn a_member_keeps_a_linked_wal_directory_and_files_that_are_not_its_own() {
 
 #[test]
 fn the_last_line_of_a_failed_start_says_the_cause() {
-    let mut call = Invocation::new("cause", &flags("a", free_ports(), ""));
+    let mut call = etcd(&flags("a", free_ports(), ""));
     fs::create_dir_all(call.dir.join("d/member/snap/db")).unwrap();
     let finished = call.run();
     assert_eq!(finished.code, Some(1));

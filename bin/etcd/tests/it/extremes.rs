@@ -1,13 +1,13 @@
 //! Extreme values of duration and number flags are either refused at start or work.
 
 use crate::{
-    Invocation, flags, free_ports,
+    Start, etcd, flags, free_ports,
     node::{Node, eventually, response, send},
 };
 
 /// Runs a command line that must be refused with `reason`.
-fn check_refused(test: &str, line: &str, reason: &str) {
-    let mut call = Invocation::new(test, line);
+fn check_refused(line: &str, reason: &str) {
+    let mut call = etcd(line);
     let mut process = call.start();
     let mut lines = process.log.by_ref().map(Result::unwrap);
     let started = |text: &str| text.contains("ready to") || text.contains("started gRPC proxy");
@@ -29,7 +29,7 @@ fn a_member_refuses_intervals_that_leave_no_pause() {
             "{} --feature-gates=CompactHashCheck=true --{flag}={value}",
             flags("a", free_ports(), "")
         );
-        check_refused("intervals", &line, &format!("--{flag} must be at least {least} (set to {value})"));
+        check_refused(&line, &format!("--{flag} must be at least {least} (set to {value})"));
     }
 }
 
@@ -44,7 +44,7 @@ fn proxies_refuse_intervals_that_leave_no_pause() {
         let line = format!(
             "{proxy} start --listen-addr=127.0.0.1:{own} --endpoints=127.0.0.1:{member} --{flag}={value}"
         );
-        check_refused("proxy-intervals", &line, &format!("--{flag} must be at least 1ms (set to {value})"));
+        check_refused(&line, &format!("--{flag} must be at least 1ms (set to {value})"));
     }
 }
 

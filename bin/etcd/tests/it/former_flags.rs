@@ -2,12 +2,13 @@
 //! same configuration as its successor.
 
 use crate::{
-    Invocation,
+    ETCD, Start,
     diagnostics::{collector, runtime, text},
-    flags, free_ports, line,
+    etcd, flags, free_ports, line,
     scrape::{get, work},
     url,
 };
+use kit::{Invocation, Signal::SIGTERM};
 use serde_json::Value;
 use std::{collections::BTreeSet, fs};
 
@@ -54,16 +55,13 @@ fn every_renamed_flag_of_etcd_3_5_takes_effect() {
     assert_eq!(names, renamed_in_the_contract());
     let former = settings.join(" --experimental-");
     let others = "--enable-v2=false --proxy=off --log-outputs=stderr,log";
-    let mut call = Invocation::new(
-        "former",
-        &format!("{} --experimental-{former} {others}", flags("a", [client, peer], "")),
-    );
+    let mut call = etcd(&format!("{} --experimental-{former} {others}", flags("a", [client, peer], "")));
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(client));
     let metrics = String::from_utf8(get(client, "/metrics").2).expect("text");
     member.until("apply request took too long");
-    member.signal("-TERM");
+    member.signal(SIGTERM);
     member.end();
 
     let log: Vec<_> = fs::read_to_string(call.dir.join("log")).expect("a log").lines().map(line).collect();
@@ -107,19 +105,19 @@ fn v2_discovery_is_refused_only_without_data() {
     let listed = flags("a", [client, peer], "");
     let discovering =
         listed.replace(&format!("--initial-cluster a={}", url(peer)), "--discovery http://localhost:1/a");
-    let mut call = Invocation::new("v2-discovery", &discovering);
+    let mut call = etcd(&discovering);
     let refused = call.run();
     assert_eq!(refused.code, Some(1));
     assert!(refused.stderr.contains("--discovery asks for v2 discovery"), "{}", refused.stderr);
 
-    let mut founder = Invocation::new("v2-discovery", &listed);
+    let mut founder = Invocation::in_directory(ETCD, &call.dir, &listed);
     founder.start().until("ready to serve client requests");
     call.start().until("ready to serve client requests");
 }
 
 #[test]
 fn a_file_and_variables_are_translated_before_the_log_is_set_up() {
-    let mut call = Invocation::new("former-file", "--config-file f");
+    let mut call = etcd("--config-file f");
     let [client, peer] = free_ports().map(url);
     let file = format!(
         "logger: capnslog\ndebug: true\nproxy: 'off'\ndiscovery:\nlisten-client-urls: {client}\nlisten-peer-urls: {peer}"
@@ -127,7 +125,7 @@ fn a_file_and_variables_are_translated_before_the_log_is_set_up() {
     fs::write(call.dir.join("f"), file).expect("written");
     call.start().until("--debug is deprecated; use --log-level=debug");
 
-    let refused = Invocation::new("former-variable", "").env("ETCD_ENABLE_V2", "true").run();
+    let refused = etcd("").env("ETCD_ENABLE_V2", "true").run();
     assert_eq!(refused.code, Some(1));
     assert!(refused.stderr.contains("--enable-v2 asks for the v2 API"), "{}", refused.stderr);
 }

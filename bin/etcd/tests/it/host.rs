@@ -1,7 +1,10 @@
 //! A member and its environment: the init system, signals, and another process that uses its data directory.
 
-use crate::{Invocation, flags, free_ports, url};
-use signal_hook::consts::{SIGINT, SIGTERM};
+use crate::{ETCD, Start, etcd, flags, free_ports, url};
+use kit::{
+    Invocation,
+    Signal::{SIGCONT, SIGINT, SIGSTOP, SIGTERM},
+};
 use std::{
     os::{
         linux::net::SocketAddrExt,
@@ -28,7 +31,7 @@ fn receive_status(init: &UnixDatagram) -> String {
 #[test]
 fn the_init_system_is_told_when_there_is_a_quorum_and_when_it_ends() {
     let (ports, other_ports) = (free_ports(), free_ports());
-    let mut call = Invocation::new("init", &flags("a", ports, &format!(",b={}", url(other_ports[1]))));
+    let mut call = etcd(&flags("a", ports, &format!(",b={}", url(other_ports[1]))));
     let path = call.dir.join("notify");
     let init = UnixDatagram::bind(&path).expect("a new file");
     init.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit");
@@ -40,8 +43,7 @@ fn the_init_system_is_told_when_there_is_a_quorum_and_when_it_ends() {
         assert_eq!(receive(&init), "WATCHDOG=1");
     }
 
-    let mut other_call =
-        Invocation::new("init-b", &flags("b", other_ports, &format!(",a={}", url(ports[1]))));
+    let mut other_call = etcd(&flags("b", other_ports, &format!(",a={}", url(ports[1]))));
     let name = format!("etcd-it-{}", std::process::id());
     let other_init = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).expect("short"));
     let other_init = other_init.expect("a free name");
@@ -52,61 +54,59 @@ fn the_init_system_is_told_when_there_is_a_quorum_and_when_it_ends() {
     assert_eq!(receive(&other_init), "READY=1");
     member.until("successfully notified init daemon");
 
-    member.signal("-TERM");
+    member.signal(SIGTERM);
     assert_eq!(receive_status(&init), "STOPPING=1");
-    assert_eq!(member.end().1.signal(), Some(SIGTERM));
+    assert_eq!(member.end().1.signal(), Some(SIGTERM as i32));
     drop(other);
 }
 
 #[test]
 fn a_member_serves_when_the_notify_socket_is_missing() {
-    let mut call =
-        Invocation::new("unheard", &flags("a", free_ports(), "")).env("NOTIFY_SOCKET", "/nonexist/notify");
+    let mut call = etcd(&flags("a", free_ports(), "")).env("NOTIFY_SOCKET", "/nonexist/notify");
     let mut member = call.start();
     let fields = member.until("failed to notify systemd for readiness");
     assert_eq!(fields["error"], "dial unixgram /nonexist/notify: connect: no such file or directory");
-    member.signal("-TERM");
+    member.signal(SIGTERM);
     assert!(member.end().0.contains(&"closed etcd server".to_string()));
 }
 
 #[test]
 fn a_signal_before_serving_ends_the_process_at_once() {
     let others = format!(",b={}", url(free_ports::<1>()[0]));
-    let mut call = Invocation::new("unserved", &flags("a", free_ports(), &others));
+    let mut call = etcd(&flags("a", free_ports(), &others));
     let mut member = call.start();
     member.until("now serving peer/client/metrics");
     // Use SIGTERM: the process may have inherited an ignored SIGINT, as a shell's background jobs do.
-    member.signal("-TERM");
+    member.signal(SIGTERM);
     let (messages, status) = member.end();
     assert!(!messages.contains(&"received signal; shutting down".to_string()));
-    assert_eq!(status.signal(), Some(SIGTERM));
+    assert_eq!(status.signal(), Some(SIGTERM as i32));
 }
 
 #[test]
 fn a_second_signal_changes_nothing() {
-    let mut call = Invocation::new("twice", &flags("a", free_ports(), ""));
+    let mut call = etcd(&flags("a", free_ports(), ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
     // While the process is stopped, both signals become pending.
-    for signal in ["-STOP", "-INT", "-TERM", "-CONT"] {
+    for signal in [SIGSTOP, SIGINT, SIGTERM, SIGCONT] {
         member.signal(signal);
     }
     let (messages, status) = member.end();
     let count = |message: &str| messages.iter().filter(|found| *found == message).count();
     assert_eq!((count("received signal; shutting down"), count("closed etcd server")), (1, 1));
-    assert!([Some(SIGINT), Some(SIGTERM)].contains(&status.signal()), "{status}");
+    assert!([Some(SIGINT as i32), Some(SIGTERM as i32)].contains(&status.signal()), "{status}");
 }
 
 #[test]
 fn a_member_waits_for_the_process_that_has_its_data_open() {
-    let mut call = Invocation::new("successor", &flags("a", free_ports(), ""));
+    let mut call = etcd(&flags("a", free_ports(), ""));
     let mut first = call.start();
     first.until("ready to serve client requests");
-    let mut second_call = Invocation::new("successor-b", &flags("a", free_ports(), ""));
-    second_call.command.current_dir(&call.dir);
+    let mut second_call = Invocation::in_directory(ETCD, &call.dir, &flags("a", free_ports(), ""));
     let mut second = second_call.start();
     second.until("starting an etcd server");
-    first.signal("-TERM");
-    assert_eq!(first.end().1.signal(), Some(SIGTERM));
+    first.signal(SIGTERM);
+    assert_eq!(first.end().1.signal(), Some(SIGTERM as i32));
     second.until("ready to serve client requests");
 }

@@ -4,6 +4,7 @@ mod advice;
 mod auto;
 mod blocked_log;
 mod call_errors;
+mod clusters;
 mod command_line;
 mod descriptors;
 mod diagnostics;
@@ -16,70 +17,45 @@ mod node;
 mod restarts;
 mod scrape;
 
+use kit::{Finished, Invocation, Process, Signal, ports::free as free_ports};
 use serde_json::Value;
 use std::{
-    fs,
     io::{BufRead, BufReader, Lines},
-    net::TcpListener,
-    path::PathBuf,
-    process::{self, Child, ChildStderr, Command, ExitStatus, Output, Stdio},
-    sync::atomic::{AtomicU32, Ordering::Relaxed},
+    process::{ChildStderr, ExitStatus, Stdio},
 };
 
-/// A command line to run in its own empty directory, with a clean environment.
-struct Invocation {
-    dir: PathBuf,
-    command: Command,
+const ETCD: &str = env!("CARGO_BIN_EXE_etcd");
+
+/// Prepares a command line to run in its own empty directory, with a clean environment.
+fn etcd(line: &str) -> Invocation {
+    Invocation::new(ETCD, line)
 }
 
-impl Invocation {
-    fn new(test: &str, line: &str) -> Invocation {
-        let dir = std::env::temp_dir().join(format!("etcd-it-{test}-{}", std::process::id()));
-        fs::create_dir_all(&dir).expect("the temporary directory can be written");
-        let mut command = Command::new(env!("CARGO_BIN_EXE_etcd"));
-        command.current_dir(&dir).env_clear().args(line.split_whitespace());
-        Invocation { dir, command }
-    }
+trait Start {
+    /// Starts the program with a pipe as its stderr, from which the test reads the log.
+    fn start(&mut self) -> Member;
+}
 
-    fn env(mut self, key: &str, value: &str) -> Invocation {
-        self.command.env(key, value);
-        self
-    }
-
-    fn run(&mut self) -> Finished {
-        let Output { status, stdout, stderr } = self.command.output().expect("the program runs");
-        let text = |bytes: Vec<u8>| String::from_utf8(bytes).expect("text");
-        Finished { code: status.code(), stdout: text(stdout), stderr: text(stderr) }
-    }
-
+impl Start for Invocation {
     fn start(&mut self) -> Member {
-        let command = self.command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut process = command.spawn().expect("the program runs");
-        let log = BufReader::new(process.stderr.take().expect("piped")).lines();
+        let mut process = self.spawn(Stdio::null(), Stdio::piped()).expect("the program runs");
+        let log = BufReader::new(process.take_stderr().expect("piped")).lines();
         Member { process, log }
     }
 }
 
-impl Drop for Invocation {
-    fn drop(&mut self) {
-        _ = fs::remove_dir_all(&self.dir);
-    }
-}
-
-struct Finished {
-    code: Option<i32>,
-    stdout: String,
-    stderr: String,
-}
-
-impl Finished {
+trait Logged {
     /// The level, message and fields of every line of stderr, without timestamp and caller.
-    fn lines(&self) -> Vec<(String, String, Value)> {
-        self.stderr.lines().map(line).collect()
-    }
+    fn lines(&self) -> Vec<(String, String, Value)>;
 
     fn messages(&self) -> Vec<String> {
         self.lines().into_iter().map(|(level, message, _)| format!("{level} {message}")).collect()
+    }
+}
+
+impl Logged for Finished {
+    fn lines(&self) -> Vec<(String, String, Value)> {
+        self.stderr.lines().map(line).collect()
     }
 }
 
@@ -97,7 +73,7 @@ fn line(text: &str) -> (String, String, Value) {
 
 /// A running process, killed on drop.
 struct Member {
-    process: Child,
+    process: Process,
     log: Lines<BufReader<ChildStderr>>,
 }
 
@@ -117,34 +93,15 @@ impl Member {
         }
     }
 
-    fn signal(&self, name: &str) {
-        let id = self.process.id().to_string();
-        // A minimal Debian has `kill` only as a command of the shell.
-        let kill = Command::new("sh").args(["-c", &format!("kill {name} {id}")]).status();
-        assert!(kill.expect("the shell runs").success());
+    fn signal(&self, signal: Signal) {
+        self.process.signal(signal).expect("it runs");
     }
 
     /// Waits for the process to exit. Returns its remaining log messages and exit status.
     fn end(mut self) -> (Vec<String>, ExitStatus) {
         let messages = self.log.by_ref().map(|text| line(&text.expect("text")).1).collect();
-        (messages, self.process.wait().expect("it was started"))
+        (messages, self.process.wait().expect("it exits"))
     }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        _ = self.process.kill();
-        _ = self.process.wait();
-    }
-}
-
-/// Returns unused ports. They lie below the ephemeral range, so that an outgoing connection cannot take a port before
-/// the member binds it. The search starts at a port derived from the process ID, to keep concurrent test runs apart.
-fn free_ports<const N: usize>() -> [u16; N] {
-    static TAKEN: AtomicU32 = AtomicU32::new(0);
-    let next = |_| 10_000 + ((process::id() * 100 + TAKEN.fetch_add(1, Relaxed)) % 20_000) as u16;
-    let free = |port: &u16| TcpListener::bind(("127.0.0.1", *port)).is_ok();
-    [(); N].map(|()| (0..20_000).map(next).find(free).expect("a free port"))
 }
 
 fn url(port: u16) -> String {

@@ -7,6 +7,7 @@ use crate::{
     node::{Node, eventually, response, send},
     url,
 };
+use kit::Signal::{SIGCONT, SIGKILL, SIGSTOP};
 use proto::{Message as _, raftpb};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -154,9 +155,9 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
     // The gauge is back at 0 by now. Check only that its series exists: receiving a snapshot creates the series.
     left.expect(&b, "receive_inflights", |_, series| !series.is_empty());
     left.by(a, "heartbeat_send", || {
-        a.member.signal("-STOP");
+        a.member.signal(SIGSTOP);
         thread::sleep(Duration::from_millis(300));
-        a.member.signal("-CONT");
+        a.member.signal(SIGCONT);
     });
     left.by(a, "promote_successes", || eventually(promote));
     b
@@ -191,11 +192,11 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
 fn silence(left: &mut Unmoved, a: &Node, b: &Node) {
     let ask = |path: &str| send(a.ports[0], &format!("POST /v3/kv/{path}"), r#"{"key":"YQ=="}"#);
     let _open = left.by(a, "proposals_pending proposals_failed read_indexes_failed", || {
-        b.member.signal("-STOP");
+        b.member.signal(SIGSTOP);
         thread::sleep(Duration::from_millis(100));
         (ask("put"), ask("range"))
     });
     left.by(a, "slow_read_indexes", || ask("range"));
-    b.member.signal("-KILL");
+    b.member.signal(SIGKILL);
     left.since_start(a, "disconnected");
 }

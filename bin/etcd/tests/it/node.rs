@@ -1,28 +1,18 @@
 //! A member that tests call through the JSON gateway. It logs to a file, so that a long test need not drain a pipe.
 
-use crate::{Invocation, Member, flags};
+use crate::{Member, Start, etcd, flags};
+use kit::Invocation;
 use serde_json::Value;
 use std::{
     fs,
     io::{Read, Write},
     net::TcpStream,
-    thread,
-    time::Duration,
 };
-
-/// The number of attempts, 50 ms apart, after which [`eventually`] fails.
-const ATTEMPTS_MAX: usize = 2400;
 
 /// Waits until `attempt` succeeds; its error says what is missing.
 #[track_caller]
-pub fn eventually<T>(mut attempt: impl FnMut() -> Result<T, String>) -> T {
-    for _ in 0..ATTEMPTS_MAX {
-        if let Ok(value) = attempt() {
-            return value;
-        }
-        thread::sleep(Duration::from_millis(50));
-    }
-    attempt().expect("it comes true in the end")
+pub fn eventually<T>(attempt: impl FnMut() -> Result<T, String>) -> T {
+    kit::wait::until(attempt).expect("it comes true in the end")
 }
 
 /// Sends an HTTP/1.0 request, so the server closes the connection after the response. `head` is the method and path,
@@ -51,7 +41,7 @@ pub struct Node {
 impl Node {
     /// Starts a member. `others` is appended to `--initial-cluster`: more members (`,b=URL`), then any more flags.
     pub fn start(name: &str, ports: [u16; 2], others: &str) -> Node {
-        let mut call = Invocation::new(name, &(flags(name, ports, others) + " --log-outputs=log"));
+        let mut call = etcd(&(flags(name, ports, others) + " --log-outputs=log"));
         let node = Node { member: call.start(), call, ports };
         node.await_log("starting etcd server", 1);
         node

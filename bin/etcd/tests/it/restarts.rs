@@ -1,9 +1,10 @@
 //! Tests restarting a member after files were lost, and on ports that were just in use.
 
 use crate::{
-    free_ports,
+    Start, free_ports,
     node::{Node, eventually, response, send},
 };
+use kit::Signal::SIGTERM;
 use std::{fs, path::PathBuf};
 
 const KEY: &str = r#"{"key":"aw=="}"#;
@@ -16,7 +17,7 @@ fn put(node: &Node, times: usize) {
 }
 
 fn stop(node: &mut Node) {
-    node.member.signal("-TERM");
+    node.member.signal(SIGTERM);
     node.member.process.wait().unwrap();
 }
 

@@ -2,7 +2,7 @@
 //! Grafana dashboard (`contrib/mixin`). It omits one counter, which appears only after a send to a peer has failed.
 
 use crate::{
-    Invocation, flags, free_ports,
+    Start, etcd, flags, free_ports,
     node::{response, send},
     url,
 };
@@ -105,9 +105,8 @@ async fn lock(port: u16) {
 fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
     let (ports, other_ports) = (free_ports(), free_ports());
     let line = flags("a", ports, &format!(",b={}", url(other_ports[1]))) + " --metrics=extensive";
-    let mut call = Invocation::new("scrape", &line);
-    let mut other_call =
-        Invocation::new("scrape-b", &flags("b", other_ports, &format!(",a={}", url(ports[1]))));
+    let mut call = etcd(&line);
+    let mut other_call = etcd(&flags("b", other_ports, &format!(",a={}", url(ports[1]))));
     let (mut member, mut other) = (call.start(), other_call.start());
     member.until("ready to serve client requests");
     other.until("ready to serve client requests");
@@ -176,7 +175,7 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
 #[test]
 fn auth_status_has_its_own_label() {
     let ports = free_ports();
-    let mut call = Invocation::new("auth-status", &flags("a", ports, ""));
+    let mut call = etcd(&flags("a", ports, ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
     response(send(ports[0], "POST /v3/auth/status", "{}"));
@@ -189,7 +188,7 @@ fn auth_status_has_its_own_label() {
 fn slow_requests_say_where_their_time_went() {
     let ports = free_ports();
     let line = flags("a", ports, "") + " --warning-apply-duration=1ns --warning-unary-request-duration=1ns";
-    let mut call = Invocation::new("slow", &line);
+    let mut call = etcd(&line);
     let mut member = call.start();
     member.until("ready to serve client requests");
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
@@ -205,7 +204,7 @@ fn slow_requests_say_where_their_time_went() {
 fn metrics_are_compressed_on_request_by_members_and_proxies() {
     let [client, peer, metrics, proxy, proxy_metrics] = free_ports();
     let line = format!("{} --listen-metrics-urls {}", flags("a", [client, peer], ""), url(metrics));
-    let mut call = Invocation::new("gzip", &line);
+    let mut call = etcd(&line);
     let mut member = call.start();
     member.until("ready to serve client requests");
     let line = format!(
@@ -213,7 +212,7 @@ fn metrics_are_compressed_on_request_by_members_and_proxies() {
          --advertise-client-url 127.0.0.1:{proxy} --metrics-addr {}",
         url(proxy_metrics)
     );
-    let mut call = Invocation::new("gzip-proxy", &line);
+    let mut call = etcd(&line);
     let mut running = call.start();
     running.until("started gRPC proxy");
     let pages = [client, metrics, proxy, proxy_metrics].map(|port| (port, "/metrics"));

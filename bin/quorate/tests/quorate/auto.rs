@@ -7,13 +7,13 @@ use std::fs;
 const AUTO: &str = "--initial-cluster-state auto --quorate-replace-after 1h";
 
 /// Starts three members with a key, and destroys the third. Returns its ID too.
-fn lose_third(name: &str) -> (Cluster, String) {
-    let mut cluster = Cluster::new(name, 3, AUTO);
+fn lose_third() -> (Cluster, String) {
+    let mut cluster = Cluster::new(3, AUTO);
     cluster.until("put key kept @1", 0, "OK");
     let list = cluster.expect("member list @1", 0, "m3");
     let id = list.lines().find(|line| line.contains("m3")).and_then(|line| line.split(',').next());
     cluster.kill(&[3]);
-    fs::remove_dir_all(cluster.dir.join("m3")).expect("removed");
+    fs::remove_dir_all(cluster.dir().join("m3")).expect("removed");
     let id = id.expect("an ID").to_owned();
     (cluster, id)
 }
@@ -27,7 +27,7 @@ fn await_third(cluster: &Cluster) -> String {
 
 #[test]
 fn member_replace_completes_for_a_host_that_waits() {
-    let (mut cluster, _) = lose_third("auto-replace");
+    let (mut cluster, _) = lose_third();
     cluster.start(3, AUTO);
     cluster.until("member replace m3 --peer-urls unix://localhost:23 @1 @2", 0, "");
     await_third(&cluster);
@@ -35,8 +35,8 @@ fn member_replace_completes_for_a_host_that_waits() {
 
 #[test]
 fn a_newcomer_takes_the_place_that_an_operator_has_added() {
-    for (name, kind) in [("auto-added-learner", "--learner"), ("auto-added-voter", "")] {
-        let (mut cluster, id) = lose_third(name);
+    for kind in ["--learner", ""] {
+        let (mut cluster, id) = lose_third();
         cluster.until(&format!("member remove {id} @1"), 0, "removed");
         let added =
             cluster.until(&format!("member add m3 --peer-urls unix://localhost:23 {kind} @1"), 0, "added");

@@ -1,76 +1,89 @@
 //! A cluster of real members, `m1`, `m2` and so on, that listen on Unix sockets in a directory of their own.
 
+use super::{QUORATE, command};
+use kit::{Member, Signal, wait};
 use std::{
     collections::BTreeMap,
-    fs,
+    os::unix::fs::symlink,
     path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
-    thread,
-    time::Duration,
 };
-
-use super::command;
-
-/// A command is repeated this often before a test gives up: for a minute or more.
-const ATTEMPTS_MAX: usize = 300;
+use tempfile::TempDir;
 
 pub struct Cluster {
-    pub dir: PathBuf,
     size: usize,
-    processes: BTreeMap<usize, Child>,
+    members: BTreeMap<usize, Member>,
+    /// Declared after the members, so that they have ended when it is removed.
+    dir: TempDir,
 }
 
 impl Cluster {
     /// Starts `size` members, and waits until all of them serve. In `flags`, `#` stands for the member's number.
-    pub fn new(name: &str, size: usize, flags: &str) -> Cluster {
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-        fs::create_dir_all(&dir).expect("a directory");
-        let mut cluster = Cluster { dir, size, processes: BTreeMap::new() };
+    pub fn new(size: usize, flags: &str) -> Cluster {
+        let mut cluster = Cluster::stopped(size);
         (1..=size).for_each(|n| cluster.start(n, flags));
         (1..=size).for_each(|n| _ = cluster.until(&format!("endpoint health @{n}"), 0, "is healthy"));
         cluster
     }
 
+    /// Prepares a cluster of `size` members, and starts none.
+    pub fn stopped(size: usize) -> Cluster {
+        let dir = TempDir::new().expect("a directory");
+        symlink(QUORATE, dir.path().join("etcd")).expect("a link");
+        Cluster { size, members: BTreeMap::new(), dir }
+    }
+
+    pub fn dir(&self) -> &Path {
+        self.dir.path()
+    }
+
+    /// Describes member `n`. Its data directory is `mN`, and its sockets are `localhost:1N` and `localhost:2N`.
+    pub fn member(&self, n: usize, flags: &str) -> Member {
+        let (name, [client, peer]) =
+            (format!("m{n}"), [1, 2].map(|side| format!("unix://localhost:{side}{n}")));
+        let mut member = Member::new(&self.dir().join("etcd"), &name, &self.dir().join(&name), client, peer);
+        // The member's messages name the directory as it is given.
+        member.data = PathBuf::from(name);
+        member.working_directory = Some(self.dir().to_owned());
+        member.initial_cluster = (1..=self.size).map(|n| format!("m{n}=unix://localhost:2{n}")).collect();
+        member.flags = flags.replace('#', &n.to_string()).split_whitespace().map(str::to_owned).collect();
+        member
+    }
+
     pub fn start(&mut self, n: usize, flags: &str) {
-        let members: Vec<_> = (1..=self.size).map(|n| format!("m{n}=unix://localhost:2{n}")).collect();
-        let line = format!(
-            "--name m# --data-dir m# --listen-client-urls unix://localhost:1# --advertise-client-urls unix://localhost:1# \
-             --listen-peer-urls unix://localhost:2# --initial-advertise-peer-urls unix://localhost:2# \
-             --initial-cluster {} {flags}",
-            members.join(",")
-        );
-        let process =
-            command("etcd", &self.dir, &line.replace('#', &n.to_string())).stderr(Stdio::null()).spawn();
-        self.processes.insert(n, process.expect("it runs"));
+        let mut member = self.member(n, flags);
+        member.start().expect("it runs");
+        self.members.insert(n, member);
+    }
+
+    /// Runs a member that must exit with code 1, and returns the log of that run.
+    #[track_caller]
+    pub fn fail_to_start(&self, n: usize, flags: &str) -> String {
+        let mut member = self.member(n, flags);
+        let earlier = member.logged_from(0).len();
+        let status = member.start().and_then(|()| member.wait_for_exit()).expect("it runs and exits");
+        let log = member.logged_from(earlier);
+        assert_eq!(status.code(), Some(1), "{log}");
+        log
     }
 
     pub fn kill(&mut self, members: &[usize]) {
-        for mut process in members.iter().filter_map(|n| self.processes.remove(n)) {
-            _ = process.kill();
-            _ = process.wait();
-        }
+        self.members.retain(|n, _| !members.contains(n));
     }
 
     /// Sends SIGTERM to a member.
     pub fn terminate(&self, n: usize) {
-        let status = Command::new("sh").args(["-c", &format!("kill {}", self.processes[&n].id())]).status();
-        assert!(status.expect("it runs").success());
+        self.members[&n].signal(Signal::SIGTERM).expect("it runs");
     }
 
     pub fn await_exit(&mut self, n: usize) {
-        let process = self.processes.get_mut(&n).expect("a started member");
-        let has_exited = (0..ATTEMPTS_MAX).any(|_| {
-            thread::sleep(Duration::from_millis(200));
-            process.try_wait().expect("a child").is_some()
-        });
-        assert!(has_exited, "m{n} still runs");
+        self.members.get_mut(&n).expect("a started member").wait_for_exit().expect("it exits");
     }
 
     /// Runs `etcdctl`, and returns its exit code and all its output. In `line`, `@N` adds member N to the endpoints.
     fn etcdctl(&self, line: &str) -> (Option<i32>, String) {
         let line = line.replace('@', "--endpoints=unix://localhost:1");
-        let output = command("etcdctl", &self.dir, &line).output().expect("it runs");
-        (output.status.code(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
+        let finished = command("etcdctl", self.dir(), &line).run();
+        (finished.code, finished.stdout + &finished.stderr)
     }
 
     /// Runs `etcdctl` once. It must exit with `code`, and print `part`.
@@ -84,19 +97,10 @@ impl Cluster {
     /// Like [`Cluster::expect`], but repeats the command until the result fits.
     #[track_caller]
     pub fn until(&self, line: &str, code: i32, part: &str) -> String {
-        for _ in 0..ATTEMPTS_MAX {
-            match self.etcdctl(line) {
-                (found, text) if found == Some(code) && text.contains(part) => return text,
-                _ => thread::sleep(Duration::from_millis(200)),
-            }
-        }
-        self.expect(line, code, part)
-    }
-}
-
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.kill(&self.processes.keys().copied().collect::<Vec<_>>());
-        _ = fs::remove_dir_all(&self.dir);
+        let attempt = || match self.etcdctl(line) {
+            (found, text) if found == Some(code) && text.contains(part) => Ok(text),
+            (found, text) => Err(format!("{line}: exit code {found:?}\n{text}")),
+        };
+        wait::until(attempt).expect("the result fits in the end")
     }
 }

@@ -10,100 +10,70 @@ mod spare;
 mod stoppable;
 mod tools;
 
+use cluster::Cluster;
+use kit::{Invocation, wait};
 use std::{
-    fs,
     os::unix::{fs::symlink, process::CommandExt},
-    path::{Path, PathBuf},
-    process::{Child, Command, Stdio},
+    path::Path,
 };
+
+const QUORATE: &str = env!("CARGO_BIN_EXE_quorate");
 
 #[test]
 fn the_invocation_name_selects_the_program() {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("names");
-    let _ = fs::remove_dir_all(&dir);
-    fs::create_dir(&dir).expect("a directory");
+    let dir = tempfile::tempdir().expect("a directory");
     for (name, argument, first) in [
         ("etcd", "--version", "etcd Version: "),
         ("etcdctl", "version", "etcdctl version: "),
         ("etcdutl", "version", "etcdutl version: "),
         ("renamed", "--version", "etcd Version: "),
     ] {
-        let program = dir.join(name);
-        symlink(env!("CARGO_BIN_EXE_quorate"), &program).expect("a link");
-        let output = Command::new(program).arg(argument).output().expect("it runs");
-        let text = String::from_utf8_lossy(&output.stdout);
-        assert!(output.status.success() && text.starts_with(first), "{name}: {text}");
+        let program = dir.path().join(name);
+        symlink(QUORATE, &program).expect("a link");
+        let finished = Invocation::new(program, argument).run();
+        assert!(finished.code == Some(0) && finished.stdout.starts_with(first), "{name}: {finished:?}");
     }
 }
 
-/// A member that listens on Unix sockets in a directory of its own.
-struct Member {
-    dir: PathBuf,
-    process: Child,
+/// Prepares a command line of the program under one of its names.
+fn command(name: &str, dir: &Path, line: &str) -> Invocation {
+    let mut invocation = Invocation::in_directory(QUORATE, dir, line);
+    invocation.command.arg0(name);
+    invocation
 }
 
-fn command(name: &str, dir: &Path, line: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_quorate"));
-    command.arg0(name).current_dir(dir).env_clear().args(line.split_whitespace());
-    command
-}
-
-impl Member {
-    /// Starts a member. `more` is appended to `--initial-cluster`: more members (`,b=URL`), then any more flags.
-    fn start(name: &str, scheme: &str, more: &str) -> Member {
-        let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("hints-{name}-{}", std::process::id()));
-        fs::create_dir_all(&dir).expect("a directory");
-        let flags = format!(
-            "--listen-client-urls {scheme}://localhost:1 --advertise-client-urls {scheme}://localhost:1 \
-             --listen-peer-urls unix://localhost:2 --initial-advertise-peer-urls unix://localhost:2 \
-             --initial-cluster default=unix://localhost:2{more}"
-        );
-        let process = command("etcd", &dir, &flags).stderr(Stdio::null()).spawn().expect("it runs");
-        Member { dir, process }
-    }
-
-    fn etcdctl(&self, line: &str) -> (Option<i32>, String) {
-        let output = command("etcdctl", &self.dir, line)
-            .arg("--endpoints=unix://localhost:1")
-            .output()
-            .expect("it runs");
-        (output.status.code(), String::from_utf8_lossy(&output.stderr).into_owned())
-    }
-
-    /// Repeats `etcdctl get` until it fails with this hint. The hint must follow the usual warning line and error line.
-    fn expect_hint(&self, hint: &str) {
-        let expected = format!("Error: context deadline exceeded\nHint: unix://localhost:1: {hint}");
-        let read = || self.etcdctl("get key --command-timeout=500ms");
-        let (code, text) =
-            (0..120).map(|_| read()).find(|(_, text)| text.contains(&expected)).unwrap_or_else(read);
-        assert!(text.contains(&expected), "{text}");
-        assert_eq!((code, text.lines().count()), (Some(1), 3), "{text}");
-    }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        _ = self.process.kill();
-        _ = self.process.wait();
-        _ = fs::remove_dir_all(&self.dir);
-    }
+/// Repeats `etcdctl get` until it fails with this hint. The hint must follow the usual warning line and error line.
+fn expect_hint(cluster: &Cluster, hint: &str) {
+    let expected = format!("Error: context deadline exceeded\nHint: unix://localhost:11: {hint}");
+    let mut get =
+        command("etcdctl", cluster.dir(), "get key --command-timeout=500ms --endpoints=unix://localhost:11");
+    let attempt = || match get.run() {
+        finished if finished.stderr.contains(&expected) => Ok(finished),
+        finished => Err(finished.stderr),
+    };
+    let finished = wait::until(attempt).expect("the hint");
+    assert_eq!((finished.code, finished.stderr.lines().count()), (Some(1), 3), "{}", finished.stderr);
 }
 
 #[test]
 fn a_port_that_speaks_tls_is_named_once() {
-    Member::start("tls", "unixs", " --auto-tls").expect_hint("this port speaks TLS");
+    let cluster = Cluster::stopped(1);
+    let mut member = cluster.member(1, "--auto-tls");
+    member.client_urls = vec!["unixs://localhost:11".to_owned()];
+    member.start().expect("it runs");
+    expect_hint(&cluster, "this port speaks TLS");
 }
 
 #[test]
 fn a_lost_quorum_is_explained() {
-    let member = Member::start("lost", "unix", "");
-    let (code, text) =
-        member.etcdctl("member add absent --peer-urls=unix://localhost:3 --command-timeout=2m");
-    assert_eq!(code, Some(0), "{text}");
-    member.expect_hint("no leader: 1 of 2 voters answers (");
+    let cluster = Cluster::new(1, "");
+    cluster.expect("member add absent --peer-urls=unix://localhost:22 @1", 0, "");
+    expect_hint(&cluster, "no leader: 1 of 2 voters answers (");
 }
 
 #[test]
 fn a_member_that_waits_for_its_first_quorum_is_explained() {
-    Member::start("waiting", "unix", ",absent=unix://localhost:3").expect_hint("no answer; ");
+    let mut cluster = Cluster::stopped(2);
+    cluster.start(1, "");
+    expect_hint(&cluster, "no answer; ");
 }

@@ -11,7 +11,7 @@ fn printed_command(text: &str) -> &str {
 
 #[test]
 fn the_better_of_two_survivors_is_recovered_while_the_other_runs() {
-    let mut cluster = Cluster::new("recover-five", 5, "");
+    let mut cluster = Cluster::new(5, "");
     cluster.until("cluster recover --dry-run @1", 1, "has a leader");
     cluster.kill(&[1]);
     cluster.until("put key newest @2", 0, "OK");
@@ -34,7 +34,7 @@ fn the_better_of_two_survivors_is_recovered_while_the_other_runs() {
     ] {
         cluster.expect(&format!("cluster recover --data-dir m2 {flags}"), 1, refusal);
     }
-    assert!(!cluster.dir.join("m2/aside").exists());
+    assert!(!cluster.dir().join("m2/aside").exists());
 
     cluster.start(1, "--listen-metrics-urls unix://localhost:19");
     cluster.until("cluster recover --dry-run --data-dir m2 @9", 0, "running at");
@@ -46,7 +46,7 @@ fn the_better_of_two_survivors_is_recovered_while_the_other_runs() {
     cluster.kill(&[1]);
     cluster.expect("cluster recover --data-dir m1 --lost m2,m3,m4,m5", 1, "recovered already");
 
-    fs::rename(cluster.dir.join("m1"), cluster.dir.join("m1.old")).expect("moved");
+    fs::rename(cluster.dir().join("m1"), cluster.dir().join("m1.old")).expect("moved");
     cluster.expect("member add m1 --learner --peer-urls unix://localhost:21 @2", 0, "added");
     cluster.start(
         1,
@@ -58,7 +58,7 @@ fn the_better_of_two_survivors_is_recovered_while_the_other_runs() {
 #[test]
 fn users_and_leases_are_kept_and_watchers_notice() {
     let flags = "--wal-dir wal# --snapshot-count 5 --bcrypt-cost 4";
-    let mut cluster = Cluster::new("recover-two", 2, flags);
+    let mut cluster = Cluster::new(2, flags);
     let granted = cluster.until("lease grant 9000 @1", 0, "granted");
     let lease = granted.split(' ').nth(1).expect("an ID");
     cluster.until(&format!("put leased value --lease {lease} @1"), 0, "OK");
@@ -70,7 +70,7 @@ fn users_and_leases_are_kept_and_watchers_notice() {
     cluster.kill(&[1]);
     cluster.expect("cluster recover --data-dir m1 --lost m2", 1, "its --wal-dir");
     cluster.expect(printed_command(&plan), 0, "Recovered: m1");
-    let former = fs::read_to_string(cluster.dir.join("m1/member/recovered-from")).expect("written");
+    let former = fs::read_to_string(cluster.dir().join("m1/member/recovered-from")).expect("written");
     assert!(plan.starts_with(&format!("Cluster {}:", former.trim_end())), "{former} {plan}");
     cluster.expect(printed_command(&plan), 1, "the recovery is complete");
 
@@ -84,11 +84,11 @@ fn users_and_leases_are_kept_and_watchers_notice() {
 #[test]
 fn under_auto_the_others_join_the_recovered_member() {
     let flags = "--initial-cluster-state auto";
-    let mut cluster = Cluster::new("recover-auto", 4, flags);
+    let mut cluster = Cluster::new(4, flags);
     cluster.until("put key kept @1", 0, "OK");
     cluster.kill(&[1, 2, 3, 4]);
     for lost in ["m3", "m4"] {
-        fs::remove_dir_all(cluster.dir.join(lost)).expect("removed");
+        fs::remove_dir_all(cluster.dir().join(lost)).expect("removed");
     }
     let plan =
         cluster.expect("cluster recover --dry-run --data-dir m1 --data-dir m2", 0, "No acknowledged write");
@@ -99,7 +99,7 @@ fn under_auto_the_others_join_the_recovered_member() {
     for n in 1..=4 {
         cluster.until(&format!("get key @{n}"), 0, "kept");
     }
-    assert!(cluster.dir.join(format!("m{other}/aside")).exists());
+    assert!(cluster.dir().join(format!("m{other}/aside")).exists());
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
     const ROOT: &str = "--user root:secret";
     let flags = "--initial-cluster-state auto --quorate-replace-after 1s --bcrypt-cost 4";
     for (winner, losers) in [(1, &[2, 3][..]), (2, &[1])] {
-        let mut cluster = Cluster::new(&format!("keep-{winner}"), 3, flags);
+        let mut cluster = Cluster::new(3, flags);
         cluster.expect("cluster keep @1", 0, "has no rival");
         for line in
             ["user add root:secret", "user add guest:secret", "user grant-role root root", "auth enable"]
@@ -130,14 +130,14 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
 
         // The losers are down at the time, and the winner restarts before they return.
         cluster.kill(losers);
-        assert!((1..=3).all(|n| !cluster.dir.join(format!("m{n}/aside/1")).exists()));
+        assert!((1..=3).all(|n| !cluster.dir().join(format!("m{n}/aside/1")).exists()));
         cluster.until(&format!("cluster keep {id} {ROOT} @{winner}"), 0, "is kept");
         cluster.kill(&[winner]);
         [&[winner], losers].concat().into_iter().for_each(|n| cluster.start(n, flags));
         for n in 1..=3 {
             cluster.until(&format!("get side {ROOT} @{n}"), 0, &format!("from-{winner}"));
             cluster.until(&format!("cluster keep {ROOT} @{n}"), 0, "has no rival");
-            assert_eq!(cluster.dir.join(format!("m{n}/aside/1")).exists(), losers.contains(&n));
+            assert_eq!(cluster.dir().join(format!("m{n}/aside/1")).exists(), losers.contains(&n));
         }
     }
 }

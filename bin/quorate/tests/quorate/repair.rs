@@ -1,6 +1,6 @@
 //! Real members with damaged files: they repair themselves, wait, or exit with the remedy.
 
-use crate::{cluster::Cluster, command};
+use crate::cluster::Cluster;
 use std::{
     fs,
     os::unix::fs::FileExt,
@@ -12,8 +12,8 @@ const DATABASE: &str = "member/snap/db";
 const VALUE: &str = "the-value-that-gets-damaged";
 
 /// Starts a cluster in which every member has [`VALUE`] in its log and its database file, and later writes too.
-fn filled(name: &str, size: usize) -> Cluster {
-    let cluster = Cluster::new(name, size, "");
+fn filled(size: usize) -> Cluster {
+    let cluster = Cluster::new(size, "");
     cluster.expect(&format!("put key {VALUE} @1"), 0, "OK");
     for n in 1..=size {
         cluster.expect(&format!("put later {n} @{n}"), 0, "OK");
@@ -24,7 +24,7 @@ fn filled(name: &str, size: usize) -> Cluster {
 }
 
 fn file(cluster: &Cluster, n: usize, name: &str) -> PathBuf {
-    cluster.dir.join(format!("m{n}")).join(name)
+    cluster.dir().join(format!("m{n}")).join(name)
 }
 
 /// Changes the first byte of every copy of [`VALUE`] in the file.
@@ -40,18 +40,12 @@ fn spoil(path: &Path) {
 
 /// Starts a member that must exit, and returns its last log line.
 fn last_words(cluster: &Cluster, n: usize, flags: &str) -> String {
-    let line = format!(
-        "--name m{n} --data-dir m{n} --listen-client-urls unix://localhost:1{n} --advertise-client-urls unix://localhost:1{n} \
-         --listen-peer-urls unix://localhost:2{n} --initial-advertise-peer-urls unix://localhost:2{n} {flags}"
-    );
-    let output = command("etcd", &cluster.dir, &line).output().unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    String::from_utf8_lossy(&output.stderr).lines().last().unwrap().to_owned()
+    cluster.fail_to_start(n, flags).lines().last().unwrap().to_owned()
 }
 
 #[test]
 fn a_damaged_database_does_not_cost_the_quorum() {
-    let mut cluster = filled("repair-database", 3);
+    let mut cluster = filled(3);
     cluster.kill(&[2]);
     cluster.until("put only-on-1-and-3 yes @3", 0, "OK");
     cluster.kill(&[1, 3]);
@@ -68,7 +62,7 @@ fn a_damaged_database_does_not_cost_the_quorum() {
 
 #[test]
 fn a_damaged_log_waits_for_a_majority_and_keeps_its_files() {
-    let mut cluster = filled("repair-log", 3);
+    let mut cluster = filled(3);
     cluster.kill(&[3]);
     spoil(&file(&cluster, 3, SEGMENT));
     cluster.kill(&[2]);
@@ -95,7 +89,7 @@ fn a_damaged_log_waits_for_a_majority_and_keeps_its_files() {
 
 #[test]
 fn a_member_without_its_log_asks_who_it_is_until_it_has_been_repaired_too_often() {
-    let mut cluster = filled("repair-no-log", 3);
+    let mut cluster = filled(3);
     cluster.kill(&[3]);
     fs::remove_dir_all(file(&cluster, 3, "member/wal")).unwrap();
     assert!(last_words(&cluster, 3, "--quorate-repair=false").contains("etcdctl member replace"));
@@ -108,7 +102,7 @@ fn a_member_without_its_log_asks_who_it_is_until_it_has_been_repaired_too_often(
 
 #[test]
 fn a_sole_member_names_the_place_and_the_remedy() {
-    let mut cluster = filled("repair-sole", 1);
+    let mut cluster = filled(1);
     cluster.kill(&[1]);
     spoil(&file(&cluster, 1, SEGMENT));
     let line = last_words(&cluster, 1, "");

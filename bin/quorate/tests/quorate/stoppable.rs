@@ -1,36 +1,20 @@
 //! `etcdctl member stoppable`, its HTTP endpoint and the notes of `member list`, on real members.
 
-use std::{
-    fs::File,
-    io::{Read, Write},
-    os::{fd::AsRawFd, unix::net::UnixStream},
-};
-
 use super::cluster::Cluster;
+use kit::http::{self, Response};
 
 /// Sends a request without credentials to the socket `localhost:PORT`, and returns the response.
-pub fn exchange(cluster: &Cluster, port: u16, request: &str) -> String {
-    // The directory's own path may be too long for a socket address.
-    let dir = File::open(&cluster.dir).expect("it exists");
-    let mut stream = UnixStream::connect(format!("/proc/self/fd/{}/localhost:{port}", dir.as_raw_fd()))
-        .expect("it listens");
-    write!(stream, "{request} HTTP/1.0\r\nHost: localhost\r\n\r\n").expect("sent");
-    let mut response = String::new();
-    stream.read_to_string(&mut response).expect("received");
-    response
+pub fn exchange(cluster: &Cluster, port: u16, request: &str) -> Response {
+    http::request_unix(cluster.dir(), &format!("localhost:{port}"), request).expect("it answers")
 }
 
 fn status(cluster: &Cluster, port: u16, request: &str) -> u16 {
-    exchange(cluster, port, request)
-        .split(' ')
-        .nth(1)
-        .and_then(|code| code.parse().ok())
-        .expect("a status line")
+    exchange(cluster, port, request).status
 }
 
 #[test]
 fn one_member_at_a_time_may_stop() {
-    let mut cluster = Cluster::new("stoppable", 3, "");
+    let mut cluster = Cluster::new(3, "");
     assert!(!cluster.until("member list -w table @1", 0, "m3").contains("NOTE"));
     cluster.expect("member stoppable m1 --wait 2m @9 @2", 0, "m1 is safe to stop");
     for n in 1..=3 {
@@ -49,7 +33,7 @@ fn one_member_at_a_time_may_stop() {
 
 #[test]
 fn a_leaving_member_stays_reserved_until_that_is_cancelled() {
-    let mut cluster = Cluster::new("stoppable-leaving", 3, "");
+    let mut cluster = Cluster::new(3, "");
     for n in 1..=3 {
         cluster.expect(&format!("member stoppable --dry-run --wait 2m @{n}"), 0, "nothing was reserved");
     }
@@ -68,7 +52,7 @@ fn a_leaving_member_stays_reserved_until_that_is_cancelled() {
 
 #[test]
 fn a_signalled_member_reserves_its_stop_without_credentials() {
-    let mut cluster = Cluster::new("stoppable-signal", 3, "--bcrypt-cost 4 --quorate-stop-wait 1h");
+    let mut cluster = Cluster::new(3, "--bcrypt-cost 4 --quorate-stop-wait 1h");
     for line in ["user add root:secret @1", "auth enable @1"] {
         cluster.expect(line, 0, "");
     }
@@ -85,8 +69,7 @@ fn a_signalled_member_reserves_its_stop_without_credentials() {
 
 #[test]
 fn requests_are_validated_and_authorized() {
-    let cluster =
-        Cluster::new("stoppable-auth", 1, "--bcrypt-cost 4 --listen-metrics-urls unix://localhost:19");
+    let cluster = Cluster::new(1, "--bcrypt-cost 4 --listen-metrics-urls unix://localhost:19");
     for (port, request, expected) in [
         (11, "GET /quorate/stoppable", 405),
         (11, "POST /quorate/stoppable?name=m1", 400),

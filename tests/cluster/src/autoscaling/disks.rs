@@ -2,7 +2,7 @@
 
 use super::{Group, MEMBER_UNIT};
 use crate::Failure;
-use crate::network::namespace;
+use kit::network::namespace;
 use std::path::{Path, PathBuf};
 use tokio::process::Command;
 

@@ -2,12 +2,13 @@
 //! lines. `tests/packaging` starts the same units under systemd.
 
 use crate::Failure;
-use crate::network::namespace;
+use kit::Process;
+use kit::network::namespace;
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 /// The shell script that restarts a unit's process. It writes the files `pid`, `log` and `exits`.
 const SUPERVISE: &str = r#"
@@ -27,7 +28,7 @@ done"#;
 /// A running unit. Dropping it kills all its processes.
 #[derive(Debug)]
 pub struct Unit {
-    supervisor: Child,
+    supervisor: Process,
     directory: PathBuf,
 }
 
@@ -47,7 +48,7 @@ impl Unit {
         let variables = words("Environment=").chain(settings.lines());
         command.env_clear().envs(variables.filter_map(|variable| variable.split_once('=')));
         command.current_dir(directory).stdin(Stdio::null()).process_group(0);
-        Ok(Unit { supervisor: command.spawn().map_err(error)?, directory: directory.to_owned() })
+        Ok(Unit { supervisor: Process::spawn(&mut command)?, directory: directory.to_owned() })
     }
 
     /// Kills the main process with SIGKILL, and leaves the restart to the unit.
@@ -74,7 +75,6 @@ impl Drop for Unit {
     fn drop(&mut self) {
         // An error means that the processes have exited already.
         let _ = killpg(Pid::from_raw(self.supervisor.id().cast_signed()), Signal::SIGKILL);
-        let _ = self.supervisor.wait();
     }
 }
 

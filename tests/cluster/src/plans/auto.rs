@@ -2,8 +2,8 @@
 //! warning, then all three through their termination hooks.
 
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::autoscaling::{Group, peer_url};
+use arguments::Arguments;
 use std::path::Path;
 use tokio::time::Instant;
 
@@ -14,7 +14,7 @@ const ROUNDS_MAX: usize = 240;
 const CRASH_EVERY: usize = 7;
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
-    let Ok(rounds @ 1..=ROUNDS_MAX) = usize::try_from(arguments.number("rounds", 20)?) else {
+    let rounds @ 1..=ROUNDS_MAX = arguments.value_or("rounds", 20)? else {
         return Err(format!("--rounds must be between 1 and {ROUNDS_MAX}"));
     };
     let spare = rounds + 2 * SIZE + 1;

@@ -2,8 +2,8 @@
 //! and a restore on one host. Clients write through all hosts.
 
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::autoscaling::Group;
+use arguments::Arguments;
 use std::path::Path;
 
 const ADDRESSES: usize = 9;

@@ -5,8 +5,8 @@
 //! unreachable.
 
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::autoscaling::{Group, REPLACE_AFTER};
+use arguments::Arguments;
 use proto::etcdserverpb as pb;
 use std::path::Path;
 

@@ -2,10 +2,10 @@
 //! return, by a recovery by mistake that each side wins once, and by a cloned disk. Clients write through all hosts.
 
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::autoscaling::Group;
 use crate::cluster::{http_get, revision, status};
-use crate::network::Network;
+use arguments::Arguments;
+use kit::network::Network;
 use std::path::Path;
 
 const HOSTS: [usize; 3] = [1, 2, 3];

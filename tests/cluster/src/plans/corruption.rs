@@ -2,8 +2,8 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::arguments::Arguments;
 use crate::cluster::{Cluster, POLL, Setup, WAIT_MAX, status};
+use arguments::Arguments;
 use client::method;
 use proto::etcdserverpb as pb;
 use std::path::Path;
@@ -59,7 +59,7 @@ async fn corrupt_and_detect(cluster: &mut Cluster, compact: bool, flags: Vec<Str
     cluster.member(victim).launch.flags = vec![AT_START.to_owned()];
     cluster.member(victim).start()?;
     let ended = cluster.member(victim).wait_for_exit().await?;
-    if ended.success() || !cluster.member(victim).has_logged("found data inconsistency with peers") {
+    if ended.success() || !cluster.member(victim).process.has_logged("found data inconsistency with peers") {
         return Err(format!("the corrupt member started, or did not log the cause ({ended})"));
     }
 

@@ -7,11 +7,11 @@ mod repair;
 mod round;
 
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::audit::Audit;
 use crate::cluster::{Cluster, Setup};
 use crate::load::{Clock, Load};
 use crate::release::Release;
+use arguments::Arguments;
 use files::Damage;
 use repair::Outcome;
 use round::{Moment, Report, Round};
@@ -55,14 +55,14 @@ struct Drill {
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let server = arguments.file("server")?;
-    let rounds = arguments.number("rounds", 100)?;
+    let rounds = arguments.value_or::<u64>("rounds", 100)?;
     let default = arguments.text("go").map_or(0, |_| rounds / BESIDE_GO_ONE_IN);
-    let beside_go = arguments.number("beside-go", default)?.min(rounds);
+    let beside_go = arguments.value_or("beside-go", default)?.min(rounds);
     let mut stages = stages_without_go((rounds - beside_go) as usize);
     if beside_go > 0 {
         stages.extend(stages_beside_go(&arguments.file("go")?, beside_go as usize));
     }
-    let seed = arguments.number("seed", u64::from(std::process::id()) ^ Clock::seed())?;
+    let seed = arguments.value_or("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster damage: seed {seed}");
     let (etcdctl, random) = (arguments.file("etcdctl")?, XorshiftStar::new(seed));
     let mut drill = Drill { etcdctl, random, waiting: Vec::new(), reports: Vec::new(), succeeded: 0 };

@@ -4,11 +4,11 @@
 //! no call and keep the limits on the slowest one, which hold only on an idle machine.
 
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::cluster::{Cluster, Setup};
-use crate::network::client_url;
 use crate::release::Release;
-use nix::sys::signal::Signal;
+use arguments::Arguments;
+use kit::Signal;
+use kit::network::client_url;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
@@ -39,7 +39,7 @@ struct Round {
 }
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
-    let count = arguments.number("rounds", 20)?;
+    let count = arguments.value_or::<u64>("rounds", 20)?;
     if count == 0 {
         return Err("--rounds must be at least 1".to_owned());
     }

@@ -2,13 +2,13 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::arguments::Arguments;
 use crate::audit::Audit;
 use crate::cluster::{Cluster, POLL, Setup, WAIT_MAX, status};
 use crate::load::{CALL_TIMEOUT, Clock, Load};
 use crate::release::Release;
+use arguments::Arguments;
 use client::method;
-use nix::sys::signal::Signal;
+use kit::{Network, Signal};
 use proto::etcdserverpb as pb;
 use seeded::XorshiftStar;
 use std::path::{Path, PathBuf};
@@ -126,8 +126,8 @@ const BY_ETCDCTL: [Fault; 3] = [Fault::LoseHostOfLeader, Fault::LoseHostOfFollow
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let servers = servers(arguments)?;
-    let rounds = arguments.number("rounds", 50)?;
-    let seed = arguments.number("seed", u64::from(std::process::id()) ^ Clock::seed())?;
+    let rounds = arguments.value_or::<u64>("rounds", 50)?;
+    let seed = arguments.value_or("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster faults: seed {seed}");
     let mut random = XorshiftStar::new(seed);
     let setup = Setup { servers: with_flags(servers)?, spare: 0, disk_size: Some(DISK_SIZE) };
@@ -303,6 +303,7 @@ async fn begin(
     random: &mut XorshiftStar,
 ) -> Result<(), Failure> {
     let follower = followers[0];
+    let others = [leader, followers[1]];
     let network = &mut cluster.network;
     match fault {
         Fault::KillLeader => cluster.member(leader).kill(),
@@ -314,28 +315,26 @@ async fn begin(
         Fault::PauseLeader => cluster.member(leader).signal(Signal::SIGSTOP),
         Fault::PauseFollower => cluster.member(follower).signal(Signal::SIGSTOP),
         Fault::PauseAll => cluster.members.iter_mut().try_for_each(|member| member.signal(Signal::SIGSTOP)),
-        Fault::IsolateLeader => followers
-            .iter()
-            .try_for_each(|other| network.cut(leader, *other).and_then(|()| network.cut(*other, leader))),
-        Fault::IsolateFollower => [leader, followers[1]]
-            .iter()
-            .try_for_each(|other| network.cut(follower, *other).and_then(|()| network.cut(*other, follower))),
-        Fault::MuteLeader => followers.iter().try_for_each(|other| network.cut(leader, *other)),
-        Fault::DeafLeader => followers.iter().try_for_each(|other| network.cut(*other, leader)),
-        Fault::DeafFollower => {
-            [leader, followers[1]].iter().try_for_each(|other| network.cut(*other, follower))
+        Fault::IsolateLeader => {
+            cut(network, &[leader], followers).and_then(|()| cut(network, followers, &[leader]))
         }
-        Fault::CutPair => network.cut(leader, follower).and_then(|()| network.cut(follower, leader)),
-        Fault::UnplugLeader => network.unplug(leader),
-        Fault::SlowLeader => network.slow_down(leader),
-        Fault::SlowAll => (1..=MEMBERS).try_for_each(|number| network.slow_down(number)),
+        Fault::IsolateFollower => {
+            cut(network, &[follower], &others).and_then(|()| cut(network, &others, &[follower]))
+        }
+        Fault::MuteLeader => cut(network, &[leader], followers),
+        Fault::DeafLeader => cut(network, followers, &[leader]),
+        Fault::DeafFollower => cut(network, &others, &[follower]),
+        Fault::CutPair => Ok(network.cut(leader, follower).and_then(|()| network.cut(follower, leader))?),
+        Fault::UnplugLeader => Ok(network.unplug(leader)?),
+        Fault::SlowLeader => Ok(network.slow_down(leader)?),
+        Fault::SlowAll => Ok((1..=MEMBERS).try_for_each(|number| network.slow_down(number))?),
         Fault::SlowCatchingUp => {
             fall_behind(cluster, follower).await?;
             cluster.network.slow_down(follower)?;
             cluster.member(follower).start()
         }
-        Fault::LossyLeader => network.lose(leader, 25),
-        Fault::LossyAll => (1..=MEMBERS).try_for_each(|number| network.lose(number, 5)),
+        Fault::LossyLeader => Ok(network.lose(leader, 25)?),
+        Fault::LossyAll => Ok((1..=MEMBERS).try_for_each(|number| network.lose(number, 5))?),
         Fault::FillDiskOfLeader => cluster.member(leader).fill_disk(),
         Fault::FillDiskOfFollower => cluster.member(follower).fill_disk(),
         Fault::MoveLeader => move_leader(leader, follower).await,
@@ -346,6 +345,11 @@ async fn begin(
             unreachable!("an operator is needed")
         }
     }
+}
+
+/// Drops all packets from each of `sources` to each of `destinations`.
+fn cut(network: &mut Network, sources: &[usize], destinations: &[usize]) -> Result<(), Failure> {
+    Ok(sources.iter().try_for_each(|from| destinations.iter().try_for_each(|to| network.cut(*from, *to)))?)
 }
 
 /// Kills a member and waits long enough for the others to compact the log entries that it misses.
@@ -391,7 +395,7 @@ fn full_disk(fault: Fault, leader: usize, followers: &[usize]) -> Option<usize> 
 
 async fn until_ended(cluster: &mut Cluster, number: usize) {
     let deadline = Instant::now() + FULL_DISK_WAIT;
-    while cluster.member(number).is_running() && Instant::now() < deadline {
+    while cluster.member(number).process.is_running() && Instant::now() < deadline {
         tokio::time::sleep(POLL).await;
     }
 }
@@ -411,13 +415,13 @@ fn heal(cluster: &mut Cluster, fault: Fault) -> Result<(), Failure> {
             | Fault::FillDiskOfFollower
     );
     for member in &mut cluster.members {
-        if member.is_running() {
+        if member.process.is_running() {
             // Resumes a paused member, and has no effect on the others.
             member.signal(Signal::SIGCONT)?;
         } else if explained {
             member.start()?;
         } else {
-            return Err(format!("member {} has ended:\n{}", member.number, member.tail()));
+            return Err(format!("member {} has ended:\n{}", member.number, member.process.tail()));
         }
     }
     Ok(())

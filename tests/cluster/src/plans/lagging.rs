@@ -3,8 +3,8 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::arguments::Arguments;
 use crate::cluster::{Cluster, Setup, WAIT_MAX, status};
+use arguments::Arguments;
 use client::method;
 use proto::etcdserverpb as pb;
 use std::path::Path;
@@ -36,7 +36,7 @@ struct Writers {
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let server = arguments.file("server")?;
-    let writes = arguments.number("writes", 1_000_000)?;
+    let writes = arguments.value_or::<u64>("writes", 1_000_000)?;
     let setup = Setup { servers: vec![(server, Vec::new()); MEMBERS], ..Setup::default() };
     let mut cluster = Cluster::new(directory, &setup)?;
     cluster.start().await?;
@@ -81,7 +81,7 @@ async fn load(
     while !tasks.is_empty() && caught_up.is_none_or(|at: Duration| began.elapsed() < at.max(AFTER)) {
         tokio::time::sleep(SAMPLE).await;
         for (member, most) in cluster.members.iter().zip(&mut most) {
-            *most = member.resident_bytes().unwrap_or(0).max(*most);
+            *most = member.process.pid().and_then(kit::usage::resident).unwrap_or(0).max(*most);
         }
         if writers.next.load(Ordering::Relaxed) >= writers.last.load(Ordering::Relaxed) {
             break;
@@ -92,7 +92,10 @@ async fn load(
             if status(away).await.is_ok_and(|status| status.header.unwrap_or_default().revision >= revision) {
                 caught_up = Some(began.elapsed());
             } else if began.elapsed() > WAIT_MAX * 10 {
-                return Err(format!("member {away} does not catch up:\n{}", cluster.member(away).tail()));
+                return Err(format!(
+                    "member {away} does not catch up:\n{}",
+                    cluster.member(away).process.tail()
+                ));
             }
         }
     }

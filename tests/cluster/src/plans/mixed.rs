@@ -3,12 +3,13 @@
 
 use super::users;
 use crate::Failure;
+use crate::absolute;
 use crate::api::Api;
-use crate::arguments::{Arguments, absolute};
 use crate::audit::Audit;
 use crate::cluster::{Cluster, Setup, WAIT_MAX, cluster_version};
 use crate::load::{Clock, Load, Recorded};
 use crate::release::Release;
+use arguments::Arguments;
 use client::method;
 use history::Outcome;
 use proto::etcdserverpb as pb;
@@ -207,7 +208,7 @@ async fn change(
     cluster.member(number).stop().await?;
     load.wait_for_operations(OPERATIONS).await?;
     let member = cluster.member(number);
-    member.server = server.to_owned();
+    member.process.program = server.to_owned();
     member.launch.flags = flags.to_vec();
     member.start()?;
     cluster.wait_all_serving().await?;
@@ -244,7 +245,7 @@ async fn snapshots(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) ->
         put_many(&[1, 2, 3], 0..writes).await?;
         let joined = cluster.join(to.0, to.1.clone()).await?;
         cluster.compare_hashes().await?;
-        if !cluster.member(joined).has_logged(RECEIVED) {
+        if !cluster.member(joined).process.has_logged(RECEIVED) {
             return Err(format!("{} joined without a snapshot from {}", to.2, from.2));
         }
         cluster.make_leader(joined).await?;

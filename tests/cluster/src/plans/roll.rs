@@ -5,10 +5,10 @@
 
 use super::faults::with_flags;
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::audit::Audit;
 use crate::cluster::{Cluster, Setup};
 use crate::load::{Clock, Load};
+use arguments::Arguments;
 use seeded::XorshiftStar;
 use std::path::Path;
 
@@ -47,7 +47,7 @@ async fn exchange(cluster: &mut Cluster, load: &Load, number: usize, server: &Pa
         _ => cluster.member(number).stop().await?,
     }
     load.wait_for_operations(OPERATIONS).await?;
-    cluster.member(number).server = server.to_owned();
+    cluster.member(number).process.program = server.to_owned();
     cluster.member(number).start()?;
     cluster.wait_all_serving().await?;
     cluster.make_leader(number).await?;

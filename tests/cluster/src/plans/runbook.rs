@@ -1,9 +1,9 @@
 //! Follows an operator's runbook: starts three members in several orders, then runs basic etcdctl commands.
 
 use crate::Failure;
-use crate::arguments::Arguments;
 use crate::cluster::{Cluster, Setup};
-use crate::network::client_url;
+use arguments::Arguments;
+use kit::network::client_url;
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;

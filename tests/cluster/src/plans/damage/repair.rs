@@ -5,8 +5,8 @@ use crate::api::Api;
 use crate::cluster::{Cluster, POLL, WAIT_MAX, http_get};
 use crate::load::CALL_TIMEOUT;
 use crate::member::{Member, name};
-use crate::network::client_url;
 use client::method;
+use kit::network::client_url;
 use proto::etcdserverpb as pb;
 use std::path::Path;
 use std::process::Stdio;
@@ -23,11 +23,11 @@ pub struct LogSince(usize);
 
 impl LogSince {
     pub fn now(member: &Member) -> LogSince {
-        LogSince(member.logged_from(0).len())
+        LogSince(member.process.logged_from(0).len())
     }
 
     pub fn read(self, member: &Member) -> String {
-        member.logged_from(self.0)
+        member.process.logged_from(self.0)
     }
 }
 
@@ -100,7 +100,7 @@ impl Witness<'_> {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                let tail = cluster.member(self.damaged).tail();
+                let tail = cluster.member(self.damaged).process.tail();
                 return Err(format!("member {} shows {seen:?} instead of {shown:?}\n{tail}", self.peer));
             }
             tokio::time::sleep(POLL * 5).await;

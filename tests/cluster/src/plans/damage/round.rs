@@ -7,7 +7,7 @@ use crate::api::Api;
 use crate::cluster::{Cluster, POLL, WAIT_MAX, status};
 use crate::load::{CALL_TIMEOUT, Load};
 use client::method;
-use nix::sys::signal::Signal;
+use kit::Signal;
 use proto::etcdserverpb as pb;
 use seeded::XorshiftStar;
 use std::path::Path;
@@ -144,7 +144,7 @@ impl Round<'_> {
         member.signal(Signal::SIGCONT)?;
         let deadline = Instant::now() + NOTICE_WAIT;
         while Instant::now() < deadline {
-            if !member.is_running() || log.read(member).contains(repair::BEGUN) {
+            if !member.process.is_running() || log.read(member).contains(repair::BEGUN) {
                 return Ok(true);
             }
             tokio::time::sleep(POLL).await;
@@ -163,7 +163,7 @@ impl Round<'_> {
         cluster.member(self.victim).start()?;
         let shown = ("awaits_majority", "log damaged, waiting for a majority without it");
         self.witness(peer, id).expect(cluster, Some(shown)).await?;
-        cluster.network.heal()
+        Ok(cluster.network.heal()?)
     }
 
     /// Waits until the member serves again, and runs the commands that its log names meanwhile. Returns their number too.
@@ -177,11 +177,14 @@ impl Round<'_> {
         let (mut tried, mut succeeded) = (0, 0);
         loop {
             let member = cluster.member(self.victim);
-            if !member.is_running() {
-                return Err(format!("the member has ended:\n{}", member.tail()));
+            if !member.process.is_running() {
+                return Err(format!("the member has ended:\n{}", member.process.tail()));
             }
             if began.elapsed() > REPAIR_MAX {
-                return Err(format!("the member does not serve after {REPAIR_MAX:?}:\n{}", member.tail()));
+                return Err(format!(
+                    "the member does not serve after {REPAIR_MAX:?}:\n{}",
+                    member.process.tail()
+                ));
             }
             let text = log.read(member);
             if repair::outcome(&text).is_some()

@@ -23,6 +23,7 @@ mod shrink;
 mod users;
 mod watched;
 
+use arguments::Syntax;
 use e2e::schema::Schema;
 use e2e::script::Script;
 use e2e::session::Setup;
@@ -239,30 +240,18 @@ impl<'a> Runner<'a> {
     }
 }
 
-fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
-    let (mut reference, mut server, mut replay, mut shrink) = (None, None, None, None);
-    let (mut seeds, mut requests, mut jobs, mut port) = (0..20, 3000, 4, 21_500);
-    let mut directory = PathBuf::from("target/beside");
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().ok_or_else(|| format!("{name} without a value"))?;
-        let number = |text: &str| text.parse::<u64>().map_err(|e| format!("{name} {text}: {e}"));
-        let narrow = |e: std::num::TryFromIntError| e.to_string();
-        match name.as_str() {
-            "--reference" => reference = Some(PathBuf::from(value)),
-            "--server" => server = Some(PathBuf::from(value)),
-            "--seeds" => {
-                let (first, end) = value.split_once("..").ok_or("--seeds wants A..B")?;
-                seeds = number(first)?..number(end)?;
-            }
-            "--requests" => requests = number(&value)?.try_into().map_err(narrow)?,
-            "--jobs" => jobs = number(&value)?.try_into().map_err(narrow)?,
-            "--port" => port = number(&value)?.try_into().map_err(narrow)?,
-            "--dir" => directory = value.into(),
-            "--replay" => replay = Some(value.into()),
-            "--shrink" => shrink = Some(value.into()),
-            _ => return Err(format!("{name} is not an option")),
-        }
-    }
-    let (reference, server) = reference.zip(server).ok_or("want a reference and a server")?;
-    Ok(Arguments { reference, server, seeds, requests, jobs, port, directory, replay, shrink })
+fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
+    let options = &["reference", "server", "seeds", "requests", "jobs", "port", "dir", "replay", "shrink"];
+    let given = arguments::Arguments::parse(words, Syntax { options, ..Syntax::default() })?;
+    Ok(Arguments {
+        reference: given.required("reference")?,
+        server: given.required("server")?,
+        seeds: given.range("seeds")?.unwrap_or(0..20),
+        requests: given.value_or("requests", 3000)?,
+        jobs: given.value_or("jobs", 4)?,
+        port: given.value_or("port", 21_500)?,
+        directory: given.value_or("dir", "target/beside".into())?,
+        replay: given.value("replay")?,
+        shrink: given.value("shrink")?,
+    })
 }

@@ -6,11 +6,11 @@
 mod load;
 mod model;
 
-use e2e::server::Server;
-use e2e::session::ready;
+use arguments::Syntax;
+use e2e::session::{ready, start};
 use e2e::transport::Failure;
+use kit::Member;
 use model::Model;
-use nix::sys::signal::Signal;
 use seeded::Rng;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -75,8 +75,7 @@ fn main() -> ExitCode {
 async fn run(arguments: &Arguments) -> Result<String, Failure> {
     let data = arguments.directory.join("data");
     let flags = FLAGS.map(str::to_owned);
-    let error = |e: std::io::Error| e.to_string();
-    let mut server = Server::start(&arguments.server, &flags, &data, arguments.port).map_err(error)?;
+    let mut server = start(&arguments.server, &flags, &data, arguments.port)?;
     let mut channel = ready(&mut server).await?;
     let (mut model, mut rng) = (Model::default(), Rng::new(arguments.seed));
     for round in 0..arguments.rounds {
@@ -85,7 +84,7 @@ async fn run(arguments: &Arguments) -> Result<String, Failure> {
         if let Some(etcdutl) = &arguments.etcdutl {
             check_file(etcdutl, &data)?;
         }
-        server.restart(Signal::SIGKILL, None).map_err(error)?;
+        server.start()?;
         channel = ready(&mut server).await.map_err(|text| format!("round {round}: {text}"))?;
         model.verify(&load::read(&channel).await?).map_err(|text| format!("round {round}: {text}"))?;
     }
@@ -93,7 +92,9 @@ async fn run(arguments: &Arguments) -> Result<String, Failure> {
     let mut text =
         format!("{} kills, {} acknowledged writes, all kept", arguments.rounds, model.acknowledged());
     if let Some(other) = &arguments.other {
-        server.restart(Signal::SIGKILL, Some(other)).map_err(error)?;
+        server.kill();
+        server.program = other.clone();
+        server.start()?;
         channel = ready(&mut server).await?;
         model.verify(&load::read(&channel).await?).map_err(|text| format!("the other server: {text}"))?;
         let theirs = load::hash(&channel).await?;
@@ -106,7 +107,7 @@ async fn run(arguments: &Arguments) -> Result<String, Failure> {
 }
 
 async fn load_and_kill(
-    server: &mut Server,
+    server: &mut Member,
     channel: Channel,
     round: u32,
     length: Duration,
@@ -118,7 +119,7 @@ async fn load_and_kill(
         writers.spawn(load::write(channel.clone(), round, writer, defragments));
     }
     tokio::time::sleep(length).await;
-    server.end(Signal::SIGKILL).map_err(|e| e.to_string())?;
+    server.kill();
     while let Some(operations) = writers.join_next().await {
         for operation in operations.map_err(|e| e.to_string())? {
             model.record(&operation);
@@ -140,26 +141,17 @@ fn check_file(etcdutl: &Path, data: &Path) -> Result<(), Failure> {
     }
 }
 
-fn parse(mut arguments: impl Iterator<Item = String>) -> Result<Arguments, String> {
+fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
+    let options = &["server", "etcdutl", "other", "rounds", "seed", "port", "dir"];
+    let given = arguments::Arguments::parse(words, Syntax { options, ..Syntax::default() })?;
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).expect("after 1970");
-    let (mut server, mut etcdutl, mut other) = (None, None, None);
-    let (mut rounds, mut seed, mut port) = (100, u64::from(now.subsec_nanos()) << 20 | now.as_secs(), 21_480);
-    let mut directory = PathBuf::from("target/crash");
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().ok_or_else(|| format!("{name} without a value"))?;
-        let number = || value.parse::<u64>().map_err(|e| format!("{name} {value}: {e}"));
-        let narrow = |e: std::num::TryFromIntError| e.to_string();
-        match name.as_str() {
-            "--server" => server = Some(PathBuf::from(value)),
-            "--etcdutl" => etcdutl = Some(PathBuf::from(value)),
-            "--other" => other = Some(PathBuf::from(value)),
-            "--rounds" => rounds = number()?.try_into().map_err(narrow)?,
-            "--seed" => seed = number()?,
-            "--port" => port = number()?.try_into().map_err(narrow)?,
-            "--dir" => directory = value.into(),
-            _ => return Err(format!("{name} is not an option")),
-        }
-    }
-    let server = server.ok_or("want a server")?;
-    Ok(Arguments { server, etcdutl, other, rounds, seed, port, directory })
+    Ok(Arguments {
+        server: given.required("server")?,
+        etcdutl: given.value("etcdutl")?,
+        other: given.value("other")?,
+        rounds: given.value_or("rounds", 100)?,
+        seed: given.value_or("seed", u64::from(now.subsec_nanos()) << 20 | now.as_secs())?,
+        port: given.value_or("port", 21_480)?,
+        directory: given.value_or("dir", "target/crash".into())?,
+    })
 }

@@ -1,6 +1,7 @@
 //! The test matrix of server TLS configurations and clients. The expected results come from running Go etcd.
 
 use crate::certificates::Files;
+use kit::Member;
 use std::slice::from_ref;
 use tls::{KeyPairFiles, Settings};
 
@@ -23,23 +24,17 @@ pub enum Client {
 }
 
 impl Cell {
-    /// Returns the server's flags. The server listens for clients on `port` and for peers on `port + 1`. It also has a
+    /// Sets the server's URLs and flags. The server listens for clients on `port` and for peers on `port + 1`. It also has a
     /// second client port, `port + 4`, which never uses TLS.
-    pub fn flags(&self, port: u16) -> Vec<String> {
+    pub fn configure(&self, server: &mut Member, port: u16) {
         let secure = self.flags.iter().any(|flag| flag.starts_with("--peer-cert-file"));
         let (client, plain) = (format!("https://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 4));
         let without = self.flags.is_empty() || secure;
         let peer = format!("{}://127.0.0.1:{}", if secure { "https" } else { "http" }, port + 1);
         let client = if without { format!("http://127.0.0.1:{port}") } else { client };
-        let mut flags = vec![
-            format!("--listen-client-urls={client},{plain}"),
-            format!("--advertise-client-urls={client}"),
-            format!("--listen-peer-urls={peer}"),
-            format!("--initial-advertise-peer-urls={peer}"),
-            format!("--initial-cluster=e2e={peer}"),
-        ];
-        flags.extend(self.flags.iter().cloned());
-        flags
+        server.client_urls = vec![client, plain];
+        server.peer_urls = vec![peer];
+        server.flags.clone_from(&self.flags);
     }
 }
 

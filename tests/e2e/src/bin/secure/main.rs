@@ -9,19 +9,16 @@ mod certificates;
 mod get;
 mod rotation;
 
+use arguments::{Arguments, Syntax};
 use cells::{Cell, Client, DIFFERENCES};
 use certificates::Files;
-use e2e::server::Server;
+use kit::Member;
 use std::{
-    collections::BTreeMap,
     path::PathBuf,
     process::{Command, ExitCode, Stdio},
     thread,
-    time::{Duration, Instant},
 };
 
-/// How long a server may take to start serving.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout flag for etcdctl. When its connection is rejected, etcdctl fails only after the full timeout.
 const COMMAND_TIMEOUT: &str = "--command-timeout=5s";
 
@@ -58,22 +55,15 @@ fn main() -> ExitCode {
     }
 }
 
-fn options(mut arguments: impl Iterator<Item = String>) -> Result<Options, String> {
-    let mut values = BTreeMap::new();
-    while let Some(name) = arguments.next() {
-        let value = arguments.next().ok_or_else(|| format!("{name} needs a value"))?;
-        values.insert(name, value);
-    }
-    let mut path =
-        |name: &str| values.remove(name).map(PathBuf::from).ok_or_else(|| format!("{name} is missing"));
-    let servers = [path("--reference")?, path("--server")?];
-    let clients = [path("--reference-ctl")?, path("--ctl")?];
-    let dir = path("--dir")?;
-    let port = values.remove("--port").map_or(Ok(21700), |port| port.parse());
-    match values.keys().next() {
-        Some(name) => Err(format!("{name} is not an option")),
-        None => Ok(Options { servers, clients, dir, port: port.map_err(|_| "--port needs a number")? }),
-    }
+fn options(words: impl Iterator<Item = String>) -> Result<Options, String> {
+    let options = &["reference", "reference-ctl", "server", "ctl", "dir", "port"];
+    let given = Arguments::parse(words, Syntax { options, ..Syntax::default() })?;
+    Ok(Options {
+        servers: [given.required("reference")?, given.required("server")?],
+        clients: [given.required("reference-ctl")?, given.required("ctl")?],
+        dir: given.required("dir")?,
+        port: given.value_or("port", 21700)?,
+    })
 }
 
 /// Returns the number of cases, and how many of them differ from Go unexpectedly.
@@ -104,25 +94,18 @@ fn run(options: &Options) -> Result<(usize, usize), String> {
 /// Returns whether each client is accepted, for these (server, client) pairs: (Go, Go), (Quorate, Go), (Go, Quorate)
 /// and (Quorate, Quorate).
 fn try_clients(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [bool; 4])>, String> {
+    let ports = [options.port, options.port + 10];
     let start = |index: usize| {
         let data = options.dir.join(format!("data-{index}"));
-        let port = options.port + 10 * index as u16;
-        let server = Server::start(&options.servers[index], &cell.flags(port), &data, port);
-        server.map(|server| (server, port)).map_err(|error| error.to_string())
+        let mut server = Member::on_loopback(&options.servers[index], "e2e", &data, ports[index]);
+        cell.configure(&mut server, ports[index]);
+        server.erase().and_then(|()| server.start()).map(|()| server)
     };
     let mut servers = [start(0)?, start(1)?];
-    for (index, (server, port)) in servers.iter_mut().enumerate() {
-        let started = Instant::now();
+    for (server, port) in servers.iter_mut().zip(ports) {
         // Poll the plain listener, which works whatever the TLS configuration is.
-        while get::plain(*port + 4).is_err() {
-            let ended = server.ended().map_err(|error| error.to_string())?;
-            if ended.is_some() || started.elapsed() > START_TIMEOUT {
-                return Err(format!("{}: server {index} does not serve: {ended:?}", cell.name));
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
+        server.wait_for(|_| get::plain(port + 4)).map_err(|error| format!("{}: {error}", cell.name))?;
     }
-    let ports = servers.each_ref().map(|(_, port)| *port);
     let pairs = [(0, 0), (1, 0), (0, 1), (1, 1)];
     let verdicts = thread::scope(|scope| {
         let send_request = |kind: &Client| {

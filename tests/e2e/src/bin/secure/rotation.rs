@@ -1,7 +1,7 @@
 //! Rotates certificates and CAs repeatedly while clients connect. No request may fail.
 
-use crate::{Options, START_TIMEOUT, certificates, certificates::Files, get};
-use e2e::server::Server;
+use crate::{Options, certificates, certificates::Files, get};
+use kit::Member;
 use std::{
     sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed},
     thread,
@@ -23,10 +23,11 @@ fn settle(requests: &AtomicUsize) {
 
 pub fn run(options: &Options, files: &Files) -> Result<(), String> {
     let port = options.port;
-    let listen = format!("--listen-client-urls=https://127.0.0.1:{},http://127.0.0.1:{}", port + 1, port + 4);
-    let flags = [
-        listen,
-        format!("--listen-peer-urls=http://127.0.0.1:{}", port + 2),
+    let (client, peer) =
+        (format!("https://127.0.0.1:{}", port + 1), format!("http://127.0.0.1:{}", port + 2));
+    let mut server = Member::new(&options.servers[1], "e2e", &options.dir.join("rotation"), client, peer);
+    server.client_urls.push(format!("http://127.0.0.1:{}", port + 4));
+    server.flags = vec![
         format!("--cert-file={}", files.path("turn.pem")),
         format!("--key-file={}", files.path("turn.key")),
         format!("--trusted-ca-file={}", files.path("turn-ca.pem")),
@@ -35,15 +36,9 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
     let mut before = certificates::authority("0").map_err(|error| error.to_string())?;
     files.write("turn-ca.pem", &before.pem()).map_err(message)?;
     files.issue(&before, "turn", "turn", &["127.0.0.1"], |_| {}).map_err(message)?;
-    let server = Server::start(&options.servers[1], &flags, &options.dir.join("rotation"), port);
-    let _server = server.map_err(|error| error.to_string())?;
-    let started = Instant::now();
-    while get::plain(port + 4).is_err() {
-        if started.elapsed() > START_TIMEOUT {
-            return Err("the server whose certificates are replaced does not serve".into());
-        }
-        thread::sleep(Duration::from_millis(20));
-    }
+    server.erase()?;
+    server.start()?;
+    server.wait_for(|_| get::plain(port + 4))?;
     let pair = KeyPairFiles { certificate: files.dir.join("turn.pem"), key: files.dir.join("turn.key") };
     let authorities = Some(files.dir.join("turn-ca.pem"));
     let settings = Settings { certificate: Some(pair), ca_file: authorities, ..Settings::default() };
