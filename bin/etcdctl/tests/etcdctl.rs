@@ -118,7 +118,8 @@ fn an_unreachable_server() {
         "Failed to get the status of endpoint 127.0.0.1:1 (context deadline exceeded)",
         1,
     );
-    let path = std::env::temp_dir().join(format!("etcdctl-test-{}", std::process::id()));
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("backup");
     let path = path.to_str().unwrap();
     check(&[DEAD, timeout, "snapshot", "save", path], "Error: context deadline exceeded", 5);
     assert!(!std::path::Path::new(&format!("{path}.part")).exists());

@@ -109,7 +109,8 @@ mod tests {
 
     #[test]
     fn readers_share_a_database_with_each_other_but_not_with_a_writer() {
-        let path = std::env::temp_dir().join(format!("etcdutl-lock-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("db");
         let write = || Store::open(std::sync::Arc::new(RealDisk), &path, bolt::Options::default());
         let read = || read(&path, Some(Duration::ZERO));
         let writer = write().unwrap();
@@ -117,6 +118,5 @@ mod tests {
         drop(writer);
         let _readers = [read().unwrap(), read().unwrap()];
         assert!(matches!(write(), Err(bolt::Error::Locked(_))));
-        std::fs::remove_file(&path).unwrap();
     }
 }

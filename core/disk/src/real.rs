@@ -289,7 +289,8 @@ mod tests {
 
     #[test]
     fn a_file_is_used_elsewhere_while_it_has_a_name_or_another_reader() {
-        let path = std::env::temp_dir().join(format!("quorate-used-elsewhere-{}", std::process::id()));
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("file");
         let file = RealDisk.open(&path, OpenMode::Create).unwrap();
         assert!(file.try_lock(LockKind::Flock).unwrap());
         assert!(file.is_used_elsewhere());

@@ -199,28 +199,12 @@ mod tests {
     use super::*;
     use jiff::SignedDuration;
 
-    /// A temporary directory that is removed on drop.
-    struct TempDir(PathBuf);
-
-    impl TempDir {
-        fn new(name: &str) -> TempDir {
-            let path = std::env::temp_dir().join(format!("etcd-rotated-{name}-{}", std::process::id()));
-            fs::create_dir_all(&path).expect("the temporary directory can be written");
-            TempDir(path)
-        }
-        fn names(&self) -> Vec<String> {
-            let entries = fs::read_dir(&self.0).expect("readable").flatten();
-            let mut names: Vec<_> =
-                entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
-            names.sort();
-            names
-        }
-    }
-
-    impl Drop for TempDir {
-        fn drop(&mut self) {
-            _ = fs::remove_dir_all(&self.0);
-        }
+    fn names(dir: &Path) -> Vec<String> {
+        let entries = fs::read_dir(dir).expect("readable").flatten();
+        let mut names: Vec<_> =
+            entries.map(|entry| entry.file_name().to_string_lossy().into_owned()).collect();
+        names.sort();
+        names
     }
 
     fn rotation(bytes_max: u64) -> Rotation {
@@ -229,8 +213,8 @@ mod tests {
 
     #[test]
     fn a_full_file_is_rotated_and_keeps_its_mode() {
-        let scratch = TempDir::new("full");
-        let path = scratch.0.join("new/a.log");
+        let scratch = tempfile::tempdir().expect("made");
+        let path = scratch.path().join("new/a.log");
         let open = || RotatedFile::new(path.clone(), rotation(10)).expect("a thread");
         let mut file = open();
         file.write(b"one\n").expect("written");
@@ -245,7 +229,7 @@ mod tests {
         file.write(b"four\n").expect("written");
         assert_eq!(fs::read(&path).expect("there"), b"four\n");
         assert_eq!(fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o640);
-        let backups: Vec<_> = fs::read_dir(scratch.0.join("new")).expect("there").flatten().collect();
+        let backups: Vec<_> = fs::read_dir(scratch.path().join("new")).expect("there").flatten().collect();
         let texts: Vec<_> = backups.iter().map(|entry| fs::read(entry.path()).expect("there")).collect();
         assert!(texts.len() == 2 && texts.contains(&b"one\ntwo\n3".to_vec()), "{backups:?}");
     }
@@ -268,24 +252,25 @@ mod tests {
 
     #[test]
     fn old_and_excess_backups_are_removed_and_the_rest_compressed() {
-        let scratch = TempDir::new("clean");
+        let scratch = tempfile::tempdir().expect("made");
         let days = ["01", "02", "03", "04", "05"];
         for day in days {
-            fs::write(scratch.0.join(format!("a-2026-01-{day}T00-00-00.000.log")), day).expect("written");
+            fs::write(scratch.path().join(format!("a-2026-01-{day}T00-00-00.000.log")), day)
+                .expect("written");
         }
-        fs::write(scratch.0.join("a-2026-01-05T00-00-00.000.log.gz"), "half").expect("written");
-        fs::write(scratch.0.join("a.log"), "new").expect("written");
-        let backups = Backups::of(&scratch.0.join("a.log"));
+        fs::write(scratch.path().join("a-2026-01-05T00-00-00.000.log.gz"), "half").expect("written");
+        fs::write(scratch.path().join("a.log"), "new").expect("written");
+        let backups = Backups::of(&scratch.path().join("a.log"));
         let now = "2026-01-06T12:00:00Z".parse().expect("a time");
         backups.clean_up(&Rotation { files_max: Some(4), ..rotation(1) }, now);
-        assert_eq!(scratch.names().len(), 6);
+        assert_eq!(names(scratch.path()).len(), 6);
         let age_max = Some(SignedDuration::from_hours(3 * 24));
         backups.clean_up(&Rotation { age_max, compress: true, ..rotation(1) }, now);
         assert_eq!(
-            scratch.names(),
+            names(scratch.path()),
             ["a-2026-01-04T00-00-00.000.log.gz", "a-2026-01-05T00-00-00.000.log.gz", "a.log"]
         );
-        let packed = File::open(scratch.0.join("a-2026-01-05T00-00-00.000.log.gz")).expect("there");
+        let packed = File::open(scratch.path().join("a-2026-01-05T00-00-00.000.log.gz")).expect("there");
         let text = io::read_to_string(flate2::read::GzDecoder::new(packed)).expect("compressed");
         assert_eq!(text, "05");
     }

@@ -178,30 +178,11 @@ fn mode_text(mode: u32) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use std::path::PathBuf;
-
-    /// A temporary directory that is removed on drop.
-    struct TempDir(PathBuf);
-
-    impl TempDir {
-        fn new(name: &str) -> TempDir {
-            let path = std::env::temp_dir().join(format!("etcd-data-dir-{name}-{}", std::process::id()));
-            _ = fs::remove_dir_all(&path);
-            fs::create_dir(&path).expect("the temporary directory can be written");
-            TempDir(path)
-        }
-    }
-
-    impl Drop for TempDir {
-        fn drop(&mut self) {
-            _ = fs::remove_dir_all(&self.0);
-        }
-    }
 
     #[test]
     fn a_directory_is_known_by_its_names() {
-        let scratch = TempDir::new("kinds");
-        let dir = scratch.0.join("data");
+        let scratch = tempfile::tempdir().expect("made");
+        let dir = scratch.path().join("data");
         assert_eq!(identify_data_dir(&dir), Ok(DirType::Empty));
         fs::create_dir_all(dir.join("fixtures")).expect("made");
         assert_eq!(identify_data_dir(&dir), Ok(DirType::Empty));
@@ -211,16 +192,16 @@ mod tests {
         assert_eq!(identify_data_dir(&dir), Err(ExitCode::from(1)));
         fs::remove_dir(dir.join("member")).expect("removed");
         assert_eq!(identify_data_dir(&dir), Err(ExitCode::from(2)));
-        fs::write(scratch.0.join("file"), "").expect("written");
-        assert_eq!(identify_data_dir(&scratch.0.join("file")), Err(ExitCode::from(1)));
+        fs::write(scratch.path().join("file"), "").expect("written");
+        assert_eq!(identify_data_dir(&scratch.path().join("file")), Err(ExitCode::from(1)));
     }
 
     #[test]
     fn a_member_with_a_log_is_initialized() {
-        let scratch = TempDir::new("log");
+        let scratch = tempfile::tempdir().expect("made");
         let member = Member {
             name: "m".to_string(),
-            data_dir: scratch.0.clone(),
+            data_dir: scratch.path().to_owned(),
             data_dir_is_default: false,
             wal_dir: None,
         };
@@ -234,12 +215,12 @@ mod tests {
 
     #[test]
     fn directories_are_made_private_and_probed() {
-        let scratch = TempDir::new("made");
-        let dir = scratch.0.join("ends in a space ").join("b");
+        let scratch = tempfile::tempdir().expect("made");
+        let dir = scratch.path().join("ends in a space ").join("b");
         prepare_directory(&dir, "access data").expect("created");
         assert_eq!(fs::metadata(&dir).expect("made").permissions().mode() & 0o777, 0o700);
         assert_eq!(fs::read_dir(&dir).expect("made").count(), 0);
-        let file = scratch.0.join("file");
+        let file = scratch.path().join("file");
         fs::write(&file, "").expect("written");
         let error = prepare_directory(&file.join("d"), "access data").expect_err("a file is no directory");
         assert_eq!(
@@ -250,11 +231,11 @@ mod tests {
 
     #[test]
     fn a_log_that_cannot_be_written_is_named() {
-        let scratch = TempDir::new("unwritable");
-        let wal_dir = scratch.0.join("wal");
+        let scratch = tempfile::tempdir().expect("made");
+        let wal_dir = scratch.path().join("wal");
         let member = Member {
             name: "m".into(),
-            data_dir: scratch.0.join("d"),
+            data_dir: scratch.path().join("d"),
             data_dir_is_default: false,
             wal_dir: Some(wal_dir.clone()),
         };

@@ -20,7 +20,7 @@ fn responses_match_the_recorded_ones() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let binary = binary();
     // A failure keeps the servers' data and logs.
-    let mut directory = tempfile::tempdir().unwrap();
+    let mut directory = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
     directory.disable_cleanup(true);
     println!("data and logs are in {}", directory.path().display());
     let port = kit::ports::free_range(2);

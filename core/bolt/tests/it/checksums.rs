@@ -158,7 +158,8 @@ fn a_read_without_waiting_returns_no_damage() {
     let Sample { mut bytes, .. } = sample();
     let at = in_a_value(&bytes);
     bytes[at] = 8;
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("damaged-without-waiting.db");
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let path = dir.path().join("db");
     RealDisk.open(&path, OpenMode::Truncate).unwrap().write_at(&bytes, 0).unwrap();
     let reader = Store::read(&RealDisk, &path, 1 << 20).unwrap();
     let values: Vec<_> = (0..30).map(|number| reader.get_without_waiting(b"key", &key(number))).collect();

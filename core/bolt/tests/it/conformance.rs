@@ -17,8 +17,8 @@ use std::{
     sync::Arc,
 };
 
-fn build_oracle() -> PathBuf {
-    let binary = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("bolt-oracle");
+fn build_oracle(dir: &Path) -> PathBuf {
+    let binary = dir.join("oracle");
     let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/oracle");
     let built =
         Command::new("go").args(["build", "-o"]).arg(&binary).arg(".").current_dir(source).status().unwrap();
@@ -61,8 +61,8 @@ fn go_writes(binary: &Path, file: &Path, model: &mut Model, round: usize) {
 #[test]
 #[ignore = "needs Go"]
 fn go_accepts_our_files_and_we_accept_its_changes() {
-    let binary = build_oracle();
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("conformance.db");
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let (binary, path) = (build_oracle(dir.path()), dir.path().join("db"));
     let mut runner = TestRunner::new(Config { cases: 100, failure_persistence: None, ..Config::default() });
     let page_sizes = prop::sample::select(vec![4096usize, 1024, 16384]);
     let outcome = runner.run(&(histories(1..12), page_sizes), |(history, page_size)| {
@@ -93,5 +93,4 @@ fn go_accepts_our_files_and_we_accept_its_changes() {
         Ok(())
     });
     outcome.unwrap();
-    fs::remove_file(&path).unwrap();
 }

@@ -188,7 +188,8 @@ fn reading_a_small_value_does_not_load_its_large_neighbours() {
 
 #[test]
 fn values_in_the_kernels_cache_are_read_without_waiting() {
-    let path = Path::new(env!("CARGO_TARGET_TMPDIR")).join("without-waiting.db");
+    let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let path = dir.path().join("db");
     let file = disk::RealDisk.open(&path, OpenMode::Truncate).unwrap();
     let reader = mixed_sizes(Arc::new(disk::RealDisk), &path);
     // Some file systems do not support such reads.

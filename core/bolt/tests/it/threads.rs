@@ -1,7 +1,7 @@
 //! Readers on other threads, on the real disk.
 use bolt::{Options, ReadTx, Store};
 use disk::RealDisk;
-use std::{fs, path::PathBuf, sync::Arc, sync::mpsc, thread};
+use std::{sync::Arc, sync::mpsc, thread};
 
 const ROWS: u16 = 300;
 const COMMITS: u32 = 200;
@@ -23,8 +23,8 @@ fn is_shared<T: Send + Sync + Clone>(_: &T) {}
 
 #[test]
 fn readers_see_one_commit_each() {
-    let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("threads.db");
-    let _ = fs::remove_file(&path);
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("db");
     let options = Options { cache_bytes: 32 << 10, page_size: 1024, no_sync: true, ..Options::default() };
     let mut store = Store::open(Arc::new(RealDisk), &path, options).unwrap();
     thread::scope(|scope| {
@@ -54,5 +54,4 @@ fn readers_see_one_commit_each() {
             senders[commit as usize % READERS].send((store.reader(), commit)).unwrap();
         }
     });
-    fs::remove_file(&path).unwrap();
 }

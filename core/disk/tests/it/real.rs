@@ -6,22 +6,9 @@ use std::{
     path::PathBuf,
 };
 
-/// A fresh directory that is removed on drop.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn new(name: &str) -> Scratch {
-        let path = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join(name);
-        let _ = fs::remove_dir_all(&path);
-        fs::create_dir_all(&path).unwrap();
-        Scratch(path)
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        let _ = fs::remove_dir_all(&self.0);
-    }
+/// A fresh directory on the build's disk, because the system's temporary directory may be in memory.
+fn scratch() -> tempfile::TempDir {
+    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
 fn mode(path: &PathBuf) -> u32 {
@@ -30,19 +17,19 @@ fn mode(path: &PathBuf) -> u32 {
 
 #[test]
 fn creates_with_private_permissions() {
-    let scratch = Scratch::new("permissions");
-    let dir = scratch.0.join("a/b");
+    let scratch = scratch();
+    let dir = scratch.path().join("a/b");
     RealDisk.create_dir_all(&dir).unwrap();
     RealDisk.create_dir_all(&dir).unwrap();
     let file = dir.join("f");
     RealDisk.open(&file, OpenMode::Create).unwrap();
-    assert_eq!((mode(&scratch.0.join("a")), mode(&dir), mode(&file)), (0o700, 0o700, 0o600));
+    assert_eq!((mode(&scratch.path().join("a")), mode(&dir), mode(&file)), (0o700, 0o700, 0o600));
 }
 
 #[test]
 fn open_modes() {
-    let scratch = Scratch::new("modes");
-    let path = scratch.0.join("f");
+    let scratch = scratch();
+    let path = scratch.path().join("f");
     for mode in [OpenMode::Read, OpenMode::ReadWrite] {
         assert_eq!(RealDisk.open(&path, mode).unwrap_err().kind(), io::ErrorKind::NotFound);
     }
@@ -50,13 +37,16 @@ fn open_modes() {
     assert_eq!(RealDisk.open(&path, OpenMode::Create).unwrap().len().unwrap(), 3);
     assert!(RealDisk.open(&path, OpenMode::Read).unwrap().write_at(b"x", 0).is_err());
     assert!(RealDisk.open(&path, OpenMode::Truncate).unwrap().is_empty().unwrap());
-    assert_eq!(RealDisk.open(&scratch.0, OpenMode::Read).unwrap_err().kind(), io::ErrorKind::IsADirectory);
+    assert_eq!(
+        RealDisk.open(scratch.path(), OpenMode::Read).unwrap_err().kind(),
+        io::ErrorKind::IsADirectory
+    );
 }
 
 #[test]
 fn names_are_taken_as_they_are() {
-    let scratch = Scratch::new("names");
-    let dir = scratch.0.join("ends in a space ");
+    let scratch = scratch();
+    let dir = scratch.path().join("ends in a space ");
     RealDisk.create_dir_all(&dir).unwrap();
     for name in ["b ", "b", "a\u{e9}", " a"] {
         RealDisk.open(&dir.join(name), OpenMode::Create).unwrap();
@@ -74,8 +64,8 @@ fn names_are_taken_as_they_are() {
 
 #[test]
 fn reads_stop_at_the_end_and_growth_is_zero_filled() {
-    let scratch = Scratch::new("growth");
-    let file = RealDisk.open(&scratch.0.join("f"), OpenMode::Create).unwrap();
+    let scratch = scratch();
+    let file = RealDisk.open(&scratch.path().join("f"), OpenMode::Create).unwrap();
     file.write_at(b"xyz", 5).unwrap();
     let mut buf = [1; 16];
     assert_eq!(file.read_at(&mut buf, 0).unwrap(), 8);
@@ -96,8 +86,8 @@ fn reads_stop_at_the_end_and_growth_is_zero_filled() {
 
 #[test]
 fn locks_exclude_other_descriptions_until_dropped() {
-    let scratch = Scratch::new("locks");
-    let path = scratch.0.join("f");
+    let scratch = scratch();
+    let path = scratch.path().join("f");
     for kind in [LockKind::OpenFileDescription, LockKind::Flock] {
         let first = RealDisk.open(&path, OpenMode::Create).unwrap();
         let second = RealDisk.open(&path, OpenMode::ReadWrite).unwrap();
@@ -114,8 +104,8 @@ fn locks_exclude_other_descriptions_until_dropped() {
 
 #[test]
 fn errors_keep_their_kind_and_name_the_current_path() {
-    let scratch = Scratch::new("errors");
-    let [old, new] = ["0.tmp", "0.wal"].map(|name| scratch.0.canonicalize().unwrap().join(name));
+    let scratch = scratch();
+    let [old, new] = ["0.tmp", "0.wal"].map(|name| scratch.path().canonicalize().unwrap().join(name));
     let missing = RealDisk.open(&old, OpenMode::Read).unwrap_err();
     assert_eq!(missing.to_string(), format!("open {}: no such file or directory", old.display()));
     let [writable, read_only] =
@@ -130,8 +120,8 @@ fn errors_keep_their_kind_and_name_the_current_path() {
 
 #[test]
 fn a_replacement_gets_the_owner_and_mode_but_a_link_does_not() {
-    let scratch = Scratch::new("access");
-    let [old, new, link] = ["old", "new", "link"].map(|name| scratch.0.join(name));
+    let scratch = scratch();
+    let [old, new, link] = ["old", "new", "link"].map(|name| scratch.path().join(name));
     for path in [&old, &new] {
         RealDisk.open(path, OpenMode::Create).unwrap();
     }

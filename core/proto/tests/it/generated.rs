@@ -8,13 +8,12 @@ use std::fs;
 
 #[test]
 fn generated_code_is_current() {
-    let scratch = PathBuf::from(env!("CARGO_TARGET_TMPDIR")).join("generated");
-    let _ = fs::remove_dir_all(&scratch);
-    fs::create_dir_all(&scratch).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let scratch = temporary.path();
     prost_build::Config::new()
         .bytes(["."])
         .btree_map(["."])
-        .out_dir(&scratch)
+        .out_dir(scratch)
         .compile_fds(descriptors())
         .expect("generate");
     let mut set = descriptors();
@@ -22,7 +21,7 @@ fn generated_code_is_current() {
     set.file.iter_mut().for_each(|file| file.source_code_info = None);
     fs::write(scratch.join("descriptors.binpb"), set.encode_to_vec()).unwrap();
     let checked_in = root().join("src/generated");
-    let mut names: Vec<_> = fs::read_dir(&scratch).unwrap().map(|e| e.unwrap().file_name()).collect();
+    let mut names: Vec<_> = fs::read_dir(scratch).unwrap().map(|e| e.unwrap().file_name()).collect();
     names.sort();
     assert!(!names.is_empty());
     for name in names {

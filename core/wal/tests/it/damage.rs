@@ -43,7 +43,8 @@ fn damage<T: std::fmt::Debug>(outcome: wal::Result<T>) -> (Error, usize) {
 
 #[test]
 fn a_zero_sector_in_the_last_record_is_torn() {
-    let dir = scratch("torn").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let ends = ten_entries(&dir);
     let hole = (ends[8] / SECTOR + 1) * SECTOR;
     assert!(hole + SECTOR < ends[9]);
@@ -69,14 +70,16 @@ fn a_zero_sector_in_the_last_record_is_torn() {
 #[test]
 fn a_record_cut_short_by_the_files_end_is_torn() {
     for missing in [1, 4, 8, 300, 700] {
-        let dir = scratch("short").join("wal");
+        let temporary = scratch();
+        let dir = temporary.path().join("wal");
         let ends = ten_entries(&dir);
         change(&dir, |bytes| bytes.truncate(ends[9] - missing));
         let (_, replay) = reopen(&dir).unwrap();
         assert!(replay.repaired, "{missing}");
         assert_eq!(replay.entries.len(), 9, "{missing}");
     }
-    let dir = scratch("short-header").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let ends = ten_entries(&dir);
     change(&dir, |bytes| bytes.truncate(ends[8] + 5));
     assert_eq!(reopen(&dir).unwrap().1.entries.len(), 9);
@@ -84,7 +87,8 @@ fn a_record_cut_short_by_the_files_end_is_torn() {
 
 #[test]
 fn a_file_that_ends_at_a_frame_needs_no_repair() {
-    let dir = scratch("no-tail").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let ends = ten_entries(&dir);
     change(&dir, |bytes| bytes.truncate(ends[9]));
     let (wal, replay) = reopen(&dir).unwrap();
@@ -97,7 +101,8 @@ fn a_file_that_ends_at_a_frame_needs_no_repair() {
 
 #[test]
 fn bytes_after_the_end_are_zeroed() {
-    let dir = scratch("garbage").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let ends = ten_entries(&dir);
     let from = ends[9].next_multiple_of(SECTOR);
     change(&dir, |bytes| bytes[from..from + 2000].fill(0xaa));
@@ -111,7 +116,8 @@ fn bytes_after_the_end_are_zeroed() {
 #[test]
 fn a_flipped_bit_is_refused() {
     for at_end in [true, false] {
-        let dir = scratch("flipped").join("wal");
+        let temporary = scratch();
+        let dir = temporary.path().join("wal");
         let ends = ten_entries(&dir);
         let place = if at_end { ends[9] - 100 } else { ends[4] - 100 };
         change(&dir, |bytes| bytes[place] ^= 0x40);
@@ -127,10 +133,11 @@ fn a_flipped_bit_is_refused() {
 
 #[test]
 fn a_hole_in_an_older_segment_is_refused() {
-    let dir = scratch("old-hole");
-    copy_golden("steps-3.7.1/wal", &dir);
-    change(&dir, |bytes| bytes[2048..2560].fill(0));
-    let outcome = Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096);
+    let temporary = scratch();
+    let dir = temporary.path();
+    copy_golden("steps-3.7.1/wal", dir);
+    change(dir, |bytes| bytes[2048..2560].fill(0));
+    let outcome = Wal::open_sized(real(), dir, &snapshot(0, 0), 4096);
     assert!(
         matches!(outcome, Err(Error::At { ref place, .. }) if place.file == FIRST && place.offset <= 2048),
         "{outcome:?}"
@@ -139,45 +146,52 @@ fn a_hole_in_an_older_segment_is_refused() {
 
 #[test]
 fn a_short_older_segment_is_refused() {
-    let dir = scratch("old-short");
-    copy_golden("steps-3.7.1/wal", &dir);
-    change(&dir, |bytes| bytes.truncate(bytes.len() - 3));
-    assert!(matches!(damage(Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096)).0, Error::Corrupt(_)));
+    let temporary = scratch();
+    let dir = temporary.path();
+    copy_golden("steps-3.7.1/wal", dir);
+    change(dir, |bytes| bytes.truncate(bytes.len() - 3));
+    assert!(matches!(damage(Wal::open_sized(real(), dir, &snapshot(0, 0), 4096)).0, Error::Corrupt(_)));
 }
 
 #[test]
 fn segments_that_do_not_fit_together_are_refused() {
     let second = "0000000000000001-0000000000000018.wal";
-    let dir = scratch("missing");
-    copy_golden("steps-3.7.1/wal", &dir);
+    let temporary = scratch();
+    let dir = temporary.path();
+    copy_golden("steps-3.7.1/wal", dir);
     RealDisk.remove_file(&dir.join(second)).unwrap();
-    assert!(matches!(Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096), Err(Error::Corrupt(_))));
+    assert!(matches!(Wal::open_sized(real(), dir, &snapshot(0, 0), 4096), Err(Error::Corrupt(_))));
 
-    let dir = scratch("foreign");
-    copy_golden("steps-3.7.1/wal", &dir);
-    let other = scratch("foreign-other").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path();
+    copy_golden("steps-3.7.1/wal", dir);
+    let temporary = scratch();
+    let other = temporary.path().join("wal");
     ten_entries(&other);
     write(&RealDisk, &dir.join(second), &read(&RealDisk, &other.join(FIRST)));
-    assert!(matches!(damage(Wal::open_sized(real(), &dir, &snapshot(0, 0), 4096)).0, Error::CrcMismatch));
+    assert!(matches!(damage(Wal::open_sized(real(), dir, &snapshot(0, 0), 4096)).0, Error::CrcMismatch));
 }
 
 #[test]
 fn the_starting_snapshot_must_be_in_the_log() {
-    let dir = scratch("snapshot");
-    copy_golden("steps-3.7.1/wal", &dir);
-    let open = |index, term| Wal::open_sized(real(), &dir, &snapshot(index, term), 4096).map(|_| ());
+    let temporary = scratch();
+    let dir = temporary.path();
+    copy_golden("steps-3.7.1/wal", dir);
+    let open = |index, term| Wal::open_sized(real(), dir, &snapshot(index, term), 4096).map(|_| ());
     assert!(matches!(damage(open(0x16, 3)).0, Error::SnapshotMismatch));
     assert!(matches!(open(0x17, 2), Err(Error::SnapshotNotFound)));
     assert!(open(0x16, 2).is_ok());
-    let read = |index| Wal::read(&RealDisk, &dir, &snapshot(index, 2)).map(|_| ());
+    let read = |index| Wal::read(&RealDisk, dir, &snapshot(index, 2)).map(|_| ());
     assert!(matches!(read(0x17), Err(Error::SnapshotNotFound)));
-    let empty = scratch("empty");
-    assert!(matches!(Wal::valid_snapshots(&RealDisk, &empty), Err(Error::FileNotFound)));
+    let temporary = scratch();
+    let empty = temporary.path();
+    assert!(matches!(Wal::valid_snapshots(&RealDisk, empty), Err(Error::FileNotFound)));
 }
 
 #[test]
 fn a_log_without_metadata_is_refused() {
-    let dir = scratch("nobody").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     ten_entries(&dir);
     change(&dir, |bytes| bytes.clear());
     assert!(matches!(reopen(&dir), Err(Error::NoMetadata)));
@@ -185,7 +199,8 @@ fn a_log_without_metadata_is_refused() {
 
 #[test]
 fn a_gap_between_entries_is_refused() {
-    let dir = scratch("gap").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let mut wal = Wal::create_sized(real(), &dir, &metadata(), SEGMENT).unwrap();
     wal.append_entry(&entry(1, 1, vec![]));
     wal.append_entry(&entry(1, 3, vec![]));

@@ -58,7 +58,8 @@ impl Disk for RootOwns {
 
 #[test]
 fn a_new_log_keeps_a_link_and_all_other_files() {
-    let top = scratch("foreign-files");
+    let temporary = scratch();
+    let top = temporary.path();
     let link = top.join("link");
     let others = ["ssd/postgres/table", "ssd/0-other.wal", "link.tmp/notes"].map(|name| top.join(name));
     for path in &others {

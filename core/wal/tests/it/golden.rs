@@ -19,7 +19,8 @@ const LIVE: [Live; 3] = [
 #[test]
 fn logs_of_servers_are_read() {
     for live in LIVE {
-        let dir = scratch(&format!("live-{}", live.version));
+        let temporary = scratch();
+        let dir = temporary.path();
         copy_golden(&format!("live-{}/wal", live.version), &dir.join("wal"));
         copy_golden(&format!("live-{}/snap", live.version), &dir.join("snap"));
         let wal_dir = dir.join("wal");
@@ -62,8 +63,9 @@ fn read_only(dir: &Path, from: &walpb::Snapshot) -> wal::Replay {
 #[test]
 fn same_records_same_bytes() {
     for prepared in [false, true] {
-        let dir = scratch(&format!("steps-{prepared}"));
-        play(&dir, prepared);
+        let temporary = scratch();
+        let dir = temporary.path();
+        play(dir, prepared);
         for part in ["wal", "snap"] {
             let theirs = golden("steps-3.7.1").join(part);
             let names = RealDisk.list(&theirs).unwrap();
@@ -131,12 +133,13 @@ fn data(length: u64, seed: u64) -> Vec<u8> {
 
 #[test]
 fn a_log_of_several_segments_is_continued() {
-    let dir = scratch("continued");
-    copy_golden("steps-3.7.1/wal", &dir);
-    let records = Wal::valid_snapshots(&RealDisk, &dir).unwrap();
+    let temporary = scratch();
+    let dir = temporary.path();
+    copy_golden("steps-3.7.1/wal", dir);
+    let records = Wal::valid_snapshots(&RealDisk, dir).unwrap();
     assert_eq!(records.len(), 2);
-    assert_eq!(Wal::newest_snapshot(&RealDisk, &dir).unwrap().as_ref(), records.last());
-    let (mut wal, replay) = Wal::open_sized(real(), &dir, &records[1], SMALL_SEGMENT).unwrap();
+    assert_eq!(Wal::newest_snapshot(&RealDisk, dir).unwrap().as_ref(), records.last());
+    let (mut wal, replay) = Wal::open_sized(real(), dir, &records[1], SMALL_SEGMENT).unwrap();
     assert_eq!(replay.entries.first().unwrap().index(), 0x17);
     assert_eq!(replay.entries.last().unwrap().index(), 71);
     assert_eq!(replay.entries.len(), 71 - 0x16);
@@ -147,9 +150,9 @@ fn a_log_of_several_segments_is_continued() {
     wal.append_entry(&entry(4, 73, data(10, 2)));
     wal.sync().unwrap();
     drop(wal);
-    let (_, again) = Wal::open_sized(real(), &dir, &records[1], SMALL_SEGMENT).unwrap();
+    let (_, again) = Wal::open_sized(real(), dir, &records[1], SMALL_SEGMENT).unwrap();
     assert_eq!(again.entries.len(), replay.entries.len() + 2);
     assert_eq!(again.entries[..replay.entries.len()], replay.entries);
     assert_eq!(again.entries.last().unwrap(), &entry(4, 73, data(10, 2)));
-    assert!(RealDisk.list(&dir).unwrap().contains(&"0000000000000005-000000000000004a.wal".to_string()));
+    assert!(RealDisk.list(dir).unwrap().contains(&"0000000000000005-000000000000004a.wal".to_string()));
 }

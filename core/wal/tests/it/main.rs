@@ -24,14 +24,9 @@ fn real() -> Arc<dyn Disk> {
     Arc::new(RealDisk)
 }
 
-/// An empty directory for one test.
-fn scratch(test: &str) -> PathBuf {
-    let dir = Path::new(env!("CARGO_TARGET_TMPDIR")).join("wal").join(test);
-    if RealDisk.exists(&dir).unwrap() {
-        RealDisk.remove_dir_all(&dir).unwrap();
-    }
-    RealDisk.create_dir_all(&dir).unwrap();
-    dir
+/// An empty directory on the build's disk, because the system's temporary directory may be in memory.
+fn scratch() -> tempfile::TempDir {
+    tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
 fn read(disk: &dyn Disk, path: &Path) -> Vec<u8> {

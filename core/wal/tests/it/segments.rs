@@ -27,7 +27,8 @@ fn name(seq: u64, index: u64) -> String {
 
 #[test]
 fn a_new_log_is_preallocated_and_replaces_an_unfinished_one() {
-    let dir = scratch("new").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let unfinished = dir.join(name(0, 0) + ".tmp");
     RealDisk.create_dir_all(&dir).unwrap();
     write(&RealDisk, &unfinished, b"of a creation that did not end");
@@ -48,7 +49,8 @@ fn a_new_log_is_preallocated_and_replaces_an_unfinished_one() {
 
 #[test]
 fn full_segments_are_cut_at_their_exact_length() {
-    let dir = scratch("cut");
+    let temporary = scratch();
+    let dir = temporary.path();
     let wal_dir = dir.join("wal");
     let wal = full(&wal_dir, 3);
     assert_eq!(names(&wal_dir), [name(0, 0), name(1, 6), name(2, 11), name(3, 16)]);
@@ -66,7 +68,8 @@ fn full_segments_are_cut_at_their_exact_length() {
 
 #[test]
 fn the_spare_alternates_and_is_taken_only_when_ready() {
-    let dir = scratch("spare").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let mut wal = Wal::create_sized(real(), &dir, &metadata(), SEGMENT).unwrap();
     let mut index = 0;
     let mut cut = |wal: &mut Wal| {
@@ -96,7 +99,8 @@ fn the_spare_alternates_and_is_taken_only_when_ready() {
 
 #[test]
 fn released_segments_are_purged_oldest_first() {
-    let dir = scratch("purge").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let mut wal = full(&dir, 4);
     assert_eq!(purge(&RealDisk, &dir, "wal", 2).unwrap(), [""; 0], "all are locked");
     // Segments begin at entries 0, 6, 11, 16 and 21. The last one that begins below 11 stays locked, so only the first
@@ -121,7 +125,8 @@ fn released_segments_are_purged_oldest_first() {
 
 #[test]
 fn a_log_has_one_owner() {
-    let dir = scratch("owner").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let wal = full(&dir, 1);
     assert!(matches!(Wal::open_sized(real(), &dir, &snapshot(0, 0), SEGMENT), Err(Error::Locked(_))));
     let tail = RealDisk.open(&dir.join(name(1, 6)), OpenMode::ReadWrite).unwrap();
@@ -138,7 +143,8 @@ fn a_log_has_one_owner() {
 
 #[test]
 fn a_snapshot_moves_the_next_segments_name() {
-    let dir = scratch("received").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let mut wal = full(&dir, 1);
     wal.append_snapshot(&snapshot(1000, 2));
     wal.append_entry(&entry(2, 1001, vec![1; SEGMENT as usize]));
@@ -152,7 +158,8 @@ fn a_snapshot_moves_the_next_segments_name() {
 /// The snapshot is found however many segments follow it.
 #[test]
 fn the_newest_snapshot_is_looked_for_from_the_end() {
-    let dir = scratch("newest").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let mut wal = full(&dir, 1);
     assert_eq!(Wal::newest_snapshot(&RealDisk, &dir).unwrap(), Some(snapshot(0, 0)));
     for index in 6..30 {
@@ -171,7 +178,8 @@ fn the_newest_snapshot_is_looked_for_from_the_end() {
 /// may never produce one.
 #[test]
 fn a_snapshot_is_valid_as_soon_as_it_is_logged() {
-    let dir = scratch("marker").join("wal");
+    let temporary = scratch();
+    let dir = temporary.path().join("wal");
     let mut wal = full(&dir, 1);
     wal.append_state(&HardState::new(1, 7, 3));
     wal.append_snapshot(&snapshot(5, 1));
@@ -192,7 +200,8 @@ fn replayed(dir: &Path, index: u64, term: u64) -> Vec<(u64, u64)> {
 /// would let the member vote for a candidate that lacks committed entries.
 #[test]
 fn overwritten_entries_are_not_replayed() {
-    let dir = scratch("tail");
+    let temporary = scratch();
+    let dir = temporary.path();
     let received = dir.join("received");
     let mut wal = Wal::create(real(), &received, &metadata()).unwrap();
     for index in 1..=20 {
@@ -229,12 +238,14 @@ fn overwritten_entries_are_not_replayed() {
 
 #[test]
 fn a_purged_file_stays_whole_for_a_backup_that_has_opened_or_linked_it() {
-    let (dir, step) = (scratch("purge-steps"), disk::BACKGROUND_STEP_BYTES);
-    RealDisk.create_dir_all(&dir).unwrap();
+    let temporary = scratch();
+    let dir = temporary.path();
+    let step = disk::BACKGROUND_STEP_BYTES;
+    RealDisk.create_dir_all(dir).unwrap();
     let segments = [name(0, 0), name(1, 1)];
     let files = segments.each_ref().map(|name| RealDisk.open(&dir.join(name), OpenMode::Create).unwrap());
     files.iter().for_each(|file| file.set_len(3 * step).unwrap());
     std::fs::hard_link(dir.join(&segments[1]), dir.join("backup")).unwrap();
-    assert_eq!(purge(&RealDisk, &dir, "wal", 0).unwrap(), segments);
+    assert_eq!(purge(&RealDisk, dir, "wal", 0).unwrap(), segments);
     assert_eq!(files.map(|file| file.len().unwrap()), [3 * step; 2]);
 }

@@ -17,15 +17,16 @@ fn save(dir: &Path, term: u64, index: u64) -> raftpb::Snapshot {
 
 #[test]
 fn loads_the_newest_snapshot_that_the_log_records() {
-    let dir = scratch("newest-snap");
-    let old = save(&dir, 2, 0x10);
-    let new = save(&dir, 2, 0x20);
-    save(&dir, 3, 0x18);
-    save(&dir, 1, 0);
+    let temporary = scratch();
+    let dir = temporary.path();
+    let old = save(dir, 2, 0x10);
+    let new = save(dir, 2, 0x20);
+    save(dir, 3, 0x18);
+    save(dir, 1, 0);
     write(&RealDisk, &dir.join("db"), b"not a snapshot");
     let names = ["0000000000000002-0000000000000010.snap", "0000000000000002-0000000000000020.snap"];
-    assert_eq!(RealDisk.list(&dir).unwrap()[..2], names, "an empty snapshot is not written");
-    let load = |records: &[walpb::Snapshot]| snap::load_newest(&RealDisk, &dir, records).unwrap();
+    assert_eq!(RealDisk.list(dir).unwrap()[..2], names, "an empty snapshot is not written");
+    let load = |records: &[walpb::Snapshot]| snap::load_newest(&RealDisk, dir, records).unwrap();
     assert_eq!(load(&[snapshot(0x10, 2), snapshot(0x20, 2)]), Some(new));
     assert_eq!(load(&[snapshot(0x10, 2), snapshot(0x20, 3)]), Some(old), "the term counts");
     assert_eq!(load(&[]), None);
@@ -33,9 +34,10 @@ fn loads_the_newest_snapshot_that_the_log_records() {
 
 #[test]
 fn unreadable_files_are_renamed() {
-    let dir = scratch("broken");
-    let good = save(&dir, 1, 1);
-    save(&dir, 1, 2);
+    let temporary = scratch();
+    let dir = temporary.path();
+    let good = save(dir, 1, 1);
+    save(dir, 1, 2);
     let bytes = read(&RealDisk, &dir.join("0000000000000001-0000000000000002.snap"));
     let mut flipped = bytes.clone();
     *flipped.last_mut().unwrap() ^= 1;
@@ -50,7 +52,7 @@ fn unreadable_files_are_renamed() {
     for (name, bytes) in cases {
         write(&RealDisk, &dir.join(name), bytes);
     }
-    let found = snap::load_newest(&RealDisk, &dir, &[snapshot(1, 1)]).unwrap();
+    let found = snap::load_newest(&RealDisk, dir, &[snapshot(1, 1)]).unwrap();
     assert_eq!(found, Some(good));
     for (name, _) in cases {
         assert!(!RealDisk.exists(&dir.join(name)).unwrap(), "{name}");

@@ -5,14 +5,14 @@ use peer::{Config, Dialer, Event, Listener, Socket, Transport};
 use proto::raftpb::{Message, MessageType};
 use std::{
     net::TcpStream,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{
         Arc,
-        atomic::{AtomicU32, Ordering},
         mpsc::{Receiver, channel},
     },
     time::Duration,
 };
+use tempfile::TempDir;
 use tls::{Acceptor, Connector, Settings};
 
 /// The time limit of every wait. It is long enough for any machine, and is reached only when a test fails.
@@ -26,7 +26,7 @@ pub struct Member {
     url: String,
     pub transport: Transport,
     pub events: Receiver<Event>,
-    pub directory: PathBuf,
+    pub directory: TempDir,
 }
 
 impl Member {
@@ -45,10 +45,7 @@ impl Member {
         settings: Option<Settings>,
         configure: impl FnOnce(&mut Config),
     ) -> Member {
-        static NUMBER: AtomicU32 = AtomicU32::new(0);
-        let number = NUMBER.fetch_add(1, Ordering::Relaxed);
-        let directory = std::env::temp_dir().join(format!("peer-it-{}-{number}", std::process::id()));
-        std::fs::create_dir_all(&directory).unwrap();
+        let directory = TempDir::new().unwrap();
         let socket = Socket::bind(address, false).unwrap();
         let address = socket.address().clone();
         let acceptor = settings.clone().map(|settings| Arc::new(Acceptor::new(settings).unwrap()));
@@ -64,7 +61,7 @@ impl Member {
             server_version: "3.7.1".into(),
             peer_urls: vec![url.clone()],
             dial_timeout: Duration::from_secs(2),
-            snap_dir: directory.clone(),
+            snap_dir: directory.path().to_owned(),
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
             mode: peer::Mode::Manual,
             seed_urls: Vec::new(),
@@ -146,12 +143,6 @@ pub const INVALID_DATABASE: &[u8] = b"unfit";
 fn check(path: &Path, _: &Message) -> Result<(), String> {
     let invalid = std::fs::read(path).map_err(|error| error.to_string())?.starts_with(INVALID_DATABASE);
     if invalid { Err("no database".into()) } else { Ok(()) }
-}
-
-impl Drop for Member {
-    fn drop(&mut self) {
-        let _ = std::fs::remove_dir_all(&self.directory);
-    }
 }
 
 pub fn message(kind: MessageType, from: u64, to: u64) -> Message {

@@ -97,13 +97,13 @@ fn heartbeats_flow_during_a_large_transfer() {
         follower.transport.send(vec![message(MessageType::MsgHeartbeatResp, 2, 1)]);
         assert_eq!(leader.messages(1).len(), 1);
     }
-    assert!(!follower.directory.join(NAME).exists(), "it appears whole or not at all");
+    assert!(!follower.directory.path().join(NAME).exists(), "it appears whole or not at all");
     assert_eq!(leader.transport.totals().peers[&2].snapshots_sending, Some(1));
     assert_eq!(follower.transport.totals().peers[&1].snapshots_receiving, Some(1));
     resume.send(()).unwrap();
     assert_eq!(receive(&follower, 204), snapshot(1, 2));
     assert!(sent(&leader));
-    let file = fs::read(follower.directory.join(NAME)).unwrap();
+    let file = fs::read(follower.directory.path().join(NAME)).unwrap();
     assert_eq!(file.len() as u64, BYTES);
     assert!(file.iter().enumerate().all(|(offset, got)| *got == byte(offset as u64)));
     assert_eq!(fs::read_dir(&follower.directory).unwrap().count(), 1, "nothing else is left");
@@ -118,12 +118,12 @@ fn heartbeats_flow_during_a_large_transfer() {
 #[test]
 fn an_existing_database_is_kept() {
     let (leader, follower) = pair();
-    fs::write(follower.directory.join(NAME), "kept").unwrap();
-    fs::write(follower.directory.join("tmp0000000000"), "of a crash").unwrap();
+    fs::write(follower.directory.path().join(NAME), "kept").unwrap();
+    fs::write(follower.directory.path().join("tmp0000000000"), "of a crash").unwrap();
     leader.transport.send_snapshot(snapshot(1, 2), image(1000));
     receive(&follower, 204);
     assert!(sent(&leader));
-    assert_eq!(fs::read(follower.directory.join(NAME)).unwrap(), b"kept");
+    assert_eq!(fs::read(follower.directory.path().join(NAME)).unwrap(), b"kept");
     assert_eq!(fs::read_dir(&follower.directory).unwrap().count(), 2);
 }
 
@@ -211,7 +211,7 @@ fn a_snapshot_is_refused_until_its_directory_is_synced() {
     for _attempt in 0..2 {
         leader.transport.send_snapshot(snapshot(1, 2), image(1000));
         assert!(!sent(&leader));
-        assert!(follower.directory.join(NAME).exists());
+        assert!(follower.directory.path().join(NAME).exists());
         assert!(!follower.events.try_iter().any(|event| matches!(event, Event::SnapshotReceived { .. })));
     }
 }

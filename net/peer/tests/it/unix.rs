@@ -14,19 +14,18 @@ use tls::{Connector, Settings};
 #[test]
 fn unix_sockets_carry_everything() {
     for secure in [false, true] {
-        let directory = std::env::temp_dir().join(format!("peer-unix-{}-{secure}", std::process::id()));
-        fs::create_dir_all(&directory).unwrap();
+        let temporary = tempfile::tempdir().unwrap();
+        let directory = temporary.path();
         let settings = secure.then(|| Settings {
             server_name: Some("member".into()),
-            ..tls::self_signed(&directory, &["member".into()], 1).unwrap()
+            ..tls::self_signed(directory, &["member".into()], 1).unwrap()
         });
-        exchange_everything(&directory, settings);
-        let left = fs::read_dir(&directory).unwrap().map(|entry| entry.unwrap().file_name());
+        exchange_everything(directory, settings);
+        let left = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().file_name());
         assert!(
             left.into_iter().all(|name| name.to_string_lossy().ends_with(".pem")),
             "sockets go with their members"
         );
-        fs::remove_dir_all(&directory).unwrap();
     }
 }
 

@@ -194,9 +194,8 @@ fn a_disconnect_during_a_response_is_reported() {
 #[test]
 fn listeners_may_speak_one_protocol_alone() {
     let mut addresses = Vec::new();
-    let directory = std::env::temp_dir().join(format!("rpc-test-{}", std::process::id()));
-    std::fs::create_dir_all(&directory).unwrap();
-    let path = directory.join("socket");
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("socket");
     let echo = Echo::with(limits(), |server| {
         for protocols in [Protocols::Grpc, Protocols::Http] {
             let options = ListenOptions { protocols, ..ListenOptions::default() };
@@ -221,7 +220,6 @@ fn listeners_may_speak_one_protocol_alone() {
     assert_eq!(header[3], 4, "SETTINGS");
     drop(echo);
     assert!(!path.exists(), "the socket file goes with the server");
-    std::fs::remove_dir_all(&directory).unwrap();
 }
 
 /// Polls until a request arrives, responds to it, and returns its listener's tag.

@@ -9,33 +9,26 @@ use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use rpc::{ListenOptions, Security};
-use std::{
-    net::SocketAddr,
-    sync::{
-        Arc,
-        atomic::{AtomicUsize, Ordering},
-    },
-};
+use std::{net::SocketAddr, sync::Arc};
+use tempfile::TempDir;
 use tls::{Acceptor, Connector, Settings};
 use tokio::net::TcpStream;
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_stream::StreamExt;
 use tonic::{Request, transport::Endpoint};
 
-/// A server with a second listener, for `http` and `https`.
-fn start() -> (Echo, SocketAddr) {
-    // Tests run concurrently, so each gets its own certificate directory.
-    static STARTED: AtomicUsize = AtomicUsize::new(0);
-    let number = STARTED.fetch_add(1, Ordering::Relaxed);
-    let directory = std::env::temp_dir().join(format!("rpc-secure-{}-{number}", std::process::id()));
-    let acceptor =
-        Arc::new(Acceptor::new(tls::self_signed(&directory, &["127.0.0.1".into()], 1).unwrap()).unwrap());
+/// A server with a second listener, for `http` and `https`, and the directory of its certificate.
+fn start() -> (Echo, SocketAddr, TempDir) {
+    let directory = TempDir::new().unwrap();
+    let acceptor = Arc::new(
+        Acceptor::new(tls::self_signed(directory.path(), &["127.0.0.1".into()], 1).unwrap()).unwrap(),
+    );
     let mut address = None;
     let echo = Echo::with(limits(), |server| {
         let options = ListenOptions { security: Security::Either(acceptor), ..ListenOptions::default() };
         address = Some(listen(server, options));
     });
-    (echo, address.unwrap())
+    (echo, address.unwrap(), directory)
 }
 
 async fn connect(address: SocketAddr, protocols: &[&str]) -> TlsStream<TcpStream> {
@@ -47,7 +40,7 @@ async fn connect(address: SocketAddr, protocols: &[&str]) -> TlsStream<TcpStream
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_large_and_small() {
-    let (_echo, address) = start();
+    let (_echo, address, _certificate) = start();
     let connector = tower::service_fn(move |_| async move {
         Ok::<_, std::io::Error>(TokioIo::new(connect(address, &["h2"]).await))
     });
@@ -72,7 +65,7 @@ async fn calls_large_and_small() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn plain_http_over_http2() {
-    let (echo, address) = start();
+    let (echo, address, _certificate) = start();
     let stream = TokioIo::new(connect(address, &["h2"]).await);
     let (mut sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
@@ -101,7 +94,7 @@ async fn plain_http_over_http2() {
 /// On a streaming path, each chunk of the body is echoed before the next one is sent.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn bidirectional_http_streaming() {
-    let (_echo, address) = start();
+    let (_echo, address, _certificate) = start();
     let stream = TokioIo::new(connect(address, &["h2"]).await);
     let (mut sender, connection) =
         hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
@@ -128,7 +121,7 @@ async fn one_address_for_both_schemes() {
         stream.read_to_string(&mut received).await.unwrap();
         crate::http::undated(&received)
     }
-    let (_echo, address) = start();
+    let (_echo, address, _certificate) = start();
     let plain = exchange(TcpStream::connect(address).await.unwrap()).await;
     assert!(plain.ends_with("GET /a  0"), "{plain}");
     // A client that offers `http/1.1` or no ALPN gets HTTP/1.1. One that offers only unknown protocols is rejected.
@@ -144,7 +137,7 @@ async fn one_address_for_both_schemes() {
 async fn an_idle_secure_connection_may_be_pinged() {
     use crate::wire::{PREFACE, frame, settings};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
-    let (_echo, address) = start();
+    let (_echo, address, _certificate) = start();
     let mut stream = connect(address, &["h2"]).await;
     let pings = [frame(6, 0, 0, b"one more").repeat(20), frame(6, 0, 0, b"the last")].concat();
     stream.write_all(&[PREFACE, &settings(&[]), &pings].concat()).await.unwrap();

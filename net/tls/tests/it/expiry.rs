@@ -1,20 +1,11 @@
 //! Warnings about certificates that expire and revocation lists that are out of date.
 
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
-use std::{
-    fs,
-    path::{Path, PathBuf},
-};
+use std::fs;
 use tls::{ExpiryMonitor, KeyPairFiles, Settings, Warning};
 
 const DAY: i64 = 86_400;
 const START_OF_2020: i64 = 1_577_836_800;
-
-fn directory(name: &str) -> PathBuf {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
-    fs::create_dir_all(&directory).unwrap();
-    directory
-}
 
 /// Returns a certificate that expires at the start of `year`, and its key.
 fn certificate(year: i32) -> [String; 2] {
@@ -25,7 +16,8 @@ fn certificate(year: i32) -> [String; 2] {
 
 #[test]
 fn each_threshold_warns_once_until_the_pair_is_renewed() {
-    let directory = directory("expiry");
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
     let pair = KeyPairFiles { certificate: directory.join("cert"), key: directory.join("key") };
     let ([leaf, key], [issuer, _]) = (certificate(2030), certificate(2020));
     fs::write(&pair.certificate, leaf + &issuer).unwrap();
@@ -44,14 +36,14 @@ fn each_threshold_warns_once_until_the_pair_is_renewed() {
         assert_eq!(monitor.check(START_OF_2020 + 1), []);
         assert_eq!(Vec::from_iter(monitor.days_left(START_OF_2020 + 1)), [(&*pair.certificate, days)]);
     }
-    fs::remove_dir_all(directory).unwrap();
 }
 
 #[test]
 fn a_list_that_is_out_of_date_or_unusable_is_warned_of() {
-    let directory = directory("old-list");
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
     let case = crate::golden::cases().into_iter().find(|case| case.fields["case"] == "CRL: PEM").unwrap();
-    let (mut monitor, path) = (ExpiryMonitor::new([&case.write(&directory)]), directory.join("crl"));
+    let (mut monitor, path) = (ExpiryMonitor::new([&case.write(directory)]), directory.join("crl"));
     assert_eq!(monitor.check(START_OF_2020), []);
     let out_of_date = Warning::ListOutOfDate { next_update: "2020-01-01T00:00:00Z".into() };
     assert_eq!(monitor.check(START_OF_2020 + 1), [(&*path, out_of_date)]);
@@ -62,30 +54,31 @@ fn a_list_that_is_out_of_date_or_unusable_is_warned_of() {
 
 #[test]
 fn a_self_signed_validity_that_overflows_is_an_error() {
-    let directory = directory("validity");
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
     for years in [1 << 20, 1 << 40, u64::MAX] {
-        let error = tls::self_signed(&directory, &[], years).unwrap_err();
+        let error = tls::self_signed(directory, &[], years).unwrap_err();
         assert_eq!(error, format!("certificates cannot be valid for {years} years"));
     }
-    fs::remove_dir_all(directory).unwrap();
 }
 
 #[test]
 fn a_self_signed_certificate_has_no_empty_name() {
-    let directory = directory("empty-name");
-    let settings = tls::self_signed(&directory, &[String::new(), "a".to_owned()], 1).unwrap();
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
+    let settings = tls::self_signed(directory, &[String::new(), "a".to_owned()], 1).unwrap();
     let certificate = pem::parse(fs::read(settings.certificate.unwrap().certificate).unwrap()).unwrap();
     // In DER: a sequence that holds only the DNS name `a`.
     assert!(certificate.contents().windows(5).any(|bytes| bytes == b"\x30\x03\x82\x01a"));
-    fs::remove_dir_all(directory).unwrap();
 }
 
 #[test]
 fn a_self_signed_pair_is_made_again_only_if_a_file_is_not_whole() {
-    let directory = directory("not-whole");
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
     let files = ["cert.pem", "key.pem"].map(|name| directory.join(name));
     let load = || {
-        tls::self_signed(&directory, &["localhost".into()], 1).unwrap();
+        tls::self_signed(directory, &["localhost".into()], 1).unwrap();
         files.each_ref().map(|path| fs::read(path).unwrap())
     };
     for (at, path) in files.iter().enumerate() {
@@ -97,5 +90,4 @@ fn a_self_signed_pair_is_made_again_only_if_a_file_is_not_whole() {
             assert!(new.iter().zip(&old).all(|(new, old)| new != old && new.ends_with(b"-----\n")));
         }
     }
-    fs::remove_dir_all(&directory).unwrap();
 }

@@ -11,7 +11,7 @@ use rustls::{
     pki_types::PrivateKeyDer,
     sign::{CertifiedKey, SingleCertAndKey},
 };
-use std::{collections::BTreeSet, fs, net::Ipv4Addr, path::Path, sync::Arc};
+use std::{collections::BTreeSet, fs, net::Ipv4Addr, sync::Arc};
 use tls::{Acceptor, Origin, Settings, Subject, Versions};
 
 /// Cases that Go accepts and this crate refuses; all are listed in `docs/differences.md`. Each pair holds a part of the
@@ -70,8 +70,9 @@ fn normalize(error: &str) -> String {
     }
 }
 
-fn compare(name: &str, versions: Versions) {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("{name}-{}", std::process::id()));
+fn compare(versions: Versions) {
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
     let cases = golden::cases();
     let own = cases[0].write(&directory.join("own")).certificate;
     let (mut wrong, mut exceptions_seen) = (Vec::new(), BTreeSet::new());
@@ -100,29 +101,29 @@ fn compare(name: &str, versions: Versions) {
             }
         }
     }
-    fs::remove_dir_all(directory).unwrap();
     assert!(wrong.is_empty(), "{} verdicts differ:\n{}", wrong.len(), wrong.join("\n"));
     assert_eq!(exceptions_seen, STRICTER.iter().chain(&REWORDED).collect::<BTreeSet<_>>());
 }
 
 #[test]
 fn verdicts_are_gos_in_tls_1_3() {
-    compare("tls13", Versions { tls13_only: true, ..Versions::default() });
+    compare(Versions { tls13_only: true, ..Versions::default() });
 }
 
 #[test]
 fn verdicts_are_gos_in_tls_1_2() {
-    compare("tls12", Versions { tls12_only: true, ..Versions::default() });
+    compare(Versions { tls12_only: true, ..Versions::default() });
 }
 
 #[test]
 fn every_list_of_a_pem_file_applies_and_none_is_skipped() {
-    let directory = Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("pem-{}", std::process::id()));
+    let temporary = tempfile::tempdir().unwrap();
+    let directory = temporary.path();
     let cases = golden::cases();
     let case = |name| cases.iter().find(|case| case.fields["case"] == name).unwrap();
     let [others, leaf] = ["CRL: others", "CRL: leaf"]
         .map(|name| pem::encode(&pem::Pem::new("X509 CRL", case(name).file("crl").unwrap())));
-    let settings = case("CRL: leaf").write(&directory);
+    let settings = case("CRL: leaf").write(directory);
     for (file, expected) in [
         (format!("a comment\n{others}"), "ok"),
         (format!("{others}{leaf}"), " revoked"),
@@ -135,7 +136,6 @@ fn every_list_of_a_pem_file_applies_and_none_is_skipped() {
             judge("client", settings.clone(), presented(case("CRL: leaf"), &cases[0]));
         assert!(verdict.ends_with(expected), "{expected}: {verdict}");
     }
-    fs::remove_dir_all(directory).unwrap();
 }
 
 #[test]

@@ -3,14 +3,15 @@
 
 use super::*;
 use aws_lc_rs::{encoding::AsDer, rsa::KeySize};
-use std::path::{Path, PathBuf};
+use std::path::Path;
+use tempfile::{NamedTempFile, TempPath};
 
 const METHODS: [&str; 10] =
     ["RS256", "RS384", "RS512", "PS256", "PS384", "PS512", "ES256", "ES384", "ES512", "EdDSA"];
 const EXPIRES: u64 = 4_102_444_800;
 
-fn file(name: &str, text: &[u8]) -> PathBuf {
-    let path = std::env::temp_dir().join(format!("quorate-jwt-{}-{name}", std::process::id()));
+fn file(text: &[u8]) -> TempPath {
+    let path = NamedTempFile::new().unwrap().into_temp_path();
     fs::write(&path, text).unwrap();
     path
 }
@@ -38,17 +39,16 @@ fn tokens_of_go_are_read() {
         assert_eq!(keys.verify(&changed), None, "{method}: something else was signed");
         assert_eq!(keys.sign("alice", 7).unwrap_err(), Error::VerifyOnly);
     }
-    let secret = file("shared", b"secret");
+    let secret = file(b"secret");
     let token = "eyJhbGciOiJIUzI1NiIsInR5cCI6IkpXVCJ9.eyJleHAiOjQxMDI0NDQ4MDAsInJldmlzaW9uIjo3LCJ1c2VybmFtZSI6Im\
                  FsaWNlIn0.VnSkwiFBtVZp7-Fln-p2chaq81OAyDC0GV3V8dlBoJU";
     assert_eq!(keys("HS256", &[("priv-key", &secret)]).unwrap().verify(token), alice());
     assert_eq!(keys("HS512", &[("priv-key", &secret)]).unwrap().verify(token), None, "another method");
-    fs::remove_file(secret).unwrap();
 }
 
 #[test]
 fn times_may_be_fractional_or_missing() {
-    let secret = file("times", b"secret");
+    let secret = file(b"secret");
     let keys = keys("HS256", &[("priv-key", &secret)]).unwrap();
     for (times, valid_s) in [("", 0..u64::MAX), (r#""nbf":1.5,"exp":9.5,"#, 2..10), (r#""exp":-1,"#, 0..0)] {
         let claims = URL_SAFE_NO_PAD.encode(format!(r#"{{{times}"revision":7,"username":"alice"}}"#));
@@ -57,7 +57,6 @@ fn times_may_be_fractional_or_missing() {
         let token = format!("{text}.{}", URL_SAFE_NO_PAD.encode(signature));
         assert_eq!(keys.verify(&token).unwrap().valid_s, valid_s);
     }
-    fs::remove_file(secret).unwrap();
 }
 
 fn private_key(method: &str) -> Vec<u8> {
@@ -78,7 +77,7 @@ fn private_key(method: &str) -> Vec<u8> {
 #[test]
 fn our_tokens_are_read_by_their_keys_alone() {
     for method in METHODS.into_iter().chain(["HS384"]) {
-        let [one, other] = [1, 2].map(|n| file(&format!("{method}-{n}"), &private_key(method)));
+        let [one, other] = [(); 2].map(|()| file(&private_key(method)));
         let signed = keys(method, &[("priv-key", &one)]).unwrap();
         let (token, claims) = signed.sign("alice", 7).unwrap();
         assert_eq!(signed.verify(&token), Some(claims), "{method}");
@@ -88,8 +87,6 @@ fn our_tokens_are_read_by_their_keys_alone() {
             let mixed = keys(method, &[("priv-key", &one), ("pub-key", &golden)]);
             assert_eq!(mixed.unwrap_err(), Error::KeyMismatch, "{method}");
         }
-        fs::remove_file(one).unwrap();
-        fs::remove_file(other).unwrap();
     }
 }
 
@@ -113,9 +110,8 @@ fn errors_name_the_file_and_the_cause() {
         ("pub-key", "RSA PUBLIC KEY", "RSA key of 1024 bits is not supported"),
         ("priv-key", "ENCRYPTED PRIVATE KEY", "the key is encrypted"),
     ] {
-        let path = file(option, pem::encode(&pem::Pem::new(label, &short[..])).as_bytes());
+        let path = file(pem::encode(&pem::Pem::new(label, &short[..])).as_bytes());
         let error = keys("RS256", &[(option, &path)]).unwrap_err().to_string();
         assert!(error.starts_with(&format!("{}: invalid key: {cause}", path.display())), "{error}");
-        fs::remove_file(path).unwrap();
     }
 }
