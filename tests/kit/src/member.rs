@@ -307,8 +307,8 @@ impl Member {
     }
 }
 
-/// Whether a member gets this variable of its owner. Those of runtimes and profilers pass. Settings of etcd, the socket
-/// of an init system and HTTP proxies do not: they are meant for something else than a test's members.
+/// Whether a member gets this variable of its owner. Variables of runtimes and profilers pass. Settings of etcd, the
+/// socket of an init system and HTTP proxies do not: they are meant for something else than a test's members.
 fn is_inherited(name: &OsStr) -> bool {
     let name = name.to_string_lossy().to_uppercase();
     let is_setting = name.starts_with("ETCD_") && name != "ETCD_UNSUPPORTED_ARCH";

@@ -6,6 +6,7 @@
 mod circles;
 mod docs;
 mod folders;
+mod launches;
 mod layers;
 mod leftovers;
 mod length;
@@ -34,6 +35,7 @@ pub const RULES: &[Rule] = &[
     ("every module says what it is", docs::check),
     ("nothing is left half done", leftovers::check),
     ("tests stand where they are run", unrun_tests::check),
+    ("members are launched by the kit", launches::check),
     ("no path of a developer's machine", paths::check),
     ("functions have at most 70 lines", shape::check_functions),
     ("types have at most 15 fields", shape::check_fields),
