@@ -263,10 +263,10 @@ tools() {
 # Third-party clients, and the proxies.
 clients() {
     # Both proxies, in front of Go's server.
-    if [ -x "$oracle/etcd" ] && have setpriv; then
+    if [ -x "$oracle/etcd" ]; then
         step proxy 900 "$here/proxy/run.sh" "$oracle" "$bin/etcd" "$bin/e2e" "$port" '{}'
     else
-        skip proxy "no Go etcd or no setpriv"
+        skip proxy "no Go etcd"
     fi
 
     # Clients in other languages.

@@ -17,7 +17,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	clientv3 "go.etcd.io/etcd/client/v3"
@@ -55,7 +54,6 @@ func kit(action string, member int) {
 func startProxy() {
 	command := exec.Command("kit", "exact", "--", "grpc-proxy", "start", "--endpoints", strings.Join(endpoints, ","), "--listen-addr", *proxy)
 	command.Stderr = must(os.Create(filepath.Join(os.Getenv("KIT_DIR"), "proxy.log")))
-	command.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGINT}
 	must(0, command.Start())
 }
 

@@ -15,12 +15,12 @@ while [ $# -gt 0 ]; do
     esac
     shift
 done
-# If this script is killed, both programs are killed too.
-setpriv --pdeathsig KILL kit exact --program "$QUORATE_MEMBER_ETCD" -- "${args[@]}" &
+# If this script is killed, the kit kills both programs.
+kit exact --program "$QUORATE_MEMBER_ETCD" -- "${args[@]}" &
 member=$!
 # QUORATE_PROXY_FLAGS is split into words on purpose.
 # shellcheck disable=SC2086
-setpriv --pdeathsig KILL "$QUORATE_PROXY_ETCD" grpc-proxy start --listen-addr "127.0.0.1:$port" --endpoints "127.0.0.1:$((port + 50))" \
+kit exact --program "$QUORATE_PROXY_ETCD" -- grpc-proxy start --listen-addr "127.0.0.1:$port" --endpoints "127.0.0.1:$((port + 50))" \
     --advertise-client-url= ${QUORATE_PROXY_FLAGS:-} &
 proxy=$!
 trap 'kill $proxy $member 2>/dev/null' TERM INT

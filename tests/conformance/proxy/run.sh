@@ -47,4 +47,4 @@ if command -v python3 >/dev/null; then
     kit up --program "$oracle" --port "$port" --dir "$work/owners" -- python3 "$here/owners.py" "$1" "$ours" $((port + 2)) || status=1
 fi
 [ $status = 0 ] || { echo "the proxies differ"; exit 1; }
-echo "$lines command lines and $(awk 'END { print $(NF - 3) }' "$work/compared.log") requests, no difference"
+echo "$lines command lines and $(awk 'END { print $(NF - 3) }' "$work/compared.log") steps of scripts, no difference"

@@ -129,6 +129,19 @@ fn an_exact_command_line_gets_only_the_given_variables() {
 }
 
 #[test]
+fn an_exact_program_ends_with_the_caller() {
+    let mut caller = Invocation::new("/bin/sh", "-c");
+    let script = r#""$0" exact --program /bin/sh -- -c 'echo $$; exec /bin/sleep 1000' 2>&1 & wait"#;
+    caller.command.args([script, env!("CARGO_BIN_EXE_kit")]);
+    let mut process = caller.spawn(Stdio::piped(), Stdio::null()).unwrap();
+    let id = BufReader::new(process.take_stdout().unwrap()).lines().next().unwrap().unwrap();
+    let entry = Path::new("/proc").join(id);
+    assert!(entry.exists());
+    process.kill();
+    kit::wait::until(|| (!entry.exists()).then_some(()).ok_or("the program still runs")).unwrap();
+}
+
+#[test]
 fn an_exact_member_reports_readiness_and_is_stopped_or_killed() {
     for (signal, is_killed) in [(Signal::SIGTERM, false), (Signal::SIGINT, true)] {
         let ports = ports::free::<2>();

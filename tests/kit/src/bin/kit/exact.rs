@@ -10,7 +10,10 @@ use std::{
     io::{self, Write},
     os::{
         linux::net::SocketAddrExt,
-        unix::net::{SocketAddr, UnixDatagram},
+        unix::{
+            net::{SocketAddr, UnixDatagram},
+            process::parent_id,
+        },
     },
     path::Path,
     process::{self, ExitStatus},
@@ -18,8 +21,9 @@ use std::{
 
 const SYNTAX: Syntax = Syntax { switches: &[], options: &["program", "env"], lists: &[], has_operands: true };
 
-/// Returns the program's exit status.
+/// Returns the program's exit status. The program is killed if the caller of the kit dies.
 pub fn run(words: &[String]) -> Result<ExitStatus> {
+    let caller = parent_id();
     let arguments = Arguments::parse(words.to_vec(), SYNTAX)?;
     let name = format!("quorate-kit-ready-{}", process::id());
     let notifications = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name)?)?;
@@ -42,6 +46,9 @@ pub fn run(words: &[String]) -> Result<ExitStatus> {
         }
         if let Some(status) = exited {
             return Ok(status);
+        }
+        if parent_id() != caller {
+            return Ok(member.kill());
         }
         for signal in signals.pending() {
             member.signal(if signal == consts::SIGINT { Signal::SIGKILL } else { Signal::SIGTERM })?;

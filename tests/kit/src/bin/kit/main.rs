@@ -28,7 +28,8 @@ kit start N... [--program ETCD] [--flag FLAG]...
 
 kit exact [--program ETCD] [--env NAME=VALUE]... -- ARGUMENT...
     Runs the program with these arguments, and with only these variables and NOTIFY_SOCKET. Prints `ready` when the member
-    reports that it serves. All of the program's output goes to stderr. SIGTERM stops the program, and SIGINT kills it.
+    reports that it serves. All of the program's output goes to stderr. SIGTERM stops the program; SIGINT or the death of
+    the caller kills it.
 
 ETCD is a path, by default the etcd beside kit. `up` exits with the code of COMMAND, and `exact` with that of the
 program. If kit itself fails, the code is 125.
