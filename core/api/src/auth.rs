@@ -18,7 +18,6 @@ use crate::{
     continuation::{AuthStep, Continuation, Grant, Login},
     env::Env,
     headers, metadata,
-    methods::Route,
     request::Call,
     status,
     waits::{Deadline, Ticket, Wait, WaitFor},
@@ -26,7 +25,7 @@ use crate::{
 use bytes::Bytes;
 use call::{CallId, Event, Metadata, Status};
 use member::proposal::Payload;
-use proto::etcdserverpb as pb;
+use proto::{etcdserverpb as pb, method::Rpc};
 use state::{
     auth::{Refusal, Request, Response},
     version::V3_4,
@@ -58,7 +57,7 @@ impl Auth {
     pub fn defer_until_login(&mut self, event: Event, env: &mut Env<'_>) -> Option<Event> {
         let intercepted = match &event {
             Event::Call { id, method, metadata, .. } | Event::Open { id, method, metadata } => {
-                match self.awaited(Route::of(*method), metadata, env) {
+                match self.awaited(Rpc::ALL[*method], metadata, env) {
                     Ok(None) => return Some(event),
                     Ok(Some(awaited)) => {
                         self.deferred.defer(*id, awaited, env.server_deadline().server_ms, event, env.budget)
@@ -85,14 +84,13 @@ impl Auth {
     /// that lacks the leader that it requires does not wait.
     fn awaited(
         &mut self,
-        route: Route,
+        rpc: Rpc,
         metadata: &Metadata,
         env: &mut Env<'_>,
     ) -> Result<Option<Awaited>, Status> {
         let Some(token) = metadata::token(metadata) else { return Ok(None) };
         let token = std::str::from_utf8(&token).unwrap_or_default();
-        let may_wait =
-            || route != Route::Authenticate && metadata::check_leader(metadata, env.member).is_ok();
+        let may_wait = || rpc != Rpc::Authenticate && metadata::check_leader(metadata, env.member).is_ok();
         let Some(signed) = &mut env.tokens.signed else {
             let index = env.tokens.required_index(token);
             return Ok(index
@@ -128,35 +126,35 @@ impl Auth {
         self.deferred.is_empty()
     }
 
-    pub fn start(&mut self, route: Route, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
-        let mut request = match route {
-            Route::Authenticate => {
+    pub fn start(&mut self, rpc: Rpc, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
+        let mut request = match rpc {
+            Rpc::Authenticate => {
                 // Wait for a read index first, so that a lagging member does not accept an old password.
                 let login = Box::new(Login { request: call.decode()?, revision: 0 });
                 env.wait_for_read_index(call.id, AuthStep::Login(login), call.deadline);
                 return Ok(());
             }
-            Route::RoleGrantPermission => {
+            Rpc::RoleGrantPermission => {
                 let request = call.decode()?;
                 let caller = env.caller(&call.credentials).map_err(status::of_auth)?;
                 return propose_grant(call.id, Box::new(Grant { request, caller }), call.deadline, env)
                     .map(drop);
             }
-            Route::AuthEnable => Request::Enable,
-            Route::AuthDisable => Request::Disable,
-            Route::AuthStatus => Request::Status,
-            Route::UserAdd => Request::UserAdd(call.decode()?),
-            Route::UserChangePassword => Request::UserChangePassword(call.decode()?),
-            Route::UserGet => Request::UserGet(call.decode()?),
-            Route::UserList => Request::UserList,
-            Route::UserDelete => Request::UserDelete(call.decode()?),
-            Route::UserGrantRole => Request::UserGrantRole(call.decode()?),
-            Route::UserRevokeRole => Request::UserRevokeRole(call.decode()?),
-            Route::RoleAdd => Request::RoleAdd(call.decode()?),
-            Route::RoleGet => Request::RoleGet(call.decode()?),
-            Route::RoleList => Request::RoleList,
-            Route::RoleDelete => Request::RoleDelete(call.decode()?),
-            Route::RoleRevokePermission => Request::RoleRevokePermission(call.decode()?),
+            Rpc::AuthEnable => Request::Enable,
+            Rpc::AuthDisable => Request::Disable,
+            Rpc::AuthStatus => Request::Status,
+            Rpc::UserAdd => Request::UserAdd(call.decode()?),
+            Rpc::UserChangePassword => Request::UserChangePassword(call.decode()?),
+            Rpc::UserGet => Request::UserGet(call.decode()?),
+            Rpc::UserList => Request::UserList,
+            Rpc::UserDelete => Request::UserDelete(call.decode()?),
+            Rpc::UserGrantRole => Request::UserGrantRole(call.decode()?),
+            Rpc::UserRevokeRole => Request::UserRevokeRole(call.decode()?),
+            Rpc::RoleAdd => Request::RoleAdd(call.decode()?),
+            Rpc::RoleGet => Request::RoleGet(call.decode()?),
+            Rpc::RoleList => Request::RoleList,
+            Rpc::RoleDelete => Request::RoleDelete(call.decode()?),
+            Rpc::RoleRevokePermission => Request::RoleRevokePermission(call.decode()?),
             other => unreachable!("{other:?} is not a method of Auth"),
         };
         let Some(password) = take_password_to_hash(&mut request, env) else {

@@ -15,7 +15,6 @@ use crate::{
     continuation::Continuation,
     env::Env,
     kv, lease, metadata,
-    methods::Route,
     range::Ranges,
     request::Call,
     slow::CallTiming,
@@ -25,7 +24,7 @@ use crate::{
 };
 use bytes::{BufMut, Bytes};
 use call::{CallId, Metadata, ResponsePart, Status};
-use proto::etcdserverpb as pb;
+use proto::{etcdserverpb as pb, method::Rpc};
 use rustc_hash::FxHashMap;
 use std::collections::BTreeMap;
 
@@ -76,15 +75,15 @@ pub struct Concurrency {
 impl Concurrency {
     pub fn start(
         &mut self,
-        route: Route,
+        rpc: Rpc,
         mut call: Call,
         metadata: &Metadata,
         keys: &mut KeySpace<'_>,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        let mut recipe = match route {
-            Route::Lock | Route::Unlock => lock::recipe(route, &mut call)?,
-            _ => election::recipe(route, &mut call)?,
+        let mut recipe = match rpc {
+            Rpc::Lock | Rpc::Unlock => lock::recipe(rpc, &mut call)?,
+            _ => election::recipe(rpc, &mut call)?,
         };
         if recipe.is_stream() {
             env.backlogs.open(call.id);
@@ -238,27 +237,27 @@ impl Run {
     ) -> Result<(), Status> {
         keys.watches.close(self.subcall, env);
         self.subcall.stream = self.subcall.stream.wrapping_add(1);
-        let (route, body) = request.encode();
-        self.may_have_written |= !matches!(route, Route::Range | Route::Watch);
-        env.timer.current = CallTiming::start(route, None, env.now_ms);
-        access::check_method(route, &self.credentials, env)?;
+        let (rpc, body) = request.encode();
+        self.may_have_written |= !matches!(rpc, Rpc::Range | Rpc::Watch);
+        env.timer.current = CallTiming::start(rpc, None, env.now_ms);
+        access::check_role(rpc.role(), &self.credentials, env)?;
         let call = Call {
             id: self.subcall,
             body,
             credentials: self.credentials.clone(),
             deadline: env.server_deadline(),
         };
-        match route {
-            Route::LeaseGrant => lease::grant(call, env),
-            Route::Range => keys.ranges.range(call, env),
-            Route::DeleteRange => kv::delete_range(call, env),
-            Route::Txn => kv::txn(call, keys.ranges, env),
-            Route::Watch => {
+        match rpc {
+            Rpc::LeaseGrant => lease::grant(call, env),
+            Rpc::Range => keys.ranges.range(call, env),
+            Rpc::DeleteRange => kv::delete_range(call, env),
+            Rpc::Txn => kv::txn(call, keys.ranges, env),
+            Rpc::Watch => {
                 keys.watches.open(call.id, call.credentials, false, env);
                 keys.watches.on_request(call.id, call.body, env);
                 Ok(())
             }
-            _ => unreachable!("{route:?} is not a subrequest"),
+            _ => unreachable!("{rpc:?} is not a subrequest"),
         }
     }
 }

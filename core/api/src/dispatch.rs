@@ -14,8 +14,7 @@ use crate::{
     kv,
     lease::{self, Leases},
     maintenance::{self, Maintenance, downgrade},
-    metadata,
-    methods::Route,
+    metadata, methods,
     peer::{self, PeerRequest},
     range::Ranges,
     request::Call,
@@ -27,6 +26,7 @@ use crate::{
 };
 use bytes::Bytes;
 use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, http::not_found, peer::RequestId};
+use proto::method::Rpc;
 
 #[derive(Debug, Default)]
 pub struct Services {
@@ -51,12 +51,12 @@ impl Services {
     pub fn on_event(&mut self, event: Event, env: &mut Env<'_>) -> Option<(CallId, Origin, HttpRequest)> {
         match event {
             Event::Call { id, method, metadata, body } => {
-                if let Err(status) = self.start_call(id, Route::of(method), &metadata, body, env) {
+                if let Err(status) = self.start_call(id, Rpc::ALL[method], &metadata, body, env) {
                     env.fail(id, &status);
                 }
             }
             Event::Open { id, method, metadata } => {
-                if let Err(status) = self.open_stream(id, Route::of(method), &metadata, env) {
+                if let Err(status) = self.open_stream(id, Rpc::ALL[method], &metadata, env) {
                     env.fail(id, &status);
                 }
             }
@@ -89,112 +89,106 @@ impl Services {
     fn start_call(
         &mut self,
         id: CallId,
-        route: Route,
+        rpc: Rpc,
         metadata: &Metadata,
         body: Bytes,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        route.check_learner(&body, env.member)?;
+        methods::check_learner(rpc, &body, env.member)?;
         self.clients.count(metadata, false)?;
         metadata::check_leader(metadata, env.member)?;
-        env.timer.current = CallTiming::start(route, metadata.peer, env.now_ms);
+        env.timer.current = CallTiming::start(rpc, metadata.peer, env.now_ms);
         let credentials = if env.is_auth_enabled() {
             Credentials::from_metadata(metadata).resolve(env.tokens)
         } else {
             Credentials::default()
         };
-        access::check_method(route, &credentials, env)?;
+        access::check_role(rpc.role(), &credentials, env)?;
         // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
         let client_ms = metadata.timeout.map(|t| (env.now_ms + 2).saturating_add(t.as_millis() as u64));
         let deadline = Deadline { client_ms, ..env.server_deadline() };
-        self.route(route, Call { id, body, credentials, deadline }, metadata, env)
+        self.handle(rpc, Call { id, body, credentials, deadline }, metadata, env)
     }
 
-    fn route(
-        &mut self,
-        route: Route,
-        call: Call,
-        metadata: &Metadata,
-        env: &mut Env<'_>,
-    ) -> Result<(), Status> {
-        match route {
-            Route::Range => self.ranges.range(call, env),
-            Route::RangeStream => self.ranges.range_stream(call, env),
-            Route::Put => kv::put(call, env),
-            Route::DeleteRange => kv::delete_range(call, env),
-            Route::Txn => kv::txn(call, &mut self.ranges, env),
-            Route::Compact => kv::compact(call, env),
-            Route::LeaseGrant => lease::grant(call, env),
-            Route::LeaseRevoke => lease::revoke(call, env),
-            Route::LeaseTimeToLive => lease::time_to_live(call, env),
-            Route::LeaseLeases => lease::list(call, env),
-            Route::MemberAdd => cluster::add(call, env),
-            Route::MemberRemove => cluster::remove(call, env),
-            Route::MemberUpdate => cluster::update(call, env),
-            Route::MemberList => cluster::list(call, env),
-            Route::MemberPromote => self.cluster.promote(call, metadata, env),
-            Route::Alarm => maintenance::alarm(call, env),
-            Route::Status => maintenance::report_status(call, env),
-            Route::Hash => maintenance::hash(call, env),
-            Route::Snapshot => maintenance::snapshot(call, env),
-            Route::HashKv => self.maintenance.hash_kv(call, env),
-            Route::Defragment => self.maintenance.defragment(call, &mut self.health, env),
-            Route::MoveLeader => self.maintenance.move_leader(call, env),
-            Route::Downgrade => downgrade::start(call, env),
-            Route::HealthCheck => self.health.check(call, env),
-            Route::HealthList => self.health.list(call, env),
-            Route::HealthWatch => self.health.watch(call, env),
-            Route::Lock
-            | Route::Unlock
-            | Route::Campaign
-            | Route::Proclaim
-            | Route::Leader
-            | Route::Observe
-            | Route::Resign => {
+    fn handle(&mut self, rpc: Rpc, call: Call, metadata: &Metadata, env: &mut Env<'_>) -> Result<(), Status> {
+        match rpc {
+            Rpc::Range => self.ranges.range(call, env),
+            Rpc::RangeStream => self.ranges.range_stream(call, env),
+            Rpc::Put => kv::put(call, env),
+            Rpc::DeleteRange => kv::delete_range(call, env),
+            Rpc::Txn => kv::txn(call, &mut self.ranges, env),
+            Rpc::Compact => kv::compact(call, env),
+            Rpc::LeaseGrant => lease::grant(call, env),
+            Rpc::LeaseRevoke => lease::revoke(call, env),
+            Rpc::LeaseTimeToLive => lease::time_to_live(call, env),
+            Rpc::LeaseLeases => lease::list(call, env),
+            Rpc::MemberAdd => cluster::add(call, env),
+            Rpc::MemberRemove => cluster::remove(call, env),
+            Rpc::MemberUpdate => cluster::update(call, env),
+            Rpc::MemberList => cluster::list(call, env),
+            Rpc::MemberPromote => self.cluster.promote(call, metadata, env),
+            Rpc::Alarm => maintenance::alarm(call, env),
+            Rpc::Status => maintenance::report_status(call, env),
+            Rpc::Hash => maintenance::hash(call, env),
+            Rpc::Snapshot => maintenance::snapshot(call, env),
+            Rpc::HashKv => self.maintenance.hash_kv(call, env),
+            Rpc::Defragment => self.maintenance.defragment(call, &mut self.health, env),
+            Rpc::MoveLeader => self.maintenance.move_leader(call, env),
+            Rpc::Downgrade => downgrade::start(call, env),
+            Rpc::HealthCheck => self.health.check(call, env),
+            Rpc::HealthList => self.health.list(call, env),
+            Rpc::HealthWatch => self.health.watch(call, env),
+            Rpc::Lock
+            | Rpc::Unlock
+            | Rpc::Campaign
+            | Rpc::Proclaim
+            | Rpc::Leader
+            | Rpc::Observe
+            | Rpc::Resign => {
                 let (concurrency, mut keys) = self.concurrency();
-                concurrency.start(route, call, metadata, &mut keys, env)
+                concurrency.start(rpc, call, metadata, &mut keys, env)
             }
-            Route::Authenticate
-            | Route::AuthEnable
-            | Route::AuthDisable
-            | Route::AuthStatus
-            | Route::UserAdd
-            | Route::UserGet
-            | Route::UserList
-            | Route::UserDelete
-            | Route::UserChangePassword
-            | Route::UserGrantRole
-            | Route::UserRevokeRole
-            | Route::RoleAdd
-            | Route::RoleGet
-            | Route::RoleList
-            | Route::RoleDelete
-            | Route::RoleGrantPermission
-            | Route::RoleRevokePermission => self.auth.start(route, call, env),
-            Route::Watch | Route::LeaseKeepAlive => unreachable!("{route:?} is client-streaming"),
+            Rpc::Authenticate
+            | Rpc::AuthEnable
+            | Rpc::AuthDisable
+            | Rpc::AuthStatus
+            | Rpc::UserAdd
+            | Rpc::UserGet
+            | Rpc::UserList
+            | Rpc::UserDelete
+            | Rpc::UserChangePassword
+            | Rpc::UserGrantRole
+            | Rpc::UserRevokeRole
+            | Rpc::RoleAdd
+            | Rpc::RoleGet
+            | Rpc::RoleList
+            | Rpc::RoleDelete
+            | Rpc::RoleGrantPermission
+            | Rpc::RoleRevokePermission => self.auth.start(rpc, call, env),
+            Rpc::Watch | Rpc::LeaseKeepAlive => unreachable!("{rpc:?} is client-streaming"),
         }
     }
 
     fn open_stream(
         &mut self,
         id: CallId,
-        route: Route,
+        rpc: Rpc,
         metadata: &Metadata,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        route.check_learner(&[], env.member)?;
+        methods::check_learner(rpc, &[], env.member)?;
         self.clients.count(metadata, true)?;
         metadata::check_leader(metadata, env.member)?;
         // Authentication may be enabled while the stream is open, so its credentials are always kept.
         let credentials = Credentials::from_metadata(metadata).resolve(env.tokens);
         let requires_leader = metadata::requires_leader(metadata);
-        match route {
-            Route::Watch => {
+        match rpc {
+            Rpc::Watch => {
                 env.backlogs.open(id);
                 self.watches.open(id, credentials, requires_leader, env);
             }
-            Route::LeaseKeepAlive => self.leases.open(id, credentials, requires_leader),
-            _ => unreachable!("{route:?} is not client-streaming"),
+            Rpc::LeaseKeepAlive => self.leases.open(id, credentials, requires_leader),
+            _ => unreachable!("{rpc:?} is not client-streaming"),
         }
         Ok(())
     }

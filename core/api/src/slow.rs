@@ -1,9 +1,10 @@
 //! Measures the duration of every call, and keeps the details of slow ones for the log.
 
-use crate::{Config, headers, methods::Route};
+use crate::{Config, headers, methods};
 use member::{Member, timeline::Steps};
 use proto::{
     etcdserverpb::{RangeRequest, RangeResponse},
+    method::Rpc,
     raftpb,
 };
 use state::{KvReply, KvResponse, Op, Reject, Reply};
@@ -48,7 +49,7 @@ pub enum SlowRequest {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct CallTiming {
     /// `None` for stream messages and requests of other members, which are not measured.
-    pub route: Option<Route>,
+    pub rpc: Option<Rpc>,
     pub remote: Option<SocketAddr>,
     pub since_ms: u64,
     /// Milliseconds until the ReadIndex round confirmed that the read is linearizable.
@@ -56,20 +57,20 @@ pub(crate) struct CallTiming {
 }
 
 impl CallTiming {
-    pub fn start(route: Route, remote: Option<SocketAddr>, now_ms: u64) -> CallTiming {
-        CallTiming { route: Some(route), remote, since_ms: now_ms, read_index_ms: 0 }
+    pub fn start(rpc: Rpc, remote: Option<SocketAddr>, now_ms: u64) -> CallTiming {
+        CallTiming { rpc: Some(rpc), remote, since_ms: now_ms, read_index_ms: 0 }
     }
 
     pub fn read_op(&self) -> Option<Op> {
-        match self.route? {
-            Route::Range => Some(Op::Range),
-            Route::Txn => Some(Op::ReadonlyTxn),
+        match self.rpc? {
+            Rpc::Range => Some(Op::Range),
+            Rpc::Txn => Some(Op::ReadonlyTxn),
             _ => None,
         }
     }
 
     pub fn write_op(&self) -> Option<Op> {
-        self.route?.op()
+        methods::op(self.rpc?)
     }
 }
 
@@ -119,8 +120,8 @@ impl CallTimer {
         member: &mut Member,
         now_ms: u64,
     ) {
-        let Some(route) = self.current.route else { return };
-        if let Some(op) = route.op() {
+        let Some(rpc) = self.current.rpc else { return };
+        if let Some(op) = methods::op(rpc) {
             member.times_mut().requested(op, true, now_ms - proposed_ms);
         }
         if now_ms - self.current.since_ms <= self.slow_request_ms || self.omit_if_full() {
@@ -135,7 +136,7 @@ impl CallTimer {
             },
             _ => 0,
         };
-        self.keep(route, SlowRequest::Write { entry, steps }, response_bytes, None, now_ms);
+        self.keep(rpc, SlowRequest::Write { entry, steps }, response_bytes, None, now_ms);
     }
 
     /// Records a successful read. `spans_turns` is true if it finished in a later turn than it started in.
@@ -176,13 +177,13 @@ impl CallTimer {
 
     #[cold]
     fn keep_read(&mut self, request: Option<RangeRequest>, reply: &KvReply, member: &Member, now_ms: u64) {
-        let CallTiming { route: Some(route), since_ms, read_index_ms, .. } = self.current else { return };
+        let CallTiming { rpc: Some(rpc), since_ms, read_index_ms, .. } = self.current else { return };
         self.slow_reads += u64::from(now_ms - since_ms > self.slow_read_ms);
         if self.omit_if_full() {
             return;
         }
         let bytes = reply.encoded_len(headers::fields(member));
-        let is_range = route == Route::Range;
+        let is_range = rpc == Rpc::Range;
         let response = (is_range && bytes <= COUNTED_BYTES_MAX).then(|| reply.message().ok()).flatten();
         let rows = response.map(|response: RangeResponse| response.kvs.len() as i64);
         let request = if is_range {
@@ -190,7 +191,7 @@ impl CallTimer {
         } else {
             SlowRequest::Txn { read_index_ms }
         };
-        self.keep(route, request, bytes, rows, now_ms);
+        self.keep(rpc, request, bytes, rows, now_ms);
     }
 
     /// Counts the current call as omitted, and returns true, if no more slow calls can be kept.
@@ -202,7 +203,7 @@ impl CallTimer {
 
     fn keep(
         &mut self,
-        route: Route,
+        rpc: Rpc,
         request: SlowRequest,
         response_bytes: usize,
         response_rows: Option<i64>,
@@ -210,7 +211,7 @@ impl CallTimer {
     ) {
         let CallTiming { remote, since_ms, .. } = self.current;
         self.slow_calls.push(SlowCall {
-            path: route.path(),
+            path: rpc.path(),
             remote,
             since_ms,
             took_ms: now_ms - since_ms,

@@ -1,4 +1,5 @@
-//! The messages of every etcd wire and disk format, generated from this crate's `.proto` files.
+//! The messages of every etcd wire and disk format, generated from this crate's `.proto` files. [`method`] has the
+//! table of RPCs.
 //!
 //! Field numbers and types are those of `contract/api-messages.tsv` (a test compares them). All `bytes` fields are
 //! [`bytes::Bytes`], so decoding from a `Bytes` copies nothing.
@@ -42,6 +43,7 @@ pub mod walpb {
     include!("generated/walpb.rs");
 }
 
+pub mod method;
 mod raft_types;
 pub mod txn;
 mod varint;

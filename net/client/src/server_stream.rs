@@ -13,7 +13,7 @@ use crate::stream::Receiver;
 /// The responses of a server-streaming call.
 pub struct ServerStream<Req: 'static, Resp: 'static> {
     client: Client,
-    method: &'static ServerStreaming<Req, Resp>,
+    method: ServerStreaming<Req, Resp>,
     call: CallOptions,
     request: Req,
     receiver: Receiver<Resp>,
@@ -33,7 +33,7 @@ where
     /// As [`Client::call`].
     pub async fn open(
         client: &Client,
-        method: &'static ServerStreaming<Req, Resp>,
+        method: &ServerStreaming<Req, Resp>,
         call: CallOptions,
         request: Req,
     ) -> Result<Self, Error> {
@@ -41,7 +41,7 @@ where
         let receiver = client.open(method, call, request.clone()).await?;
         Ok(ServerStream {
             client: client.clone(),
-            method,
+            method: *method,
             call,
             request,
             receiver,
@@ -64,7 +64,7 @@ where
                 Err(error) if self.may_reopen(&error) => {
                     self.client.pause_before(self.attempts, self.call).await?;
                     self.attempts += 1;
-                    self.receiver = self.client.open(self.method, self.call, self.request.clone()).await?;
+                    self.receiver = self.client.open(&self.method, self.call, self.request.clone()).await?;
                 }
                 Err(error) => return Err(error),
             }

@@ -21,7 +21,4 @@ mod schema;
 mod socket;
 
 pub use calls::{Gateway, Limits, Turn};
-
-/// Paths of the client-streaming methods, whose request bodies must be passed on as they arrive.
-pub const STREAMING: [&str; 4] =
-    ["/v3/watch", "/v3/lease/keepalive", "/v3beta/watch", "/v3beta/lease/keepalive"];
+pub use routes::streaming_paths;

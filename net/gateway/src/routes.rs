@@ -5,63 +5,24 @@
 
 use crate::schema::{MessageDescriptor, MethodDescriptor};
 use call::{Method, Status, code};
+use proto::method::{Kind, Rpc};
 use rustc_hash::FxHashMap;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
-/// Each path under `/v3/` and its method.
-const ROUTES: [(&str, &str); 51] = [
-    ("kv/range", "etcdserverpb.KV/Range"),
-    ("kv/put", "etcdserverpb.KV/Put"),
-    ("kv/deleterange", "etcdserverpb.KV/DeleteRange"),
-    ("kv/txn", "etcdserverpb.KV/Txn"),
-    ("kv/compaction", "etcdserverpb.KV/Compact"),
-    ("watch", "etcdserverpb.Watch/Watch"),
-    ("lease/grant", "etcdserverpb.Lease/LeaseGrant"),
-    ("lease/revoke", "etcdserverpb.Lease/LeaseRevoke"),
-    ("kv/lease/revoke", "etcdserverpb.Lease/LeaseRevoke"),
-    ("lease/keepalive", "etcdserverpb.Lease/LeaseKeepAlive"),
-    ("lease/timetolive", "etcdserverpb.Lease/LeaseTimeToLive"),
-    ("kv/lease/timetolive", "etcdserverpb.Lease/LeaseTimeToLive"),
-    ("lease/leases", "etcdserverpb.Lease/LeaseLeases"),
-    ("kv/lease/leases", "etcdserverpb.Lease/LeaseLeases"),
-    ("cluster/member/add", "etcdserverpb.Cluster/MemberAdd"),
-    ("cluster/member/remove", "etcdserverpb.Cluster/MemberRemove"),
-    ("cluster/member/update", "etcdserverpb.Cluster/MemberUpdate"),
-    ("cluster/member/list", "etcdserverpb.Cluster/MemberList"),
-    ("cluster/member/promote", "etcdserverpb.Cluster/MemberPromote"),
-    ("maintenance/alarm", "etcdserverpb.Maintenance/Alarm"),
-    ("maintenance/status", "etcdserverpb.Maintenance/Status"),
-    ("maintenance/defragment", "etcdserverpb.Maintenance/Defragment"),
-    ("maintenance/hash", "etcdserverpb.Maintenance/Hash"),
-    ("maintenance/hashkv", "etcdserverpb.Maintenance/HashKV"),
-    ("maintenance/snapshot", "etcdserverpb.Maintenance/Snapshot"),
-    ("maintenance/transfer-leadership", "etcdserverpb.Maintenance/MoveLeader"),
-    ("maintenance/downgrade", "etcdserverpb.Maintenance/Downgrade"),
-    ("auth/enable", "etcdserverpb.Auth/AuthEnable"),
-    ("auth/disable", "etcdserverpb.Auth/AuthDisable"),
-    ("auth/status", "etcdserverpb.Auth/AuthStatus"),
-    ("auth/authenticate", "etcdserverpb.Auth/Authenticate"),
-    ("auth/user/add", "etcdserverpb.Auth/UserAdd"),
-    ("auth/user/get", "etcdserverpb.Auth/UserGet"),
-    ("auth/user/list", "etcdserverpb.Auth/UserList"),
-    ("auth/user/delete", "etcdserverpb.Auth/UserDelete"),
-    ("auth/user/changepw", "etcdserverpb.Auth/UserChangePassword"),
-    ("auth/user/grant", "etcdserverpb.Auth/UserGrantRole"),
-    ("auth/user/revoke", "etcdserverpb.Auth/UserRevokeRole"),
-    ("auth/role/add", "etcdserverpb.Auth/RoleAdd"),
-    ("auth/role/get", "etcdserverpb.Auth/RoleGet"),
-    ("auth/role/list", "etcdserverpb.Auth/RoleList"),
-    ("auth/role/delete", "etcdserverpb.Auth/RoleDelete"),
-    ("auth/role/grant", "etcdserverpb.Auth/RoleGrantPermission"),
-    ("auth/role/revoke", "etcdserverpb.Auth/RoleRevokePermission"),
-    ("lock/lock", "v3lockpb.Lock/Lock"),
-    ("lock/unlock", "v3lockpb.Lock/Unlock"),
-    ("election/campaign", "v3electionpb.Election/Campaign"),
-    ("election/proclaim", "v3electionpb.Election/Proclaim"),
-    ("election/leader", "v3electionpb.Election/Leader"),
-    ("election/observe", "v3electionpb.Election/Observe"),
-    ("election/resign", "v3electionpb.Election/Resign"),
-];
+/// Returns each path under `/v3/` with its method.
+fn paths() -> impl Iterator<Item = (&'static str, Rpc)> {
+    Rpc::ALL.iter().flat_map(|rpc| rpc.gateway_paths().iter().map(|path| (*path, *rpc)))
+}
+
+/// Returns the paths of the client-streaming methods, whose request bodies must be passed on as they arrive.
+pub fn streaming_paths() -> &'static [&'static str] {
+    static PATHS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+        let streaming = paths().filter(|(_, rpc)| rpc.kind() == Kind::Bidirectional);
+        let full = streaming.flat_map(|(path, _)| [format!("/v3/{path}"), format!("/v3beta/{path}")]);
+        full.map(|path| &*path.leak()).collect()
+    });
+    &PATHS
+}
 
 /// The gRPC method that a path maps to, with its message types.
 #[derive(Debug)]
@@ -80,8 +41,8 @@ pub(crate) type Routes = FxHashMap<&'static str, Arc<Route>>;
 /// # Panics
 /// If the descriptors do not have a route's method.
 pub(crate) fn routes(served: &[Method]) -> Routes {
-    let route = |method: &str| {
-        let (service, name) = method.split_once('/')?;
+    let route = |rpc: Rpc| {
+        let (service, name) = (rpc.service(), rpc.name());
         let described = MethodDescriptor::find(service, name)?;
         Some(Arc::new(Route {
             method: find(served, service, name),
@@ -91,7 +52,7 @@ pub(crate) fn routes(served: &[Method]) -> Routes {
             server_stream: described.server_stream,
         }))
     };
-    ROUTES.iter().map(|(path, method)| (*path, route(method).expect("a method of etcd"))).collect()
+    paths().map(|(path, rpc)| (path, route(rpc).expect("a method of etcd"))).collect()
 }
 
 fn find(served: &[Method], service: &str, name: &str) -> Result<usize, Status> {
@@ -117,11 +78,20 @@ mod tests {
         for row in table.lines().skip(1) {
             let columns: Vec<_> = row.split('\t').collect();
             for route in columns[8].split(" ; ").filter_map(|route| route.strip_prefix("POST /v3/")) {
-                expected.push((route.strip_suffix(" body=*").unwrap(), &columns[3][1..]));
+                expected.push((route.strip_suffix(" body=*").unwrap(), columns[3]));
             }
         }
-        assert_eq!(ROUTES.as_slice(), expected);
-        assert_eq!(routes(&[]).len(), ROUTES.len());
+        let mut ours: Vec<_> = paths().map(|(path, rpc)| (path, rpc.path())).collect();
+        ours.sort_unstable();
+        expected.sort_unstable();
+        assert_eq!(ours, expected);
+        assert_eq!(routes(&[]).len(), ours.len());
+    }
+
+    #[test]
+    fn watches_and_renewals_stream_their_requests() {
+        let expected = ["/v3/watch", "/v3beta/watch", "/v3/lease/keepalive", "/v3beta/lease/keepalive"];
+        assert_eq!(streaming_paths(), expected);
     }
 
     #[test]

@@ -17,6 +17,7 @@ use crate::{
 use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Outbox, ResponsePart, Status, code};
 use config::Config;
 use context::{Context, Sampler};
+use proto::method::Rpc;
 use std::{
     collections::HashSet,
     io, mem,
@@ -66,7 +67,7 @@ enum EventKind {
 
 #[derive(Debug)]
 struct Started {
-    path: &'static str,
+    rpc: Rpc,
     peer: Option<SocketAddr>,
     timeout: Option<Duration>,
     /// `None` if the call is not sampled.
@@ -84,7 +85,6 @@ struct Message {
 /// Collects trace events on the main loop.
 #[derive(Debug)]
 pub struct Tracer {
-    methods: Vec<call::Method>,
     /// True if every call is traced, for `/debug/requests`.
     all: bool,
     sampler: Option<Sampler>,
@@ -103,7 +103,6 @@ impl Tracer {
         }
         let (sender, thread) = thread::start(config, to_main, TURNS_MAX)?;
         Ok(Some(Tracer {
-            methods: api::table(),
             all: config.http.requests,
             sampler: config.tracing.as_ref().map(|tracing| Sampler::new(tracing.samples_per_million)),
             traced: HashSet::default(),
@@ -148,8 +147,8 @@ impl Tracer {
         }
         self.traced.insert(id);
         let request = body.map(|body| self.retain_message(body));
-        let path = self.methods[method].path;
-        let started = Started { path, peer: metadata.peer, timeout: metadata.timeout, context, request };
+        let rpc = Rpc::ALL[method];
+        let started = Started { rpc, peer: metadata.peer, timeout: metadata.timeout, context, request };
         self.push(id, EventKind::Started(Box::new(started)));
     }
 

@@ -190,7 +190,7 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
         connections_max,
         certificates_name_clients: config.security.clients.settings.client_cert_auth,
         timed: config.observe.extensive_metrics,
-        streaming_paths: if config.http.gateway { &gateway::STREAMING } else { &[] },
+        streaming_paths: if config.http.gateway { gateway::streaming_paths() } else { &[] },
     }
 }
 

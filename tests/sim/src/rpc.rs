@@ -4,6 +4,7 @@ use bytes::Bytes;
 use call::{HttpRequest, HttpResponse, Status, code, peer};
 use proto::{
     Message, etcdserverpb as pb,
+    method::Rpc,
     v3lockpb::{LockRequest, UnlockRequest},
 };
 use std::fmt;
@@ -16,14 +17,14 @@ pub fn call_id(number: u64) -> CallId {
 }
 
 macro_rules! requests {
-    ($($name:ident $message:path, $path:literal,)*) => {
+    ($($name:ident $message:path,)*) => {
         /// A client request. There is one variant for each gRPC method, which holds the method's request message.
         #[derive(Clone, Debug)]
         pub enum Request { $($name($message),)* }
 
         impl Request {
             pub fn path(&self) -> &'static str {
-                match self { $(Request::$name(_) => $path,)* }
+                match self { $(Request::$name(_) => Rpc::$name.path(),)* }
             }
 
             pub fn body(&self) -> Bytes {
@@ -34,33 +35,33 @@ macro_rules! requests {
 }
 
 requests! {
-    Range pb::RangeRequest, "/etcdserverpb.KV/Range",
-    RangeStream pb::RangeRequest, "/etcdserverpb.KV/RangeStream",
-    Put pb::PutRequest, "/etcdserverpb.KV/Put",
-    DeleteRange pb::DeleteRangeRequest, "/etcdserverpb.KV/DeleteRange",
-    Txn pb::TxnRequest, "/etcdserverpb.KV/Txn",
-    Compact pb::CompactionRequest, "/etcdserverpb.KV/Compact",
-    Watch pb::WatchRequest, "/etcdserverpb.Watch/Watch",
-    LeaseGrant pb::LeaseGrantRequest, "/etcdserverpb.Lease/LeaseGrant",
-    LeaseRevoke pb::LeaseRevokeRequest, "/etcdserverpb.Lease/LeaseRevoke",
-    LeaseKeepAlive pb::LeaseKeepAliveRequest, "/etcdserverpb.Lease/LeaseKeepAlive",
-    LeaseTimeToLive pb::LeaseTimeToLiveRequest, "/etcdserverpb.Lease/LeaseTimeToLive",
-    MemberAdd pb::MemberAddRequest, "/etcdserverpb.Cluster/MemberAdd",
-    MemberRemove pb::MemberRemoveRequest, "/etcdserverpb.Cluster/MemberRemove",
-    MemberPromote pb::MemberPromoteRequest, "/etcdserverpb.Cluster/MemberPromote",
-    MoveLeader pb::MoveLeaderRequest, "/etcdserverpb.Maintenance/MoveLeader",
-    Defragment pb::DefragmentRequest, "/etcdserverpb.Maintenance/Defragment",
-    HashKv pb::HashKvRequest, "/etcdserverpb.Maintenance/HashKV",
-    Lock LockRequest, "/v3lockpb.Lock/Lock",
-    Unlock UnlockRequest, "/v3lockpb.Lock/Unlock",
-    Snapshot pb::SnapshotRequest, "/etcdserverpb.Maintenance/Snapshot",
-    Authenticate pb::AuthenticateRequest, "/etcdserverpb.Auth/Authenticate",
-    AuthEnable pb::AuthEnableRequest, "/etcdserverpb.Auth/AuthEnable",
-    AuthDisable pb::AuthDisableRequest, "/etcdserverpb.Auth/AuthDisable",
-    UserAdd pb::AuthUserAddRequest, "/etcdserverpb.Auth/UserAdd",
-    UserGrantRole pb::AuthUserGrantRoleRequest, "/etcdserverpb.Auth/UserGrantRole",
-    RoleAdd pb::AuthRoleAddRequest, "/etcdserverpb.Auth/RoleAdd",
-    RoleGrantPermission pb::AuthRoleGrantPermissionRequest, "/etcdserverpb.Auth/RoleGrantPermission",
+    Range pb::RangeRequest,
+    RangeStream pb::RangeRequest,
+    Put pb::PutRequest,
+    DeleteRange pb::DeleteRangeRequest,
+    Txn pb::TxnRequest,
+    Compact pb::CompactionRequest,
+    Watch pb::WatchRequest,
+    LeaseGrant pb::LeaseGrantRequest,
+    LeaseRevoke pb::LeaseRevokeRequest,
+    LeaseKeepAlive pb::LeaseKeepAliveRequest,
+    LeaseTimeToLive pb::LeaseTimeToLiveRequest,
+    MemberAdd pb::MemberAddRequest,
+    MemberRemove pb::MemberRemoveRequest,
+    MemberPromote pb::MemberPromoteRequest,
+    MoveLeader pb::MoveLeaderRequest,
+    Defragment pb::DefragmentRequest,
+    HashKv pb::HashKvRequest,
+    Lock LockRequest,
+    Unlock UnlockRequest,
+    Snapshot pb::SnapshotRequest,
+    Authenticate pb::AuthenticateRequest,
+    AuthEnable pb::AuthEnableRequest,
+    AuthDisable pb::AuthDisableRequest,
+    UserAdd pb::AuthUserAddRequest,
+    UserGrantRole pb::AuthUserGrantRoleRequest,
+    RoleAdd pb::AuthRoleAddRequest,
+    RoleGrantPermission pb::AuthRoleGrantPermissionRequest,
 }
 
 impl Request {

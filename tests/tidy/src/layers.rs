@@ -131,7 +131,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "telemetry",
         "shell/telemetry",
-        &["allocator", "sampler", "call", "config", "logging", "notation", "rpc"],
+        &["allocator", "sampler", "call", "config", "logging", "notation", "proto", "rpc"],
     ),
     layer("proxy", "net/proxy", &["cobra", "client", "link", "tls", "proto", "notation"]),
     layer(

@@ -1,68 +1,20 @@
 //! The permission checks of the member that receives a call. Writes to keys are checked when their entry is applied.
 
 use super::credentials::Credentials;
-use crate::{env::Env, methods::Route, status};
+use crate::{env::Env, status};
 use call::Status;
+use proto::method::Role;
 use state::auth::{Access, Refusal};
 
-/// Checks the permission that every call of this method needs, whatever the request contains.
-pub fn check_method(route: Route, credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
+/// Checks the permission that every call of a method needs, whatever the request contains.
+pub fn check_role(role: Role, credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
     if !env.is_auth_enabled() {
         return Ok(());
     }
-    match route {
-        Route::Compact
-        | Route::Defragment
-        | Route::Hash
-        | Route::HashKv
-        | Route::Snapshot
-        | Route::MoveLeader
-        | Route::Downgrade
-        | Route::MemberRemove
-        | Route::MemberUpdate
-        | Route::MemberPromote => require_root(credentials, env),
-        Route::LeaseGrant
-        | Route::LeaseRevoke
-        | Route::LeaseTimeToLive
-        | Route::LeaseLeases
-        | Route::MemberList
-        | Route::Status => require_user(credentials, env),
-        // These methods are checked later: by their handler, or by the state machine when it applies the entry.
-        Route::Range
-        | Route::RangeStream
-        | Route::Put
-        | Route::DeleteRange
-        | Route::Txn
-        | Route::Watch
-        | Route::LeaseKeepAlive
-        | Route::MemberAdd
-        | Route::Alarm
-        | Route::AuthEnable
-        | Route::AuthDisable
-        | Route::AuthStatus
-        | Route::UserAdd
-        | Route::UserGet
-        | Route::UserList
-        | Route::UserDelete
-        | Route::UserChangePassword
-        | Route::UserGrantRole
-        | Route::UserRevokeRole
-        | Route::RoleAdd
-        | Route::RoleGet
-        | Route::RoleList
-        | Route::RoleDelete
-        | Route::RoleGrantPermission
-        | Route::RoleRevokePermission => Ok(()),
-        // Lock and election methods make KV, lease and watch requests internally, and each of those is checked.
-        Route::Lock
-        | Route::Unlock
-        | Route::Campaign
-        | Route::Proclaim
-        | Route::Leader
-        | Route::Observe
-        | Route::Resign => Ok(()),
-        // These are open to all clients.
-        Route::Authenticate | Route::HealthCheck | Route::HealthList | Route::HealthWatch => Ok(()),
+    match role {
+        Role::Root => require_root(credentials, env),
+        Role::User => require_user(credentials, env),
+        Role::Anyone | Role::ByRequest => Ok(()),
     }
 }
 

@@ -5,12 +5,13 @@ use super::{
     queue::{self, Waiter},
     recipe::{Recipe, Step, Subrequest, decode},
 };
-use crate::{methods::Route, request::Call};
+use crate::request::Call;
 use bytes::Bytes;
 use call::Status;
 use prost::Message;
 use proto::{
     etcdserverpb as pb,
+    method::Rpc,
     mvccpb::{KeyValue, event::EventType},
     v3electionpb::{
         CampaignRequest, CampaignResponse, LeaderKey, LeaderRequest, LeaderResponse, ProclaimRequest,
@@ -18,17 +19,17 @@ use proto::{
     },
 };
 
-pub fn recipe(route: Route, call: &mut Call) -> Result<Box<dyn Recipe>, Status> {
-    Ok(match route {
-        Route::Campaign => Box::new(Campaign {
+pub fn recipe(rpc: Rpc, call: &mut Call) -> Result<Box<dyn Recipe>, Status> {
+    Ok(match rpc {
+        Rpc::Campaign => Box::new(Campaign {
             request: call.decode()?,
             leader: LeaderKey::default(),
             header: None,
             stage: Stage::Entering,
         }),
-        Route::Proclaim => Box::new(Proclaim(call.decode()?)),
-        Route::Resign => Box::new(Resign(call.decode()?)),
-        Route::Observe => {
+        Rpc::Proclaim => Box::new(Proclaim(call.decode()?)),
+        Rpc::Resign => Box::new(Resign(call.decode()?)),
+        Rpc::Observe => {
             Box::new(Observe { request: call.decode_for_stream()?, stage: ObserveStage::ReadingLeader })
         }
         _ => Box::new(Leader(call.decode()?)),
@@ -313,7 +314,7 @@ mod tests {
     #[test]
     fn a_candidate_whose_new_value_is_refused_gives_up_its_place() {
         let request = CampaignRequest { name: "e".into(), lease: 1, value: "new".into() };
-        let mut campaign = recipe(Route::Campaign, &mut call(&request)).expect("a request");
+        let mut campaign = recipe(Rpc::Campaign, &mut call(&request)).expect("a request");
         campaign.start(1);
         assert_eq!(campaign.cleanup(), None, "etcd too leaves a key that is on its way");
         let own = pb::RangeResponse { kvs: vec![kv("old", 7)], ..Default::default() };
@@ -331,7 +332,7 @@ mod tests {
     #[test]
     fn an_observer_tells_all_that_is_proclaimed_until_the_leader_is_gone() {
         let request = LeaderRequest { name: "e".into() };
-        let mut observe = recipe(Route::Observe, &mut call(&request)).expect("a request");
+        let mut observe = recipe(Rpc::Observe, &mut call(&request)).expect("a request");
         let lookup = observe.start(-1);
         let header = Some(pb::ResponseHeader { revision: 5, ..Default::default() });
         let step = observe.on_response(encode(&pb::RangeResponse { header, ..Default::default() }));

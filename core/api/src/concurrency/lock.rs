@@ -4,17 +4,18 @@ use super::{
     queue::{self, Waiter},
     recipe::{Recipe, Step, Subrequest, decode},
 };
-use crate::{methods::Route, request::Call};
+use crate::request::Call;
 use bytes::Bytes;
 use call::Status;
 use proto::{
     etcdserverpb::{self as pb, request_op::Request},
+    method::Rpc,
     v3lockpb::{LockRequest, LockResponse, UnlockRequest, UnlockResponse},
 };
 
-pub fn recipe(route: Route, call: &mut Call) -> Result<Box<dyn Recipe>, Status> {
-    Ok(match route {
-        Route::Unlock => Box::new(Unlock(call.decode()?)),
+pub fn recipe(rpc: Rpc, call: &mut Call) -> Result<Box<dyn Recipe>, Status> {
+    Ok(match rpc {
+        Rpc::Unlock => Box::new(Unlock(call.decode()?)),
         _ => {
             Box::new(Lock { request: call.decode()?, key: Bytes::new(), revision: 0, stage: Stage::Entering })
         }

@@ -1,10 +1,10 @@
 //! A lock or election method as a state machine: it takes the response to one request and returns the next step.
 
-use crate::{methods::Route, status};
+use crate::status;
 use bytes::Bytes;
 use call::Status;
 use prost::Message;
-use proto::etcdserverpb as pb;
+use proto::{etcdserverpb as pb, method::Rpc};
 use std::fmt::Debug;
 
 /// A request that the server makes on behalf of a recipe.
@@ -19,18 +19,18 @@ pub enum Subrequest {
 }
 
 impl Subrequest {
-    pub fn encode(self) -> (Route, Bytes) {
-        let (route, body) = match self {
-            Subrequest::LeaseGrant(request) => (Route::LeaseGrant, request.encode_to_vec()),
-            Subrequest::Range(request) => (Route::Range, request.encode_to_vec()),
-            Subrequest::DeleteRange(request) => (Route::DeleteRange, request.encode_to_vec()),
-            Subrequest::Txn(request) => (Route::Txn, request.encode_to_vec()),
+    pub fn encode(self) -> (Rpc, Bytes) {
+        let (rpc, body) = match self {
+            Subrequest::LeaseGrant(request) => (Rpc::LeaseGrant, request.encode_to_vec()),
+            Subrequest::Range(request) => (Rpc::Range, request.encode_to_vec()),
+            Subrequest::DeleteRange(request) => (Rpc::DeleteRange, request.encode_to_vec()),
+            Subrequest::Txn(request) => (Rpc::Txn, request.encode_to_vec()),
             Subrequest::Watch(request) => {
                 let request_union = Some(pb::watch_request::RequestUnion::CreateRequest(request));
-                (Route::Watch, pb::WatchRequest { request_union }.encode_to_vec())
+                (Rpc::Watch, pb::WatchRequest { request_union }.encode_to_vec())
             }
         };
-        (route, body.into())
+        (rpc, body.into())
     }
 }
 

@@ -4,6 +4,7 @@
 //! compared.
 
 use super::*;
+use proto::method::{Kind, Rpc};
 use protox::prost_reflect::prost_types::{
     DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorProto,
     field_descriptor_proto::{Label, Type},
@@ -87,6 +88,21 @@ fn services() {
         }
     }
     compare("services", table("api-services.tsv", 8), ours);
+}
+
+#[test]
+fn the_table_of_rpcs() {
+    let without_file_and_messages = |row: String| {
+        let columns: Vec<&str> = row.split('\t').collect();
+        [&columns[1..4], &columns[6..]].concat().join("\t")
+    };
+    let row = |rpc: &Rpc| {
+        let streams = [rpc.kind() == Kind::Bidirectional, rpc.kind() != Kind::Unary].map(yes);
+        assert_eq!(Rpc::with_path(rpc.path()), Some(*rpc));
+        [rpc.service(), rpc.name(), rpc.path(), streams[0], streams[1]].join("\t")
+    };
+    let contract = table("api-services.tsv", 8).into_iter().map(without_file_and_messages).collect();
+    compare("RPCs", contract, Rpc::ALL.iter().map(row).collect());
 }
 
 fn yes(flag: bool) -> &'static str {

@@ -5,7 +5,7 @@ use crate::serve::{
     Request, Response,
     grpc::{self, Caller},
 };
-use client::method;
+use client::method::Rpc;
 use http::{StatusCode, Version, header::CONTENT_TYPE};
 use proto::etcdserverpb as pb;
 use std::sync::Arc;
@@ -41,66 +41,57 @@ impl Services {
 
     async fn call(self: Arc<Self>, request: Request) -> Response {
         let services = &self;
-        let path = request.uri().path().to_owned();
-        match path.as_str() {
-            path if path == method::RANGE.path => {
-                grpc::unary(request, |caller, range| services.kv.range(caller, range)).await
-            }
-            path if path == method::PUT.path => {
-                grpc::unary(request, |caller, put| services.kv.put(caller, put)).await
-            }
-            path if path == method::DELETE_RANGE.path => {
+        let Some(rpc) = Rpc::with_path(request.uri().path()) else {
+            return unknown(request.uri().path()).into_http();
+        };
+        match rpc {
+            Rpc::Range => grpc::unary(request, |caller, range| services.kv.range(caller, range)).await,
+            Rpc::Put => grpc::unary(request, |caller, put| services.kv.put(caller, put)).await,
+            Rpc::DeleteRange => {
                 grpc::unary(request, |caller, delete| services.kv.delete(caller, delete)).await
             }
-            path if path == method::TXN.path => {
-                grpc::unary(request, |caller, txn| services.kv.txn(caller, txn)).await
-            }
-            path if path == method::COMPACT.path => {
+            Rpc::Txn => grpc::unary(request, |caller, txn| services.kv.txn(caller, txn)).await,
+            Rpc::Compact => {
                 grpc::unary(request, |caller, compaction| services.kv.compact(caller, compaction)).await
             }
-            path if path == method::RANGE_STREAM.path => {
+            Rpc::RangeStream => {
                 Status::unimplemented("RangeStream is not supported by the gRPC proxy").into_http()
             }
-            path if path == method::WATCH.path => {
+            Rpc::Watch => {
                 let own = Arc::clone(&self);
                 let work = move |caller, requests, outbox| async move {
                     own.watches.stream(caller, requests, outbox).await
                 };
-                grpc::streaming(request, "bidi_stream", work).await
+                grpc::streaming(request, rpc.kind().label(), work).await
             }
-            path if path == method::LEASE_TIME_TO_LIVE.path => {
+            Rpc::LeaseTimeToLive => {
                 grpc::unary(request, |caller, lease| services.leases.time_to_live(caller, lease)).await
             }
-            path if path == method::LEASE_KEEP_ALIVE.path => {
+            Rpc::LeaseKeepAlive => {
                 let own = Arc::clone(&self);
                 let work = move |caller, requests, outbox| async move {
                     own.leases.keep_alive(caller, requests, outbox).await
                 };
-                grpc::streaming(request, "bidi_stream", work).await
+                grpc::streaming(request, rpc.kind().label(), work).await
             }
             // Go's proxy does not implement this method either; clients must call a member directly.
-            path if path == method::MEMBER_PROMOTE.path => Status::unknown("not implemented").into_http(),
-            path if path == method::MEMBER_LIST.path && self.cluster.is_some() => {
+            Rpc::MemberPromote => Status::unknown("not implemented").into_http(),
+            Rpc::MemberList if self.cluster.is_some() => {
                 let members = |_: Caller, _: pb::MemberListRequest| async move {
                     Ok::<_, Status>(services.cluster.as_ref().map(Cluster::members).unwrap_or_default())
                 };
                 grpc::unary(request, members).await
             }
-            path => match forward::Method::with_path(path) {
-                Some(method) => forward::handle(&self.upstream, method, request).await,
-                None => unknown(path).into_http(),
-            },
+            _ if forward::accepts(rpc) => forward::handle(&self.upstream, rpc, request).await,
+            _ => unknown(rpc.path()).into_http(),
         }
     }
 }
 
 /// Returns grpc-go's status for an unknown method or service.
 fn unknown(path: &str) -> Status {
-    let known = |service: &str| {
-        forward::serves(service) || service == "etcdserverpb.KV" || service == "etcdserverpb.Watch"
-    };
     match path.trim_start_matches('/').rsplit_once('/') {
-        Some((service, method)) if known(service) => {
+        Some((service, method)) if forward::serves(service) => {
             Status::unimplemented(format!("unknown method {method} for service {service}"))
         }
         Some((service, _)) => Status::unimplemented(format!("unknown service {service}")),

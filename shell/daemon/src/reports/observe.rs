@@ -3,11 +3,14 @@
 
 use crate::workers::stages::{CommitTiming, LogTiming};
 use ::rpc::Server;
-use api::{Api, table};
+use api::Api;
 use config::Config;
 use member::{Member, Notice, raft::Role, reader::ReadDone, times::Histogram as Times};
 use notation::hex;
-use proto::etcdserverpb::AlarmType;
+use proto::{
+    etcdserverpb::AlarmType,
+    method::{Kind, Rpc},
+};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use telemetry::metrics::{Counter, Histogram, Metrics};
 
@@ -260,19 +263,19 @@ fn raise_times<const FIRST: u64, const BUCKETS: usize>(to: &Histogram, times: &T
     to.raise(&times.counts, times.sum_us as f64 / 1e6);
 }
 
-/// Copies the RPC server's call totals into the gRPC metrics. The server identifies a method by its index in [`table`].
+/// Copies the RPC server's call totals into the gRPC metrics. The server identifies a method by its index in [`Rpc::ALL`].
 fn rpcs(metrics: &Metrics, server: &Server) {
     let (mut sent, mut received) = (0, 0);
-    for (index, method) in table().iter().enumerate() {
-        let Some(figures) = metrics.grpc.method(method.path) else { continue };
+    for (index, rpc) in Rpc::ALL.iter().enumerate() {
+        let Some(figures) = metrics.grpc.method(rpc.path()) else { continue };
         let totals = server.totals(index);
         raise(&figures.started, totals.started);
         raise(&figures.received, totals.received);
         raise(&figures.sent, totals.sent);
         figures.raise_handled(&totals);
         let unreadable = UNREADABLE_MESSAGE_CODES.iter().map(|code| totals.handled[*code]).sum();
-        if method.client_stream && unreadable > 0 {
-            let api = if method.path.ends_with("/Watch") { "watch" } else { "lease-keepalive" };
+        if rpc.kind() == Kind::Bidirectional && unreadable > 0 {
+            let api = if *rpc == Rpc::Watch { "watch" } else { "lease-keepalive" };
             raise(&metrics.stream_failures.with([api, "receive"]), unreadable);
         }
         sent += totals.sent_bytes;

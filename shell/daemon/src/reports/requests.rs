@@ -11,6 +11,7 @@ use proto::{
         watch_request::RequestUnion as WatchUnion,
         {self as pb},
     },
+    method::Rpc,
     raftpb,
 };
 use state::{
@@ -48,18 +49,18 @@ pub fn entry(entry: &raftpb::Entry) -> String {
 }
 
 /// Formats a KV or watch request. Returns `None` for other methods and undecodable messages.
-pub fn format_call(path: &str, body: &[u8]) -> Option<String> {
+pub fn format_call(rpc: Rpc, body: &[u8]) -> Option<String> {
     let mut out = String::new();
-    match path {
-        "/etcdserverpb.KV/Range" | "/etcdserverpb.KV/RangeStream" => {
+    match rpc {
+        Rpc::Range | Rpc::RangeStream => {
             add_range(&pb::RangeRequest::decode(body).ok()?, &mut out);
         }
-        "/etcdserverpb.KV/Put" => add_put((&pb::PutRequest::decode(body).ok()?).into(), &mut out),
-        "/etcdserverpb.KV/DeleteRange" => {
+        Rpc::Put => add_put((&pb::PutRequest::decode(body).ok()?).into(), &mut out),
+        Rpc::DeleteRange => {
             add_delete_range(&pb::DeleteRangeRequest::decode(body).ok()?, &mut out);
         }
-        "/etcdserverpb.KV/Txn" => add_txn(&TxnRequest::decode(body).ok()?, &mut out),
-        "/etcdserverpb.Watch/Watch" => match pb::WatchRequest::decode(body).ok()?.request_union? {
+        Rpc::Txn => add_txn(&TxnRequest::decode(body).ok()?, &mut out),
+        Rpc::Watch => match pb::WatchRequest::decode(body).ok()?.request_union? {
             WatchUnion::CreateRequest(r) => {
                 out.push_str("create_request:{");
                 let fields = Fields::of(&mut out).text("key", &r.key).text("range_end", &r.range_end);

@@ -8,6 +8,7 @@ use proto::{
         LeaseRevokeRequest, PutRequest, RangeRequest, RequestOp, TxnRequest, WatchRequest,
         request_op::Request, watch_request::RequestUnion,
     },
+    method::Rpc,
 };
 
 #[derive(Debug, PartialEq)]
@@ -20,49 +21,47 @@ pub struct Operation {
     pub ends_with_call: bool,
 }
 
-/// Describes the operation that a request to the method `path` starts. Returns `None` if the request has no child span
+/// Describes the operation that a request of the method `rpc` starts. Returns `None` if the request has no child span
 /// or cannot be decoded.
-pub fn of(path: &str, body: &[u8]) -> Option<Operation> {
+pub fn of(rpc: Rpc, body: &[u8]) -> Option<Operation> {
     let read = |name, attributes| Operation { name, attributes, proposes: false, ends_with_call: false };
     let write = |name, attributes| Operation { proposes: true, ..read(name, attributes) };
-    Some(match path {
-        "/etcdserverpb.KV/Range" => {
+    Some(match rpc {
+        Rpc::Range => {
             let request = RangeRequest::decode(body).ok()?;
             let mut attributes = range(&request);
             attributes.push(KeyValue::new("keys_only", request.keys_only));
             read("range", attributes)
         }
-        "/etcdserverpb.KV/RangeStream" => read("range_streaming", range(&RangeRequest::decode(body).ok()?)),
-        "/etcdserverpb.KV/Put" => {
-            write("put", vec![KeyValue::new("key", &PutRequest::decode(body).ok()?.key)])
-        }
-        "/etcdserverpb.KV/DeleteRange" => {
+        Rpc::RangeStream => read("range_streaming", range(&RangeRequest::decode(body).ok()?)),
+        Rpc::Put => write("put", vec![KeyValue::new("key", &PutRequest::decode(body).ok()?.key)]),
+        Rpc::DeleteRange => {
             let request = DeleteRangeRequest::decode(body).ok()?;
             let attributes = [("range_begin", &request.key), ("range_end", &request.range_end)];
             write("delete_range", attributes.map(|(name, key)| KeyValue::new(name, key)).to_vec())
         }
-        "/etcdserverpb.KV/Txn" => {
+        Rpc::Txn => {
             let request = TxnRequest::decode(body).ok()?;
             let reads = reads_only(&request);
             Operation { proposes: !reads, ..read("txn", txn(&request, reads)) }
         }
-        "/etcdserverpb.KV/Compact" => {
+        Rpc::Compact => {
             let request = CompactionRequest::decode(body).ok()?;
             let attributes =
                 vec![KeyValue::new("is_physical", request.physical), KeyValue::new("rev", request.revision)];
             write("compact", attributes)
         }
-        "/etcdserverpb.Lease/LeaseGrant" => {
+        Rpc::LeaseGrant => {
             let request = LeaseGrantRequest::decode(body).ok()?;
             write("lease_grant", vec![KeyValue::new("id", request.id), KeyValue::new("ttl", request.ttl)])
         }
-        "/etcdserverpb.Lease/LeaseRevoke" => {
+        Rpc::LeaseRevoke => {
             write("lease_revoke", vec![KeyValue::new("id", LeaseRevokeRequest::decode(body).ok()?.id)])
         }
-        "/etcdserverpb.Lease/LeaseKeepAlive" => {
+        Rpc::LeaseKeepAlive => {
             read("lease_renew", vec![KeyValue::new("id", LeaseKeepAliveRequest::decode(body).ok()?.id)])
         }
-        "/etcdserverpb.Watch/Watch" => match WatchRequest::decode(body).ok()?.request_union? {
+        Rpc::Watch => match WatchRequest::decode(body).ok()?.request_union? {
             RequestUnion::CreateRequest(request) => {
                 let attributes = vec![
                     KeyValue::new("key", &request.key),
@@ -139,8 +138,8 @@ fn reads_only(request: &TxnRequest) -> bool {
 mod tests {
     use super::*;
 
-    fn shown(path: &str, request: &impl Message) -> String {
-        let Some(Operation { name, attributes, proposes, .. }) = of(path, &request.encode_to_vec()) else {
+    fn shown(rpc: Rpc, request: &impl Message) -> String {
+        let Some(Operation { name, attributes, proposes, .. }) = of(rpc, &request.encode_to_vec()) else {
             return "none".to_owned();
         };
         let attribute = |KeyValue { key, value }: &KeyValue| {
@@ -155,10 +154,10 @@ mod tests {
     #[test]
     fn operations_have_etcds_attributes() {
         let put = PutRequest { key: "a".into(), value: "secret".into(), lease: 7, ..Default::default() };
-        assert_eq!(shown("/etcdserverpb.KV/Put", &put), "put writes key=Text(\"a\")");
+        assert_eq!(shown(Rpc::Put, &put), "put writes key=Text(\"a\")");
         let range = RangeRequest { key: "a".into(), range_end: "b".into(), limit: 3, ..Default::default() };
         assert_eq!(
-            shown("/etcdserverpb.KV/Range", &range),
+            shown(Rpc::Range, &range),
             "range reads range_begin=Text(\"a\") range_end=Text(\"b\") rev=Number(0) limit=Number(3) \
              count_only=Flag(false) keys_only=Flag(false)"
         );
@@ -168,11 +167,11 @@ mod tests {
             failure: Vec::new(),
         };
         assert_eq!(
-            shown("/etcdserverpb.KV/Txn", &txn),
+            shown(Rpc::Txn, &txn),
             "txn writes compare_first_key=Text(\"c\") success_first_key=Text(\"a\") success_first_type=Text(\"put\") \
              success_first_lease=Number(7) compare_len=Number(1) success_len=Number(1) failure_len=Number(0) \
              read_only=Flag(false)"
         );
-        assert_eq!(shown("/etcdserverpb.Maintenance/Status", &txn), "none");
+        assert_eq!(shown(Rpc::Status, &txn), "none");
     }
 }

@@ -8,6 +8,7 @@ use crate::{reports::requests, web::http::Deferred};
 use call::CallId;
 use logging::time_text;
 use notation::path::query_values;
+use proto::method::Rpc;
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
     fmt::Write,
@@ -30,7 +31,7 @@ const TEXT_CHARS_MAX: usize = 200;
 
 #[derive(Debug)]
 struct Call {
-    path: &'static str,
+    rpc: Rpc,
     started: SystemTime,
     took: Duration,
     events: Vec<(SystemTime, String)>,
@@ -63,11 +64,6 @@ impl Call {
     }
 }
 
-/// Extracts `etcdserverpb.KV` from `/etcdserverpb.KV/Put`.
-fn service(path: &'static str) -> &'static str {
-    path.split('/').nth(1).unwrap_or_default()
-}
-
 impl Pages {
     pub fn new() -> Pages {
         Pages { since: SystemTime::now(), active: HashMap::default(), services: BTreeMap::new() }
@@ -75,22 +71,22 @@ impl Pages {
 
     pub fn record(&mut self, id: CallId, at: SystemTime, kind: &EventKind) {
         if let EventKind::Started(started) = kind {
-            let path = started.path;
-            let mut call = Call { path, started: at, took: Duration::ZERO, events: Vec::new(), more: 0 };
+            let rpc = started.rpc;
+            let mut call = Call { rpc, started: at, took: Duration::ZERO, events: Vec::new(), more: 0 };
             let peer = started.peer.map_or_else(|| "-".to_owned(), |peer| peer.to_string());
             let deadline =
                 started.timeout.map_or_else(|| "none".to_owned(), |timeout| format!("{timeout:?}"));
             call.event(at, format!("RPC: from {peer} deadline:{deadline}"));
             if let Some(request) = &started.request {
-                call.event(at, received(path, request));
+                call.event(at, received(rpc, request));
             }
-            self.services.entry(service(path)).or_default().active += 1;
+            self.services.entry(rpc.service()).or_default().active += 1;
             self.active.insert(id, call);
             return;
         }
         let Some(call) = self.active.get_mut(&id) else { return };
         match kind {
-            EventKind::Received(message) => call.event(at, received(call.path, message)),
+            EventKind::Received(message) => call.event(at, received(call.rpc, message)),
             EventKind::Sent(bytes) => call.event(at, format!("sent: {bytes} bytes")),
             EventKind::Responded { bytes, .. } => {
                 call.event(at, format!("OK, sent: {bytes} bytes"));
@@ -108,7 +104,7 @@ impl Pages {
     fn ended(&mut self, id: CallId, at: SystemTime, failed: bool) {
         let Some(mut call) = self.active.remove(&id) else { return };
         call.took = at.duration_since(call.started).unwrap_or_default();
-        let service = self.services.entry(service(call.path)).or_default();
+        let service = self.services.entry(call.rpc.service()).or_default();
         service.active -= 1;
         let call = Arc::new(call);
         for (number, kept) in service.kept.iter_mut().enumerate() {
@@ -159,7 +155,7 @@ impl Pages {
             out.push_str("<table id=\"reqs\">\n<tr><th>When</th><th>Elapsed (s)</th></tr>\n");
             if number == -1 {
                 let mut calls: Vec<&Call> =
-                    self.active.values().filter(|call| service(call.path) == *name).collect();
+                    self.active.values().filter(|call| call.rpc.service() == *name).collect();
                 calls.sort_by_key(|call| std::cmp::Reverse(call.started));
                 for call in calls.into_iter().take(KEPT) {
                     let took = now.duration_since(call.started).unwrap_or_default();
@@ -175,7 +171,7 @@ impl Pages {
 
     /// Lists the gRPC server's only events: the registration of its services.
     fn events(&self) -> String {
-        let mut names: Vec<&str> = api::table().iter().map(|method| service(method.path)).collect();
+        let mut names: Vec<&str> = Rpc::ALL.iter().map(|rpc| rpc.service()).collect();
         names.dedup();
         let mut out = "<table id=\"reqs\">\n<tr><th>When</th><th></th></tr>\n".to_owned();
         for name in names {
@@ -192,7 +188,7 @@ fn row(out: &mut String, call: &Call, took: Duration, expanded: bool) {
         "<tr class=\"first\"><td>{}</td><td>{:.6}</td><td>{}</td></tr>",
         time(call.started),
         took.as_secs_f64(),
-        call.path
+        call.rpc.path()
     );
     for (at, text) in call.events.iter().filter(|_| expanded) {
         let text = text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
@@ -208,9 +204,9 @@ fn time(at: SystemTime) -> String {
     time_text(at.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64))
 }
 
-fn received(path: &str, message: &Message) -> String {
+fn received(rpc: Rpc, message: &Message) -> String {
     let body = message.body.as_ref().filter(|_| message.bytes <= READ_BYTES_MAX);
-    match body.and_then(|(body, _)| requests::format_call(path, body)) {
+    match body.and_then(|(body, _)| requests::format_call(rpc, body)) {
         Some(text) => format!("recv: {text}"),
         None => format!("recv: {} bytes", message.bytes),
     }

@@ -14,7 +14,7 @@ use notation::Url;
 use otlp::messages::{
     Event, KIND_INTERNAL, KIND_SERVER, KeyValue, STATUS_ERROR, Scope, ScopeSpans, Span, Status as SpanStatus,
 };
-use proto::{Message, etcdserverpb::LeaseGrantResponse};
+use proto::{Message, etcdserverpb::LeaseGrantResponse, method::Rpc};
 use std::{
     collections::{HashMap, VecDeque},
     time::{SystemTime, UNIX_EPOCH},
@@ -45,7 +45,7 @@ const SERVER_FAULTS: [u8; 6] = [
 /// A sampled call that has not ended yet.
 #[derive(Debug)]
 struct Open {
-    path: &'static str,
+    rpc: Rpc,
     span: Span,
     /// The call's unfinished child spans, oldest first.
     within: VecDeque<ChildSpan>,
@@ -116,7 +116,7 @@ impl Spans {
 
     fn begin(&mut self, id: CallId, now: u64, started: &Started) {
         let Some(Context { trace_id, parent, state }) = &started.context else { return };
-        let name = started.path.trim_start_matches('/');
+        let name = started.rpc.path().trim_start_matches('/');
         let mut attributes =
             vec![KeyValue::new("rpc.method", name), KeyValue::new("rpc.system.name", "grpc")];
         attributes.extend(self.server.iter().cloned());
@@ -132,7 +132,7 @@ impl Spans {
             flags: EXPORTED | PARENT_KNOWN | PARENT_REMOTE,
             ..Span::default()
         };
-        self.open.insert(id, Open { path: started.path, span, within: VecDeque::new() });
+        self.open.insert(id, Open { rpc: started.rpc, span, within: VecDeque::new() });
         if let Some((body, _)) = started.request.as_ref().and_then(|request| request.body.as_ref()) {
             self.begin_operation(id, now, body);
         }
@@ -143,7 +143,7 @@ impl Spans {
         let Some(open) = self.open.get_mut(&id).filter(|open| open.within.len() < CHILDREN_MAX) else {
             return;
         };
-        let Some(Operation { name, attributes, proposes, ends_with_call }) = operation::of(open.path, body)
+        let Some(Operation { name, attributes, proposes, ends_with_call }) = operation::of(open.rpc, body)
         else {
             return;
         };
@@ -163,8 +163,8 @@ impl Spans {
     }
 
     fn end(&mut self, id: CallId, now: u64, status: Option<&Status>, response: &[u8]) {
-        let Some(Open { path, mut span, mut within }) = self.open.remove(&id) else { return };
-        if path == "/etcdserverpb.Lease/LeaseGrant"
+        let Some(Open { rpc, mut span, mut within }) = self.open.remove(&id) else { return };
+        if rpc == Rpc::LeaseGrant
             && let (Ok(granted), Some(grant)) = (LeaseGrantResponse::decode(response), within.front_mut())
             && granted.id != 0
         {

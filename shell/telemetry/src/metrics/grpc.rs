@@ -6,98 +6,13 @@ use super::{
     value::{Counter, Histogram, Value},
 };
 use call::code;
+use proto::method::Rpc;
 use rpc::{MethodTotals, TIME_BOUNDS};
 use std::sync::Arc;
 
-/// Each service with its methods and their types.
-const SERVICES: &[(&str, &[(&str, &str)])] = &[
-    (
-        "etcdserverpb.Auth",
-        &[
-            ("AuthDisable", UNARY),
-            ("AuthEnable", UNARY),
-            ("AuthStatus", UNARY),
-            ("Authenticate", UNARY),
-            ("RoleAdd", UNARY),
-            ("RoleDelete", UNARY),
-            ("RoleGet", UNARY),
-            ("RoleGrantPermission", UNARY),
-            ("RoleList", UNARY),
-            ("RoleRevokePermission", UNARY),
-            ("UserAdd", UNARY),
-            ("UserChangePassword", UNARY),
-            ("UserDelete", UNARY),
-            ("UserGet", UNARY),
-            ("UserGrantRole", UNARY),
-            ("UserList", UNARY),
-            ("UserRevokeRole", UNARY),
-        ],
-    ),
-    (
-        "etcdserverpb.Cluster",
-        &[
-            ("MemberAdd", UNARY),
-            ("MemberList", UNARY),
-            ("MemberPromote", UNARY),
-            ("MemberRemove", UNARY),
-            ("MemberUpdate", UNARY),
-        ],
-    ),
-    (
-        "etcdserverpb.KV",
-        &[
-            ("Compact", UNARY),
-            ("DeleteRange", UNARY),
-            ("Put", UNARY),
-            ("Range", UNARY),
-            ("RangeStream", SERVER_STREAM),
-            ("Txn", UNARY),
-        ],
-    ),
-    (
-        "etcdserverpb.Lease",
-        &[
-            ("LeaseGrant", UNARY),
-            ("LeaseKeepAlive", BIDI_STREAM),
-            ("LeaseLeases", UNARY),
-            ("LeaseRevoke", UNARY),
-            ("LeaseTimeToLive", UNARY),
-        ],
-    ),
-    (
-        "etcdserverpb.Maintenance",
-        &[
-            ("Alarm", UNARY),
-            ("Defragment", UNARY),
-            ("Downgrade", UNARY),
-            ("Hash", UNARY),
-            ("HashKV", UNARY),
-            ("MoveLeader", UNARY),
-            ("Snapshot", SERVER_STREAM),
-            ("Status", UNARY),
-        ],
-    ),
-    ("etcdserverpb.Watch", &[("Watch", BIDI_STREAM)]),
-    ("grpc.health.v1.Health", &[("Check", UNARY), ("List", UNARY), ("Watch", SERVER_STREAM)]),
-];
 /// Services whose series appear only after their first use. etcd behaves this way because it registers these services
 /// after it initializes its counters.
-const SHOWN_WHEN_USED: &[(&str, &[(&str, &str)])] = &[
-    (
-        "v3electionpb.Election",
-        &[
-            ("Campaign", UNARY),
-            ("Leader", UNARY),
-            ("Observe", SERVER_STREAM),
-            ("Proclaim", UNARY),
-            ("Resign", UNARY),
-        ],
-    ),
-    ("v3lockpb.Lock", &[("Lock", UNARY), ("Unlock", UNARY)]),
-];
-const UNARY: &str = "unary";
-const SERVER_STREAM: &str = "server_stream";
-const BIDI_STREAM: &str = "bidi_stream";
+const SHOWN_WHEN_USED: [&str; 2] = ["v3electionpb.Election", "v3lockpb.Lock"];
 
 const LABELS: [&str; 3] = ["grpc_method", "grpc_service", "grpc_type"];
 
@@ -146,12 +61,12 @@ pub struct GrpcMetrics {
 impl GrpcMetrics {
     pub(super) fn new(extensive: bool) -> GrpcMetrics {
         let bounds: Arc<[f64]> = Arc::from(TIME_BOUNDS);
-        let method = |service, (method, kind): &(&'static str, &'static str)| {
+        let method = |rpc: &Rpc| {
             Arc::new(MethodMetrics {
-                service,
-                method,
-                kind,
-                shown_when_used: SHOWN_WHEN_USED.iter().any(|(name, _)| *name == service),
+                service: rpc.service(),
+                method: rpc.name(),
+                kind: rpc.kind().label(),
+                shown_when_used: SHOWN_WHEN_USED.contains(&rpc.service()),
                 started: Counter::default(),
                 received: Counter::default(),
                 sent: Counter::default(),
@@ -159,11 +74,7 @@ impl GrpcMetrics {
                 handling: extensive.then(|| Histogram::new(&bounds)),
             })
         };
-        let mut methods: Vec<_> = SERVICES
-            .iter()
-            .chain(SHOWN_WHEN_USED)
-            .flat_map(|(service, list)| list.iter().map(move |row| method(service, row)))
-            .collect();
+        let mut methods: Vec<_> = Rpc::ALL.iter().map(method).collect();
         methods.sort_unstable_by_key(|method| (method.method, method.service, method.kind));
         GrpcMetrics { methods }
     }
