@@ -19,6 +19,7 @@ use call::{
     peer::{ReceivedResponse, RequestError, RequestId},
 };
 use member::reader::ReadDone;
+use proto::method::Role;
 
 /// Identifies the linearizable reads and reader jobs that the server starts for itself. The API never uses these
 /// values for a waiting call.
@@ -49,24 +50,15 @@ impl Api {
         self.services.on_event(event, env)
     }
 
-    /// Refuses a plain HTTP request without a valid user, if authentication is enabled.
-    pub fn require_user(
+    /// Refuses a plain HTTP request whose caller lacks `role`, if authentication is enabled.
+    pub fn check_role(
         &mut self,
+        role: Role,
         origin: &Origin,
         request: &HttpRequest,
         cx: &mut Context<'_>,
     ) -> Result<(), Status> {
-        access::require_user(&Credentials::from_http(origin, request), &mut self.shared.env(cx))
-    }
-
-    /// Like [`Api::require_user`], for a user with the role `root`.
-    pub fn require_root(
-        &mut self,
-        origin: &Origin,
-        request: &HttpRequest,
-        cx: &mut Context<'_>,
-    ) -> Result<(), Status> {
-        access::require_root(&Credentials::from_http(origin, request), &mut self.shared.env(cx))
+        access::check_role(role, &Credentials::from_http(origin, request), &mut self.shared.env(cx))
     }
 
     /// Handles an HTTP request from the peer port. The request's path must already be normalized. The response goes to

@@ -26,14 +26,12 @@ pub use step::{Step, StepKind};
 use crate::{
     Addresses, Config, Lineage, Urls,
     protocol::{
-        self, MemberReport, Query, REPORT_PATH, RESERVATION_PATH, Report, STOPPABLE_PATH, StopAction,
-        StopQuery, Verdict,
+        MemberReport, Query, RESERVATION_PATH, Report, STOPPABLE_PATH, StopAction, StopQuery, Verdict,
     },
     round::{Requests, Response, failure_text},
 };
 use api::connected::Connected;
 use call::{
-    HttpRequest,
     http::json,
     peer::{self, Request, RequestId},
 };
@@ -189,28 +187,15 @@ impl Caretaker {
         }
     }
 
-    pub fn serves(path: &str) -> bool {
-        [REPORT_PATH, STOPPABLE_PATH, RESERVATION_PATH].contains(&path)
-    }
-
-    /// Handles a request on the peer port whose path it [`serves`](Caretaker::serves).
-    pub fn on_request(&mut self, id: RequestId, request: &HttpRequest, member: &Member, now_ms: u64) {
-        let response = match request.path.as_str() {
-            REPORT_PATH => protocol::parse(request).map(|query| json(&self.report(query, member, now_ms))),
-            _ => match (protocol::parse::<StopQuery>(request), &mut self.leader) {
-                (Ok(query), Some(leader)) if query.cluster_id == member.settings().cluster_id => {
-                    return leader.stop_requests.push(
-                        Requester::Peer(id),
-                        query.member,
-                        query.action,
-                        now_ms,
-                        &mut self.out,
-                    );
-                }
-                (query, _) => query.map(|_| json(&Verdict::No("the leader has changed".into()))),
-            },
-        };
-        self.out.responses.push((id, response.unwrap_or_else(|refusal| refusal)));
+    /// Takes a query that another member has forwarded. Exactly one response with this ID follows.
+    pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now_ms: u64) {
+        let requester = Requester::Peer(id);
+        match &mut self.leader {
+            Some(leader) if query.cluster_id == member.settings().cluster_id => {
+                leader.stop_requests.push(requester, query.member, query.action, now_ms, &mut self.out)
+            }
+            _ => self.out.answer(requester, Verdict::No("the leader has changed".into())),
+        }
     }
 
     /// Starts to wait until the local member is safe to stop, unless it waits already. Returns true once it may stop.
@@ -317,7 +302,8 @@ impl Caretaker {
         has_any.then(|| (take(&mut requests.unsent), take(responses), take(events)))
     }
 
-    fn report(&mut self, query: Query, member: &Member, now_ms: u64) -> Report {
+    /// Answers the query of a newcomer or of another member.
+    pub fn report(&mut self, query: Query, member: &Member, now_ms: u64) -> Report {
         let (settings, members) = (member.settings(), member.state().members());
         let is_own_cluster = query.cluster_id == settings.cluster_id;
         let auto = self.config.auto.as_ref();

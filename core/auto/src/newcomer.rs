@@ -17,7 +17,7 @@ use crate::{
 };
 use call::{
     HttpRequest, HttpResponse,
-    http::{json, text_error},
+    http::{json, method_not_allowed, text_error},
     peer::{Member, Request},
 };
 use founding::Progress;
@@ -133,6 +133,9 @@ impl Newcomer {
     pub fn on_request(&self, request: &HttpRequest) -> HttpResponse {
         if request.path != REPORT_PATH {
             return text_error(503, recover::EMPTY_HOST);
+        }
+        if request.method != "POST" {
+            return method_not_allowed("POST");
         }
         let report = Report::Empty(EmptyReport {
             host: self.host().clone(),

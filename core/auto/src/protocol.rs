@@ -1,11 +1,7 @@
 //! The JSON messages on the peer port. Later releases may add fields, which readers ignore.
 
 use crate::{Lineage, Urls};
-use call::{
-    HttpRequest, HttpResponse,
-    http::{method_not_allowed, text_error},
-    peer::Member,
-};
+use call::{HttpRequest, HttpResponse, http::text_error, peer::Member};
 use member::restart::{InitialMember, NewCluster, restored::EntryId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use state::member::{cluster_id, member_id};
@@ -207,10 +203,7 @@ pub enum Verdict {
 }
 
 /// Decodes the body of a request, or returns the response that refuses it.
-pub(crate) fn parse<T: DeserializeOwned>(request: &HttpRequest) -> Result<T, HttpResponse> {
-    if request.method != "POST" {
-        return Err(method_not_allowed("POST"));
-    }
+pub fn parse<T: DeserializeOwned>(request: &HttpRequest) -> Result<T, HttpResponse> {
     serde_json::from_slice(&request.body)
         .map_err(|error| text_error(400, &format!("invalid request: {error}")))
 }

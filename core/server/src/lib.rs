@@ -28,4 +28,6 @@ pub use config::Config;
 pub use io::{Exit, JobResult, Output, PeerEvent, Phase};
 pub use leaderless::{LeaderNotice, NoLeader, SilentVoter};
 pub use member::Fault;
-pub use server::{Driver, RaftOnly, Server, versions};
+pub use server::{
+    Driver, Port, ROUTES, RaftOnly, Route, RouteReply, RouteRequest, Server, verdict_response, versions,
+};

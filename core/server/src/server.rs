@@ -3,9 +3,11 @@
 mod driver;
 mod inputs;
 mod outputs;
+mod routes;
 
 pub use driver::{Driver, RaftOnly};
 pub use inputs::versions;
+pub use routes::{Port, ROUTES, Route, RouteReply, RouteRequest, verdict_response};
 
 use crate::{
     config::Config,
@@ -164,7 +166,7 @@ impl Server {
     }
 
     /// Describes the members and newcomers that are being repaired, replaced, admitted or stopped.
-    pub fn member_notes(&self) -> Vec<MemberNote> {
+    fn member_notes(&self) -> Vec<MemberNote> {
         let mut notes = self.caretaker.member_notes(&self.member, self.now_ms);
         for (id, step) in self.upkeep.repair_steps(&self.member) {
             let Some(member) = self.member.state().members().get(id) else { continue };

@@ -1,7 +1,7 @@
 //! The surroundings that all policies share: the member, the time, and the way to peers and to the driver.
 
 use crate::Event;
-use call::peer::{self, ReceivedResponse, Request, RequestError};
+use call::peer::{ReceivedResponse, Request, RequestError};
 use member::Member;
 use std::time::Duration;
 
@@ -21,14 +21,13 @@ pub struct Context<'a> {
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub requests: Vec<Request>,
-    pub responses: Vec<peer::Response>,
     pub events: Vec<Event>,
     last_token: u64,
 }
 
 impl Outputs {
     pub fn is_empty(&self) -> bool {
-        self.requests.is_empty() && self.responses.is_empty() && self.events.is_empty()
+        self.requests.is_empty() && self.events.is_empty()
     }
 
     /// Queues a request to a peer, and returns the token that its response will carry.

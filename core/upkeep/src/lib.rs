@@ -18,12 +18,9 @@ pub use context::{Context, Outputs, Response};
 pub use handover::{Handover, Reason};
 pub use scrub::ScrubConfig;
 pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usage, Volume};
-pub use status::Process;
+pub use status::{PATH as PROCESS_PATH, Process};
 
-use call::{
-    HttpRequest, http,
-    peer::{self, RequestId},
-};
+use call::{HttpRequest, HttpResponse, http, peer};
 use clones::CloneCheck;
 use hashes::HashCheck;
 use member::{Fault, Member};
@@ -197,31 +194,24 @@ impl Upkeep {
         self.clones.is_clone()
     }
 
-    /// Handles a request on the peer port, or returns false if no policy serves its path.
-    pub fn on_request(&mut self, id: RequestId, request: &HttpRequest, cx: &mut Context<'_>) -> bool {
+    pub fn process(&self) -> &Process {
+        &self.process
+    }
+
+    /// Takes note of any request on the peer port.
+    pub fn observe_request(&mut self, request: &HttpRequest) {
         self.clones.observe(request);
-        if request.path == status::PATH {
-            let response = match request.method.as_str() {
-                "GET" => {
-                    http::json(&Status { disarms: self.space.disarms(), ..Status::of(&self.process, cx) })
-                }
-                _ => http::method_not_allowed("GET"),
-            };
-            self.out
-                .responses
-                .push((id, http::with_headers(response, vec![("Cache-Control", "no-store".into())])));
-            return true;
-        }
-        let response = match request.path.as_str() {
-            repair::PATH => {
-                let can_offer = self.may_serve() && cx.member.is_published();
-                self.support.answer(request, (self.repair.as_ref().map(Repair::step), can_offer), cx)
-            }
-            path if path == "/version" || self.repair.is_none() => return false,
-            _ => http::text_error(503, "this member is being repaired"),
-        };
-        self.out.responses.push((id, response));
-        true
+    }
+
+    /// Answers a request for [`PROCESS_PATH`].
+    pub fn describe_process(&self, cx: &Context<'_>) -> HttpResponse {
+        http::json(&Status { disarms: self.space.disarms(), ..Status::of(&self.process, cx) })
+    }
+
+    /// Answers a request for [`repair::PATH`].
+    pub fn answer_repair_query(&mut self, request: &HttpRequest, cx: &mut Context<'_>) -> HttpResponse {
+        let can_offer = self.may_serve() && cx.member.is_published();
+        self.support.answer(request, (self.repair.as_ref().map(Repair::step), can_offer), cx)
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
@@ -275,7 +265,7 @@ impl Upkeep {
         self.scrub.age_ms()
     }
 
-    /// The requests, responses and events that the server has yet to hand over.
+    /// The requests and events that the server has yet to hand over.
     #[inline]
     pub fn outputs(&mut self) -> &mut Outputs {
         &mut self.out

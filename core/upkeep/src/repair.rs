@@ -22,9 +22,10 @@ mod start;
 mod support;
 
 pub use files::{Admission, Damage, Files, Progress};
+pub use protocol::PATH;
 pub use protocol::Step;
 pub use start::{Obstacle, StartError, StartOptions, open};
-pub(crate) use {protocol::PATH, support::Support};
+pub(crate) use support::Support;
 
 use crate::{Context, Outputs, Response};
 use call::peer;

@@ -19,6 +19,10 @@ pub struct Process {
     pub build: String,
     /// True if one of etcd's periodic corruption checks is switched on.
     pub has_corruption_checks: bool,
+    /// `--data-dir` as an absolute path, if it is known.
+    pub data_dir: Option<String>,
+    /// `--wal-dir` as an absolute path, if it is set.
+    pub wal_dir: Option<String>,
 }
 
 /// Describes the leases and users, which the hash of the keys does not cover. It is equal on all members at one index.

@@ -80,7 +80,7 @@ impl Web {
                 self.plans.insert(call, plan);
             }
             Handled::Operator(route, headers) => {
-                self.operator.request((route, headers), (call, origin), request, config, server)
+                self.operator.request((route, headers), (call, origin), request, server)
             }
             Handled::Deferred(what, headers) => return Some((what, headers)),
         }

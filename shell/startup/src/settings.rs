@@ -14,7 +14,7 @@ use member::{
 };
 use peer::Dialer;
 use rpc::Limits;
-use std::{sync::Arc, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 use upkeep::repair::{self, Files, Plan, StartError, StartOptions};
 
 /// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
@@ -165,6 +165,7 @@ fn random_number() -> Result<u64, Error> {
 fn process(config: &Config) -> Result<upkeep::Process, Error> {
     let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(ToString::to_string).collect();
     peer_urls.dedup();
+    let absolute = |dir: &Path| std::path::absolute(dir).ok().map(|dir| dir.display().to_string());
     Ok(upkeep::Process {
         number: random_number()?,
         peer_urls,
@@ -172,6 +173,8 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
         build: format!("{} {}", config::version::OWN, config::version::commit()),
         has_corruption_checks: !config.corruption.periodic.is_zero()
             || config.corruption.compaction.is_some(),
+        data_dir: absolute(&config.member.data_dir),
+        wal_dir: config.member.wal_dir.as_deref().and_then(absolute),
     })
 }
 

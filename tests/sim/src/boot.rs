@@ -99,12 +99,12 @@ impl Boot {
                         .map(|auto| auto.peer_urls.clone())
                         .unwrap_or_default(),
                     is_auto: self.caretaker.auto.is_some(),
-                    build: String::new(),
                     has_corruption_checks: self
                         .corruption_checks
                         .periodic_ms
                         .or(self.corruption_checks.compaction_ms)
                         .is_some(),
+                    ..upkeep::Process::default()
                 },
                 repair: None,
                 space: self.features.space,

@@ -1,13 +1,17 @@
 //! Routes each input to the part of the server that waits for it.
 
-use super::{Server, driver::Driver};
+use super::{
+    Server,
+    driver::Driver,
+    routes::{Port, Route, RouteReply, RouteRequest},
+};
 use crate::{
     corruption_checks,
     io::{JobResult, Output, PeerEvent},
     peer_requests::Completed,
 };
 use api::Api;
-use auto::{Caretaker, Rejoin};
+use auto::Rejoin;
 use call::{
     CallId, Event, HttpRequest, Origin,
     http::{json, method_not_allowed, plain, redirect, text_error},
@@ -160,16 +164,23 @@ impl Server {
     }
 
     fn on_peer_request(&mut self, id: RequestId, request: &HttpRequest) {
-        if self.with_upkeep(|upkeep, cx| upkeep.on_request(id, request, cx)) {
+        self.upkeep.observe_request(request);
+        let route = Route::find(Port::Peer, &request.path);
+        if let Some(refusal) = self.refuse_under_repair(route).filter(|_| request.path != "/version") {
+            return self.outbox.respond(id, refusal);
+        }
+        if let Some(route) = route {
+            let request =
+                RouteRequest { token: id.0, port: Port::Peer, origin: &Origin::default(), http: request };
+            if let RouteReply::Now(response) = self.serve_route(route, &request) {
+                self.outbox.respond(id, response);
+            }
             return;
         }
         let response = match notation::path::clean(&request.path).as_str() {
             path if path != request.path => redirect(request, path),
             "/version" if request.method == "GET" => json(&versions(&self.member)),
             "/version" => method_not_allowed("GET"),
-            path if Caretaker::serves(path) => {
-                return self.caretaker.on_request(id, request, &self.member, self.now_ms);
-            }
             _ => return self.with_api(|api, cx| api.peer_request(id, request, cx)),
         };
         self.outbox.respond(id, response);

@@ -9,6 +9,7 @@ mod lifecycle;
 mod next_leader;
 mod repeats;
 mod restored;
+mod routes;
 mod scrub;
 mod space;
 mod tokens;

@@ -42,9 +42,6 @@ impl Support {
         (own_step, can_offer): (Option<Step>, bool),
         cx: &mut Context<'_>,
     ) -> HttpResponse {
-        if request.method != "POST" {
-            return http::method_not_allowed("POST");
-        }
         let Ok(query) = serde_json::from_slice::<Query>(&request.body) else {
             return http::text_error(400, "error unmarshalling request");
         };

@@ -11,6 +11,7 @@ mod wrapper;
 
 pub use gateway::{GatewayRoute, for_gateway};
 pub use health::{HealthCheck, ReadResults};
+pub use server::Port;
 pub use vars::{Progress, RaftStatus};
 pub use wrapper::Headers;
 
@@ -19,7 +20,6 @@ use call::{
     http::{json, method_not_allowed, plain, redirect, with_headers},
     peer::Versions,
 };
-use member::restart::recover::Survivor;
 use proto::etcdserverpb::AlarmMember;
 use telemetry::{
     metrics::{
@@ -29,14 +29,6 @@ use telemetry::{
         ProfileKind, Route, {self},
     },
 };
-
-/// The port on which a request arrived.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Port {
-    Client,
-    /// `--listen-metrics-urls`.
-    Metrics,
-}
 
 /// The member's state as the HTTP endpoints report it, borrowed for one request.
 #[derive(Clone, Debug)]
@@ -58,18 +50,8 @@ pub enum Handled {
     HealthCheck(HealthCheck),
     /// A worker thread must respond, adding these headers.
     Deferred(Deferred, Headers),
-    /// The caller must check permissions and respond, adding these headers.
-    Operator(OperatorRoute, Headers),
-}
-
-/// An endpoint under `/quorate/`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum OperatorRoute {
-    Log,
-    Members,
-    Rivals,
-    Keep,
-    Stoppable,
+    /// The server must serve this route. Its response needs these headers.
+    Operator(&'static server::Route, Headers),
 }
 
 /// A request that is too slow for the main loop.
@@ -122,15 +104,13 @@ fn route(
     if clean != request.path {
         return Handled::Response(redirect(request, &clean));
     }
+    if let Some(route) = server::Route::find(port, &clean) {
+        return Handled::Operator(route, Headers::new());
+    }
     let client = port == Port::Client;
     Handled::Response(match clean.as_str() {
         "/health" => return health::health(request, facts, metrics),
         "/metrics" => return later(Deferred::Scrape),
-        Survivor::PATH => return operator(request, "GET", OperatorRoute::Log),
-        "/quorate/members" if client => return operator(request, "GET", OperatorRoute::Members),
-        "/quorate/stoppable" if client => return operator(request, "POST", OperatorRoute::Stoppable),
-        "/quorate/rivals" if client => return operator(request, "GET", OperatorRoute::Rivals),
-        "/quorate/keep" if client => return operator(request, "POST", OperatorRoute::Keep),
         "/version" if client => get(request, || json(&facts.versions)),
         "/debug/vars" if client => get(request, || vars::variables(facts)),
         "/debug/requests" if client && rules.requests => return later(Deferred::Requests),
@@ -144,14 +124,6 @@ fn route(
         }
         _ => return health::checks(request, facts, metrics),
     })
-}
-
-fn operator(request: &HttpRequest, method: &str, route: OperatorRoute) -> Handled {
-    if request.method == method {
-        Handled::Operator(route, Headers::new())
-    } else {
-        Handled::Response(method_not_allowed(method))
-    }
 }
 
 fn later(what: Deferred) -> Handled {

@@ -1,0 +1,85 @@
+//! The handlers of the routes for operators: stop reservations, notes on members, rivals, and the end of the log.
+
+use super::{Port, RouteReply, RouteRequest, Server};
+use auto::{StopAction, Verdict};
+use call::{
+    HttpResponse,
+    http::{json, text_error},
+};
+use member::restart::recover::Survivor;
+use notation::path::query_values;
+
+/// Describes the member for `etcdctl cluster recover`. Only the client port, which also shows the command line, names the
+/// directories.
+pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let shown = |dir: &Option<String>| dir.clone().filter(|_| request.port == Port::Client);
+    let (member, process) = (&server.member, server.upkeep.process());
+    let settings = member.settings();
+    RouteReply::Now(json(&Survivor {
+        data_dir: shown(&process.data_dir),
+        wal_dir: shown(&process.wal_dir),
+        ..Survivor::running(
+            settings.cluster_id,
+            settings.member_id,
+            member.consensus().node(),
+            member.state(),
+        )
+    }))
+}
+
+pub(super) fn members(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
+    RouteReply::Now(json(&server.member_notes()))
+}
+
+pub(super) fn rivals(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
+    RouteReply::Now(json(&server.caretaker.sides(&server.member)))
+}
+
+/// Keeps the local cluster. The query must name it, because a load balancer may lead to either side.
+pub(super) fn keep(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let own = server.member.settings().cluster_id;
+    let named = request.http.query.strip_prefix("cluster=").and_then(|id| u64::from_str_radix(id, 16).ok());
+    RouteReply::Now(match named {
+        None => text_error(400, "the only parameter is cluster=ID, in hexadecimal"),
+        Some(id) if id != own => text_error(409, &format!("this member belongs to cluster {own:x}")),
+        Some(_) => match server.keep_cluster() {
+            Ok(losers) => json(&serde_json::json!({ "defeated": losers })),
+            Err(reason) => text_error(412, &reason.to_string()),
+        },
+    })
+}
+
+pub(super) fn stoppable(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let Some((name, action)) = parse_stop_query(&request.http.query) else {
+        return RouteReply::Now(text_error(
+            400,
+            "the parameters are member=NAME-or-ID and action=reserve|leave|dry-run|cancel|cancel-leaving",
+        ));
+    };
+    server.ask_stoppable(request.token, name.as_deref(), action);
+    RouteReply::AfterVerdict(action)
+}
+
+/// Builds the response to a client whose request has waited for the leader's verdict on `action`.
+pub fn verdict_response(action: StopAction, verdict: Verdict) -> HttpResponse {
+    let (status, reason) = match verdict {
+        Verdict::Yes(reason) => (200, reason),
+        Verdict::No(reason) => (503, reason),
+        Verdict::UnknownMember(reason) => (404, reason),
+    };
+    let is_cancellation = matches!(action, StopAction::Cancel | StopAction::CancelLeaving);
+    let key = if is_cancellation { "cancelled" } else { "stoppable" };
+    HttpResponse { status, ..json(&serde_json::json!({ key: status == 200, "reason": reason })) }
+}
+
+/// Returns the member and the action, or `None` if the query has any other part. A mistyped query must not get a yes that
+/// is meant for the local member or for another action.
+fn parse_stop_query(query: &str) -> Option<(Option<String>, StopAction)> {
+    let (name, action) = (query_values(query, "member").pop(), query_values(query, "action").pop());
+    let parts = if query.is_empty() { 0 } else { query.split('&').count() };
+    if parts != name.iter().chain(&action).filter(|value| !value.is_empty()).count() {
+        return None;
+    }
+    let action = action.map_or(Ok(StopAction::Reserve), |action| serde_json::from_value(action.into()));
+    Some((name, action.ok()?))
+}

@@ -1,0 +1,30 @@
+//! The handlers of the routes for other members and for newcomers.
+
+use super::{RouteReply, RouteRequest, Server};
+use auto::protocol::{self, StopQuery};
+use call::{http::json, peer::RequestId};
+
+pub(super) fn process(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
+    RouteReply::Now(server.with_upkeep(|upkeep, cx| upkeep.describe_process(cx)))
+}
+
+pub(super) fn repair(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    RouteReply::Now(server.with_upkeep(|upkeep, cx| upkeep.answer_repair_query(request.http, cx)))
+}
+
+pub(super) fn report(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    RouteReply::Now(match protocol::parse(request.http) {
+        Ok(query) => json(&server.caretaker.report(query, &server.member, server.now_ms)),
+        Err(refusal) => refusal,
+    })
+}
+
+pub(super) fn stoppable(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let query: StopQuery = match protocol::parse(request.http) {
+        Ok(query) => query,
+        Err(refusal) => return RouteReply::Now(refusal),
+    };
+    let action = query.action;
+    server.caretaker.on_stop_query(RequestId(request.token), query, &server.member, server.now_ms);
+    RouteReply::AfterVerdict(action)
+}
