@@ -58,7 +58,8 @@ impl Api {
         request: &HttpRequest,
         cx: &mut Context<'_>,
     ) -> Result<(), Status> {
-        access::check_role(role, &Credentials::from_http(origin, request), &mut self.shared.env(cx))
+        let credentials = Credentials::resolve_http(origin, request, &self.shared.tokens);
+        access::check_role(role, &credentials, &mut self.shared.env(cx))
     }
 
     /// Handles an HTTP request from the peer port. The request's path must already be normalized. The response goes to

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use call::{CallId, Metadata, Status, peer::RequestId};
 use proto::{
     etcdserverpb as pb,
+    method::Role,
     raftpb::{ConfChange, ConfChangeType},
 };
 use state::member as membership;
@@ -159,7 +160,7 @@ pub fn list_for_peer(id: RequestId, env: &mut Env<'_>) {
 pub fn add(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::MemberAddRequest = call.decode()?;
     let peer_urls = membership::peer_urls(&request.peer_ur_ls).map_err(|_| status::bad_urls())?;
-    access::require_root(&call.credentials, env)?;
+    access::check_role(Role::Root, &call.credentials, env)?;
     let unix_s = (env.config.unix_origin_ms + env.now_ms) / 1000;
     let id = membership::member_id(&peer_urls, "", Some(unix_s as i64));
     let added = membership::Member { id, peer_urls, is_learner: request.is_learner, ..Default::default() };
@@ -205,7 +206,8 @@ fn start_promotion(
         // The permission of a local client was checked when its call arrived.
         Requester::Client(_) => Deadline::NONE,
         Requester::Peer(_) => {
-            access::require_root(&Credentials::from_token(token.clone()), env)?;
+            let credentials = token.clone().map(|token| Credentials::resolve_token(token.into(), env.tokens));
+            access::check_role(Role::Root, &credentials.unwrap_or_default(), env)?;
             env.server_deadline()
         }
     };

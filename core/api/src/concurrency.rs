@@ -102,8 +102,7 @@ impl Concurrency {
             call: call.id,
             subcall: CallId { connection, stream: 0 },
             ticket: env.wait(call.id, WaitFor::Recipe, Continuation::Recipe, call.deadline.client_only()),
-            // Always keep the credentials, because authentication may be enabled while the call waits.
-            credentials: Credentials::from_metadata(metadata).resolve(env.tokens),
+            credentials: call.credentials,
             requires_leader: recipe.is_stream() && metadata::requires_leader(metadata),
             may_have_written: false,
             recipe,

@@ -26,7 +26,7 @@ use crate::{
 };
 use bytes::Bytes;
 use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, http::not_found, peer::RequestId};
-use proto::method::Rpc;
+use proto::method::{Kind, Rpc};
 
 #[derive(Debug, Default)]
 pub struct Services {
@@ -85,7 +85,26 @@ impl Services {
         None
     }
 
-    /// Runs the checks that all methods share, in etcd's order, and then the method.
+    /// Runs the checks that all methods share, in etcd's order, and resolves the caller.
+    #[inline]
+    fn admit(
+        &mut self,
+        rpc: Rpc,
+        metadata: &Metadata,
+        body: &[u8],
+        env: &mut Env<'_>,
+    ) -> Result<Credentials, Status> {
+        methods::check_learner(rpc, body, env.member)?;
+        self.clients.count(metadata, rpc.kind() == Kind::Bidirectional)?;
+        metadata::check_leader(metadata, env.member)?;
+        if !env.is_auth_enabled() && !methods::makes_later_requests(rpc) {
+            return Ok(Credentials::default());
+        }
+        let credentials = Credentials::resolve(metadata, env.tokens);
+        access::check_role(rpc.role(), &credentials, env)?;
+        Ok(credentials)
+    }
+
     fn start_call(
         &mut self,
         id: CallId,
@@ -94,16 +113,8 @@ impl Services {
         body: Bytes,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        methods::check_learner(rpc, &body, env.member)?;
-        self.clients.count(metadata, false)?;
-        metadata::check_leader(metadata, env.member)?;
+        let credentials = self.admit(rpc, metadata, &body, env)?;
         env.timer.current = CallTiming::start(rpc, metadata.peer, env.now_ms);
-        let credentials = if env.is_auth_enabled() {
-            Credentials::from_metadata(metadata).resolve(env.tokens)
-        } else {
-            Credentials::default()
-        };
-        access::check_role(rpc.role(), &credentials, env)?;
         // Add 2 ms so that the call cannot end early: the clock and the timeout are each rounded down by up to 1 ms.
         let client_ms = metadata.timeout.map(|t| (env.now_ms + 2).saturating_add(t.as_millis() as u64));
         let deadline = Deadline { client_ms, ..env.server_deadline() };
@@ -176,11 +187,7 @@ impl Services {
         metadata: &Metadata,
         env: &mut Env<'_>,
     ) -> Result<(), Status> {
-        methods::check_learner(rpc, &[], env.member)?;
-        self.clients.count(metadata, true)?;
-        metadata::check_leader(metadata, env.member)?;
-        // Authentication may be enabled while the stream is open, so its credentials are always kept.
-        let credentials = Credentials::from_metadata(metadata).resolve(env.tokens);
+        let credentials = self.admit(rpc, metadata, &[], env)?;
         let requires_leader = metadata::requires_leader(metadata);
         match rpc {
             Rpc::Watch => {

@@ -297,9 +297,9 @@ pub fn send_time_to_live(
     let mut response =
         found.unwrap_or(pb::LeaseTimeToLiveResponse { id: lease, ttl: -1, ..Default::default() });
     response.header = headers::current(env.member);
-    let allowed = env
-        .caller(credentials)
-        .and_then(|caller| env.member.state().auth().check_keys(&caller, Access::Read, response.keys.iter()));
+    let allowed = access::check(credentials, env, |state, caller| {
+        state.auth().check_keys(caller, Access::Read, response.keys.iter())
+    });
     match allowed {
         Ok(()) => env.reply(id, &response),
         Err(refusal) => env.fail(id, &status::of_auth(refusal)),

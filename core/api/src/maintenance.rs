@@ -22,7 +22,10 @@ use crate::{
 };
 use call::{CallId, Status, peer::RequestId};
 use member::{proposal::Payload, reader::ReadDone};
-use proto::etcdserverpb::{self as pb, alarm_request::AlarmAction};
+use proto::{
+    etcdserverpb::{self as pb, alarm_request::AlarmAction},
+    method::Role,
+};
 
 #[derive(Debug, Default)]
 pub struct Maintenance {
@@ -141,10 +144,11 @@ impl Maintenance {
 
 pub fn alarm(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::AlarmRequest = call.decode()?;
-    match request.action() {
-        AlarmAction::Get => access::require_user(&call.credentials, env)?,
-        AlarmAction::Activate | AlarmAction::Deactivate => access::require_root(&call.credentials, env)?,
-    }
+    let role = match request.action() {
+        AlarmAction::Get => Role::User,
+        AlarmAction::Activate | AlarmAction::Deactivate => Role::Root,
+    };
+    access::check_role(role, &call.credentials, env)?;
     env.propose(&call, Payload::Alarm(&request))
 }
 

@@ -48,6 +48,14 @@ pub fn op(rpc: Rpc) -> Option<Op> {
     })
 }
 
+/// True if a call goes on to make further requests. It keeps its credentials even while authentication is off, because
+/// authentication may be enabled meanwhile.
+pub fn makes_later_requests(rpc: Rpc) -> bool {
+    use Rpc::{Campaign, Leader, Lock, Observe, Proclaim, Resign, Unlock};
+    rpc.kind() == Kind::Bidirectional
+        || matches!(rpc, Lock | Unlock | Campaign | Proclaim | Leader | Observe | Resign)
+}
+
 /// A learner serves only `Status`, `Snapshot` and serializable ranges.
 pub fn check_learner(rpc: Rpc, body: &[u8], member: &Member) -> Result<(), Status> {
     let own = member.settings().member_id;

@@ -156,10 +156,10 @@ impl Ranges {
         credentials: &Credentials,
         env: &mut Env<'_>,
     ) -> Result<(), Refusal> {
-        let caller = env.caller(credentials)?;
-        let state = env.member.state_mut();
-        state.auth().check_txn(&caller, state.leases(), &request)?;
-        self.respond_or_scan(id, None, state.txn_read(request), env);
+        access::check(credentials, env, |state, caller| {
+            state.auth().check_txn(caller, state.leases(), &request)
+        })?;
+        self.respond_or_scan(id, None, env.member.state_mut().txn_read(request), env);
         Ok(())
     }
 

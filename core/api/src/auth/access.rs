@@ -4,39 +4,38 @@ use super::credentials::Credentials;
 use crate::{env::Env, status};
 use call::Status;
 use proto::method::Role;
-use state::auth::{Access, Refusal};
+use state::{
+    State,
+    auth::{Access, Caller, Refusal},
+};
 
-/// Checks the permission that every call of a method needs, whatever the request contains.
-pub fn check_role(role: Role, credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
+/// Applies `rule` to the caller and the current state. Everything passes while authentication is off.
+#[inline]
+pub fn check(
+    credentials: &Credentials,
+    env: &mut Env<'_>,
+    rule: impl FnOnce(&State, &Caller) -> Result<(), Refusal>,
+) -> Result<(), Refusal> {
     if !env.is_auth_enabled() {
         return Ok(());
     }
-    match role {
-        Role::Root => require_root(credentials, env),
-        Role::User => require_user(credentials, env),
+    let caller = env.caller(credentials)?;
+    rule(env.member.state(), &caller)
+}
+
+/// Checks a permission that does not depend on keys.
+pub fn check_role(role: Role, credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
+    let checked = match role {
+        Role::Root => check(credentials, env, |state, caller| state.auth().check_root(caller)),
+        Role::User => check(credentials, env, |state, caller| state.auth().check_authenticated(caller)),
         Role::Anyone | Role::ByRequest => Ok(()),
-    }
-}
-
-pub fn require_root(credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
-    env.caller(credentials)
-        .and_then(|caller| env.member.state().auth().check_root(&caller))
-        .map_err(status::of_auth)
-}
-
-/// Refuses anonymous callers.
-pub fn require_user(credentials: &Credentials, env: &mut Env<'_>) -> Result<(), Status> {
-    env.caller(credentials)
-        .and_then(|caller| env.member.state().auth().check_authenticated(&caller))
-        .map_err(status::of_auth)
+    };
+    checked.map_err(status::of_auth)
 }
 
 /// True if the caller is a valid user without the role `root`. Such a user's permissions differ from key to key.
 pub fn is_restricted_user(credentials: &Credentials, env: &mut Env<'_>) -> bool {
-    env.is_auth_enabled()
-        && env
-            .caller(credentials)
-            .is_ok_and(|caller| env.member.state().auth().check_root(&caller) == Err(Refusal::Denied))
+    check(credentials, env, |state, caller| state.auth().check_root(caller)) == Err(Refusal::Denied)
 }
 
 /// Checks that the caller may read the given keys. `key` and `range_end` are interpreted as in a `RangeRequest`.
@@ -46,11 +45,7 @@ pub fn check_read(
     range_end: &[u8],
     env: &mut Env<'_>,
 ) -> Result<(), Refusal> {
-    if !env.is_auth_enabled() {
-        return Ok(());
-    }
-    let caller = env.caller(credentials)?;
-    env.member.state().auth().check(&caller, Access::Read, key, range_end)
+    check(credentials, env, |state, caller| state.auth().check(caller, Access::Read, key, range_end))
 }
 
 /// Checks that the caller has `access` to all keys attached to `lease`. With `None`, checks the keys of all leases.
@@ -60,14 +55,13 @@ pub fn check_leased_keys(
     lease: Option<i64>,
     env: &mut Env<'_>,
 ) -> Result<(), Status> {
-    if !env.is_auth_enabled() {
-        return Ok(());
-    }
-    let caller = env.caller(credentials).map_err(status::of_auth)?;
-    let (auth, leases) = (env.member.state().auth(), env.member.state().leases());
-    let checked = auth.check_authenticated(&caller).and_then(|()| match lease {
-        Some(id) => auth.check_leased(&caller, access, leases.get(id)),
-        None => auth.check_leased(&caller, access, leases.iter()),
+    let checked = check(credentials, env, |state, caller| {
+        let (auth, leases) = (state.auth(), state.leases());
+        auth.check_authenticated(caller)?;
+        match lease {
+            Some(id) => auth.check_leased(caller, access, leases.get(id)),
+            None => auth.check_leased(caller, access, leases.iter()),
+        }
     });
     checked.map_err(status::of_auth)
 }

@@ -11,7 +11,10 @@ use state::auth::{Caller, Event};
 use std::{
     cmp::Reverse,
     collections::{BTreeSet, BinaryHeap, binary_heap::PeekMut},
-    sync::{Arc, Weak},
+    sync::{
+        Arc, Weak,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
 };
 
 /// Maximum number of simple tokens that one tick examines for expiry, about a millisecond of work.
@@ -30,12 +33,27 @@ pub enum Kind {
     Signed(Arc<dyn Verify>),
 }
 
+/// The state of one simple token, which the calls that carry the token share.
 #[derive(Debug)]
-struct Login {
+pub struct Login {
     /// Points into [`Tokens::users`], so a logout invalidates all tokens of a user without visiting them.
     user: Weak<str>,
     /// When the token expires. Each use of the token postpones this.
-    until_ms: u64,
+    until_ms: AtomicU64,
+}
+
+impl Login {
+    fn until_ms(&self) -> u64 {
+        self.until_ms.load(Relaxed)
+    }
+}
+
+/// A token that this member has recognized. It may have expired, and [`Tokens::holder`] checks that without a lookup.
+#[derive(Clone, Debug)]
+pub enum Session {
+    Simple(Arc<Login>),
+    /// A long-lived stream keeps these claims even if the cache evicts them.
+    Signed(Arc<Claims>),
 }
 
 #[derive(Debug)]
@@ -44,7 +62,7 @@ pub struct Tokens {
     /// The Unix time at which the member's clock was 0.
     unix_origin_ms: u64,
     /// The simple tokens. Members draw them at random, so clients cannot cause collisions.
-    logins: FxHashMap<Arc<str>, Login>,
+    logins: FxHashMap<Arc<str>, Arc<Login>>,
     /// One item for each simple token, with a time at or before its expiry.
     expiries: BinaryHeap<Reverse<(u64, Arc<str>)>>,
     /// The users that have logged in since their last logout.
@@ -77,7 +95,8 @@ impl Tokens {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
                 let (token, until_ms) = (Arc::<str>::from(token), now_ms + ttl_ms);
                 let user = self.users.get(user.as_str()).cloned().unwrap_or_else(|| user.into());
-                self.logins.insert(token.clone(), Login { user: Arc::downgrade(&user), until_ms });
+                let login = Login { user: Arc::downgrade(&user), until_ms: until_ms.into() };
+                self.logins.insert(token.clone(), Arc::new(login));
                 self.users.insert(user);
                 self.expiries.push(Reverse((until_ms, token)));
                 self.remove_expired(EXAMINED_PER_LOGIN, now_ms);
@@ -93,26 +112,37 @@ impl Tokens {
         matches!(self.kind, Kind::Simple { .. }).then(|| login_index(token)).flatten()
     }
 
-    /// Returns the user of a valid token. `revision` is the current auth revision.
-    pub fn owner(&mut self, token: &str, revision: u64, now_ms: u64) -> Option<Caller> {
-        match &self.kind {
-            Kind::None => None,
-            Kind::Simple { ttl_ms } => {
-                let login = self.logins.get_mut(token).filter(|login| now_ms <= login.until_ms)?;
-                let name = String::from(&*login.user.upgrade()?);
-                login.until_ms = now_ms + ttl_ms;
-                Some(Caller { name, revision })
-            }
-            Kind::Signed(_) => {
-                let claims = self.signed.as_mut()?.verify_now(token)?;
-                self.claimed_owner(&claims, now_ms)
-            }
+    /// Looks up a token. This verifies no signature, and does not count as a use of the token.
+    pub fn session(&self, token: &str) -> Option<Session> {
+        match &self.signed {
+            Some(signed) => signed.cached(token).map(Session::Signed),
+            None => self.logins.get(token).cloned().map(Session::Simple),
         }
     }
 
-    /// Returns the user of a verified token, if the token is valid at this time.
-    pub fn claimed_owner(&self, claims: &Claims, now_ms: u64) -> Option<Caller> {
-        claims.valid_s.contains(&((self.unix_origin_ms + now_ms) / 1000)).then(|| claims.caller.clone())
+    /// Returns the user of a valid token. `revision` is the current auth revision.
+    pub fn owner(&mut self, token: &str, revision: u64, now_ms: u64) -> Option<Caller> {
+        let session = match &mut self.signed {
+            Some(signed) => Session::Signed(signed.verify_now(token)?),
+            None => self.session(token)?,
+        };
+        self.holder(&session, revision, now_ms)
+    }
+
+    /// Returns the user of a session that is valid at this time. `revision` is the current auth revision.
+    pub fn holder(&self, session: &Session, revision: u64, now_ms: u64) -> Option<Caller> {
+        match (session, &self.kind) {
+            (Session::Simple(login), Kind::Simple { ttl_ms }) if now_ms <= login.until_ms() => {
+                let name = String::from(&*login.user.upgrade()?);
+                login.until_ms.store(now_ms + ttl_ms, Relaxed);
+                Some(Caller { name, revision })
+            }
+            (Session::Simple(_), _) => None,
+            (Session::Signed(claims), _) => {
+                let unix_s = (self.unix_origin_ms + now_ms) / 1000;
+                claims.valid_s.contains(&unix_s).then(|| claims.caller.clone())
+            }
+        }
     }
 
     pub fn tick(&mut self, now_ms: u64) {
@@ -126,8 +156,8 @@ impl Tokens {
         for _ in 0..examined_max {
             let Some(mut first) = self.expiries.peek_mut().filter(|first| first.0.0 < now_ms) else { return };
             let Reverse((at_ms, token)) = &mut *first;
-            match self.logins.get(token).filter(|login| now_ms <= login.until_ms) {
-                Some(login) => *at_ms = login.until_ms,
+            match self.logins.get(token).filter(|login| now_ms <= login.until_ms()) {
+                Some(login) => *at_ms = login.until_ms(),
                 None => {
                     self.logins.remove(token);
                     PeekMut::pop(first);
@@ -170,6 +200,21 @@ mod tests {
         assert_eq!(name(&mut tokens, "abc.7", 291), None);
         tokens.tick(291);
         assert!(tokens.logins.is_empty());
+    }
+
+    #[test]
+    fn a_session_lives_and_ends_with_its_token() {
+        let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
+        log_in(&mut tokens, "alice", "a.1", 0);
+        log_in(&mut tokens, "bob", "b.2", 0);
+        let [alice, bob] = ["a.1", "b.2"].map(|token| tokens.session(token).expect("logged in"));
+        tokens.observe(Event::LoggedOut { user: "bob".into() }, 0);
+        assert_eq!(tokens.holder(&bob, 5, 0), None);
+        assert_eq!(tokens.holder(&alice, 6, 90), Some(Caller { name: "alice".into(), revision: 6 }));
+        tokens.tick(190);
+        assert!(name(&mut tokens, "a.1", 190).is_some(), "using the session extends the token");
+        assert!(tokens.holder(&alice, 6, 290).is_some(), "using the token extends the session");
+        assert_eq!(tokens.holder(&alice, 6, 391), None);
     }
 
     #[test]

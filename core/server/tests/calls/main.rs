@@ -19,6 +19,7 @@ use proto::{
     Message,
     authpb::{Permission, UserAddOptions, permission::Type},
     etcdserverpb::{self as pb, request_op::Request},
+    method::{Role, Rpc},
 };
 
 const LEASE: i64 = 7;
@@ -60,6 +61,22 @@ fn call_lagging_follower<M: Message + Default>(
     let call = cluster.send(FOLLOWER, "alice", method, request.encode_to_vec());
     cluster.follower_is_cut_off = false;
     cluster.response(call)
+}
+
+#[test]
+fn each_method_enforces_its_role() {
+    let mut cluster = cluster_with_users();
+    for rpc in Rpc::ALL.iter().filter(|rpc| matches!(rpc.role(), Role::User | Role::Root)) {
+        let anonymous = cluster.send_with(LEADER, Default::default(), rpc.name(), Vec::new());
+        assert_eq!(
+            cluster.response::<()>(anonymous).unwrap_err(),
+            "etcdserver: user name is empty",
+            "{rpc:?}"
+        );
+        let alice = cluster.send(LEADER, "alice", rpc.name(), Vec::new());
+        let is_denied = cluster.response::<()>(alice).is_err_and(|error| error == DENIED);
+        assert_eq!(is_denied, rpc.role() == Role::Root, "{rpc:?}");
+    }
 }
 
 #[test]
