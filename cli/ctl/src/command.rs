@@ -149,11 +149,8 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
     }
 }
 
-/// The version of etcd this program behaves like.
-const VERSION: &str = "3.7.5";
-
 fn version() -> Outcome {
-    write_line(&format!("etcdctl version: {VERSION}\nAPI version: {}", client::API_VERSION))
+    write_line(&format!("etcdctl version: {}\nAPI version: {}", state::version::SERVER, client::API_VERSION))
 }
 
 /// Prints the global flags. `commands` names the commands that take them.

@@ -57,15 +57,9 @@ pub fn json(value: &impl Serialize) -> HttpResponse {
     plain(200, JSON, json_text(value))
 }
 
-/// Serializes to JSON as Go does, with `<`, `>`, `&`, U+2028 and U+2029 escaped. Replacing them in the finished text is
-/// safe, because they can occur only inside JSON strings.
+/// Serializes to JSON as Go does, with `<`, `>`, `&`, U+2028 and U+2029 escaped.
 pub fn json_text(value: &impl Serialize) -> String {
-    let text = serde_json::to_string(value).expect("plain structures are JSON");
-    text.replace('<', "\\u003c")
-        .replace('>', "\\u003e")
-        .replace('&', "\\u0026")
-        .replace('\u{2028}', "\\u2028")
-        .replace('\u{2029}', "\\u2029")
+    notation::json::escape_html(&serde_json::to_string(value).expect("plain structures are JSON"))
 }
 
 /// Redirects to the cleaned path, keeping the query.

@@ -1,14 +1,16 @@
 //! The Go text formats that etcd's users see in flags, logs, metrics and errors: durations, numbers, sizes, quoted
-//! strings, lists, IDs, URLs and paths.
+//! strings, lists, IDs, URLs, paths, JSON strings and Prometheus' samples.
 //!
 //! All functions are pure. Invalid input yields Go's error message, because etcd shows those messages to its users.
 
 mod csv;
 mod duration;
 mod id;
+pub mod json;
 mod number;
 mod os_error;
 pub mod path;
+pub mod prometheus;
 mod quote;
 mod size;
 mod url;

@@ -9,8 +9,9 @@ mod scalar;
 mod value;
 mod wire;
 
+pub(crate) use notation::json::{Escape, put_text};
 pub(crate) use parse::parse;
-pub(crate) use print::{Escape, Printer, print, put_text};
+pub(crate) use print::{Printer, print};
 pub(crate) use value::Scanner;
 
 #[cfg(test)]

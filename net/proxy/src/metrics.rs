@@ -1,8 +1,8 @@
 //! The proxy's own Prometheus metrics. They are global, because a process runs only one proxy.
 
+use notation::prometheus::{head, label_text, sample};
 use std::{
     collections::BTreeMap,
-    fmt::Write,
     sync::{
         Mutex, OnceLock, PoisonError,
         atomic::{AtomicBool, AtomicI64, Ordering::Relaxed},
@@ -116,23 +116,21 @@ pub fn text() -> String {
         ),
     ];
     for (name, kind, help, number) in own {
-        family(&mut text, &format!("etcd_grpc_proxy_{name}"), kind, help);
-        let _ = writeln!(text, "etcd_grpc_proxy_{name} {}", number.0.load(Relaxed));
+        let name = format!("etcd_grpc_proxy_{name}");
+        head(&mut text, &name, help, kind);
+        sample(&mut text, &name, "", number.0.load(Relaxed));
     }
     let calls = CALLS.lock().unwrap_or_else(PoisonError::into_inner);
     if calls.is_empty() {
         return text;
     }
     let name = "grpc_server_handled_total";
-    family(
-        &mut text,
-        name,
-        "counter",
-        "Total number of RPCs completed on the server, regardless of success or failure.",
-    );
+    let help = "Total number of RPCs completed on the server, regardless of success or failure.";
+    head(&mut text, name, help, "counter");
     for (method, calls) in calls.iter() {
         for (code, count) in &calls.handled {
-            let _ = writeln!(text, "{name}{{grpc_code=\"{code}\",{}}} {count}", method.labels());
+            let labels = format!("{},{}", label_text(&["grpc_code"], &[code]), method.labels());
+            sample(&mut text, name, &labels, count);
         }
     }
     type Column = (&'static str, &'static str, fn(&Calls) -> u64);
@@ -145,22 +143,18 @@ pub fn text() -> String {
     ];
     for (column, help, count) in columns {
         let name = format!("grpc_server_{column}_total");
-        family(&mut text, &name, "counter", help);
+        head(&mut text, &name, help, "counter");
         for (method, calls) in calls.iter() {
-            let _ = writeln!(text, "{name}{{{}}} {}", method.labels(), count(calls));
+            sample(&mut text, &name, &method.labels(), count(calls));
         }
     }
     text
 }
 
-fn family(text: &mut String, name: &str, kind: &str, help: &str) {
-    let _ = writeln!(text, "# HELP {name} {help}\n# TYPE {name} {kind}");
-}
-
 impl Method {
     fn labels(&self) -> String {
         let (service, method) = self.path.split_once('/').unwrap_or((&self.path, ""));
-        format!("grpc_method=\"{method}\",grpc_service=\"{service}\",grpc_type=\"{}\"", self.kind)
+        label_text(&["grpc_method", "grpc_service", "grpc_type"], &[method, service, self.kind])
     }
 }
 

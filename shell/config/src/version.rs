@@ -1,11 +1,7 @@
 //! The etcd version that this program reports, and Quorate's own version.
 
-/// The etcd release whose behaviour, protocols and file formats this program implements.
-pub const ETCD: &str = "3.7.5";
-/// The cluster version of the release [`ETCD`].
-pub const CLUSTER: &str = "3.7.0";
-/// The lowest supported cluster version.
-pub const MIN_CLUSTER: &str = "3.0.0";
+pub use state::version::SERVER as ETCD;
+
 /// Our own release.
 pub const OWN: &str = env!("CARGO_PKG_VERSION");
 

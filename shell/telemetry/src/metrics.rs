@@ -196,7 +196,7 @@ impl Metrics {
     /// Creates the families with the values that members, newcomers and proxies share.
     pub fn of_process(extensive: bool) -> Metrics {
         let metrics = Metrics::empty(extensive);
-        metrics.version.with([version::ETCD]).set(1);
+        metrics.version.with([&version::ETCD.to_string()]).set(1);
         metrics.go_version.with([&version::toolchain()]).set(1);
         for code in ["200", "500", "503"] {
             metrics.scrapes.with([code]);

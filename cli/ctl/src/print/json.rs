@@ -2,6 +2,7 @@
 //! skip empty values, like Go's `omitempty`.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
+use notation::json::{Escape, put_text};
 use proto::etcdserverpb::ResponseHeader;
 use proto::mvccpb::KeyValue;
 
@@ -153,23 +154,7 @@ pub fn array<T>(out: &mut Vec<u8>, items: &[T], each: impl Fn(&T, &mut Vec<u8>))
 
 /// Writes a string literal with Go's HTML-safe escapes.
 pub fn string(out: &mut Vec<u8>, text: &str) {
-    out.push(b'"');
-    for c in text.chars() {
-        match c {
-            '"' => out.extend_from_slice(b"\\\""),
-            '\\' => out.extend_from_slice(b"\\\\"),
-            '\n' => out.extend_from_slice(b"\\n"),
-            '\r' => out.extend_from_slice(b"\\r"),
-            '\t' => out.extend_from_slice(b"\\t"),
-            '\x08' => out.extend_from_slice(b"\\b"),
-            '\x0c' => out.extend_from_slice(b"\\f"),
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' | '\0'..' ' => {
-                out.extend_from_slice(format!("\\u{:04x}", c as u32).as_bytes());
-            }
-            c => out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes()),
-        }
-    }
-    out.push(b'"');
+    put_text(text, Escape::Html, out);
 }
 
 /// Writes bytes as a string literal in standard, padded base64.

@@ -2,28 +2,13 @@
 //! as absent, and unknown keys are ignored.
 
 use crate::JsonError;
+use notation::json::{Escape, Quoted};
 use serde_json::{Map, Value};
 use std::fmt::Write;
 
 /// Appends a quoted string.
 pub(super) fn push_str(out: &mut String, text: &str) {
-    out.push('"');
-    for c in text.chars() {
-        match c {
-            '"' => out.push_str("\\\""),
-            '\\' => out.push_str("\\\\"),
-            '\n' => out.push_str("\\n"),
-            '\r' => out.push_str("\\r"),
-            '\t' => out.push_str("\\t"),
-            '\u{8}' => out.push_str("\\b"),
-            '\u{c}' => out.push_str("\\f"),
-            '<' | '>' | '&' | '\u{2028}' | '\u{2029}' | '\0'..='\u{1f}' => {
-                write!(out, "\\u{:04x}", c as u32).expect("writing to a string cannot fail");
-            }
-            c => out.push(c),
-        }
-    }
-    out.push('"');
+    write!(out, "{}", Quoted(text, Escape::Html)).expect("writing to a string cannot fail");
 }
 
 /// Appends a list of strings. An empty one becomes `null`, as Go writes a nil slice.

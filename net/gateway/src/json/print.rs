@@ -3,16 +3,8 @@
 use super::wire::{Value, next};
 use crate::schema::{FieldDescriptor, Kind, MessageDescriptor};
 use base64::{Engine, engine::general_purpose::STANDARD};
+use notation::json::{Escape, put_text};
 use std::io::Write;
-
-/// Selects the characters to escape in strings.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Escape {
-    /// Escape only what JSON requires: quotes, backslashes and control characters.
-    Needed,
-    /// Also escape HTML's special characters.
-    Html,
-}
 
 /// Appends a complete message as JSON.
 pub(crate) fn print(message: &MessageDescriptor, bytes: &[u8], escape: Escape, out: &mut Vec<u8>) {
@@ -148,30 +140,4 @@ fn put_number(kind: &Kind, number: u64, out: &mut Vec<u8>) {
         _ => write!(out, "{}", number as i32),
     };
     written.expect("a vector grows");
-}
-
-/// Appends a string with its quotes.
-pub(crate) fn put_text(text: &str, escape: Escape, out: &mut Vec<u8>) {
-    out.push(b'"');
-    for c in text.chars() {
-        let short = match c {
-            '"' => b'"',
-            '\\' => b'\\',
-            '\x08' => b'b',
-            '\x0c' => b'f',
-            '\n' => b'n',
-            '\r' => b'r',
-            '\t' => b't',
-            _ => 0,
-        };
-        let html = escape == Escape::Html && matches!(c, '<' | '>' | '&' | '\u{2028}' | '\u{2029}');
-        if short != 0 {
-            out.extend_from_slice(&[b'\\', short]);
-        } else if c < ' ' || html {
-            out.extend_from_slice(format!("\\u{:04x}", u32::from(c)).as_bytes());
-        } else {
-            out.extend_from_slice(c.encode_utf8(&mut [0; 4]).as_bytes());
-        }
-    }
-    out.push(b'"');
 }

@@ -1,6 +1,7 @@
 //! Metric families: a name, a help text, and either one value or one per label set.
 
 use super::value::{Counter, Gauge, Histogram, Value};
+use notation::prometheus::{head, label_text};
 use std::{
     collections::BTreeMap,
     fmt,
@@ -20,21 +21,6 @@ pub fn text(family: &dyn Render) -> (&'static str, String) {
     let mut out = String::new();
     family.render(&mut out);
     (family.name(), out)
-}
-
-/// Appends the `# HELP` and `# TYPE` lines.
-pub fn head(out: &mut String, name: &str, help: &str, kind: &str) {
-    let help = help.replace('\\', "\\\\").replace('\n', "\\n");
-    out.push_str(&format!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
-}
-
-/// `name="value"` pairs, joined by commas.
-pub fn label_text<V: AsRef<str>>(names: &[&str], values: &[V]) -> String {
-    let pair = |(name, value): (&&str, &V)| {
-        let value = value.as_ref().replace('\\', "\\\\").replace('\n', "\\n").replace('"', "\\\"");
-        format!("{name}=\"{value}\"")
-    };
-    names.iter().zip(values).map(pair).collect::<Vec<_>>().join(",")
 }
 
 /// A family without labels, which has a single value.

@@ -1,11 +1,9 @@
 //! gRPC metrics by service, method, type and status code. The method list is fixed, so an update needs no lookup. All
 //! series exist from startup, except those of [`SHOWN_WHEN_USED`].
 
-use super::{
-    family::{head, label_text},
-    value::{Counter, Histogram, Value},
-};
+use super::value::{Counter, Histogram, Value};
 use call::code;
+use notation::prometheus::{head, label_text};
 use proto::method::Rpc;
 use rpc::{MethodTotals, TIME_BOUNDS};
 use std::sync::Arc;

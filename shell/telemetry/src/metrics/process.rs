@@ -1,6 +1,7 @@
 //! Process statistics, read from `/proc` for each scrape.
 
-use super::{family::head, value::sample};
+use super::value::sample;
+use notation::prometheus::head;
 use std::{fs, io};
 
 /// Clock ticks per second in `/proc` (Linux's `USER_HZ`).

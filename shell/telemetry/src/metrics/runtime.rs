@@ -1,8 +1,9 @@
 //! The metric families of Go's runtime, which dashboards and tests expect. Threads, resident memory and processors have
 //! real values; the rest are zero.
 
-use super::{family::head, process::Process, value::sample};
+use super::{process::Process, value::sample};
 use config::version;
+use notation::prometheus::head;
 use std::thread::available_parallelism;
 
 /// The families that are always zero.

@@ -1,8 +1,7 @@
 //! Counters, gauges and histograms. They use relaxed atomics, because a scrape needs no consistent snapshot.
 
-use notation::float_text;
+use notation::{float_text, prometheus};
 use std::{
-    fmt::Write as _,
     sync::{
         Arc,
         atomic::{AtomicI64, AtomicU64, Ordering::Relaxed},
@@ -142,14 +141,9 @@ pub fn exponential(start: f64, factor: f64, count: usize) -> Arc<[f64]> {
     std::iter::successors(Some(start), next).take(count).collect()
 }
 
-/// Appends one sample line: `name{labels} value`.
+/// Appends one sample line, with the value in Go's notation.
 pub fn sample(out: &mut String, name: &str, labels: &str, value: f64) {
-    let value = float_text(value);
-    let written = match labels {
-        "" => writeln!(out, "{name} {value}"),
-        _ => writeln!(out, "{name}{{{labels}}} {value}"),
-    };
-    written.expect("writing to a String cannot fail");
+    prometheus::sample(out, name, labels, float_text(value));
 }
 
 #[cfg(test)]
