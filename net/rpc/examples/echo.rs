@@ -10,7 +10,7 @@ use std::time::Duration;
 fn main() -> std::io::Result<()> {
     let address = std::env::args().nth(1).unwrap_or_else(|| "127.0.0.1:21000".into());
     let address = address.parse().map_err(std::io::Error::other)?;
-    let front_threads =
+    let worker_threads =
         std::env::args().nth(2).map_or(Ok(0), |text| text.parse()).map_err(std::io::Error::other)?;
     let methods = vec![
         Method { path: "/etcdserverpb.KV/Put", client_stream: false },
@@ -25,7 +25,7 @@ fn main() -> std::io::Result<()> {
         keepalive_timeout: Duration::from_secs(20),
         stall_timeout: Duration::from_secs(30),
         ping_interval_min: Duration::from_secs(5),
-        worker_threads: front_threads,
+        worker_threads,
         budget: Budget::new(usize::MAX),
         connections_max: 10_000,
         certificates_name_clients: false,

@@ -1,4 +1,4 @@
-//! Connection workers on their own threads (`front-1`, …), and their queues to and from the main loop.
+//! Connection workers on their own threads (`connection-1`, …), and their queues to and from the main loop.
 //!
 //! Events and responses cross threads in batches, once per turn, and a lock is held only to move a batch. Workers stop
 //! reading while the main loop's backlog exceeds [`QUEUED_EVENTS_MAX`] or [`QUEUED_BYTES_MAX`].
@@ -130,9 +130,9 @@ impl WorkerPool {
                 batches: Vec::new(),
             };
             let thread = thread::Builder::new()
-                .name(format!("front-{number}"))
+                .name(format!("connection-{number}"))
                 .spawn(|| work.run())
-                .map_err(notation::os_context(format!("start thread front-{number}")))?;
+                .map_err(notation::os_context(format!("start thread connection-{number}")))?;
             pool.handles.push(WorkerHandle { commands, counts, drained, thread: Some(thread) });
         }
         Ok(pool)
@@ -207,7 +207,7 @@ impl Drop for WorkerPool {
         for handle in &mut self.handles {
             handle.commands.put(|commands| commands.stops = true);
             if handle.thread.take().is_some_and(|thread| thread.join().is_err()) {
-                log::error!("a front panicked");
+                log::error!("a connection worker panicked");
             }
         }
     }

@@ -225,7 +225,7 @@ pub struct Limits {
     /// Memory for pending requests and responses; 0 derives it from the available memory.
     pub client_memory_bytes: u64,
     /// The number of threads for client connections. With 0, it is derived from the number of cores.
-    pub front_threads: u64,
+    pub connection_workers: u64,
 }
 
 /// Settings for logins. As in etcd, `token_options` and `bcrypt_cost` are checked only when the token provider starts.

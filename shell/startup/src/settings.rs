@@ -188,7 +188,7 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
         stall_timeout: CLIENT_STALL_TIMEOUT,
         ping_interval_min: some(config.keepalive.ping_interval_min).unwrap_or(Duration::from_secs(300)),
         output_bytes_max: OUTPUT_BYTES_MAX,
-        worker_threads: front_threads(config.limits.front_threads),
+        worker_threads: connection_workers(config.limits.connection_workers),
         budget: budget.clone(),
         connections_max,
         certificates_name_clients: config.security.clients.settings.client_cert_auth,
@@ -199,7 +199,7 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
 
 /// Returns the number of threads that serve client connections, at most [`WORKER_THREADS_MAX`]. If `given` is 0, uses a
 /// quarter of the cores. On one or two cores that default is 0, and the main loop serves the connections itself.
-fn front_threads(given: u64) -> usize {
+fn connection_workers(given: u64) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     match (given, cores) {
         (0, 0..=2) => 0,
