@@ -10,6 +10,7 @@ mod launches;
 mod layers;
 mod leftovers;
 mod length;
+mod map;
 mod modules;
 mod names;
 mod paths;
@@ -43,4 +44,5 @@ pub const RULES: &[Rule] = &[
     ("the public functions of core have typed errors", text_errors::check),
     ("comments are in plain words", wording::check),
     ("the table of threads is complete", threads::check),
+    ("the map is the tree", map::check),
 ];
