@@ -102,15 +102,20 @@ pub async fn run(script: &Script, schema: &Schema, setup: &Setup<'_>) -> Result<
 pub fn start(binary: &Path, flags: &[String], data: &Path, port: u16) -> Result<Member, Failure> {
     let mut server = Member::on_loopback(binary, "e2e", data, port);
     server.flags = flags.to_vec();
-    // If the previous script's server was a wrapper, its children outlive it for a moment, and would answer in its place.
-    for port in [port, port + 1] {
+    wait_until_released(port)?;
+    server.erase()?;
+    server.start()?;
+    Ok(server)
+}
+
+/// If a killed server was a wrapper, its children outlive it for a moment, and would answer in place of the next server.
+fn wait_until_released(client_port: u16) -> Result<(), Failure> {
+    for port in [client_port, client_port + 1] {
         kit::wait::until(|| {
             std::net::TcpListener::bind(("127.0.0.1", port)).map_err(|error| format!("port {port}: {error}"))
         })?;
     }
-    server.erase()?;
-    server.start()?;
-    Ok(server)
+    Ok(())
 }
 
 /// Waits until the server serves requests.
@@ -450,6 +455,7 @@ impl<'a> Session<'a> {
         }
         if signal == Signal::SIGKILL {
             self.server.kill();
+            wait_until_released(self.setup.port)?;
         }
         self.server.restart()?;
         self.channel = ready(&mut self.server).await?;
