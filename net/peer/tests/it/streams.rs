@@ -255,8 +255,9 @@ fn messages_not_taken_are_dropped() {
 fn an_inline_transport_works_whether_or_not_its_owner_polls() {
     let (polled, stalled) = (Member::start(1), Member::start(2));
     let mut poll = mio::Poll::new().unwrap();
-    let source = &mut mio::unix::SourceFd(&polled.transport.run_inline());
-    poll.registry().register(source, mio::Token(0), mio::Interest::READABLE).unwrap();
+    let descriptor = polled.transport.run_inline();
+    let mut source = mio::unix::SourceFd(&descriptor);
+    poll.registry().register(&mut source, mio::Token(0), mio::Interest::READABLE).unwrap();
     stalled.transport.run_inline();
     polled.add_peer(&stalled);
     stalled.add_peer(&polled);
