@@ -145,17 +145,25 @@ impl Caretaker {
     pub fn tick(&mut self, member: &mut Member, connected: &Connected, now_ms: u64) -> Option<Rejoin> {
         self.seen.tick(member, connected, now_ms);
         self.tick_stop_guard(member, now_ms);
-        let term = member.consensus().is_leader().then(|| member.consensus().status().term);
-        if let Some(mut deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
-            deposed.stop_requests.on_deposed(&mut self.out);
-        }
+        self.follow_leadership(member, now_ms);
         let mut cx = Context { config: &self.config, member, seen: &self.seen, out: &mut self.out, now_ms };
-        if let Some(term) = term {
-            self.leader.get_or_insert_with(|| Leader::new(term, now_ms)).tick(&mut cx);
+        if let Some(leader) = &mut self.leader {
+            leader.tick(&mut cx);
         }
         let auto = self.config.auto.as_ref()?;
         self.relocation.tick(auto, &mut cx);
         self.lookout.tick(auto, &mut cx)
+    }
+
+    /// Begins or ends the leader's duties. A question can arrive between an election and the next tick.
+    fn follow_leadership(&mut self, member: &Member, now_ms: u64) {
+        let term = member.consensus().is_leader().then(|| member.consensus().status().term);
+        if let Some(mut deposed) = self.leader.take_if(|leader| Some(leader.term()) != term) {
+            deposed.stop_requests.on_deposed(&mut self.out);
+        }
+        if let Some(term) = term {
+            self.leader.get_or_insert_with(|| Leader::new(term, now_ms));
+        }
     }
 
     /// Records that a raft message of this peer has arrived.
@@ -189,6 +197,7 @@ impl Caretaker {
 
     /// Takes a query that another member has forwarded. Exactly one response with this ID follows.
     pub fn on_stop_query(&mut self, id: RequestId, query: StopQuery, member: &Member, now_ms: u64) {
+        self.follow_leadership(member, now_ms);
         let requester = Requester::Peer(id);
         match &mut self.leader {
             Some(leader) if query.cluster_id == member.settings().cluster_id => {
@@ -240,6 +249,7 @@ impl Caretaker {
         member: &Member,
         now_ms: u64,
     ) {
+        self.follow_leadership(member, now_ms);
         let settings = member.settings();
         let name = name.map_or_else(|| notation::hex(settings.member_id), str::to_owned);
         if let Some(leader) = &mut self.leader {

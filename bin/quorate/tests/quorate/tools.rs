@@ -129,12 +129,7 @@ fn the_tools_recover_a_member_that_quorate_has_started() {
     expect(patient(&format!("--endpoints {ENDPOINT} cluster keep")).run(), 0, "has no rival");
     expect(connected("cluster recover --dry-run").run(), 1, "`quorate member replace`");
     expect(connected("member replace nobody --peer-urls unix://localhost:3").run(), 1, "nothing was changed");
-    // On a busy machine, a member that has just started can refuse with "the leader has changed".
-    let refusal = kit::wait::until(|| {
-        let finished = connected("member stoppable").run();
-        if finished.stderr.contains("the leader has changed") { Err(finished.stderr) } else { Ok(finished) }
-    });
-    expect(refusal.expect("a verdict of the leader"), 1, "a quorum needs 1");
+    expect(connected("member stoppable").run(), 1, "a quorum needs 1");
 
     let mut add = connected("member add absent --peer-urls unix://localhost:3");
     add.command.arg0("etcdctl");
