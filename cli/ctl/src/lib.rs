@@ -22,6 +22,7 @@ mod session;
 
 pub use cli::table::{GLOBAL, membership::quorate};
 pub use command::{block_on, options, run};
+pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
 pub use session::Session;
 
 /// Runs the command given on the command line, and exits the process if it fails.

@@ -11,7 +11,9 @@ use zap::{Level, Line, json, timestamp};
 pub const CLIENT: &str = "client";
 /// A logger name that silences a client: lines logged under it are discarded.
 pub const SILENT: &str = "silent";
-const ENABLED_TARGETS: [&str; 2] = [client::DEFAULT_LOGGER, CLIENT];
+/// The logger name of the tools of `quorate`.
+pub const TOOL: &str = "quorate";
+const ENABLED_TARGETS: [&str; 3] = [client::DEFAULT_LOGGER, CLIENT, TOOL];
 
 /// Writes a command's own log line, regardless of the log level.
 pub fn line(level: Level, logger: Option<&str>, caller: &str, message: &str, fields: &[(&str, &str)]) {
@@ -38,7 +40,7 @@ pub fn install(level: Level) {
 }
 
 impl log::Log for Logger {
-    /// Accepts the `client` crate's lines, and drops those of its dependencies.
+    /// Accepts the lines of the `client` crate and of the tools, and drops those of their dependencies.
     fn enabled(&self, metadata: &log::Metadata) -> bool {
         ENABLED_TARGETS.contains(&metadata.target())
     }

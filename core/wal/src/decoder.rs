@@ -71,6 +71,13 @@ impl<'a> Decoder<'a> {
         Ok(Decoder { segments, window, crc: 0, early_end: None, record_offset: 0 })
     }
 
+    /// Starts at `offset` of the first segment, where a record begins and the running CRC is `crc`.
+    pub(crate) fn resume(segments: &'a [Segment], offset: u64, crc: u32) -> io::Result<Self> {
+        let mut decoder = Decoder { crc, ..Decoder::new(segments)? };
+        decoder.window.offset = offset.min(decoder.window.len);
+        Ok(decoder)
+    }
+
     /// The running CRC after the last good record.
     pub(crate) fn crc(&self) -> u32 {
         self.crc

@@ -20,6 +20,7 @@
 mod decoder;
 mod directory;
 mod encoder;
+mod follower;
 mod purge;
 mod records;
 mod remains;
@@ -31,6 +32,7 @@ mod writer;
 
 pub use directory::{move_segments, segment_names};
 pub use encoder::{PENDING_MAX_BYTES, Written};
+pub use follower::{Followed, Follower};
 pub use purge::{purge, purge_except};
 pub use records::{Record, find_metadata, visit_records};
 pub use remains::Remains;

@@ -2,7 +2,7 @@
 
 use crate::{
     Error, Result,
-    decoder::{Decoder, Stop},
+    decoder::{self, Decoder, Stop},
     encoder::Kind,
     replay::{open_for_reading, parse},
     segment,
@@ -41,17 +41,22 @@ pub fn visit_records<E: From<Error>>(
             Ok(None) | Err(Stop::Torn(_)) => return Ok(()),
             Err(Stop::Fault(error)) => return Err(error.into()),
         };
-        let Some(kind) = Kind::from_wire(record.kind) else {
-            return Err(Error::Corrupt(format!("unexpected block type {}", record.kind)).into());
-        };
-        visit(match kind {
-            Kind::Metadata => Record::Metadata(parse(kind, record.data)?),
-            Kind::Entry => Record::Entry(parse(kind, record.data)?),
-            Kind::State => Record::State(parse(kind, record.data)?),
-            Kind::Crc => Record::Crc(decoder.crc()),
-            Kind::Snapshot => Record::Snapshot(parse(kind, record.data)?),
-        })?;
+        visit(typed(record, decoder.crc())?)?;
     }
+}
+
+/// Parses a record's payload. `crc` is the running CRC after the record.
+pub(crate) fn typed(record: decoder::Record, crc: u32) -> Result<Record> {
+    let Some(kind) = Kind::from_wire(record.kind) else {
+        return Err(Error::Corrupt(format!("unexpected block type {}", record.kind)));
+    };
+    Ok(match kind {
+        Kind::Metadata => Record::Metadata(parse(kind, record.data)?),
+        Kind::Entry => Record::Entry(parse(kind, record.data)?),
+        Kind::State => Record::State(parse(kind, record.data)?),
+        Kind::Crc => Record::Crc(crc),
+        Kind::Snapshot => Record::Snapshot(parse(kind, record.data)?),
+    })
 }
 
 /// Returns the IDs from the newest segment in `dir` whose first records are intact.

@@ -2,6 +2,7 @@
 
 mod crash;
 mod damage;
+mod following;
 mod foreign;
 mod full;
 mod golden;

@@ -1,6 +1,7 @@
 //! The texts that tell the operator what was found, what may be lost, and what to do next.
 
 use cobra::flag::Flags;
+use cobra::shell_word;
 use member::restart::recover::Recovered;
 use member::restart::restored::EntryId;
 
@@ -163,11 +164,6 @@ fn list_item(text: &str) -> String {
     } else {
         shell_word(text)
     }
-}
-
-fn shell_word(text: &str) -> String {
-    let is_plain = text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
 }
 
 #[cfg(test)]

@@ -1,0 +1,114 @@
+//! A store with its keys: writes objects, and reads them only after checking their digest.
+
+use std::{ops::ControlFlow, sync::mpsc, thread};
+
+use bytes::Bytes;
+
+use crate::{
+    error::Error,
+    format::{
+        keys::{Keys, Unopened},
+        name::{ChainName, Digest, Kind, Object},
+        payload::Payload,
+    },
+    store::{Cause, Store},
+};
+
+/// Objects that are read at a time. An idle cluster writes 17,000 small ones a day.
+const READERS: usize = 8;
+
+pub struct Archive {
+    pub store: Box<dyn Store>,
+    pub keys: Keys,
+}
+
+/// An object that is ready to be stored. A repeated put must send the same bytes, and encryption is random.
+pub struct Sealed {
+    pub object: Object,
+    stored: Bytes,
+}
+
+impl Archive {
+    pub fn seal(&self, chain: ChainName, kind: Kind, payload: Vec<u8>) -> Result<Sealed, Error> {
+        let stored = self.keys.encode(payload, chain.key.is_some()).map_err(Error::Encode)?;
+        let digest = Digest::of(chain, kind, &stored);
+        Ok(Sealed {
+            object: Object { chain, kind, digest, stored_bytes: stored.len() as u64 },
+            stored: stored.into(),
+        })
+    }
+
+    pub fn put(&self, sealed: &Sealed) -> Result<(), Error> {
+        Ok(self.store.put(&sealed.object.chain.to_string(), &sealed.object.name(), sealed.stored.clone())?)
+    }
+
+    /// Returns the chains, oldest first.
+    pub fn chains(&self) -> Result<Vec<ChainName>, Error> {
+        let folders = self.store.folders()?;
+        if let Some(later) = folders.iter().find(|name| ChainName::is_of_later_format(name)) {
+            return Err(Error::Target(format!("{later:?} has a later format; use a newer quorate")));
+        }
+        let mut chains: Vec<_> = folders.iter().filter_map(|name| ChainName::parse(name)).collect();
+        chains.sort();
+        Ok(chains)
+    }
+
+    /// Returns the objects of a chain whose names sort after `after`. Other files are ignored.
+    pub fn objects(&self, chain: ChainName, after: &str) -> Result<Vec<Object>, Error> {
+        let names = self.store.list(&chain.to_string(), after)?;
+        Ok(names.into_iter().filter_map(|(name, bytes)| Object::parse(chain, &name, bytes)).collect())
+    }
+
+    pub fn read(&self, object: &Object) -> Result<Bytes, Error> {
+        let stored = match self.store.get(&object.chain.to_string(), &object.name()) {
+            Err(error) if error.cause == Cause::NoObject => {
+                return Err(Error::Missing(format!("{object} is missing")));
+            }
+            stored => stored?,
+        };
+        if Digest::of(object.chain, object.kind, &stored) != object.digest {
+            return Err(damaged(
+                object,
+                "it does not match the digest in its name; it was cut, changed or renamed",
+            ));
+        }
+        self.keys.decode(&stored, object.chain.key.is_some()).map(Bytes::from).map_err(|unopened| {
+            match unopened {
+                Unopened::NoKey => Error::NoKey { object: object.to_string() },
+                Unopened::WrongKey => Error::WrongKey { object: object.to_string() },
+                Unopened::Malformed(reason) => damaged(object, reason),
+            }
+        })
+    }
+
+    pub fn read_log(&self, object: &Object) -> Result<Payload, Error> {
+        Payload::decode(self.read(object)?).map_err(|reason| damaged(object, reason))
+    }
+
+    /// Passes the content of each object to `consume`, in order, until it breaks. Reads ahead meanwhile.
+    pub fn read_each(
+        &self,
+        objects: &[Object],
+        mut consume: impl FnMut(&Object, Bytes) -> Result<ControlFlow<()>, Error>,
+    ) -> Result<(), Error> {
+        thread::scope(|scope| {
+            let start = |first: usize| {
+                let (sender, receiver) = mpsc::sync_channel(0);
+                let mut share = objects[first..].iter().step_by(READERS);
+                scope.spawn(move || share.all(|object| sender.send(self.read(object)).is_ok()));
+                receiver
+            };
+            let readers: Vec<_> = (0..READERS.min(objects.len())).map(start).collect();
+            for (object, reader) in objects.iter().zip(readers.iter().cycle()) {
+                if consume(object, reader.recv().expect("a reader sends each of its objects")?)?.is_break() {
+                    break;
+                }
+            }
+            Ok(())
+        })
+    }
+}
+
+pub fn damaged(object: &Object, reason: impl Into<String>) -> Error {
+    Error::Damaged { object: object.to_string(), reason: reason.into() }
+}

@@ -1,0 +1,116 @@
+//! The contents of a store, as far as the names tell them.
+
+mod choice;
+mod line;
+
+use std::collections::{BTreeMap, HashSet};
+
+use jiff::Timestamp;
+
+pub use choice::{Target, choose};
+pub use line::{Flaw, HOLE, Line, Span, spans};
+
+use crate::{
+    archive::Archive,
+    error::Error,
+    format::name::{ChainName, Digest, Kind, Object},
+};
+
+#[derive(Clone, Debug)]
+pub struct Chain {
+    pub name: ChainName,
+    objects: BTreeMap<Digest, Object>,
+}
+
+impl Chain {
+    pub fn load(archive: &Archive, name: ChainName) -> Result<Chain, Error> {
+        let mut chain = Chain { name, objects: BTreeMap::new() };
+        chain.add(archive.objects(name, "")?);
+        Ok(chain)
+    }
+
+    /// Loads all chains, oldest first.
+    pub fn load_all(archive: &Archive) -> Result<Vec<Chain>, Error> {
+        archive.chains()?.into_iter().map(|name| Chain::load(archive, name)).collect()
+    }
+
+    pub fn add(&mut self, objects: Vec<Object>) {
+        self.objects.extend(objects.into_iter().map(|object| (object.digest, object)));
+    }
+
+    pub fn objects(&self) -> impl Iterator<Item = &Object> {
+        self.objects.values()
+    }
+
+    /// The time of the last mark.
+    pub fn until(&self) -> Timestamp {
+        self.logs().map(|log| log.stretch().until).max().unwrap_or(self.name.started)
+    }
+
+    /// The time of the last verification.
+    pub fn verified(&self) -> Option<Timestamp> {
+        let time =
+            |object: &Object| if let Kind::Verified { time, .. } = object.kind { Some(time) } else { None };
+        self.objects().filter_map(time).max()
+    }
+
+    /// Returns the parts of the base, in order.
+    pub fn base(&self) -> Result<Vec<Object>, Flaw> {
+        let (mut found, mut count) = (BTreeMap::new(), None);
+        for object in self.objects() {
+            if let Kind::Base { part, parts } = object.kind {
+                found.insert(part, *object);
+                count = count.max(Some(parts));
+            }
+        }
+        let parts = count.unwrap_or(1).max(1);
+        // The parts are written in order, and before any hash.
+        let was_whole = found.contains_key(&parts)
+            || self.objects().any(|object| matches!(object.kind, Kind::Hash { .. }));
+        match (1..=parts).find(|part| !found.contains_key(part)) {
+            None => Ok(found.into_values().collect()),
+            Some(part) => Err(Flaw::NoPart { part, was_whole }),
+        }
+    }
+
+    /// Returns the log objects that have no successor.
+    pub fn tips(&self) -> Vec<Object> {
+        let continued: HashSet<Digest> = self.logs().map(|log| log.stretch().previous).collect();
+        self.logs().filter(|log| !continued.contains(&log.digest)).copied().collect()
+    }
+
+    /// Returns one line for each tip.
+    pub fn lines(&self) -> Vec<Line> {
+        self.tips().into_iter().map(|tip| self.line(tip)).collect()
+    }
+
+    /// Returns the restorable line that reaches furthest.
+    pub fn best_line(&self) -> Option<Line> {
+        self.lines().into_iter().filter(|line| line.flaw.is_none()).max_by_key(Line::reach)
+    }
+
+    /// Follows the predecessors of `tip` as far as they exist.
+    pub fn line(&self, tip: Object) -> Line {
+        let before = |log: &Object| self.objects.get(&log.stretch().previous).copied().filter(is_log);
+        // Forged names could form a circle.
+        let mut logs: Vec<Object> =
+            std::iter::successors(Some(tip), before).take(self.objects.len().max(1)).collect();
+        logs.reverse();
+        let is_rooted = logs[0].stretch().previous == Digest::NONE;
+        let (base, flaw) = match self.base() {
+            Ok(base) => (base, (!is_rooted).then_some(Flaw::NoPredecessor)),
+            Err(flaw) => (Vec::new(), Some(flaw)),
+        };
+        let notes =
+            self.objects().filter(|object| matches!(object.kind, Kind::Hash { .. } | Kind::Verified { .. }));
+        Line { base, logs, notes: notes.copied().collect(), flaw }
+    }
+
+    fn logs(&self) -> impl Iterator<Item = &Object> {
+        self.objects().filter(|object| is_log(object))
+    }
+}
+
+fn is_log(object: &Object) -> bool {
+    matches!(object.kind, Kind::Log(_))
+}

@@ -1,0 +1,141 @@
+//! One path through a chain, and the times that it covers.
+
+use std::collections::HashSet;
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    format::name::{ChainName, Digest, Kind, Object, Stretch},
+    moment::show,
+};
+
+/// Marks that are further apart than this leave a gap in time between them, unless nothing was written in it.
+pub const HOLE: SignedDuration = SignedDuration::from_secs(10);
+
+/// Why a line cannot be restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flaw {
+    /// Without `was_whole`, the base may still be on its way, or its writer has stopped.
+    NoPart { part: u32, was_whole: bool },
+    /// The object before the first of `logs` is missing.
+    NoPredecessor,
+}
+
+#[derive(Clone, Debug)]
+pub struct Line {
+    pub base: Vec<Object>,
+    /// Oldest first; never empty.
+    pub logs: Vec<Object>,
+    /// The hashes and verifications of all lines of the chain.
+    pub(super) notes: Vec<Object>,
+    pub flaw: Option<Flaw>,
+}
+
+/// A time in which every second can be restored.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Span {
+    pub from: Timestamp,
+    pub until: Timestamp,
+    pub first_revision: i64,
+    pub last_revision: i64,
+    pub cluster_id: u64,
+}
+
+impl Line {
+    pub fn chain(&self) -> ChainName {
+        self.logs[0].chain
+    }
+
+    pub fn first(&self) -> Stretch {
+        self.logs[0].stretch()
+    }
+
+    pub fn tip(&self) -> Object {
+        self.logs[self.logs.len() - 1]
+    }
+
+    pub fn last(&self) -> Stretch {
+        self.tip().stretch()
+    }
+
+    /// Orders lines by how recent their end is.
+    pub fn reach(&self) -> (Timestamp, u64) {
+        (self.last().until, self.last().last.index)
+    }
+
+    /// Returns the hashes that this line must reproduce, oldest first.
+    pub fn hashes(&self) -> Vec<Object> {
+        let own: HashSet<Digest> = self.logs.iter().map(|log| log.digest).collect();
+        let is_own = |note: &&Object| matches!(note.kind, Kind::Hash { at, .. } if own.contains(&at));
+        let mut hashes: Vec<Object> = self.notes.iter().filter(is_own).copied().collect();
+        hashes.sort_by_key(Object::name);
+        hashes
+    }
+
+    pub fn is_verified_to_end(&self) -> bool {
+        self.notes
+            .iter()
+            .any(|note| matches!(note.kind, Kind::Verified { at, .. } if at == self.tip().digest))
+    }
+
+    /// Shortens the line so that it ends with the first object for which `is_enough`.
+    pub fn cut(mut self, is_enough: impl Fn(Stretch) -> bool) -> Line {
+        if let Some(at) = self.logs.iter().position(|log| is_enough(log.stretch())) {
+            self.logs.truncate(at + 1);
+        }
+        self
+    }
+
+    pub fn spans(&self) -> Vec<Span> {
+        let mut spans: Vec<Span> = Vec::new();
+        for Stretch { from, until, revision, .. } in self.logs.iter().map(Object::stretch) {
+            match spans.last_mut() {
+                Some(span) if from.duration_since(span.until) <= HOLE || revision == span.last_revision => {
+                    (span.until, span.last_revision) = (span.until.max(until), revision);
+                }
+                before => {
+                    let first_revision = before.map_or(revision, |span| span.last_revision);
+                    let cluster_id = self.chain().cluster_id;
+                    spans.push(Span { from, until, first_revision, last_revision: revision, cluster_id });
+                }
+            }
+        }
+        spans
+    }
+
+    /// Names the missing object.
+    pub fn describe(&self, flaw: Flaw) -> String {
+        let chain = self.chain();
+        match flaw {
+            Flaw::NoPart { part, was_whole: true } => format!("{chain}/base-{part:06}-… is missing"),
+            Flaw::NoPart { part, .. } => format!("{chain}/base-{part:06}-… is missing, or was never written"),
+            Flaw::NoPredecessor => {
+                let Stretch { from, previous, .. } = self.first();
+                format!("{chain}/log-…-{previous}.zst… is missing; it comes just before {}", show(from))
+            }
+        }
+    }
+}
+
+/// Returns the spans of all restorable lines, oldest first, with those joined that continue each other.
+pub fn spans<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Span> {
+    let mut all: Vec<Span> =
+        lines.into_iter().filter(|line| line.flaw.is_none()).flat_map(Line::spans).collect();
+    all.sort_by_key(|span| (span.from, span.until));
+    let mut joined: Vec<Span> = Vec::new();
+    for span in all {
+        let continues = |last: &&mut Span| {
+            last.cluster_id == span.cluster_id
+                && span.from <= last.until
+                && (last.first_revision..=last.last_revision).contains(&span.first_revision)
+        };
+        match joined.last_mut().filter(continues) {
+            Some(last) => {
+                (last.until, last.last_revision) =
+                    (last.until.max(span.until), last.last_revision.max(span.last_revision));
+            }
+            None => joined.push(span),
+        }
+    }
+    joined
+}

@@ -1,0 +1,54 @@
+//! The command line of `quorate backup`, one file for each command.
+
+mod exits;
+mod keygen;
+mod list;
+mod location;
+mod metrics_page;
+mod restore;
+mod ship;
+mod table;
+mod verify;
+
+use std::time::Duration;
+
+use cobra::{
+    exit::Outcome,
+    format::{Format, WRITE_OUT},
+    parse::Arg,
+};
+
+use exits::bad_args;
+pub use table::COMMAND;
+use table::{Action, Invocation};
+
+/// After a signal, a command has this long to remove its files or to ship the last entries.
+const GRACE: Duration = Duration::from_secs(15);
+
+/// # Errors
+/// The command fails.
+pub fn run(mut run: Invocation, _argv: &[Arg]) -> Outcome {
+    let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
+    refuse_idle_flags(&run, action)?;
+    follow::run_blocking(GRACE, move |interrupt| match action {
+        Action::Run => ship::run(&mut run, &interrupt),
+        Action::Restore => restore::run(&run.flags, &interrupt),
+        Action::List => list::run(&run.flags),
+        Action::Verify => verify::run(&run.flags, &interrupt),
+        Action::Keygen => keygen::run(&run.flags),
+    })
+}
+
+/// All commands inherit etcdctl's flags, but only `run` connects to a member, and only `list` has formats.
+fn refuse_idle_flags(run: &Invocation, action: Action) -> Outcome {
+    let is_used = |name: &str| {
+        if name == WRITE_OUT.name { action == Action::List } else { action == Action::Run && name != "hex" }
+    };
+    match ctl::GLOBAL.iter().find(|flag| run.flags.changed(flag.name) && !is_used(flag.name)) {
+        Some(flag) if flag.name == "key" => {
+            Err(bad_args("--key is a TLS key; the key of a backup is --identity"))
+        }
+        Some(flag) => Err(bad_args(format!("`{}` has no use for --{}", run.path.text(), flag.name))),
+        None => Format::of(&run.flags).map(drop),
+    }
+}

@@ -1,0 +1,142 @@
+//! `backup list`: the spans of time that can be restored, the gaps between them, and the chains.
+
+use cobra::{
+    exit::{Outcome, write_line, write_out},
+    flag::Flags,
+    format::Format,
+    table::Table,
+};
+use notation::si_size;
+use serde::Serialize;
+
+use super::location;
+use crate::{
+    catalog::{self, Chain, Flaw, Line, Span},
+    moment::show,
+};
+
+#[derive(Serialize)]
+struct Listing {
+    spans: Vec<Period>,
+    gaps: Vec<Period>,
+    chains: Vec<ChainRow>,
+}
+
+#[derive(Serialize)]
+struct Period {
+    from: String,
+    until: String,
+    first_revision: i64,
+    last_revision: i64,
+}
+
+#[derive(Serialize)]
+struct ChainRow {
+    name: String,
+    /// `restorable`, `unfinished` or `damaged`.
+    state: &'static str,
+    /// The part that can be restored.
+    #[serde(flatten)]
+    period: Option<Period>,
+    stored_bytes: u64,
+    verified: Option<String>,
+    problem: Option<String>,
+}
+
+pub fn run(flags: &Flags) -> Outcome {
+    let format = Format::of(flags)?;
+    if !matches!(format, Format::Simple | Format::Table | Format::Json) {
+        return Err(format.unsupported());
+    }
+    let chains = Chain::load_all(&location::source(flags)?)?;
+    let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
+    let spans = catalog::spans(lines.iter().flatten());
+    let gaps = gaps(&spans);
+    let rows: Vec<ChainRow> = chains.iter().zip(&lines).map(|(chain, lines)| row(chain, lines)).collect();
+    if format == Format::Json {
+        let (spans, gaps) = (spans.iter().map(period).collect(), gaps.iter().map(period).collect());
+        return write_line(
+            &serde_json::to_string(&Listing { spans, gaps, chains: rows })
+                .expect("it has only text and numbers"),
+        );
+    }
+    if chains.is_empty() {
+        return write_line("The store holds no backup.");
+    }
+    let mut times: Vec<_> =
+        spans.iter().map(|span| ("restorable", span)).chain(gaps.iter().map(|gap| ("GAP", gap))).collect();
+    times.sort_by_key(|(_, span)| (span.from, span.until));
+    let time_row = |(state, span): (&str, &Span)| {
+        let revisions = match span.first_revision == span.last_revision {
+            true if state == "GAP" => "its revisions can be restored".to_owned(),
+            _ => format!("{} to {}", span.first_revision, span.last_revision),
+        };
+        vec![state.to_owned(), show(span.from), show(span.until), revisions]
+    };
+    let times = Table {
+        headings: vec!["time", "from", "until", "revisions"],
+        rows: times.into_iter().map(time_row).collect(),
+    };
+    let problems: Vec<String> =
+        rows.iter().filter_map(|row| Some(format!("{}\n", row.problem.as_ref()?))).collect();
+    let chains = Table {
+        headings: vec!["chain", "state", "revisions", "stored", "verified"],
+        rows: rows.iter().map(cells).collect(),
+    };
+    write_out((times.draw() + &chains.draw() + &problems.concat()).as_bytes())
+}
+
+fn gaps(spans: &[Span]) -> Vec<Span> {
+    let (mut gaps, mut furthest) = (Vec::new(), None::<&Span>);
+    for span in spans {
+        if let Some(before) = furthest.filter(|before| before.until < span.from) {
+            let (first_revision, last_revision) = (before.last_revision, span.first_revision);
+            gaps.push(Span { from: before.until, until: span.from, first_revision, last_revision, ..*span });
+        }
+        furthest = furthest.filter(|before| before.until > span.until).or(Some(span));
+    }
+    gaps
+}
+
+fn period(span: &Span) -> Period {
+    let Span { first_revision, last_revision, .. } = *span;
+    Period { from: show(span.from), until: show(span.until), first_revision, last_revision }
+}
+
+fn row(chain: &Chain, lines: &[Line]) -> ChainRow {
+    let best = lines.iter().filter(|line| line.flaw.is_none()).max_by_key(|line| line.reach());
+    let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));
+    let (state, problem) = match flawed {
+        Some((_, Flaw::NoPart { was_whole: false, .. })) => ("unfinished", None),
+        Some((line, flaw)) => ("damaged", Some(line.describe(flaw))),
+        None => (if best.is_some() { "restorable" } else { "unfinished" }, None),
+    };
+    let period = best.map(|line| (line.first(), line.last())).map(|(first, last)| Period {
+        from: show(first.from),
+        until: show(last.until),
+        first_revision: first.revision,
+        last_revision: last.revision,
+    });
+    let stored_bytes = chain.objects().map(|object| object.stored_bytes).sum();
+    ChainRow {
+        name: chain.name.to_string(),
+        state,
+        period,
+        stored_bytes,
+        verified: chain.verified().map(show),
+        problem,
+    }
+}
+
+fn cells(row: &ChainRow) -> Vec<String> {
+    let revisions =
+        row.period.as_ref().map(|period| format!("{} to {}", period.first_revision, period.last_revision));
+    let verified = row.verified.clone().unwrap_or_else(|| "never".into());
+    vec![
+        row.name.clone(),
+        row.state.into(),
+        revisions.unwrap_or_default(),
+        si_size(row.stored_bytes),
+        verified,
+    ]
+}

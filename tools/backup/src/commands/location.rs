@@ -1,0 +1,62 @@
+//! Opens the store that a URL names.
+
+use cobra::{
+    exit::{self, Failure},
+    flag::Flags,
+};
+
+use super::table::{FROM, IDENTITY, INSTANCE};
+use crate::{
+    archive::Archive,
+    format::keys::Keys,
+    store::{Cloud, Directory, Store},
+};
+
+pub enum Location<'a> {
+    Directory(&'a str),
+    Bucket { scheme: &'a str, rest: &'a str },
+}
+
+impl<'a> Location<'a> {
+    pub fn parse(url: &'a str) -> Result<Location<'a>, Failure> {
+        // Such a slip would otherwise put the backup into a local directory named `s3:`.
+        let is_slip = |path: &str| path.split('/').next().is_some_and(|first| first.contains(':'));
+        match url.split_once("://") {
+            Some(("file", path)) if path.starts_with('/') => Ok(Location::Directory(path)),
+            Some((scheme, rest)) if !scheme.contains('/') && scheme != "file" => {
+                Ok(Location::Bucket { scheme, rest })
+            }
+            _ if url.is_empty() || is_slip(url) => Err(Failure::new(
+                exit::BAD_ARGS,
+                "the store must be a directory, or a URL such as s3://BUCKET/PREFIX",
+            )),
+            _ => Ok(Location::Directory(url)),
+        }
+    }
+
+    pub fn open(&self, flags: &Flags) -> Result<Box<dyn Store>, Failure> {
+        match (self, flags.bool(INSTANCE.name)) {
+            (Location::Directory(_), true) => {
+                Err(Failure::new(exit::BAD_ARGS, "a directory needs no --instance-credentials"))
+            }
+            (Location::Directory(path), false) => Ok(Box::new(Directory(path.into()))),
+            (Location::Bucket { scheme, rest }, may_ask_instance) => {
+                Ok(Box::new(Cloud::open(scheme, rest, may_ask_instance).map_err(exit::with(exit::BAD_ARGS))?))
+            }
+        }
+    }
+}
+
+/// Reads `--identity`, if the command has it.
+pub fn keys(flags: &Flags) -> Result<Keys, Failure> {
+    let mut keys = Keys::default();
+    if flags.lookup(IDENTITY.name).is_some() && flags.changed(IDENTITY.name) {
+        keys.add_identity_file(flags.string(IDENTITY.name).as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
+    }
+    Ok(keys)
+}
+
+/// Opens the backup in `--from`.
+pub fn source(flags: &Flags) -> Result<Archive, Failure> {
+    Ok(Archive { keys: keys(flags)?, store: Location::parse(flags.string(FROM.name))?.open(flags)? })
+}

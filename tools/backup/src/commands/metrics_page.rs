@@ -1,0 +1,53 @@
+//! Serves `/metrics` for `backup run`.
+
+use std::{convert::Infallible, io, sync::Arc, time::Duration};
+
+use bytes::Bytes;
+use http::{Request, Response, StatusCode, header::CONTENT_TYPE};
+use http_body_util::Full;
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use tokio::{net::TcpListener, task::JoinSet, time};
+
+use crate::writer::Context;
+
+/// Limits the connections at a time, and the life of each.
+const CONNECTIONS_MAX: usize = 16;
+const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Serves on the event loop of [`follow::run_blocking`] until the process ends.
+pub fn serve(address: &str, cx: Arc<Context>) -> io::Result<()> {
+    let address = if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
+    let listener = std::net::TcpListener::bind(address)?;
+    listener.set_nonblocking(true)?;
+    let listener = TcpListener::from_std(listener)?;
+    tokio::spawn(async move {
+        let mut connections = JoinSet::new();
+        loop {
+            if connections.len() == CONNECTIONS_MAX {
+                connections.join_next().await;
+            }
+            let Ok((stream, _)) = listener.accept().await else {
+                time::sleep(Duration::from_secs(1)).await;
+                continue;
+            };
+            let cx = cx.clone();
+            let service =
+                service_fn(move |request| std::future::ready(Ok::<_, Infallible>(answer(&request, &cx))));
+            let connection =
+                http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
+            connections.spawn(time::timeout(CONNECTION_TIMEOUT, connection));
+        }
+    });
+    Ok(())
+}
+
+fn answer(request: &Request<Incoming>, cx: &Context) -> Response<Full<Bytes>> {
+    let (status, body) = match request.uri().path() {
+        "/metrics" => (StatusCode::OK, cx.reports.metrics(cx.host.now())),
+        _ => (StatusCode::NOT_FOUND, "404 page not found\n".to_owned()),
+    };
+    let response =
+        Response::builder().status(status).header(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8");
+    response.body(body.into()).expect("the header is valid")
+}

@@ -1,0 +1,126 @@
+//! `backup restore`. The snapshot gets its name only when it is whole and durable.
+
+use std::{fs::File, path::Path};
+
+use cobra::{
+    exit::{self, Failure, Outcome, write_out},
+    flag::Flags,
+    shell_word,
+};
+use follow::{Interrupt, Scratch};
+use jiff::{Timestamp, Zoned};
+use notation::os_error;
+
+use super::{location, table::CHAIN};
+use crate::{
+    catalog::{Chain, Target, choose},
+    error::Error,
+    moment::{self, show},
+    replay::{Replay, Replayed},
+};
+
+/// Raises the revision above any that a client has seen since the target.
+const RAISE: &str = "--bump-revision 1000000000 --mark-compacted";
+
+pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
+    let (target, output) = (target(flags)?, flags.string("output"));
+    let path = Path::new(output);
+    if path.file_name().is_none() || output.ends_with('/') || path.symlink_metadata().is_ok() {
+        return Err(Failure::new(
+            exit::BAD_ARGS,
+            format!("--output {output:?} must name a file that does not exist"),
+        ));
+    }
+    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let failed = |error| Failure::new(exit::ERROR, format!("cannot write {output:?}: {}", os_error(&error)));
+    let (file, partial) = tempfile::Builder::new()
+        .prefix("restoring-")
+        .suffix(".part")
+        .tempfile_in(dir)
+        .map_err(failed)?
+        .into_parts();
+
+    let archive = location::source(flags)?;
+    let line = choose(&archive, &Chain::load_all(&archive)?, target, flags.string(CHAIN.name))?;
+    let hashes = if flags.bool("skip-hash-check") { Vec::new() } else { line.hashes() };
+    let last_hash = &hashes[hashes.len().saturating_sub(1)..];
+    let replay = Replay { archive: &archive, line: &line, target, hashes: last_hash, interrupt };
+    let Replayed { replica, time, entries, .. } = replay.run(Scratch { file, dir: dir.into() })?;
+
+    let state = replica.state();
+    let mut report = format!(
+        "Restored revision {}, as of {}, to {}.\nIt has {} keys and {} leases. Replayed {entries} entries of {}.\n",
+        replica.revision(),
+        show(time),
+        shell_word(output),
+        state.mvcc().keys_live(),
+        state.leases().len(),
+        line.chain(),
+    );
+    let voters = state
+        .members()
+        .voters()
+        .filter_map(|member| Some((member.name_or_id(), member.peer_urls.first()?.clone())));
+    report += &next_steps(output, &voters.collect::<Vec<_>>(), Timestamp::now().as_second());
+    replica.into_snapshot().map_err(Error::from)?.file.sync_all().map_err(failed)?;
+    interrupt.check().map_err(Error::from)?;
+    partial.persist_noclobber(path).map_err(|refusal| failed(refusal.error))?;
+    File::open(dir)
+        .and_then(|dir| dir.sync_all())
+        .inspect_err(|_| drop(std::fs::remove_file(path)))
+        .map_err(failed)?;
+    write_out(report.as_bytes())
+}
+
+fn target(flags: &Flags) -> Result<Target, Failure> {
+    let target = match (flags.changed("to-time"), flags.changed("to-revision")) {
+        (true, true) => Err("give --to-time or --to-revision, not both".into()),
+        (true, false) => moment::parse(flags.string("to-time"), &Zoned::now()).map(Target::Time),
+        (false, true) if flags.int("to-revision") < 1 => Err("--to-revision must be at least 1".into()),
+        (false, true) => Ok(Target::Revision(flags.int("to-revision"))),
+        (false, false) => Ok(Target::Latest),
+    };
+    target.map_err(exit::with(exit::BAD_ARGS))
+}
+
+/// `voters` has the name and a peer URL of each.
+fn next_steps(output: &str, voters: &[(String, String)], unique: i64) -> String {
+    // A member chooses its own name, which must not reach a terminal as a control sequence.
+    let word = |text: &str| shell_word(&text.replace(char::is_control, "_"));
+    let file = if output.starts_with('-') { format!("./{output}") } else { output.to_owned() };
+    let restore = format!(
+        "etcdutl snapshot restore {} --data-dir DIR --initial-cluster-token restored-{unique}",
+        shell_word(&file)
+    );
+    let cluster: Vec<String> = voters.iter().map(|(name, url)| format!("{name}={url}")).collect();
+    let mut text =
+        "\nTo make a cluster of it, stop all members and move their data directories (DIR) away.\n\n\
+                    With a static list of members, copy the file to each host, and run its line there:\n\n"
+            .to_owned();
+    for (name, url) in voters {
+        let (name, url, cluster) = (word(name), word(url), word(&cluster.join(",")));
+        text += &format!(
+            "  {restore} --name {name} --initial-advertise-peer-urls {url} --initial-cluster {cluster}\n"
+        );
+    }
+    text + &format!(
+        "\nUnder auto, run this on one host only:\n\n  {restore}\n\n\
+         For Kubernetes, and for any client that watches, add this to the command, and restart kube-apiserver:\n\n  {RAISE}\n\n\
+         Give DIR to the user that runs the member, and start all members as usual.\n"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn names_stay_text_in_the_printed_commands() {
+        let text = super::next_steps("-my $x.db", &[("a;b\x1b".into(), "http://a:1".into())], 7);
+        assert!(
+            text.contains(
+                "restore './-my $x.db' --data-dir DIR --initial-cluster-token restored-7 --name 'a;b_' "
+            ),
+            "{text}"
+        );
+        assert!(text.contains("--initial-cluster 'a;b_=http://a:1'\n") && !text.contains('\x1b'), "{text}");
+    }
+}

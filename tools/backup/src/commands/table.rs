@@ -1,0 +1,139 @@
+//! The commands and their flags.
+
+use cobra::{
+    flag::{Flag, Kind},
+    spec::Positional,
+};
+use follow::flags::{DATA_DIR, WAL_DIR, WORK_DIR};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Action {
+    Run,
+    Restore,
+    List,
+    Verify,
+    Keygen,
+}
+
+type Command = cobra::spec::Command<Action>;
+pub type Invocation = cobra::resolve::Invocation<Action>;
+
+pub const FROM: Flag = Flag::string("from", "", "the backup: a directory, or s3://BUCKET/PREFIX").required();
+pub const IDENTITY: Flag = Flag::string("identity", "", "file with the private key");
+pub const INSTANCE: Flag = Flag::bool(
+    "instance-credentials",
+    "ask the cloud's metadata address for the credentials of this machine",
+);
+pub const CHAIN: Flag = Flag::string("chain", "", "use only this chain, as `list` or an error names it");
+
+const fn leaf(usage: &'static str, short: &'static str, flags: &'static [Flag], action: Action) -> Command {
+    Command { usage, short, flags, action: Some(action), positional: Positional::Exactly(0), ..Command::NONE }
+}
+
+const RUN: Command = Command {
+    long: "Ships a snapshot of the local member, and then every committed entry, at most 10 s behind.\n\
+           Run it on every host: one writes, and the others stand by. The member may be Go etcd 3.5 or newer.\n\
+           With authentication on, it needs the role root.\n",
+    example: "  quorate backup run --data-dir /var/lib/etcd --to /mnt/backup\n  \
+              quorate backup run --data-dir /var/lib/etcd --to s3://backups/etcd --recipient age1...",
+    ..leaf(
+        "run --data-dir DIR --to URL [options]",
+        "Backs up a running member continuously",
+        &[
+            DATA_DIR,
+            WAL_DIR,
+            WORK_DIR,
+            Flag::string("to", "", "the store: a directory, or s3://BUCKET/PREFIX").required(),
+            Flag::new("recipient", Kind::Strings, "", "public key to encrypt for; may be repeated"),
+            Flag::string("identity", "", "file with a private key: encrypt for it, and verify each chain"),
+            Flag::bool("verify", "restore each chain and compare hashes; on by default with --identity"),
+            Flag::bool("unencrypted", "write to a bucket without a key"),
+            INSTANCE,
+            Flag::string("base-interval", "24h", "begin a new chain after this time"),
+            Flag::string(
+                "keep-for",
+                "7d",
+                "keep the chains that hold any of this time; \"forever\" deletes nothing",
+            ),
+            Flag::new("keep-chains", Kind::Uint, "2", "keep at least this many chains, however old"),
+            Flag::bool("write-only", "never list, read or delete; every host then writes its own chains"),
+            Flag::string("listen-metrics", "", "serve /metrics at this address, such as 127.0.0.1:2382"),
+        ],
+        Action::Run,
+    )
+};
+
+const RESTORE: Command = Command {
+    long: "Writes a snapshot of the latest state, or of an earlier one, and prints how to make a cluster of it.\n\
+           It changes neither the backup nor any cluster. The exit code for a damaged backup is 3.\n",
+    example: "  quorate backup restore --from /mnt/backup --output etcd.db --to-time \"10m ago\"",
+    ..leaf(
+        "restore --from URL --output FILE [options]",
+        "Writes a snapshot of any moment",
+        &[
+            FROM,
+            Flag::string("output", "", "the snapshot to write; it must not exist").short('o').required(),
+            Flag::string(
+                "to-time",
+                "",
+                "such as 2026-03-01T14:30:00Z, \"2026-03-01 14:30\" (local) or \"10m ago\"",
+            ),
+            Flag::int("to-revision", "stop after the write with this revision"),
+            IDENTITY,
+            INSTANCE,
+            CHAIN,
+            Flag::bool(
+                "skip-hash-check",
+                "do not compare with the last hash of the cluster before the target",
+            ),
+        ],
+        Action::Restore,
+    )
+};
+
+const VERIFY: Command = Command {
+    long: "Restores the newest chain into a temporary file, and compares it with the hashes that the cluster had.\n\
+           The exit code for a damaged backup is 3.\n",
+    ..leaf(
+        "verify --from URL [options]",
+        "Restores a chain for real, and compares hashes",
+        &[
+            FROM,
+            IDENTITY,
+            INSTANCE,
+            CHAIN,
+            Flag::bool("all", "verify every chain"),
+            WORK_DIR,
+            Flag::new(
+                "record",
+                Kind::Bool,
+                "true",
+                "note a success in the store, for `list`, retention and metrics",
+            ),
+        ],
+        Action::Verify,
+    )
+};
+
+pub static COMMAND: Command = Command {
+    usage: "backup <subcommand>",
+    short: "Backs up continuously, and restores to any second",
+    children: &[
+        RUN,
+        RESTORE,
+        leaf(
+            "list --from URL [options]",
+            "Shows which times can be restored",
+            &[FROM, INSTANCE],
+            Action::List,
+        ),
+        VERIFY,
+        leaf(
+            "keygen --output FILE",
+            "Writes a private key, and prints its public key",
+            &[Flag::string("output", "", "the file to write; it must not exist").short('o').required()],
+            Action::Keygen,
+        ),
+    ],
+    ..Command::NONE
+};

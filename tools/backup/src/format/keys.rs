@@ -1,0 +1,174 @@
+//! Compression with zstd, and encryption with age's X25519 keys.
+
+#![expect(deprecated, reason = "Debian's age cannot open an object that has a post-quantum key")]
+
+use std::{
+    io::{self, Read as _, Write as _},
+    path::Path,
+};
+
+use age::{
+    DecryptError, Decryptor, Encryptor,
+    secrecy::ExposeSecret as _,
+    x25519::{Identity, Recipient},
+};
+use notation::os_error;
+use sha2::{Digest as _, Sha256};
+use zstd::{bulk::Compressor, zstd_safe::CParameter};
+
+const LEVEL: i32 = 3;
+/// The window spans a whole object of 16 MiB, because successive versions of a value are nearly equal.
+const WINDOW_LOG: u32 = 24;
+/// Limits the decompressed size of an object, in bytes. An object ends with the entry that fills it, and an entry
+/// fits into a protobuf message.
+const PAYLOAD_MAX_BYTES: u64 = 3 << 30;
+
+/// Why stored bytes cannot be decoded.
+#[derive(Debug)]
+pub enum Unopened {
+    NoKey,
+    WrongKey,
+    Malformed(String),
+}
+
+#[derive(Default)]
+pub struct Keys {
+    recipients: Vec<Recipient>,
+    identities: Vec<Identity>,
+}
+
+impl Keys {
+    /// Returns a new key file in the format of `age-keygen`, and its public key.
+    pub fn generate() -> (String, String) {
+        let identity = Identity::generate();
+        let public = identity.to_public().to_string();
+        (format!("# public key: {public}\n{}\n", identity.to_string().expose_secret()), public)
+    }
+
+    /// Adds a public key. The error does not repeat the text, which may be a private key.
+    pub fn add_recipient(&mut self, text: &str) -> Result<(), String> {
+        let refusal =
+            "a --recipient is no public key; `quorate backup keygen` prints one, which begins with age1";
+        self.recipients.push(text.trim().parse().map_err(|_| refusal)?);
+        Ok(())
+    }
+
+    /// Adds the private keys in a file, and their public keys.
+    pub fn add_identity_file(&mut self, path: &Path) -> Result<(), String> {
+        let text =
+            std::fs::read(path).map_err(|error| match path.to_string_lossy().contains("AGE-SECRET-KEY") {
+                true => "--identity takes the name of a file, and not the key itself".to_owned(),
+                false => format!("--identity {path:?}: {}", os_error(&error)),
+            })?;
+        self.add_identities(&String::from_utf8_lossy(&text))
+            .map_err(|reason| format!("--identity {path:?}: {reason}"))
+    }
+
+    pub fn add_identities(&mut self, text: &str) -> Result<(), String> {
+        let before = self.identities.len();
+        for (number, line) in (1..).zip(text.trim_start_matches('\u{feff}').lines().map(str::trim)) {
+            if !line.is_empty() && !line.starts_with('#') {
+                let identity: Identity = line
+                    .parse()
+                    .map_err(|_| format!("line {number} is no private key (AGE-SECRET-KEY-1…)"))?;
+                self.recipients.push(identity.to_public());
+                self.identities.push(identity);
+            }
+        }
+        if self.identities.len() == before { Err("the file holds no key".into()) } else { Ok(()) }
+    }
+
+    /// Identifies the set of public keys; `None` if it is empty.
+    pub fn id(&self) -> Option<u32> {
+        let mut lines: Vec<String> = self.recipients.iter().map(|key| format!("{key}\n")).collect();
+        lines.sort();
+        lines.dedup();
+        let sum = Sha256::digest(lines.concat());
+        (!lines.is_empty()).then(|| u32::from_be_bytes([sum[0], sum[1], sum[2], sum[3]]))
+    }
+
+    pub fn encode(&self, payload: Vec<u8>, is_encrypted: bool) -> io::Result<Vec<u8>> {
+        let mut compressor = Compressor::new(LEVEL)?;
+        compressor.set_parameter(CParameter::WindowLog(WINDOW_LOG))?;
+        compressor.set_parameter(CParameter::EnableLongDistanceMatching(true))?;
+        compressor.set_parameter(CParameter::ChecksumFlag(true))?;
+        let compressed = compressor.compress(&payload)?;
+        drop(payload);
+        if !is_encrypted {
+            return Ok(compressed);
+        }
+        let recipients = self.recipients.iter().map(|key| key as &dyn age::Recipient);
+        let encryptor = Encryptor::with_recipients(recipients).map_err(io::Error::other)?;
+        let mut stream =
+            encryptor.wrap_output(Vec::with_capacity(compressed.len() + compressed.len() / 1024 + 4096))?;
+        stream.write_all(&compressed)?;
+        stream.finish()
+    }
+
+    pub fn decode(&self, stored: &[u8], is_encrypted: bool) -> Result<Vec<u8>, Unopened> {
+        if !is_encrypted {
+            return decompress(stored);
+        }
+        if self.identities.is_empty() {
+            return Err(Unopened::NoKey);
+        }
+        let identities = self.identities.iter().map(|key| key as &dyn age::Identity);
+        match Decryptor::new_buffered(stored).and_then(|decryptor| decryptor.decrypt(identities)) {
+            Ok(stream) => decompress(stream),
+            Err(DecryptError::NoMatchingKeys) => Err(Unopened::WrongKey),
+            Err(error) => Err(Unopened::Malformed(error.to_string())),
+        }
+    }
+}
+
+fn decompress(compressed: impl io::Read) -> Result<Vec<u8>, Unopened> {
+    let mut payload = Vec::new();
+    let read = zstd::Decoder::new(compressed)
+        .and_then(|stream| stream.take(PAYLOAD_MAX_BYTES).read_to_end(&mut payload));
+    match read {
+        Ok(bytes) if (bytes as u64) < PAYLOAD_MAX_BYTES => Ok(payload),
+        Ok(_) => Err(Unopened::Malformed("it is too large".into())),
+        Err(error) => Err(Unopened::Malformed(error.to_string())),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn with_identity(file: &str) -> Keys {
+        let mut keys = Keys::default();
+        keys.add_identities(file).unwrap();
+        keys
+    }
+
+    #[test]
+    fn each_recipient_opens_an_object_and_nobody_else() {
+        let [first, second, other] = [(); 3].map(|()| Keys::generate());
+        let mut public = Keys::default();
+        [&first.1, &second.1].into_iter().for_each(|key| public.add_recipient(key).unwrap());
+        let stored = public.encode(b"secret".to_vec(), true).unwrap();
+        for file in [first.0.clone(), format!("\u{feff}{}", second.0.replace('\n', "\r\n"))] {
+            assert_eq!(with_identity(&file).decode(&stored, true).unwrap(), b"secret");
+        }
+        assert!(matches!(with_identity(&other.0).decode(&stored, true), Err(Unopened::WrongKey)));
+        assert!(matches!(public.decode(&stored, true), Err(Unopened::NoKey)));
+        assert_eq!(with_identity(&(second.0 + &first.0 + &first.0)).id(), public.id());
+    }
+
+    #[test]
+    fn a_misplaced_private_key_is_not_repeated() {
+        let (file, public) = Keys::generate();
+        let secret = file.lines().last().unwrap();
+        let mut keys = Keys::default();
+        for refusal in [
+            keys.add_recipient(secret),
+            keys.add_identity_file(Path::new(secret)),
+            keys.add_identities(&secret[..secret.len() - 1]),
+            keys.add_identities(&public),
+            keys.add_identities("# nothing\n"),
+        ] {
+            assert!(!refusal.unwrap_err().contains(&secret[20..40]));
+        }
+    }
+}

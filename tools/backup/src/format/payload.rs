@@ -1,0 +1,67 @@
+//! The content of a log object: a line of JSON, and then raft entries, each after its length as a varint.
+
+use bytes::Bytes;
+use jiff::Timestamp;
+use proto::{Message as _, raftpb::Entry};
+use serde::{Deserialize, Serialize};
+
+/// Says that all entries up to `index` were committed before a time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Mark {
+    /// Milliseconds since 1970, by the writer's clock.
+    pub time_ms: i64,
+    pub index: u64,
+    /// At most the revision at `index`.
+    pub revision: i64,
+}
+
+impl Mark {
+    pub fn new(time: Timestamp, index: u64, revision: i64) -> Mark {
+        Mark { time_ms: time.as_millisecond(), index, revision }
+    }
+
+    pub fn time(self) -> Timestamp {
+        Timestamp::from_millisecond(self.time_ms).unwrap_or(Timestamp::MAX)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Header {
+    /// Oldest first. The line up to this object holds all their entries.
+    pub marks: Vec<Mark>,
+    /// In a chain's first log object: the checksum at the end of the base snapshot, in hex.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub base_sha256: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Payload {
+    pub header: Header,
+    pub entries: Vec<Entry>,
+}
+
+impl Payload {
+    pub fn encode(self) -> Vec<u8> {
+        let mut bytes = serde_json::to_vec(&self.header).expect("the header has only numbers and text");
+        bytes.push(b'\n');
+        bytes.reserve_exact(self.entries.iter().map(|entry| entry.encoded_len() + size_of::<u32>()).sum());
+        for entry in self.entries {
+            entry.encode_length_delimited(&mut bytes).expect("a vector grows");
+        }
+        bytes
+    }
+
+    pub fn decode(mut bytes: Bytes) -> Result<Payload, String> {
+        let end = bytes.iter().position(|byte| *byte == b'\n').ok_or("it has no header")?;
+        let header = serde_json::from_slice(&bytes.split_to(end + 1)).map_err(|error| error.to_string())?;
+        let mut entries = Vec::new();
+        while !bytes.is_empty() {
+            entries.push(Entry::decode_length_delimited(&mut bytes).map_err(|error| error.to_string())?);
+        }
+        Ok(Payload { header, entries })
+    }
+}
+
+pub fn hex(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
+}

@@ -1,0 +1,28 @@
+//! `quorate backup`: ships a member's log to a store, and restores any moment of it. `docs/backup.md` has the format.
+//!
+//! A *chain* is a folder with one base snapshot and log objects. Each log object names its predecessor's digest, and a
+//! path from the first to a last one is a *line*. Objects never change, and no two have the same name, so writers need
+//! no lock: two that continue one chain at once only make two lines.
+//!
+//! Invariants:
+//! - A line holds only committed entries, of one history, without a gap.
+//! - A restore reads only objects whose digest it has checked.
+//! - Standing by, continuing a line and retention need only the names, and so no private key.
+//!
+//! Start at [`writer`] and [`replay`].
+
+mod archive;
+mod catalog;
+mod commands;
+mod error;
+mod format;
+mod moment;
+mod replay;
+mod retention;
+mod store;
+mod writer;
+
+#[cfg(test)]
+mod tests;
+
+pub use commands::{COMMAND, run};

@@ -1,0 +1,169 @@
+//! Rebuilds the state at a target: writes a line's base to a file, applies its entries, and compares its hashes.
+
+use std::{io::Write as _, ops::ControlFlow};
+
+use follow::{CHECKSUM_BYTES, Hash, Interrupt, Progress, Replica, Scratch};
+use jiff::Timestamp;
+use sha2::{Digest as _, Sha256};
+
+use crate::{
+    archive::{Archive, damaged},
+    catalog::{Line, Target},
+    error::Error,
+    format::{
+        name::Object,
+        payload::{Mark, Payload, hex},
+    },
+};
+
+pub struct Replay<'a> {
+    pub archive: &'a Archive,
+    /// A line that [`crate::catalog::choose`] has returned for `target`.
+    pub line: &'a Line,
+    pub target: Target,
+    /// The hash objects to compare. Each comparison reads the whole database.
+    pub hashes: &'a [Object],
+    pub interrupt: &'a Interrupt,
+}
+
+pub struct Replayed {
+    pub replica: Replica,
+    /// The state holds no write after this time.
+    pub time: Timestamp,
+    pub entries: u64,
+    pub hashes_compared: usize,
+}
+
+impl Replay<'_> {
+    pub fn run(&self, scratch: Scratch) -> Result<Replayed, Error> {
+        let mark = if let Target::Time(time) = self.target { Some(self.mark_before(time)?) } else { None };
+        let is_reached = |replica: &Replica| match self.target {
+            Target::Revision(revision) => replica.revision() >= revision,
+            _ => mark.is_some_and(|mark| replica.index() >= mark.index),
+        };
+        let mut comparisons = Comparisons::load(self.archive, self.hashes)?;
+        let mut replica = self.base(scratch)?;
+        let (first_index, mut time) = (replica.index(), mark.map(Mark::time));
+        let mut progress = Progress::new("replaying the log", stored_bytes(&self.line.logs));
+        self.archive.read_each(&self.line.logs, |object, content| {
+            self.interrupt.check()?;
+            let Payload { header, entries } =
+                Payload::decode(content).map_err(|reason| damaged(object, reason))?;
+            for entry in &entries {
+                comparisons.compare(&mut replica)?;
+                if is_reached(&replica) {
+                    break;
+                }
+                if entry.index() != replica.index() + 1 {
+                    return Err(damaged(
+                        object,
+                        format!("entry {} follows entry {}", entry.index(), replica.index()),
+                    ));
+                }
+                replica.apply(entry)?;
+            }
+            if is_reached(&replica) {
+                time = time.or(header
+                    .marks
+                    .iter()
+                    .find(|mark| mark.index >= replica.index())
+                    .map(|mark| mark.time()));
+                return Ok(ControlFlow::Break(()));
+            }
+            if replica.index() != object.stretch().last.index {
+                return Err(damaged(object, format!("it ends with entry {}", replica.index())));
+            }
+            progress.add(object.stored_bytes);
+            Ok(ControlFlow::Continue(()))
+        })?;
+        comparisons.compare(&mut replica)?;
+        let is_exact = !matches!(self.target, Target::Revision(revision) if revision != replica.revision());
+        if self.target != Target::Latest && !(is_reached(&replica) && is_exact) {
+            return Err(damaged(&self.line.tip(), format!("it ends at revision {}", replica.revision())));
+        }
+        let (time, entries) = (time.unwrap_or(self.line.last().until), replica.index() - first_index);
+        Ok(Replayed { replica, time, entries, hashes_compared: comparisons.count })
+    }
+
+    /// Finds the last mark at or before `time`. Objects without marks may lie between it and the line's end.
+    fn mark_before(&self, time: Timestamp) -> Result<Mark, Error> {
+        for object in self.line.logs.iter().rev().filter(|log| log.stretch().from <= time) {
+            if let Some(mark) =
+                self.archive.read_log(object)?.header.marks.iter().rfind(|mark| mark.time() <= time)
+            {
+                return Ok(*mark);
+            }
+        }
+        Err(damaged(&self.line.logs[0], "it has no time"))
+    }
+
+    fn base(&self, scratch: Scratch) -> Result<Replica, Error> {
+        let root = &self.line.logs[0];
+        let recorded = self.archive.read_log(root)?.header.base_sha256;
+        let mut progress = Progress::new("reading the base", stored_bytes(&self.line.base));
+        let mut hash = Sha256::new();
+        self.archive.read_each(&self.line.base, |part, content| {
+            self.interrupt.check()?;
+            (&scratch.file).write_all(&content).map_err(|error| scratch.failed(error))?;
+            // The last part holds the whole checksum, because the sizes of a database and of a part are multiples of it.
+            let checksum_bytes =
+                if Some(part) == self.line.base.last() { CHECKSUM_BYTES as usize } else { 0 };
+            hash.update(&content[..content.len().saturating_sub(checksum_bytes)]);
+            progress.add(part.stored_bytes);
+            Ok(ControlFlow::Continue(()))
+        })?;
+        if recorded != Some(hex(&hash.finalize())) {
+            return Err(damaged(root, "the parts of the base do not have the checksum that it records"));
+        }
+        Ok(Replica::open(scratch)?)
+    }
+}
+
+/// The recorded hashes that the replay has not reached yet.
+struct Comparisons {
+    /// The next one is last.
+    waiting: Vec<(Hash, Object)>,
+    count: usize,
+}
+
+impl Comparisons {
+    fn load(archive: &Archive, objects: &[Object]) -> Result<Comparisons, Error> {
+        let mut waiting = Vec::new();
+        for object in objects {
+            let hash: Hash = serde_json::from_slice(&archive.read(object)?)
+                .map_err(|error| damaged(object, error.to_string()))?;
+            waiting.push((hash, *object));
+        }
+        waiting.sort_by_key(|(hash, _)| std::cmp::Reverse((hash.compact_revision, hash.revision)));
+        Ok(Comparisons { waiting, count: 0 })
+    }
+
+    /// A hash depends on the compaction before it, so it is due when the replica has reached both of its revisions.
+    fn compare(&mut self, replica: &mut Replica) -> Result<(), Error> {
+        let reached = (replica.revision(), replica.compact_revision());
+        let is_due =
+            |(hash, _): &mut (Hash, Object)| hash.revision <= reached.0 && hash.compact_revision <= reached.1;
+        while let Some((recorded, object)) = self.waiting.pop_if(is_due) {
+            match replica
+                .hash(recorded.revision)?
+                .filter(|found| found.compact_revision == recorded.compact_revision)
+            {
+                Some(found) if found != recorded => {
+                    let (object, revision) = (object.to_string(), recorded.revision);
+                    return Err(Error::Different {
+                        object,
+                        revision,
+                        recorded: recorded.hash,
+                        found: found.hash,
+                    });
+                }
+                found => self.count += usize::from(found.is_some()),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn stored_bytes(objects: &[Object]) -> u64 {
+    objects.iter().map(|object| object.stored_bytes).sum()
+}

@@ -1,0 +1,143 @@
+//! Names the cause of a store's error, and keeps credentials out of its text.
+//!
+//! S3 answers a wrong signature with the whole request, session token included. So only the code and the message of a
+//! response are kept, and the values of secret variables are removed from them.
+
+use std::fmt::{self, Display, Formatter};
+
+/// The most characters of a store's own words in an error.
+const DETAIL_CHARS_MAX: usize = 400;
+/// A variable of a cloud holds a credential if its name has one of these parts.
+const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
+const CLOUD_PREFIXES: [&str; 3] = ["AWS_", "AZURE_", "GOOGLE_"];
+
+/// Words by which stores report a cause, in lower case. The first match counts.
+const SIGNS: [(Cause, &[&str]); 6] = [
+    (Cause::Clock, &["requesttimetooskewed", "date is too old", "date is too far", "not yet valid"]),
+    (Cause::Region, &["authorizationheadermalformed", "permanentredirect", "configured region"]),
+    (Cause::Bucket, &["nosuchbucket", "containernotfound"]),
+    (
+        Cause::Credentials,
+        &[
+            "invalidaccesskeyid",
+            "signaturedoesnotmatch",
+            "invalid signature",
+            "no such key:",
+            "expiredtoken",
+            "invalidtoken",
+        ],
+    ),
+    (Cause::Denied, &["403 forbidden", "401 unauthorized"]),
+    (Cause::NoObject, &["404 not found"]),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause {
+    Credentials,
+    Denied,
+    Bucket,
+    Region,
+    Clock,
+    NoObject,
+    /// Any other failure, which may pass.
+    Failure,
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub struct Error {
+    pub cause: Cause,
+    /// The operation and its object, such as `list s3://bucket/etcd`.
+    pub operation: String,
+    pub detail: String,
+}
+
+impl Error {
+    /// Interprets the text of a cloud's error.
+    pub fn of_response(operation: String, text: &str) -> Error {
+        Error::without(operation, text, &secrets())
+    }
+
+    fn without(operation: String, text: &str, secrets: &[String]) -> Error {
+        let lower = text.to_lowercase();
+        let sign = SIGNS.iter().find(|(_, words)| words.iter().any(|word| lower.contains(word)));
+        let mut detail = match (element(text, "Code"), element(text, "Message")) {
+            (Some(code), message) => format!("{code}: {}", message.unwrap_or_default()),
+            // Azure's signature is in the query of the request's URL.
+            _ => text
+                .split(' ')
+                .map(|word| word.split('?').next().unwrap_or(word))
+                .collect::<Vec<_>>()
+                .join(" "),
+        };
+        for secret in secrets {
+            detail = detail.replace(secret, "[hidden]");
+        }
+        let detail =
+            detail.chars().map(|c| if c.is_control() { ' ' } else { c }).take(DETAIL_CHARS_MAX).collect();
+        Error { cause: sign.map_or(Cause::Failure, |(cause, _)| *cause), operation, detail }
+    }
+}
+
+impl Display for Error {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        let Error { cause, operation, detail } = self;
+        let cause = match cause {
+            Cause::Credentials => "wrong credentials: the store does not accept the access key or its secret",
+            Cause::Denied => "access denied: the credentials are wrong, or lack this permission",
+            Cause::Bucket => "the bucket does not exist",
+            Cause::Region => "wrong region: set AWS_REGION to that of the bucket",
+            Cause::Clock => "skewed clock: the time of this machine is too far from the store's",
+            Cause::NoObject => "it does not exist",
+            Cause::Failure => return write!(f, "cannot {operation}: {detail}"),
+        };
+        write!(f, "cannot {operation}: {cause} ({detail})")
+    }
+}
+
+fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+    xml.split_once(&format!("<{name}>"))?.1.split('<').next()
+}
+
+fn secrets() -> Vec<String> {
+    let is_secret = |name: &str| {
+        CLOUD_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
+            && SECRET_PARTS.iter().any(|part| name.contains(part))
+    };
+    let variables =
+        std::env::vars_os().filter(|(name, value)| is_secret(&name.to_string_lossy()) && !value.is_empty());
+    variables
+        .map(|(_, value)| value.to_string_lossy().trim().to_owned())
+        .filter(|value| !value.is_empty())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn causes_are_named_without_credentials() {
+        let secrets = ["GK31c2".to_owned()];
+        for (status, code, message, cause) in [
+            ("403 Forbidden", "SignatureDoesNotMatch", "It differs.", Cause::Credentials),
+            ("403 Forbidden", "AccessDenied", "Forbidden: No such key: GK31c2", Cause::Credentials),
+            ("403 Forbidden", "AccessDenied", "Access Denied", Cause::Denied),
+            ("403 Forbidden", "RequestTimeTooSkewed", "", Cause::Clock),
+            ("400 Bad Request", "InvalidRequest", "Bad request: Date is too old", Cause::Clock),
+            ("404 Not Found", "NoSuchBucket", "", Cause::Bucket),
+            ("404 Not Found", "NoSuchKey", "", Cause::NoObject),
+            ("503 Service Unavailable", "SlowDown", "Wait\x1b[2J", Cause::Failure),
+        ] {
+            let text = format!(
+                "{status}: <Error><Code>{code}</Code><Message>{message}</Message>\
+                 <CanonicalRequest>x-amz-security-token:session</CanonicalRequest></Error>"
+            );
+            let error = Error::without("list b".into(), &text, &secrets);
+            let shown = error.to_string();
+            assert!(error.cause == cause && shown.contains(code), "{shown}");
+            assert!(["GK31c2", "session", "\x1b"].iter().all(|part| !shown.contains(part)), "{shown}");
+        }
+        let error = Error::without("list b".into(), "GET https://a/b?sig=secret in 2s - timed out", &[]);
+        assert_eq!(error.to_string(), "cannot list b: GET https://a/b in 2s - timed out");
+    }
+}

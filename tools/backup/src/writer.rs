@@ -1,0 +1,236 @@
+//! The writer: stands by while another host writes, and otherwise ships its member's log.
+//!
+//! [`Writer::step`] never waits for the store. It hands such work to the [`Host`] as jobs, and reads the time from it, so
+//! a test can drive the whole writer from a seed.
+
+mod chores;
+mod context;
+mod lookout;
+mod reports;
+mod shipper;
+mod upload;
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use ctl::TOOL_LOGGER as LOGGER;
+use follow::{Base, Probe, Tail};
+use notation::hex;
+
+pub use context::{Context, Host, Settings, Verification};
+pub use reports::Reports;
+
+use crate::{error::Error, format::payload::Mark};
+use context::Job;
+use lookout::{Advice, Lookout, Role};
+use reports::Activity;
+use shipper::Shipper;
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+/// A writer lists the store less often than a standby, since it only looks for a second writer.
+const STANDBY_SURVEY_INTERVAL: Duration = Duration::from_secs(10);
+const WRITER_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
+const CHORES_INTERVAL: Duration = Duration::from_secs(3600);
+/// The pause between two snapshots doubles within these bounds until a base is whole, to spare the member.
+const BASE_PAUSE_MIN: Duration = Duration::from_secs(5);
+const BASE_PAUSE_MAX: Duration = Duration::from_secs(600);
+/// A standby keeps this many marks, so that it can give times to the entries that it finds unshipped.
+const MARKS_KEPT: usize = 3600;
+
+pub struct Writer {
+    cx: Arc<Context>,
+    marks: VecDeque<Mark>,
+    probe_due: Duration,
+    /// Oldest first. There are two while a new base is on its way.
+    shippers: Vec<Shipper>,
+    /// `None` during a survey.
+    lookout: Option<Lookout>,
+    survey: Option<Job<(Lookout, Result<Advice, Error>)>>,
+    survey_due: Duration,
+    /// False after a line has ended where it was resumed, as it would again.
+    may_resume: bool,
+    base: Option<Job<Result<(Base, Tail), Error>>>,
+    base_due: Duration,
+    base_pause: Duration,
+    chores: Option<Job<bool>>,
+    chores_due: Duration,
+    /// The earliest time at which a damaged chain is replaced.
+    repair_due: Duration,
+    is_stopping: bool,
+}
+
+impl Writer {
+    pub fn new(cx: Arc<Context>) -> Writer {
+        Writer {
+            cx,
+            marks: VecDeque::new(),
+            probe_due: Duration::ZERO,
+            shippers: Vec::new(),
+            lookout: Some(Lookout::default()),
+            survey: None,
+            survey_due: Duration::ZERO,
+            may_resume: true,
+            base: None,
+            base_due: Duration::ZERO,
+            base_pause: BASE_PAUSE_MIN,
+            chores: None,
+            chores_due: Duration::ZERO,
+            repair_due: Duration::ZERO,
+            is_stopping: false,
+        }
+    }
+
+    /// Call this several times a second.
+    pub fn step(&mut self) {
+        let is_due = !self.is_stopping && self.cx.host.uptime() >= self.probe_due;
+        let probe = if is_due { self.probe() } else { None };
+        self.ship(probe.as_ref());
+        if !self.is_stopping {
+            self.finish_survey();
+            self.finish_base();
+            self.finish_chores();
+            if probe.is_some() {
+                self.plan();
+            }
+        }
+        self.cx.reports.set_writing(!self.shippers.is_empty());
+    }
+
+    /// Ships what is committed now, and nothing after it. Go on stepping until [`Writer::is_idle`].
+    pub fn stop(&mut self) {
+        self.shippers.retain(Shipper::is_whole);
+        if !self.shippers.is_empty() {
+            let probe = self.probe();
+            self.ship(probe.as_ref());
+        }
+        self.shippers.iter_mut().for_each(Shipper::close);
+        self.is_stopping = true;
+    }
+
+    pub fn is_idle(&self) -> bool {
+        self.shippers.is_empty()
+    }
+
+    fn probe(&mut self) -> Option<Probe> {
+        self.probe_due = self.cx.host.uptime() + PROBE_INTERVAL;
+        let probe = self.cx.member.probe();
+        // The marks of a member that has restarted may be of another history.
+        let has_restarted = match &probe {
+            Ok(probe) => self.marks.back().is_some_and(|last| last.index > probe.commit),
+            Err(error) => !matches!(error, follow::Error::Refused { .. }),
+        };
+        if has_restarted {
+            self.marks.clear();
+        }
+        let probe = self.cx.check(Activity::Member, probe)?;
+        if self.marks.len() == MARKS_KEPT {
+            self.marks.pop_front();
+        }
+        self.marks.push_back(Mark::new(probe.time, probe.commit, probe.revision));
+        Some(probe)
+    }
+
+    fn ship(&mut self, probe: Option<&Probe>) {
+        let (cx, now) = (&self.cx, self.cx.host.uptime());
+        self.shippers.retain_mut(|shipper| match shipper.step(cx, probe) {
+            Ok(has_news) => {
+                if has_news {
+                    (self.chores_due, self.base_pause) = (now, BASE_PAUSE_MIN);
+                }
+                !shipper.is_finished()
+            }
+            Err(error) => {
+                log::warn!(target: LOGGER, chain:% = shipper.chain(), error:% = error; "cannot continue the chain");
+                (self.may_resume, self.survey_due) = (shipper.has_advanced(), now);
+                false
+            }
+        });
+        if let [old, new] = &mut self.shippers[..]
+            && new.is_whole()
+        {
+            old.close();
+        }
+    }
+
+    fn plan(&mut self) {
+        let now = self.cx.host.uptime();
+        if now >= self.survey_due
+            && let Some(mut lookout) = self.lookout.take()
+        {
+            let (role, interval) = match self.shippers.first() {
+                Some(shipper) => (Role::Writer { is_whole: shipper.is_whole() }, WRITER_SURVEY_INTERVAL),
+                None => (
+                    Role::Standby { may_resume: self.may_resume && self.base.is_none() },
+                    STANDBY_SURVEY_INTERVAL,
+                ),
+            };
+            self.survey_due = now + interval;
+            self.survey = Some(Job::start(&self.cx, move |cx| {
+                let advice = lookout.survey(cx, role);
+                (lookout, advice)
+            }));
+        }
+        let [shipper] = &self.shippers[..] else { return };
+        if shipper.is_whole()
+            && now >= self.chores_due
+            && self.chores.is_none()
+            && !self.cx.settings.is_write_only
+        {
+            let tip = shipper.tip();
+            self.chores_due = now + CHORES_INTERVAL;
+            self.chores = Some(Job::start(&self.cx, move |cx| chores::run(cx, tip)));
+        }
+        if shipper.wants_successor(&self.cx) {
+            self.start_base();
+        }
+    }
+
+    fn finish_survey(&mut self) {
+        let Some((lookout, advice)) = Job::finish(&mut self.survey) else { return };
+        self.lookout = Some(lookout);
+        match self.cx.check(Activity::Survey, advice) {
+            Some(Advice::StandBy) => {
+                (self.base, self.may_resume) = (None, true);
+                self.shippers.clear();
+                self.survey_due = self.survey_due.min(self.cx.host.uptime() + STANDBY_SURVEY_INTERVAL);
+            }
+            Some(Advice::Resume(resumption)) if self.shippers.is_empty() => {
+                let shipper = Shipper::resume(&self.cx, *resumption, &self.marks);
+                log::info!(target: LOGGER, chain:% = shipper.chain(); "continuing the chain");
+                self.shippers.push(shipper);
+            }
+            Some(Advice::Found) if self.shippers.is_empty() => self.start_base(),
+            _ => {}
+        }
+    }
+
+    fn start_base(&mut self) {
+        if self.base.is_none() && self.cx.host.uptime() >= self.base_due {
+            let take = |cx: &Context| Ok(Base::take(&*cx.member, &cx.log, &cx.settings.work_dir)?);
+            self.base = Some(Job::start(&self.cx, take));
+        }
+    }
+
+    fn finish_base(&mut self) {
+        let Some(taken) = Job::finish(&mut self.base) else { return };
+        self.base_due = self.cx.host.uptime() + self.base_pause;
+        self.base_pause = (self.base_pause * 2).min(BASE_PAUSE_MAX);
+        let Some((base, tail)) = self.cx.check(Activity::Snapshot, taken) else { return };
+        let (revision, bytes, member) = (base.revision, base.bytes, hex(base.origin.member_id));
+        let shipper = Shipper::found(&self.cx, base, tail, &self.marks);
+        log::info!(target: LOGGER, chain:% = shipper.chain(), revision, bytes, member:% = member; "beginning a chain");
+        self.shippers.push(shipper);
+    }
+
+    fn finish_chores(&mut self) {
+        if Job::finish(&mut self.chores) == Some(false)
+            && let [shipper] = &mut self.shippers[..]
+        {
+            // A fault that every chain has must not cause a snapshot every few seconds.
+            let now = self.cx.host.uptime();
+            shipper.condemn(now.max(self.repair_due));
+            if now >= self.repair_due {
+                self.repair_due = now + CHORES_INTERVAL;
+            }
+        }
+    }
+}

@@ -1,0 +1,244 @@
+//! Lists the store, and advises a host to stand by, to continue a line, or to begin a chain.
+//!
+//! A line is *active* while its tip keeps changing, by this host's own clock. A host stands by only for an active line
+//! whose last entry is in its member's log, so that a second cluster in the same store never goes without a backup.
+//! Of two writers, the one with the higher member ID stands down.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
+
+use ctl::TOOL_LOGGER as LOGGER;
+use follow::{Lost, Probe, Tail};
+use jiff::SignedDuration;
+use notation::hex;
+
+use super::context::Context;
+use crate::{
+    catalog::{Chain, HOLE, Line},
+    error::Error,
+    format::name::{ChainName, Digest, Kind, Object},
+    moment::show,
+};
+
+/// A line without a new object for this long is stale. With two surveys, another host takes over within 45 s.
+const STALE: Duration = Duration::from_secs(20);
+/// Only this many of the newest chains are watched. The members of a cluster that start at once begin one each.
+const CHAINS_WATCHED: usize = 8;
+/// A chain that has not changed for this long is not listed again, unless it reaches furthest.
+const COLD: Duration = Duration::from_secs(120);
+/// A listing begins this long before the chain's end, to find the objects of a writer whose clock is behind.
+const LOOK_BACK: SignedDuration = SignedDuration::from_mins(2);
+/// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
+const TRUST: Duration = Duration::from_secs(600);
+
+#[derive(Clone, Copy)]
+pub enum Role {
+    Standby { may_resume: bool },
+    Writer { is_whole: bool },
+}
+
+pub enum Advice {
+    /// Change nothing.
+    Wait,
+    StandBy,
+    Resume(Box<Resumption>),
+    Found,
+}
+
+pub struct Resumption {
+    pub line: Line,
+    pub tail: Tail,
+    pub member_id: u64,
+}
+
+#[derive(Default)]
+pub struct Lookout {
+    chains: BTreeMap<ChainName, Watched>,
+    /// The writers of each chain that are known to follow this history, and until when.
+    trusted: HashMap<(ChainName, u64), Duration>,
+    /// True if the last survey has found an active line of another history.
+    has_seen_stranger: bool,
+    /// The writer for which this host stands by.
+    deferring_to: Option<u64>,
+    /// The last tip before a gap that was reported.
+    gap_after: Option<Digest>,
+}
+
+struct Watched {
+    chain: Chain,
+    /// Each tip, and the time at which it becomes stale.
+    tips: HashMap<Digest, (Object, Duration)>,
+    changed: Duration,
+}
+
+impl Lookout {
+    pub fn survey(&mut self, cx: &Context, role: Role) -> Result<Advice, Error> {
+        if cx.settings.is_write_only {
+            return Ok(Advice::Found);
+        }
+        self.refresh(cx)?;
+        // The probe follows the listing, so its commit index covers every line of this history.
+        let Ok(probe) = cx.member.probe() else { return Ok(Advice::Wait) };
+        let (peers, stranger) = self.active_lines(cx, &probe)?;
+        let is_stranger_new = !std::mem::replace(&mut self.has_seen_stranger, stranger.is_some());
+        let prevails = |(tip, is_whole): &&(Object, bool)| match role {
+            Role::Standby { .. } => true,
+            Role::Writer { is_whole: own } => (!*is_whole, tip.stretch().writer) < (!own, probe.member_id),
+        };
+        if let Some((tip, _)) = peers.iter().find(prevails) {
+            let writer = tip.stretch().writer;
+            if self.deferring_to.replace(writer) != Some(writer) {
+                log::info!(target: LOGGER, writer:% = hex(writer), chain:% = tip.chain; "standing by");
+            }
+            return Ok(Advice::StandBy);
+        }
+        self.deferring_to = None;
+        match (stranger, role) {
+            // A member that has just received a snapshot cannot find a line's last entry, but will find the next.
+            (Some(_), _) if is_stranger_new => return Ok(Advice::Wait),
+            (Some(tip), _) => log::warn!(
+                target: LOGGER, chain:% = tip.chain, writer:% = hex(tip.stretch().writer);
+                "another cluster writes to this store; give each cluster its own URL"
+            ),
+            (None, _) => {}
+        }
+        match role {
+            Role::Standby { may_resume } => self.succeed(cx, may_resume),
+            Role::Writer { .. } => Ok(Advice::Wait),
+        }
+    }
+
+    fn refresh(&mut self, cx: &Context) -> Result<(), Error> {
+        let names = cx.archive.chains()?;
+        let names = &names[names.len().saturating_sub(CHAINS_WATCHED)..];
+        self.chains.retain(|name, _| names.contains(name));
+        let (now, furthest) =
+            (cx.host.uptime(), self.chains.values().map(|watched| watched.chain.until()).max());
+        for name in names {
+            match self.chains.get_mut(name) {
+                Some(watched) if now - watched.changed < COLD || Some(watched.chain.until()) == furthest => {
+                    let since = watched.chain.until().saturating_sub(LOOK_BACK).unwrap_or(name.started);
+                    let after =
+                        if watched.chain.base().is_ok() { Kind::before_logs(since) } else { String::new() };
+                    watched.chain.add(cx.archive.objects(*name, &after)?);
+                    watched.note_tips(now, |_| Duration::ZERO);
+                }
+                Some(_) => {}
+                None => {
+                    let mut watched = Watched {
+                        chain: Chain::load(&cx.archive, *name)?,
+                        tips: HashMap::new(),
+                        changed: now,
+                    };
+                    let age = |tip: &Object| cx.host.now().duration_since(tip.stretch().until);
+                    watched.note_tips(now, |tip| age(tip).max(SignedDuration::ZERO).unsigned_abs());
+                    self.chains.insert(*name, watched);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the active tips of other members of this history, each with whether its base is whole, and one active tip
+    /// of another history.
+    fn active_lines(
+        &mut self,
+        cx: &Context,
+        probe: &Probe,
+    ) -> Result<(Vec<(Object, bool)>, Option<Object>), Error> {
+        let (now, mut peers, mut stranger) = (cx.host.uptime(), Vec::new(), None);
+        self.trusted.retain(|_, until| now < *until);
+        for Watched { chain, tips, .. } in self.chains.values() {
+            let (is_own_cluster, is_whole) =
+                (chain.name.cluster_id == probe.cluster_id, chain.base().is_ok());
+            if let Some(time) = chain.verified().filter(|_| is_own_cluster) {
+                cx.reports.on_verified(time);
+            }
+            for (tip, _) in
+                tips.values().filter(|(tip, stale)| now < *stale && tip.stretch().writer != probe.member_id)
+            {
+                let (stretch, key) = (tip.stretch(), (chain.name, tip.stretch().writer));
+                let is_peer = is_own_cluster
+                    && stretch.last.index <= probe.commit
+                    && (self.trusted.contains_key(&key)
+                        || match Tail::after(&cx.log, stretch.last) {
+                            Ok(_) => self.trusted.insert(key, now + TRUST).is_none(),
+                            Err(follow::Error::Lost(lost)) => matches!(lost, Lost::Behind(_)),
+                            Err(error) => return Err(error.into()),
+                        });
+                if !is_peer {
+                    stranger = Some(*tip);
+                    continue;
+                }
+                peers.push((*tip, is_whole));
+                if is_whole {
+                    cx.reports.on_shipped(stretch.until);
+                }
+            }
+        }
+        Ok((peers, stranger))
+    }
+
+    /// Continues the line that reaches furthest, if the member's log holds its end.
+    fn succeed(&mut self, cx: &Context, may_resume: bool) -> Result<Advice, Error> {
+        let end = cx.log.end()?;
+        let probe = cx.member.probe()?;
+        end.check(&probe)?;
+        let own = self.chains.values().filter(|watched| watched.chain.name.cluster_id == probe.cluster_id);
+        let Some(known) = own.filter_map(|watched| watched.chain.best_line()).max_by_key(Line::reach) else {
+            return Ok(Advice::Found);
+        };
+        // Objects may have been deleted since they were listed.
+        let chain = Chain::load(&cx.archive, known.chain())?;
+        let Some(line) = chain.best_line().filter(|line| line.last().until == chain.until()) else {
+            return Ok(Advice::Found);
+        };
+        let (tip, last) = (line.tip(), line.last());
+        if last.until.duration_since(probe.time) > HOLE {
+            log::warn!(
+                target: LOGGER, chain:% = tip.chain, time:% = show(last.until), writer:% = hex(last.writer);
+                "skewed clock: the backup ends in this machine's future"
+            );
+        }
+        // Only an entry with a request ID tells two histories apart.
+        let anchor = line.logs.iter().rfind(|log| log.stretch().last.request != 0).copied();
+        let reason = match anchor.map(|anchor| (anchor, anchor.stretch().last)) {
+            _ if tip.chain.key != cx.archive.keys.id() => "the keys have changed".to_owned(),
+            Some((_, start)) if start.index > probe.commit => Lost::Diverged(start.index).to_string(),
+            Some((anchor, start)) if may_resume => match Tail::after(&cx.log, start) {
+                Ok((tail, _)) => {
+                    let resumption =
+                        Resumption { line: chain.line(anchor), tail, member_id: probe.member_id };
+                    return Ok(Advice::Resume(Box::new(resumption)));
+                }
+                Err(follow::Error::Lost(lost)) => lost.to_string(),
+                Err(error) => return Err(error.into()),
+            },
+            _ => "the member's log does not continue it".to_owned(),
+        };
+        if self.gap_after.replace(tip.digest) != Some(tip.digest) {
+            cx.reports.on_gap();
+            log::warn!(
+                target: LOGGER, chain:% = tip.chain, after:% = show(last.until), revision = last.revision, reason:% = reason;
+                "the backup has a gap until the next base"
+            );
+        }
+        Ok(Advice::Found)
+    }
+}
+
+impl Watched {
+    /// Notes the new tips. `age` estimates how long ago one was written.
+    fn note_tips(&mut self, now: Duration, age: impl Fn(&Object) -> Duration) {
+        let known = std::mem::take(&mut self.tips);
+        for tip in self.chain.tips() {
+            let stale = known.get(&tip.digest).map(|(_, stale)| *stale).unwrap_or_else(|| {
+                self.changed = now;
+                now + STALE.saturating_sub(age(&tip))
+            });
+            self.tips.insert(tip.digest, (tip, stale));
+        }
+    }
+}

@@ -1,0 +1,241 @@
+//! Writes one line of a chain: its log objects, and beside them the base and the hashes.
+//!
+//! The log is shipped while the base is still on its way, because the member may purge it sooner than a large base
+//! arrives. While the store is away, the entries wait in the member's log, and not in memory.
+
+mod extras;
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use follow::{Base, Lost, Position, Probe, Tail};
+use jiff::SignedDuration;
+
+use super::{context::Context, lookout::Resumption, reports::Activity, upload::Upload};
+use crate::{
+    catalog::HOLE,
+    error::Error,
+    format::{
+        name::{ChainName, Digest, Kind, Object, Stretch},
+        payload::{Header, Mark, Payload, hex},
+    },
+};
+use extras::Extras;
+
+/// The time between two log objects. With a probe's second and the upload, the backup is less than 10 s behind.
+const SHIP_INTERVAL: Duration = Duration::from_secs(5);
+/// The line ends if the log lacks a committed entry for this long.
+const STALL_MAX: Duration = Duration::from_secs(30);
+/// Limits the marks that wait for the store to those of a day.
+const MARKS_MAX: usize = 86_400;
+
+pub struct Shipper {
+    chain: ChainName,
+    member_id: u64,
+    tail: Tail,
+    /// True if the tail has stopped before the end of the log.
+    has_backlog: bool,
+    /// The committed index at which the log has ended, short of a mark, and since when.
+    stall: Option<(u64, Duration)>,
+    marks: VecDeque<Mark>,
+    /// The last log object that was sealed, which may not be stored yet.
+    sealed: Stretch,
+    ship_due: Duration,
+    upload: Upload,
+    /// The last log object that was stored.
+    tip: Option<Object>,
+    first_index: u64,
+    /// Stored bytes of the line's log objects.
+    log_bytes: u64,
+    extras: Extras,
+    /// Set if the chain is damaged: the time from which it wants a successor.
+    condemned: Option<Duration>,
+    is_closing: bool,
+}
+
+impl Shipper {
+    /// Begins a chain.
+    pub fn found(cx: &Arc<Context>, base: Base, tail: Tail, marks: &VecDeque<Mark>) -> Shipper {
+        let mut random = [0; 4];
+        aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
+        let (cluster_id, writer) = (base.origin.cluster_id, base.origin.member_id);
+        let chain = ChainName {
+            started: base.time,
+            cluster_id,
+            key: cx.archive.keys.id(),
+            random: u32::from_be_bytes(random),
+        };
+        let Base { time, revision, position: last, .. } = base;
+        let root = Stretch { from: time, until: time, revision, last, writer, previous: Digest::NONE };
+        let header = Header {
+            marks: vec![Mark::new(time, last.index, revision)],
+            base_sha256: Some(hex(&base.checksum)),
+        };
+        let mut shipper = Shipper::new(chain, writer, tail, root, marks, Extras::with_base(base, cx));
+        shipper.send(cx, Payload { header, entries: Vec::new() });
+        shipper
+    }
+
+    /// Continues a line.
+    pub fn resume(cx: &Context, resumption: Resumption, marks: &VecDeque<Mark>) -> Shipper {
+        let Resumption { line, tail, member_id } = resumption;
+        let shipper =
+            Shipper::new(line.chain(), member_id, tail, line.last(), marks, Extras::after(&line, cx));
+        Shipper {
+            tip: Some(line.tip()),
+            log_bytes: line.logs.iter().map(|log| log.stored_bytes).sum(),
+            ..shipper
+        }
+    }
+
+    fn new(
+        chain: ChainName,
+        member_id: u64,
+        tail: Tail,
+        sealed: Stretch,
+        marks: &VecDeque<Mark>,
+        extras: Extras,
+    ) -> Shipper {
+        let is_later = |mark: &&Mark| mark.index >= sealed.last.index && mark.time() > sealed.until;
+        Shipper {
+            chain,
+            member_id,
+            tail,
+            has_backlog: true,
+            stall: None,
+            marks: marks.iter().filter(is_later).copied().collect(),
+            sealed,
+            ship_due: Duration::ZERO,
+            upload: Upload::default(),
+            tip: None,
+            first_index: sealed.last.index,
+            log_bytes: 0,
+            extras,
+            condemned: None,
+            is_closing: false,
+        }
+    }
+
+    pub fn chain(&self) -> ChainName {
+        self.chain
+    }
+
+    /// # Panics
+    /// The chain is not whole.
+    pub fn tip(&self) -> Object {
+        self.tip.expect("a whole chain has a log object")
+    }
+
+    /// True once the chain can be restored.
+    pub fn is_whole(&self) -> bool {
+        self.tip.is_some() && self.extras.is_base_stored()
+    }
+
+    pub fn has_advanced(&self) -> bool {
+        self.tip.is_some_and(|tip| tip.stretch().last.index > self.first_index)
+    }
+
+    pub fn wants_successor(&self, cx: &Context) -> bool {
+        let is_old = cx.host.now().duration_since(self.chain.started) >= cx.settings.base_interval;
+        let is_long = self.log_bytes > self.extras.base_bytes().max(cx.settings.log_bytes_min);
+        self.is_whole()
+            && !self.is_closing
+            && (is_old || is_long || self.condemned.is_some_and(|due| cx.host.uptime() >= due))
+    }
+
+    pub fn condemn(&mut self, successor_due: Duration) {
+        self.condemned.get_or_insert(successor_due);
+    }
+
+    /// Takes no further marks.
+    pub fn close(&mut self) {
+        self.is_closing = true;
+    }
+
+    pub fn is_finished(&self) -> bool {
+        self.is_closing && self.marks.is_empty() && self.upload.is_idle()
+    }
+
+    /// Returns true if the chain has become whole, or has a new hash.
+    ///
+    /// # Errors
+    /// The line cannot go on.
+    pub fn step(&mut self, cx: &Arc<Context>, probe: Option<&Probe>) -> Result<bool, Error> {
+        let was_whole = self.is_whole();
+        if let Some(probe) = probe {
+            self.on_probe(probe)?;
+        }
+        if probe.is_some() || self.has_backlog {
+            self.read(cx, probe)?;
+        }
+        if let Some(stored) = self.upload.poll(cx)? {
+            let before = self.tip.replace(stored).map_or(self.first_index, |tip| tip.stretch().last.index);
+            self.log_bytes += stored.stored_bytes;
+            cx.reports.on_entries(stored.stretch().last.index - before);
+        }
+        let has_hash = self.extras.step(cx, self.chain, self.tip, probe)?;
+        let is_full = self.tail.ready_bytes() >= cx.settings.object_bytes;
+        if self.upload.is_idle() && (is_full || self.is_closing || cx.host.uptime() >= self.ship_due) {
+            self.seal(cx, is_full);
+        }
+        if self.is_whole() && self.condemned.is_none() {
+            cx.reports.on_shipped(self.tip().stretch().until);
+        }
+        Ok(has_hash || self.is_whole() != was_whole)
+    }
+
+    fn on_probe(&mut self, probe: &Probe) -> Result<(), Lost> {
+        let is_same_member = (probe.cluster_id, probe.member_id) == (self.chain.cluster_id, self.member_id);
+        if !is_same_member || probe.commit < self.tail.committed() {
+            return Err(Lost::Diverged(self.tail.committed()));
+        }
+        if !self.is_closing && self.marks.len() < MARKS_MAX {
+            self.marks.push_back(Mark::new(probe.time, probe.commit, probe.revision));
+        }
+        Ok(())
+    }
+
+    fn read(&mut self, cx: &Context, probe: Option<&Probe>) -> Result<(), Error> {
+        self.has_backlog = match self.tail.advance(probe, cx.settings.object_bytes) {
+            Err(lost @ follow::Error::Lost(_)) => return Err(lost.into()),
+            outcome => cx.check(Activity::Log, outcome) == Some(false),
+        };
+        let (committed, now) = (self.tail.committed(), cx.host.uptime());
+        let awaited = self.marks.back().filter(|mark| mark.index > committed && !self.has_backlog);
+        let since = self.stall.filter(|(index, _)| *index == committed).map_or(now, |(_, since)| since);
+        self.stall = awaited.map(|_| (committed, since));
+        if now - since > STALL_MAX { Err(Lost::Behind(committed + 1).into()) } else { Ok(()) }
+    }
+
+    /// Makes an object of the marks whose entries are ready. Its marks have no hole between them, so that its name tells
+    /// which times it covers. No entry is shipped before a mark: a member that is cut off must let its line go stale.
+    fn seal(&mut self, cx: &Arc<Context>, is_full: bool) {
+        let (mut marks, committed) = (Vec::<Mark>::new(), self.tail.committed());
+        while let Some(mark) = self.marks.front().filter(|mark| mark.index <= committed) {
+            let pause =
+                marks.last().map_or(SignedDuration::ZERO, |last| mark.time().duration_since(last.time()));
+            if pause.is_negative() || pause > HOLE {
+                break;
+            }
+            marks.extend(self.marks.pop_front());
+        }
+        let Some(end) = marks.last().or(self.marks.front().filter(|_| is_full)) else { return };
+        let entries: Vec<_> = std::iter::from_fn(|| self.tail.take(end.index)).collect();
+        let before = self.sealed;
+        self.sealed = Stretch {
+            from: marks.first().map_or(before.until, |mark| mark.time()),
+            until: marks.last().map_or(before.until, |mark| mark.time()),
+            revision: marks.iter().map(|mark| mark.revision).fold(before.revision, i64::max),
+            last: entries.last().map_or(before.last, Position::of),
+            writer: self.member_id,
+            previous: self.tip().digest,
+        };
+        self.send(cx, Payload { header: Header { marks, base_sha256: None }, entries });
+    }
+
+    fn send(&mut self, cx: &Arc<Context>, payload: Payload) {
+        let is_behind = self.marks.len() > 1;
+        self.ship_due = cx.host.uptime() + if is_behind { Duration::ZERO } else { SHIP_INTERVAL };
+        let (chain, kind) = (self.chain, Kind::Log(self.sealed));
+        self.upload.start(cx, move |cx| cx.archive.seal(chain, kind, payload.encode()));
+    }
+}

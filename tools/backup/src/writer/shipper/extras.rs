@@ -1,0 +1,139 @@
+//! The objects of a line besides its log: first the parts of the base, and then a hash of the live member every hour.
+
+use std::{os::unix::fs::FileExt as _, sync::Arc, time::Duration};
+
+use ctl::TOOL_LOGGER as LOGGER;
+use follow::{Base, Hash, Probe};
+
+use crate::{
+    catalog::Line,
+    error::Error,
+    format::name::{ChainName, Kind, Object},
+    writer::{
+        context::{Context, Job},
+        reports::Activity,
+        upload::Upload,
+    },
+};
+
+/// A hash makes the member read its whole database.
+const HASH_INTERVAL: Duration = Duration::from_secs(3600);
+const HASH_RETRY_PAUSE: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub struct Extras {
+    upload: Upload,
+    /// Set until all parts are stored.
+    base: Option<Parts>,
+    /// Stored bytes of the base.
+    base_bytes: u64,
+    hash_due: Duration,
+    asking: Option<Job<Result<Option<Hash>, follow::Error>>>,
+    /// A hash that waits for the line to hold all that it depends on: the entries up to the next probe's index.
+    hash: Option<(Hash, Option<u64>)>,
+}
+
+struct Parts {
+    base: Arc<Base>,
+    stored: u32,
+    count: u32,
+}
+
+impl Extras {
+    pub fn with_base(base: Base, cx: &Context) -> Extras {
+        let count = base.bytes.div_ceil(cx.settings.object_bytes as u64) as u32;
+        Extras { base: Some(Parts { base: Arc::new(base), stored: 0, count }), ..Extras::default() }
+    }
+
+    pub fn after(line: &Line, cx: &Context) -> Extras {
+        let age = match line.hashes().last().map(|hash| hash.kind) {
+            Some(Kind::Hash { time, .. }) => cx.host.now().duration_since(time).unsigned_abs(),
+            _ => HASH_INTERVAL,
+        };
+        let hash_due = cx.host.uptime() + HASH_INTERVAL.saturating_sub(age);
+        Extras {
+            base_bytes: line.base.iter().map(|part| part.stored_bytes).sum(),
+            hash_due,
+            ..Extras::default()
+        }
+    }
+
+    pub fn is_base_stored(&self) -> bool {
+        self.base.is_none()
+    }
+
+    pub fn base_bytes(&self) -> u64 {
+        self.base_bytes
+    }
+
+    /// Returns true if a hash was stored.
+    pub fn step(
+        &mut self,
+        cx: &Arc<Context>,
+        chain: ChainName,
+        tip: Option<Object>,
+        probe: Option<&Probe>,
+    ) -> Result<bool, Error> {
+        let stored = self.upload.poll(cx)?;
+        if self.base.is_some() {
+            self.step_base(cx, chain, stored);
+            return Ok(false);
+        }
+        if let Some(tip) = tip {
+            self.step_hash(cx, tip, probe);
+        }
+        Ok(stored.is_some())
+    }
+
+    fn step_base(&mut self, cx: &Arc<Context>, chain: ChainName, stored: Option<Object>) {
+        let Some(parts) = &mut self.base else { return };
+        if let Some(part) = stored {
+            parts.stored += 1;
+            self.base_bytes += part.stored_bytes;
+        }
+        if parts.stored == parts.count {
+            log::info!(target: LOGGER, chain:% = chain, "stored-bytes" = self.base_bytes; "stored the base");
+            self.base = None;
+        } else if self.upload.is_idle() {
+            let (base, kind) =
+                (parts.base.clone(), Kind::Base { part: parts.stored + 1, parts: parts.count });
+            let offset = u64::from(parts.stored) * cx.settings.object_bytes as u64;
+            self.upload.start(cx, move |cx| {
+                let mut content =
+                    vec![0; (base.bytes - offset).min(cx.settings.object_bytes as u64) as usize];
+                base.snapshot
+                    .file
+                    .read_exact_at(&mut content, offset)
+                    .map_err(|error| base.snapshot.failed(error))?;
+                cx.archive.seal(chain, kind, content)
+            });
+        }
+    }
+
+    fn step_hash(&mut self, cx: &Arc<Context>, tip: Object, probe: Option<&Probe>) {
+        let now = cx.host.uptime();
+        if let Some(Probe { commit, revision, .. }) = probe.copied() {
+            match &mut self.hash {
+                Some((_, index)) => *index = index.or(Some(commit)),
+                None if self.asking.is_none() && now >= self.hash_due => {
+                    self.asking = Some(Job::start(cx, move |cx| cx.member.hash(revision)));
+                }
+                None => {}
+            }
+        }
+        if let Some(answer) = Job::finish(&mut self.asking) {
+            self.hash = cx.check(Activity::Hash, answer).flatten().map(|hash| (hash, None));
+            self.hash_due = now + if self.hash.is_some() { HASH_INTERVAL } else { HASH_RETRY_PAUSE };
+        }
+        let is_held = |(_, index): &mut (Hash, Option<u64>)| {
+            index.is_some_and(|index| index <= tip.stretch().last.index)
+        };
+        if self.upload.is_idle()
+            && let Some((hash, _)) = self.hash.take_if(is_held)
+        {
+            let kind = Kind::Hash { time: tip.stretch().until, at: tip.digest };
+            let content = serde_json::to_vec(&hash).expect("a hash has only numbers");
+            self.upload.start(cx, move |cx| cx.archive.seal(tip.chain, kind, content));
+        }
+    }
+}

@@ -1,0 +1,92 @@
+//! A snapshot of a running member, and its place in the member's log.
+//!
+//! The snapshot is saved to a local file at full speed. Go etcd cannot defragment or reuse pages while it sends one, so
+//! it must not wait for a slower consumer.
+
+use std::{io::Write as _, path::Path};
+
+use backend::{Bucket, ReadTx, meta, row_key::RowKey};
+use disk::RealDisk;
+use jiff::Timestamp;
+use sha2::{Digest as _, Sha256};
+
+use crate::{Error, Log, Member, Position, Probe, Progress, Scratch, Tail};
+
+/// A snapshot is a database, followed by its SHA-256 of this many bytes.
+pub const CHECKSUM_BYTES: u64 = 32;
+/// Bytes of pages cached while a few rows are read.
+const CACHE_BYTES: usize = 1 << 20;
+
+#[derive(Debug)]
+pub struct Base {
+    /// The file that `etcdctl snapshot save` would write.
+    pub snapshot: Scratch,
+    pub bytes: u64,
+    pub checksum: [u8; CHECKSUM_BYTES as usize],
+    /// The last entry whose effects the snapshot holds.
+    pub position: Position,
+    pub revision: i64,
+    /// The snapshot holds no write after this time.
+    pub time: Timestamp,
+    /// The member, just before the snapshot.
+    pub origin: Probe,
+}
+
+impl Base {
+    /// Saves a snapshot in `work_dir`, and returns it with the entries after it.
+    pub fn take(member: &dyn Member, log: &Log, work_dir: &Path) -> Result<(Base, Tail), Error> {
+        let mut end = log.end()?;
+        let origin = member.probe()?;
+        end.check(&origin)?;
+        let snapshot = Scratch::new(work_dir)?;
+        let (time, bytes, checksum) = download(member, &snapshot)?;
+        let unusable = |error: bolt::Error| Error::Snapshot(error.to_string());
+        let database = bolt::Store::read(&RealDisk, &snapshot.path(), CACHE_BYTES).map_err(unusable)?;
+        let (position, revision) = place(&database).map_err(unusable)?;
+        if position.term == 0 {
+            return Err(Error::Snapshot("it records no term; this needs etcd 3.5 or newer".into()));
+        }
+        let (tail, position) = Tail::after(log, position)?;
+        // The same log before and after proves that no restore came between the snapshot and the tail.
+        end.advance()?;
+        Ok((Base { snapshot, bytes, checksum, position, revision, time, origin }, tail))
+    }
+}
+
+/// Returns the snapshot's time, size and verified checksum.
+fn download(member: &dyn Member, snapshot: &Scratch) -> Result<(Timestamp, u64, [u8; 32]), Error> {
+    let (mut hash, mut bytes, mut progress) = (Sha256::new(), 0, None);
+    // The last bytes received, which are the checksum if no more follow.
+    let mut held = Vec::new();
+    let time = member.snapshot(&mut |piece, remaining_bytes| {
+        if bytes == 0 {
+            let total = piece.len() as u64 + remaining_bytes;
+            snapshot.check_space(total)?;
+            progress = Some(Progress::new("saving a snapshot", total));
+        }
+        (&snapshot.file).write_all(piece).map_err(|error| snapshot.failed(error))?;
+        bytes += piece.len() as u64;
+        progress.iter_mut().for_each(|progress| progress.add(piece.len() as u64));
+        held.extend_from_slice(piece);
+        let count = held.len().saturating_sub(CHECKSUM_BYTES as usize);
+        hash.update(held.drain(..count).as_slice());
+        Ok(())
+    })?;
+    let checksum: [u8; 32] = hash.finalize().into();
+    if held != checksum {
+        return Err(Error::Snapshot("its checksum is wrong".into()));
+    }
+    Ok((time, bytes, checksum))
+}
+
+/// Reads a database's last entry and its revision, without building the key index.
+fn place(database: &ReadTx) -> bolt::Result<(Position, i64)> {
+    let index = meta::number(database, meta::CONSISTENT_INDEX)?;
+    let position = Position { index, term: meta::number(database, meta::TERM)?, request: 0 };
+    let mut rows = database.cursor(Bucket::Key.name())?;
+    rows.seek_last()?;
+    let last_row = rows.next()?.map(|(key, _)| RowKey::read(&key)).transpose()?.map(|row| row.main);
+    // A compaction may have removed the newest rows.
+    let compacted = meta::compaction_mark(database, meta::SCHEDULED_COMPACT)?;
+    Ok((position, last_row.max(compacted).unwrap_or(1).max(1)))
+}

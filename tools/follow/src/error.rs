@@ -1,0 +1,48 @@
+//! Why a member cannot be followed.
+
+use std::{io, path::PathBuf};
+
+use notation::{os_error, si_size};
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("cannot read a member's log in {dir:?}: {source}")]
+    Log { dir: PathBuf, source: wal::Error },
+    #[error(transparent)]
+    Lost(#[from] Lost),
+    #[error("cannot reach member {id:x}, whose log this is: {reasons}")]
+    Unreachable { id: u64, reasons: String },
+    #[error("the member has refused {call}: {source}")]
+    Refused { call: &'static str, source: client::Error },
+    #[error("the log in {0:?} is not the one that the running member writes; check --data-dir and --wal-dir")]
+    OtherLog(PathBuf),
+    #[error("the member's snapshot is unusable: {0}")]
+    Snapshot(String),
+    #[error("cannot write a working copy of the database in {dir:?}: {}", os_error(.source))]
+    Scratch { dir: PathBuf, source: io::Error },
+    #[error(
+        "{dir:?} has {} free, and a working copy of the database needs {}; choose another --work-dir",
+        si_size(*.free_bytes), si_size(*.needed_bytes)
+    )]
+    NoSpace { dir: PathBuf, free_bytes: u64, needed_bytes: u64 },
+    #[error("cannot replay the log in {dir:?}: {source}")]
+    Replay { dir: PathBuf, source: state::Error },
+    /// The state machine itself has failed, and not the disk.
+    #[error("cannot replay the log: {0}")]
+    Unapplied(state::Error),
+    #[error("interrupted")]
+    Interrupted,
+}
+
+/// Why the log does not continue the entries that were taken from it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Lost {
+    #[error("the member's log was purged or replaced after entry {0}")]
+    Purged(u64),
+    #[error("the member has received a snapshot in place of the entries after {0}")]
+    Skipped(u64),
+    #[error("the member's log does not hold entry {0} as it was; the cluster was restored or recovered")]
+    Diverged(u64),
+    #[error("the member's log has not reached entry {0}, which is committed")]
+    Behind(u64),
+}

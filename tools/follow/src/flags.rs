@@ -1,0 +1,56 @@
+//! The flags that name a member's files and a working directory.
+
+use std::{path::PathBuf, sync::Arc};
+
+use cobra::{
+    exit::{self, Failure},
+    flag::{Flag, Flags, Values},
+};
+use disk::RealDisk;
+use notation::os_error;
+
+use crate::{Log, Scratch};
+
+pub const DATA_DIR: Flag = Flag::string("data-dir", "", "the member's data directory, which is only read")
+    .values(Values::Directories)
+    .required();
+pub const WAL_DIR: Flag =
+    Flag::string("wal-dir", "", "the member's --wal-dir, if it has one").values(Values::Directories);
+pub const WORK_DIR: Flag = Flag::string(
+    "work-dir",
+    "",
+    "directory for a temporary copy of the database; by default $TMPDIR or /var/tmp",
+)
+.values(Values::Directories);
+
+/// Returns the member's log. The member need not have written it yet.
+///
+/// # Errors
+/// The data directory does not exist.
+pub fn log(flags: &Flags) -> Result<Log, Failure> {
+    let data_dir = PathBuf::from(flags.string(DATA_DIR.name));
+    std::fs::read_dir(&data_dir).map_err(|error| {
+        Failure::new(exit::BAD_ARGS, format!("--data-dir {data_dir:?}: {}", os_error(&error)))
+    })?;
+    let dir = match flags.string(WAL_DIR.name) {
+        "" => data_dir.join("member/wal"),
+        given => given.into(),
+    };
+    Ok(Log { disk: Arc::new(RealDisk), dir })
+}
+
+/// # Errors
+/// No file can be created in the directory.
+pub fn work_dir(flags: &Flags) -> Result<PathBuf, Failure> {
+    // /tmp is often in memory.
+    let usual = || if std::path::Path::new("/var/tmp").is_dir() { "/var/tmp" } else { "/tmp" };
+    let dir = match flags.string(WORK_DIR.name) {
+        "" => {
+            std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty()).unwrap_or_else(|| usual().into()).into()
+        }
+        given => PathBuf::from(given),
+    };
+    Scratch::new(&dir)
+        .map_err(|error| Failure::new(exit::BAD_ARGS, format!("{error}; choose another --work-dir")))?;
+    Ok(dir)
+}

@@ -1,0 +1,57 @@
+//! Runs blocking work beside the event loop of its network calls, and tells it about SIGINT and SIGTERM.
+
+use std::{
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use cobra::exit::{self, Failure, Outcome};
+use tokio::signal::unix::{SignalKind, signal};
+
+use crate::Error;
+
+/// Says whether the process was asked to stop.
+#[derive(Clone, Debug, Default)]
+pub struct Interrupt(Arc<AtomicBool>);
+
+impl Interrupt {
+    pub fn is_raised(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+
+    pub fn check(&self) -> Result<(), Error> {
+        if self.is_raised() { Err(Error::Interrupted) } else { Ok(()) }
+    }
+}
+
+/// Runs `work` on a thread whose stack suffices for any entry. After a signal, the work has `grace` to return; a second
+/// signal ends the wait.
+pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + Send + 'static) -> Outcome {
+    ctl::block_on(async {
+        let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
+        let (mut first, mut second) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let mut signalled = async || tokio::select! { _ = first.recv() => (), _ = second.recv() => () };
+        let (interrupt, runtime) = (Interrupt::default(), tokio::runtime::Handle::current());
+        let (seen, (done, mut outcome)) = (interrupt.clone(), tokio::sync::oneshot::channel());
+        let thread = std::thread::Builder::new().stack_size(state::STACK_BYTES).spawn(move || {
+            let _entered = runtime.enter();
+            let _abandoned = done.send(work(seen));
+        });
+        thread.map_err(exit::with(exit::ERROR))?;
+        // The channel closes early only if the work has panicked, and said so.
+        let panicked = |_| Err(Failure::silent(exit::ERROR));
+        tokio::select! {
+            outcome = &mut outcome => return outcome.unwrap_or_else(panicked),
+            () = signalled() => interrupt.0.store(true, Ordering::Relaxed),
+        }
+        tokio::select! {
+            outcome = outcome => return outcome.unwrap_or_else(panicked),
+            () = signalled() => {}
+            () = tokio::time::sleep(grace) => {}
+        }
+        Err(Failure::new(exit::INTERRUPTED, Error::Interrupted))
+    })
+}

@@ -1,0 +1,26 @@
+//! Follows a running member from outside, for `quorate backup` and `quorate trial`. The member may be Go etcd.
+//!
+//! [`Base::take`] saves a snapshot through the client port, and returns the [`Tail`] of committed entries after it, which
+//! come from the member's log files. A [`Replica`] applies them to the snapshot. Nothing here writes to the member's
+//! files, locks them, or proposes an entry.
+
+mod base;
+mod error;
+pub mod flags;
+mod interrupt;
+mod member;
+mod progress;
+mod remote;
+mod replica;
+mod scratch;
+mod tail;
+
+pub use base::{Base, CHECKSUM_BYTES};
+pub use error::{Error, Lost};
+pub use interrupt::{Interrupt, run_blocking};
+pub use member::{Hash, Member, Probe};
+pub use progress::Progress;
+pub use remote::Remote;
+pub use replica::{Kind, Replica};
+pub use scratch::Scratch;
+pub use tail::{Log, LogEnd, Position, Tail};

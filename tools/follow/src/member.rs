@@ -1,0 +1,44 @@
+//! The questions that a follower asks a member's client port.
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::Error;
+
+/// A member's client port. All methods block.
+pub trait Member: Send + Sync {
+    /// Asks how far the member is. Fails unless the member is in touch with a quorum.
+    fn probe(&self) -> Result<Probe, Error>;
+
+    /// Passes each piece of a snapshot to `sink`, with the number of bytes that are still to come. Returns a time after
+    /// the snapshot's last write.
+    fn snapshot(&self, sink: &mut dyn FnMut(&[u8], u64) -> Result<(), Error>) -> Result<Timestamp, Error>;
+
+    /// Calls `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
+    fn hash(&self, revision: i64) -> Result<Option<Hash>, Error>;
+}
+
+/// A member's progress after a linearizable read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Probe {
+    pub cluster_id: u64,
+    pub member_id: u64,
+    /// All entries up to `commit` were committed before this time.
+    pub time: Timestamp,
+    /// At least the index of any entry that was committed before the probe began.
+    pub commit: u64,
+    /// At most the revision at `commit`.
+    pub revision: i64,
+    /// The index and the term of the last applied entry, if the member applied none during the probe. Otherwise the two
+    /// numbers could belong to different entries.
+    pub applied: Option<(u64, u64)>,
+}
+
+/// A result of `HashKV`. Two hashes are comparable if both revisions are equal.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hash {
+    pub revision: i64,
+    /// 0 before the first compaction.
+    pub compact_revision: i64,
+    pub hash: u32,
+}

@@ -1,0 +1,147 @@
+//! A real member, reached with etcdctl's connection flags.
+//!
+//! The endpoints may name the whole cluster. Only the member whose ID is in the local log is used.
+
+use std::{
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use client::{CallOptions, Client, Code, Config, ServerStream, method};
+use ctl::Session;
+use jiff::Timestamp;
+use proto::etcdserverpb as pb;
+use tokio::runtime::Handle;
+
+use crate::{Error, Hash, Log, Member, Probe};
+
+/// The longest wait for a piece of a snapshot. The member sends without a pause.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The longest wait for a hash, which reads the whole database.
+const HASH_TIMEOUT: Duration = Duration::from_secs(3600);
+/// A probe counts this key, as `etcdctl endpoint health` reads it.
+const PROBED_KEY: &str = "health";
+
+pub struct Remote {
+    session: Session,
+    log: Log,
+    runtime: Handle,
+    client: Mutex<Option<Client>>,
+}
+
+impl Remote {
+    /// Connects at the first call. Call this within [`crate::run_blocking`].
+    pub fn new(session: Session, log: Log) -> Remote {
+        Remote { session, log, runtime: Handle::current(), client: Mutex::new(None) }
+    }
+
+    fn remember(&self, client: Option<Client>) {
+        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = client;
+    }
+
+    async fn client(&self) -> Result<Client, Error> {
+        let known = self.client.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        if let Some(client) = known {
+            return Ok(client);
+        }
+        let (id, mut reasons) = (self.log.metadata()?.node_id(), Vec::new());
+        for endpoint in &self.session.config.endpoints {
+            match self.connect(endpoint).await {
+                Ok((client, found)) if found == id => {
+                    self.remember(Some(client.clone()));
+                    return Ok(client);
+                }
+                Ok((_, found)) => reasons.push(format!("{endpoint} is member {found:x}")),
+                Err(client::Error::DeadlineExceeded) => {
+                    reasons.push(format!("{endpoint} does not answer; check --endpoints and the TLS flags"));
+                }
+                Err(error) => reasons.push(format!("{endpoint}: {error}")),
+            }
+        }
+        Err(Error::Unreachable { id, reasons: reasons.join("; ") })
+    }
+
+    /// Returns a client of `endpoint`, and the ID of the member there.
+    async fn connect(&self, endpoint: &str) -> Result<(Client, u64), client::Error> {
+        let config = Config { logger: ctl::SILENT_LOGGER, ..self.session.config_for(endpoint) };
+        let call = CallOptions::with_timeout(config.dial_timeout);
+        let client = Client::connect(config).await?;
+        let status = client.call(&method::STATUS, call, pb::StatusRequest {}).await?;
+        Ok((client, status.header.unwrap_or_default().member_id))
+    }
+
+    async fn status(&self, client: &Client) -> Result<pb::StatusResponse, Error> {
+        let id = self.log.metadata()?.node_id();
+        let reasons = match client.call(&method::STATUS, self.session.call(), pb::StatusRequest {}).await {
+            Ok(status) if status.header.is_some_and(|header| header.member_id == id) => return Ok(status),
+            Ok(_) => "another member has answered".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        self.remember(None);
+        Err(Error::Unreachable { id, reasons })
+    }
+}
+
+impl Member for Remote {
+    fn probe(&self) -> Result<Probe, Error> {
+        self.runtime.block_on(async {
+            let client = self.client().await?;
+            let before = self.status(&client).await?;
+            let read = pb::RangeRequest { key: PROBED_KEY.into(), count_only: true, ..Default::default() };
+            let read = client.call(&method::RANGE, self.session.call(), read).await;
+            let revision = read.map_err(refused("a linearizable read"))?.header.unwrap_or_default().revision;
+            let after = self.status(&client).await?;
+            let applied = |status: &pb::StatusResponse| (status.raft_applied_index, status.raft_term);
+            let header = after.header.unwrap_or_default();
+            Ok(Probe {
+                cluster_id: header.cluster_id,
+                member_id: header.member_id,
+                time: now(),
+                commit: after.raft_index,
+                revision,
+                applied: Some(applied(&after)).filter(|after| *after == applied(&before)),
+            })
+        })
+    }
+
+    fn snapshot(&self, sink: &mut dyn FnMut(&[u8], u64) -> Result<(), Error>) -> Result<Timestamp, Error> {
+        self.runtime.block_on(async {
+            let (client, call) = (self.client().await?, CallOptions::default());
+            let mut stream =
+                in_time(ServerStream::open(&client, &method::SNAPSHOT, call, pb::SnapshotRequest {})).await?;
+            let mut began = None;
+            while let Some(piece) = in_time(stream.next()).await? {
+                began.get_or_insert_with(now);
+                sink(&piece.blob, piece.remaining_bytes)?;
+            }
+            began.ok_or_else(|| Error::Snapshot("it is empty".into()))
+        })
+    }
+
+    fn hash(&self, revision: i64) -> Result<Option<Hash>, Error> {
+        self.runtime.block_on(async {
+            let (client, call) = (self.client().await?, CallOptions::with_timeout(HASH_TIMEOUT));
+            match client.call(&method::HASH_KV, call, pb::HashKvRequest { revision }).await {
+                Ok(pb::HashKvResponse { hash, compact_revision, .. }) => {
+                    Ok(Some(Hash { revision, compact_revision: compact_revision.max(0), hash }))
+                }
+                Err(error) if error.code() == Some(Code::OutOfRange) => Ok(None),
+                Err(error) => Err(refused("a hash")(error)),
+            }
+        })
+    }
+}
+
+async fn in_time<T>(piece: impl Future<Output = Result<T, client::Error>>) -> Result<T, Error> {
+    let outcome = tokio::time::timeout(PIECE_TIMEOUT, piece).await;
+    outcome.unwrap_or(Err(client::Error::DeadlineExceeded)).map_err(refused("a snapshot"))
+}
+
+fn refused(call: &'static str) -> impl FnOnce(client::Error) -> Error {
+    move |source| Error::Refused { call, source }
+}
+
+/// The time, rounded up to the milliseconds that a backup stores.
+fn now() -> Timestamp {
+    Timestamp::from_millisecond(Timestamp::now().as_millisecond() + 1).unwrap_or(Timestamp::MAX)
+}

@@ -1,0 +1,182 @@
+//! Quorate's state machine on a private copy of a database, without raft, a clock or a quota.
+
+use std::{io, os::unix::fs::FileExt as _, sync::Arc};
+
+use backend::Committer;
+use disk::RealDisk;
+use mvcc::{CompactionStep, HashJob, Indexer};
+use proto::raftpb::{Entry, EntryType};
+use sha2::{Digest as _, Sha256};
+use state::{Context, Effect, Options, Reply, State, Unreadable};
+
+use crate::{CHECKSUM_BYTES, Error, Hash, Progress, Scratch};
+
+/// The open batch is committed at this many changes, or at this many bytes of entries.
+const BATCH_CHANGES: usize = 50_000;
+const BATCH_BYTES: usize = 16 << 20;
+/// Bytes read at a time for the checksum.
+const CHUNK_BYTES: u64 = 1 << 20;
+/// A member over its quota applies the entry all the same, and raises the alarm with a later entry.
+const CONTEXT: Context = Context { member_id: 0, backend_bytes: 0, quota_bytes: None };
+
+/// The kind of an applied entry, as etcd's metrics name it.
+pub type Kind = &'static str;
+
+pub struct Replica {
+    scratch: Scratch,
+    committer: Committer,
+    state: State,
+    batch_bytes: usize,
+}
+
+impl Replica {
+    /// Opens a snapshot, whose checksum the caller has verified.
+    pub fn open(scratch: Scratch) -> Result<Replica, Error> {
+        let file = &scratch.file;
+        let cut = file
+            .metadata()
+            .and_then(|file_info| file.set_len(file_info.len().saturating_sub(CHECKSUM_BYTES)));
+        cut.map_err(|error| scratch.failed(error))?;
+        match load(&scratch) {
+            Ok((committer, state)) => Ok(Replica { scratch, committer, state, batch_bytes: 0 }),
+            Err(source) => Err(Error::Replay { dir: scratch.dir, source }),
+        }
+    }
+
+    pub fn state(&self) -> &State {
+        &self.state
+    }
+
+    pub fn index(&self) -> u64 {
+        self.state.consistent_index()
+    }
+
+    pub fn revision(&self) -> i64 {
+        self.state.revision()
+    }
+
+    /// 0 before the first compaction.
+    pub fn compact_revision(&self) -> i64 {
+        self.state.mvcc().compact_revision().max(0)
+    }
+
+    /// Applies the entry after [`Replica::index`].
+    pub fn apply(&mut self, entry: &Entry) -> Result<Kind, Error> {
+        self.try_apply(entry).map_err(|error| match error {
+            state::Error::Backend(_) => self.failed(error),
+            error => Error::Unapplied(error),
+        })
+    }
+
+    /// Computes `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
+    pub fn hash(&mut self, revision: i64) -> Result<Option<Hash>, Error> {
+        let found = match self.state.hash_kv(revision) {
+            Err(_) => return Ok(None),
+            Ok(HashJob::Done(found)) => found,
+            Ok(HashJob::Work(work)) => {
+                work.run().map_err(|error| self.failed(state::Error::from_mvcc(error)))?
+            }
+        };
+        Ok(Some(Hash { revision, compact_revision: found.compact_revision.max(0), hash: found.hash }))
+    }
+
+    /// Turns the copy into a snapshot of the present state, and returns the file. It is not synced.
+    pub fn into_snapshot(mut self) -> Result<Scratch, Error> {
+        // The schema follows the cluster's version, which an upgrade or a downgrade may have changed.
+        if let Some(target) = self.state.storage_target() {
+            let _left_to_the_member = self.state.migrate_storage(target, None);
+        }
+        self.commit().map_err(|error| self.failed(error))?;
+        let bytes = self.state.read_tx().size();
+        let Replica { scratch, .. } = self;
+        append_checksum(&scratch, bytes).map_err(|error| scratch.failed(error))?;
+        Ok(scratch)
+    }
+
+    fn try_apply(&mut self, entry: &Entry) -> Result<Kind, state::Error> {
+        let applied = match self.state.apply(entry, &CONTEXT) {
+            // The member rows of etcd 3.5 may be incomplete. A restore replaces them anyway.
+            Err(state::Error::Entry { reason: Unreadable::UnknownMember(_), .. }) => {
+                self.state.apply(&Entry { data: None, ..entry.clone() }, &CONTEXT)
+            }
+            applied => applied,
+        }?;
+        if let Ok(Reply::Deferred(ranges)) = &applied.result {
+            self.state.discard_deferred(ranges);
+        }
+        if matches!(applied.effect, Some(Effect::Compaction { .. })) {
+            compact(&mut self.state, &mut self.committer)?;
+        }
+        self.batch_bytes += entry.data().len();
+        if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
+            self.commit()?;
+        }
+        Ok(match applied.op {
+            Some(op) => op.name(),
+            None if entry.r#type() == EntryType::EntryNormal => "NoEffect",
+            None => "ConfChange",
+        })
+    }
+
+    fn commit(&mut self) -> Result<(), state::Error> {
+        self.batch_bytes = 0;
+        commit(&mut self.state, &mut self.committer)
+    }
+
+    fn failed(&self, source: state::Error) -> Error {
+        Error::Replay { dir: self.scratch.dir.clone(), source }
+    }
+}
+
+fn load(scratch: &Scratch) -> Result<(Committer, State), state::Error> {
+    let (file, mut rows) = (bolt::Options { no_sync: true, ..bolt::Options::default() }, Indexer::new(None));
+    let mut committer =
+        Committer::open_reading(Arc::new(RealDisk), &scratch.path(), file, &mut |key, row| {
+            rows.add(key, row)
+        })?;
+    // Any `replay_from` but 0 keeps the member rows of etcd 3.5. The limit on learners is the members' own affair.
+    let options = Options { replay_from: 1, learners_max: usize::MAX, ..Options::default() };
+    let mut state = State::open_with(committer.reader(), rows, options)?;
+    compact(&mut state, &mut committer)?;
+    Ok((committer, state))
+}
+
+fn commit(state: &mut State, committer: &mut Committer) -> Result<(), state::Error> {
+    if let Some(batch) = state.seal() {
+        state.committed(committer.commit(&batch)?);
+    }
+    Ok(())
+}
+
+/// Finishes the queued compactions.
+fn compact(state: &mut State, committer: &mut Committer) -> Result<(), state::Error> {
+    loop {
+        match state.compaction_step() {
+            CompactionStep::Idle => return Ok(()),
+            CompactionStep::NeedsCommit => commit(state, committer)?,
+            CompactionStep::Read => {
+                if let Some(read) = state.compaction_read() {
+                    state.compaction_walked(read.run().map_err(state::Error::from_mvcc)?);
+                }
+                if state.buffer_pending() >= BATCH_CHANGES {
+                    commit(state, committer)?;
+                }
+            }
+            CompactionStep::Again | CompactionStep::Pause | CompactionStep::Finished { .. } => {}
+        }
+    }
+}
+
+/// Cuts the file to the `bytes` of its database, and appends their checksum.
+fn append_checksum(scratch: &Scratch, bytes: u64) -> io::Result<()> {
+    scratch.file.set_len(bytes)?;
+    let (mut hash, mut buffer) = (Sha256::new(), vec![0; CHUNK_BYTES as usize]);
+    let mut progress = Progress::new("computing the checksum", bytes);
+    for offset in (0..bytes).step_by(CHUNK_BYTES as usize) {
+        let chunk = &mut buffer[..(bytes - offset).min(CHUNK_BYTES) as usize];
+        scratch.file.read_exact_at(chunk, offset)?;
+        hash.update(&chunk);
+        progress.add(chunk.len() as u64);
+    }
+    scratch.file.write_all_at(&hash.finalize(), bytes)
+}

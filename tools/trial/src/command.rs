@@ -1,0 +1,126 @@
+//! The command line of `quorate trial`, and the pace of a run.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use cobra::{
+    complain,
+    exit::{self, Failure, Outcome, write_line, write_out},
+    flag::{Flag, Flags, Kind},
+    format::Format,
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use follow::{
+    Error, Interrupt, Log, Remote,
+    flags::{DATA_DIR, WAL_DIR, WORK_DIR},
+};
+
+use crate::{trial::Trial, verdict::Verdict};
+
+/// The exit code if a difference was found.
+const DIFFERENT: i32 = exit::INVALID_INPUT;
+/// After a signal, the last comparison has this long.
+const GRACE: Duration = Duration::from_secs(600);
+const STEP_PAUSE: Duration = Duration::from_secs(1);
+/// The pause after a comparison is at least this many times its length, which limits the load on the member.
+const REST_FACTOR: u32 = 10;
+/// The pause before another snapshot, after the log has ended.
+const RESTART_PAUSE: Duration = Duration::from_secs(10);
+
+pub static COMMAND: Command<()> = Command {
+    usage: "trial --data-dir DIR [options]",
+    short: "Replays a live member's traffic on Quorate, and compares the results",
+    long: "Replays a live member's traffic on Quorate's state machine, and compares the hashes of the keys. Run it\n\
+           beside Go etcd 3.5 or newer. It never joins the cluster, and never writes to it. End it with Ctrl-C.\n\
+           The exit code is 0 without a difference, 3 with one, and 1 if nothing could be compared.\n",
+    example: "  quorate trial --data-dir /var/lib/etcd --duration 24h",
+    flags: &[
+        DATA_DIR,
+        WAL_DIR,
+        WORK_DIR,
+        Flag::new("duration", Kind::Duration, "0", "end after this time; by default, at a signal"),
+        Flag::new(
+            "compare-interval",
+            Kind::Duration,
+            "1m",
+            "time between two comparisons; each reads the member's whole database",
+        ),
+    ],
+    action: Some(()),
+    positional: Positional::Exactly(0),
+    ..Command::NONE
+};
+
+/// # Errors
+/// The trial cannot begin, or it finds a difference.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    follow::run_blocking(GRACE, move |interrupt| {
+        let session = Session::open(&mut run)?;
+        let format = Format::of(&run.flags)?;
+        if !matches!(format, Format::Simple | Format::Json) {
+            return Err(format.unsupported());
+        }
+        let log = follow::flags::log(&run.flags)?;
+        let verdict = follow_member(&run.flags, &Remote::new(session, log.clone()), &log, &interrupt)?;
+        if format == Format::Json {
+            write_line(&verdict.json())
+        } else {
+            write_out(verdict.text().as_bytes())
+        }?;
+        match (&verdict.difference, verdict.hashes_compared) {
+            (Some(_), _) => Err(Failure::silent(DIFFERENT)),
+            (None, 0) => Err(Failure::silent(exit::ERROR)),
+            (None, _) => Ok(()),
+        }
+    })
+}
+
+fn follow_member(
+    flags: &Flags,
+    member: &Remote,
+    log: &Log,
+    interrupt: &Interrupt,
+) -> Result<Verdict, Failure> {
+    if let Some(name) = ["duration", "compare-interval"].into_iter().find(|name| flags.duration(name).0 < 0) {
+        return Err(Failure::new(exit::BAD_ARGS, format!("--{name} must not be negative")));
+    }
+    let (length, interval) =
+        (flags.duration("duration").to_std(), flags.duration("compare-interval").to_std());
+    let (work_dir, started) = (follow::flags::work_dir(flags)?, Instant::now());
+    let mut verdict = Verdict::default();
+    let mut trial =
+        Some(Trial::begin(member, log, &work_dir, &mut verdict).map_err(exit::with(exit::ERROR))?);
+    complain!("Following the member from revision {}. Ctrl-C prints the verdict.", verdict.first_revision);
+    let (mut due, mut complaint) = (Instant::now(), String::new());
+    loop {
+        let (now, compared) = (Instant::now(), verdict.hashes_compared);
+        let is_last = interrupt.is_raised() || !length.is_zero() && started.elapsed() >= length;
+        let outcome = match &mut trial {
+            Some(trial) => trial.step(member, is_last || now >= due, &mut verdict),
+            None if is_last || now < due => Ok(()),
+            None => Trial::begin(member, log, &work_dir, &mut verdict).map(|begun| trial = Some(begun)),
+        };
+        if verdict.hashes_compared > compared {
+            (due, complaint) = (Instant::now() + interval.max(now.elapsed() * REST_FACTOR), String::new());
+            complain!("{}", verdict.progress());
+        }
+        if let Err(error) = outcome {
+            if trial.is_none() || matches!(error, Error::Lost(_) | Error::Replay { .. }) {
+                (trial, due) = (None, Instant::now() + RESTART_PAUSE);
+            }
+            if std::mem::replace(&mut complaint, error.to_string()) != error.to_string() {
+                complain!("Will try again: {error}");
+            }
+        }
+        if is_last || verdict.difference.is_some() {
+            verdict.seconds = started.elapsed().as_secs();
+            return Ok(verdict);
+        }
+        thread::sleep(STEP_PAUSE);
+    }
+}

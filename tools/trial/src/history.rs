@@ -1,0 +1,78 @@
+//! The entry that made each revision, back to the last compaction.
+
+use std::collections::VecDeque;
+
+use follow::Kind;
+
+/// Limits the memory to about 50 MB on a cluster that never compacts.
+const REVISIONS_MAX: usize = 2_000_000;
+
+pub struct History {
+    first_revision: i64,
+    /// The index and the kind of the entry of each revision from `first_revision` on. A snapshot's revision has the
+    /// snapshot's index, and no kind.
+    makers: VecDeque<(u64, Option<Kind>)>,
+}
+
+impl History {
+    pub fn new(revision: i64, index: u64) -> History {
+        History { first_revision: revision, makers: [(index, None)].into() }
+    }
+
+    pub fn first_revision(&self) -> i64 {
+        self.first_revision
+    }
+
+    /// Notes an applied entry, and the revision after it.
+    pub fn record(&mut self, index: u64, kind: Kind, revision: i64) {
+        if revision == self.first_revision + self.makers.len() as i64 {
+            self.makers.push_back((index, Some(kind)));
+            self.forget_before(revision - REVISIONS_MAX as i64);
+        }
+    }
+
+    pub fn forget_before(&mut self, revision: i64) {
+        let count = usize::try_from(revision - self.first_revision).unwrap_or(0).min(self.makers.len() - 1);
+        self.makers.drain(..count);
+        self.first_revision += count as i64;
+    }
+
+    /// Returns the entry that made `revision`.
+    pub fn maker(&self, revision: i64) -> Option<(u64, Kind)> {
+        self.at(revision).and_then(|(index, kind)| Some((index, kind?)))
+    }
+
+    /// Returns the index of the first entry after the one that made `revision`.
+    pub fn entry_after(&self, revision: i64) -> Option<u64> {
+        self.at(revision).map(|(index, _)| index + 1)
+    }
+
+    fn at(&self, revision: i64) -> Option<(u64, Option<Kind>)> {
+        self.makers.get(usize::try_from(revision - self.first_revision).ok()?).copied()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::History;
+
+    #[test]
+    fn a_revision_leads_to_its_entry_until_it_is_compacted() {
+        let mut history = History::new(10, 50);
+        for (index, kind, revision) in
+            [(51, "LeaseGrant", 10), (52, "Put", 11), (53, "Txn", 11), (54, "Txn", 12)]
+        {
+            history.record(index, kind, revision);
+        }
+        assert_eq!(
+            [10, 11, 12, 13].map(|at| history.maker(at)),
+            [None, Some((52, "Put")), Some((54, "Txn")), None]
+        );
+        assert_eq!([9, 10, 11].map(|at| history.entry_after(at)), [None, Some(51), Some(53)]);
+        history.forget_before(12);
+        assert_eq!(
+            (history.first_revision(), history.maker(11), history.maker(12)),
+            (12, None, Some((54, "Txn")))
+        );
+    }
+}

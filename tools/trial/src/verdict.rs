@@ -1,0 +1,111 @@
+//! The findings of a trial, as text and as JSON.
+
+use std::collections::BTreeMap;
+
+use follow::Kind;
+use serde::Serialize;
+
+const NOT_TESTED: &str = "Not tested: peer traffic, TLS, reads, watches and the expiry of leases. \
+                          Leases and users are applied, but the hash covers only keys.";
+
+#[derive(Default, Serialize)]
+pub struct Verdict {
+    pub seconds: u64,
+    /// More than one means that the member's log broke off, and that the entries up to the next were not replayed.
+    pub snapshots: u64,
+    pub first_revision: i64,
+    /// The last revision whose hashes were equal.
+    pub equal_revision: i64,
+    pub hashes_compared: u64,
+    pub requests: BTreeMap<Kind, u64>,
+    pub difference: Option<Difference>,
+}
+
+#[derive(Serialize)]
+pub struct Difference {
+    pub what: String,
+    /// The first revision that is known to differ.
+    pub revision: i64,
+    /// The entry that made this revision in Quorate, and its kind.
+    pub entry: Option<u64>,
+    pub kind: Option<Kind>,
+    /// The first entry after the last equal revision; `None` if no revision was found to be equal.
+    pub since_entry: Option<u64>,
+}
+
+impl Verdict {
+    pub fn on_snapshot(&mut self, revision: i64) {
+        if self.snapshots == 0 {
+            self.first_revision = revision;
+        }
+        self.snapshots += 1;
+    }
+
+    pub fn on_entry(&mut self, kind: Kind) {
+        *self.requests.entry(kind).or_default() += 1;
+    }
+
+    pub fn on_equal(&mut self, revision: i64) {
+        (self.equal_revision, self.hashes_compared) = (revision, self.hashes_compared + 1);
+    }
+
+    fn entries(&self) -> u64 {
+        self.requests.values().sum()
+    }
+
+    pub fn progress(&self) -> String {
+        format!("Equal at revision {}, after {} entries.", self.equal_revision, self.entries())
+    }
+
+    pub fn json(&self) -> String {
+        serde_json::to_string(self).expect("it has only text and numbers")
+    }
+
+    pub fn text(&self) -> String {
+        let mut text = format!(
+            "Replayed {} entries in {} s, from revision {}:\n",
+            self.entries(),
+            self.seconds,
+            self.first_revision
+        );
+        let mut kinds: Vec<_> = self.requests.iter().collect();
+        kinds.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+        for (kind, count) in kinds {
+            text += &format!("{count:>12}  {kind}\n");
+        }
+        text += &format!("Equal hashes: {}.\n", self.hashes_compared);
+        if self.snapshots > 1 {
+            text += &format!(
+                "The member's log broke off, so the trial took {} snapshots and left entries out.\n",
+                self.snapshots
+            );
+        }
+        let verdict = match &self.difference {
+            Some(difference) => difference.text(),
+            None if self.hashes_compared == 0 => "NONE: no hash could be compared.".into(),
+            None => format!("no difference, up to revision {}.", self.equal_revision),
+        };
+        format!("{text}{NOT_TESTED}\nVerdict: {verdict}\n")
+    }
+}
+
+impl Difference {
+    fn text(&self) -> String {
+        let Difference { what, revision, entry, kind, since_entry } = self;
+        let kind = kind.map(|kind| format!(" ({kind})")).unwrap_or_default();
+        let place = match (*since_entry, *entry) {
+            (Some(since), Some(entry)) if since < entry => {
+                format!("The first entry is one of {since} to {entry}{kind}.")
+            }
+            (Some(since), None) => format!("The first entry is {since}, or one after it."),
+            (None, Some(entry)) if !kind.is_empty() => {
+                format!("The first entry is {entry}{kind}, or one before it.")
+            }
+            (_, Some(entry)) => format!("The first entry is {entry}{kind}."),
+            (None, None) => "It lies before the entries that the trial still knows.".into(),
+        };
+        format!(
+            "DIFFERENT at revision {revision}: {what}.\n{place} `quorate dump-logs --start-index` shows entries."
+        )
+    }
+}
