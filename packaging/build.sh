@@ -54,9 +54,9 @@ debian() {
     local tree=$out/tree/debian
     mkdir -p "$tree/usr"
     cp -a "$out/bin" "$tree/usr/"
-    install -D -m 644 -t "$tree/usr/lib/systemd/system" packaging/systemd/etcd{,-aws,-aws-lifecycle}.service
+    install -D -m 644 -t "$tree/usr/lib/systemd/system" packaging/systemd/{etcd{,-aws,-aws-lifecycle},quorate-backup}.service
     install -D -t "$tree/usr/libexec/quorate" packaging/aws/*
-    install -D -m 644 -t "$tree/usr/share/quorate/kubernetes" packaging/kubernetes/etcd.yaml
+    install -D -m 644 -t "$tree/usr/share/quorate/kubernetes" packaging/kubernetes/*.yaml
     install -D -m 644 -t "$tree/usr/share/quorate" packaging/systemd/etcd.service
     install -D -m 644 packaging/systemd/sysusers.conf "$tree/usr/lib/sysusers.d/etcd.conf"
     install -D -m 644 packaging/systemd/tmpfiles.conf "$tree/usr/lib/tmpfiles.d/etcd.conf"

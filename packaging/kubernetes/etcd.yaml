@@ -139,4 +139,5 @@ spec:
     # Clients must be in this namespace.
     - ports: [{port: 2379}]
       from: [{podSelector: {}}]
-    - ports: [{port: 2381}]
+    # The metrics of the member and of its backup.
+    - ports: [{port: 2381}, {port: 2382}]

@@ -324,10 +324,11 @@ clients() {
 
 # The examples and the alerting rules in docs/.
 pages() {
-    if wanted docs && have python3 && [ "$(id -u)" = 0 ] && install ip iproute2 && install curl curl && install openssl openssl; then
+    if wanted docs && have python3 && [ "$(id -u)" = 0 ] && install ip iproute2 && install curl curl && install openssl openssl \
+        && install age age && install zstd zstd; then
         step docs 600 python3 "$here/docs/docs.py" "$bin" '{}/pages'
     else
-        skip docs "needs root, Python, ip, curl and OpenSSL"
+        skip docs "needs root, Python, ip, curl, OpenSSL, age and zstd"
     fi
     if have promtool || have apt-get; then
         step alerts 300 "$here/alerts/run.sh" '{}'

@@ -347,6 +347,9 @@ the_pods_assemble() {
     for n in 2 3; do pod $n; done
     for n in 1 2 3; do eventually is_ready $n; done
     podman exec etcd-1 etcdctl put stays here
+    backup_container backup-patch.yaml --network ns:/run/netns/host-1 --user 65532:65532 --volume /srv/pod-1:/var/lib/etcd:ro
+    eventually restores_to /srv/backup-patch-store stays
+    podman rm --force backup-patch
 
     say "a rolling update, in which the second pod loses its volume"
     for n in 3 2 1; do
@@ -374,6 +377,48 @@ the_pods_assemble() {
     podman rm etcd-2 etcd-3
 }
 
+# restores_to STORE VALUE: the latest state of the backup has this value.
+restores_to() {
+    inside rm -f /srv/restored.db
+    inside quorate backup restore --from "$1" --identity /srv/backup.key --output /srv/restored.db >/dev/null &&
+        inside grep -qaF "$2" /srv/restored.db
+}
+
+the_backup_unit_ships() {
+    public_key=$(inside quorate backup keygen --output /srv/backup.key)
+    inside install -d -o etcd "/srv/the backups"
+    printf 'BACKUP_URL="/srv/the backups"\nBACKUP_ARGS=--recipient %s\n' "$public_key" | write /etc/default/quorate-backup
+    inside systemctl start etcd.service quorate-backup.service
+    eventually restores_to "/srv/the backups" kill
+    ask put last "just before the shutdown"
+    inside systemctl stop etcd.service quorate-backup.service
+    is "$(property quorate-backup.service Result)" success "the end of the backup"
+    restores_to "/srv/the backups" "just before the shutdown" || fail "the backup lacks the last write"
+}
+
+# backup_container MANIFEST OPTION...: runs the manifest's command under its restrictions, with a directory as the store.
+backup_container() {
+    local command name=${1%.yaml}
+    mapfile -t command < <(inside cat "/usr/share/quorate/kubernetes/$1" |
+        sed -n -e "s|s3://backups/etcd|/store|; s|PUBLIC_KEY|$public_key|" -e 's/^ *- \([-/].*\|backup\|run\)$/\1/p')
+    inside install -d -m 777 "/srv/$name-store" "/srv/$name-work"
+    podman run --detach --name "$name" --cap-drop ALL --read-only --read-only-tmpfs=false --http-proxy=false \
+        --volume "/srv/$name-store:/store" --volume "/srv/$name-work:/work" "${@:2}" "$image" "${command[@]}"
+}
+
+the_kubeadm_backup_ships() {
+    local tls=(--cert-file /srv/tls/member.pem --key-file /srv/tls/member.key --trusted-ca-file /srv/tls/ca.pem --client-cert-auth)
+    inside install -D /srv/tls/ca.pem /srv/pki/ca.crt
+    inside install /srv/tls/member.pem /srv/pki/healthcheck-client.crt
+    inside install /srv/tls/member.key /srv/pki/healthcheck-client.key
+    inside systemd-run --quiet --unit=kubeadm --service-type=notify etcd --name of-kubeadm --data-dir /srv/kubeadm "${tls[@]}" \
+        --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379
+    backup_container kubeadm-backup.yaml --network host --volume /srv/kubeadm:/var/lib/etcd:ro --volume /srv/pki:/pki:ro
+    eventually restores_to /srv/kubeadm-backup-store of-kubeadm
+    podman rm --force kubeadm-backup
+    inside systemctl stop kubeadm
+}
+
 step the_image_runs
 step the_sbom_is_included
 step quorate_is_installed
@@ -393,12 +438,14 @@ step a_unit_serves etcd-container.service kill_in_container etcd-container
 for signal in KILL STOP; do
     step a_unit_serves etcd.service inside systemctl kill --kill-whom=main --signal=$signal etcd.service
 done
+step the_backup_unit_ships
 step names_are_found
 step the_journal_is_written_to
 step a_removed_member_stays_stopped etcd.service
 step a_removed_member_stays_stopped etcd-container.service
 three_hosts
 certificates
+step the_kubeadm_backup_ships
 step the_run_book automatic --auto-tls --peer-auto-tls
 step the_run_book given --cert-file /tls/member.pem --key-file /tls/member.key --trusted-ca-file /tls/ca.pem \
     --peer-cert-file /tls/member.pem --peer-key-file /tls/member.key --peer-trusted-ca-file /tls/ca.pem \

@@ -1,12 +1,12 @@
 #!/bin/bash
-# Tests docs/monitoring/alerts.yaml with Prometheus' promtool. Every rule must be tested both firing and not firing.
+# Tests the rules in docs/monitoring with Prometheus' promtool. Every rule must be tested both firing and not firing.
 # It also evaluates some queries of the dashboard.
 # If promtool is missing, Debian's package is unpacked into DIRECTORY: installing it would start a Prometheus server.
 #
 #   run.sh DIRECTORY
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-rules=$here/../../../docs/monitoring/alerts.yaml
+rules=("$here"/../../../docs/monitoring/{,backup-}alerts.yaml)
 mkdir -p "$1"
 cd "$1"
 
@@ -19,12 +19,12 @@ if ! command -v promtool >/dev/null; then
     PATH=$PWD/package/usr/bin:$PATH
 fi
 
-mapfile -t alerts < <(sed -n 's/^ *- alert: //p' "$rules")
+mapfile -t alerts < <(sed -n 's/^ *- alert: //p' "${rules[@]}")
 for alert in "${alerts[@]}"; do
     grep -q "alertname: $alert, exp_alerts: \[\]" "$here/tests.yaml" || { echo "$alert is not tested silent"; exit 1; }
     grep -q "alertname: $alert\$" "$here/tests.yaml" || { echo "$alert is not tested firing"; exit 1; }
 done
-promtool check rules "$rules"
+promtool check rules "${rules[@]}"
 promtool test rules "$here/tests.yaml"
 python3 "$here/dashboard.py" >dashboard.yaml
 promtool test rules dashboard.yaml

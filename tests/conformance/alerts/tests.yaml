@@ -1,6 +1,6 @@
-# Tests of docs/monitoring/alerts.yaml, with one sample a minute. "1x9" stands for ten samples of 1, and "0+2x9" for
+# Tests of the rules in docs/monitoring, with one sample a minute. "1x9" stands for ten samples of 1, and "0+2x9" for
 # 0, 2, …, 18. run.sh expects a silent case on one line, and a firing case as a block.
-rule_files: [../../../docs/monitoring/alerts.yaml]
+rule_files: [../../../docs/monitoring/alerts.yaml, ../../../docs/monitoring/backup-alerts.yaml]
 evaluation_interval: 1m
 tests:
   - name: three members fail one after the other
@@ -310,3 +310,51 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a, file: a.crt}
             exp_annotations: {summary: "Certificate a.crt on a has -1 days left."}
+
+  - name: the backup's store goes away, and then its hosts
+    interval: 1m
+    input_series:
+      - {series: 'quorate_backup_writing{job="etcd-backup", instance="a"}', values: 1x29 stale}
+      - {series: 'quorate_backup_last_shipped_age_seconds{job="etcd-backup", instance="a"}', values: 4x9 64+60x19}
+      - {series: 'quorate_backup_last_shipped_age_seconds{job="etcd-backup", instance="b"}', values: Inf Inf Inf Inf Inf Inf Inf Inf Inf}
+      - {series: 'quorate_backup_gaps_total{job="etcd-backup", instance="a"}', values: 0x19 1x9}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdBackupBehind, exp_alerts: []}
+      - {eval_time: 14m, alertname: EtcdBackupBehind, exp_alerts: []}
+      - eval_time: 15m
+        alertname: EtcdBackupBehind
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd-backup}
+            exp_annotations: {summary: "The backup is more than a minute behind."}
+      - {eval_time: 19m, alertname: EtcdBackupGap, exp_alerts: []}
+      - eval_time: 21m
+        alertname: EtcdBackupGap
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd-backup, instance: a}
+            exp_annotations: {summary: "The backup has a gap, which a could not close."}
+      - {eval_time: 29m, alertname: EtcdBackupNotRunning, exp_alerts: []}
+      - eval_time: 34m
+        alertname: EtcdBackupNotRunning
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd-backup}
+            exp_annotations: {summary: "No host runs the backup."}
+
+  - name: the backup's verification fails
+    interval: 1m
+    input_series:
+      - {series: 'quorate_backup_last_verified_age_seconds{job="etcd-backup", instance="a"}', values: 172000+60x180}
+      - {series: 'quorate_backup_failures_total{job="etcd-backup", instance="a", activity="member"}', values: 0+1x180}
+      - {series: 'quorate_backup_failures_total{job="etcd-backup", instance="a", activity="verification"}', values: 0x9 1x170}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: EtcdBackupFails, exp_alerts: []}
+      - eval_time: 11m
+        alertname: EtcdBackupFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd-backup, instance: a, activity: verification}
+            exp_annotations: {summary: "The backup's verification has failed on a."}
+      - {eval_time: 130m, alertname: EtcdBackupUnverified, exp_alerts: []}
+      - eval_time: 140m
+        alertname: EtcdBackupUnverified
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd-backup}
+            exp_annotations: {summary: "No restore of the backup was verified in two days."}

@@ -38,6 +38,8 @@ done
 until etcdctl get a; do sleep 1; done
 must_fail etcdctl put a b
 until curl -s http://127.0.0.1:2379/metrics >metrics && grep -q round_trip metrics; do sleep 1; done
+quorate backup run --data-dir 1.etcd --to backups --listen-metrics 127.0.0.1:2382 2>backup.log &
+until curl -s http://127.0.0.1:2382/metrics >>metrics; do sleep 1; done
 """
 
 
@@ -182,8 +184,8 @@ def check_prose(pages, programs):
 
 
 def main():
-    if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "ip", "curl", "openssl")):
-        print("SKIPPED: it needs root, unshare, ip, curl and openssl")
+    if os.geteuid() != 0 or not all(shutil.which(program) for program in ("unshare", "ip", "curl", "openssl", "age", "zstd")):
+        print("SKIPPED: it needs root, unshare, ip, curl, openssl, age and zstd")
         return 3
     programs, directory = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2]).resolve()
     pages = [ROOT / "docs" / name for name in sys.argv[3:]] or sorted((ROOT / "docs").glob("*.md"))

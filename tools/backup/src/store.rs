@@ -3,7 +3,9 @@
 
 mod cloud;
 mod directory;
+mod profile;
 mod refusal;
+mod settings;
 
 use bytes::Bytes;
 

@@ -1,6 +1,6 @@
 //! The flags that name a member's files and a working directory.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{path::{Path, PathBuf}, sync::Arc};
 
 use cobra::{
     exit::{self, Failure},
@@ -23,27 +23,28 @@ pub const WORK_DIR: Flag = Flag::string(
 )
 .values(Values::Directories);
 
-/// Returns the member's log. The member need not have written it yet.
-///
 /// # Errors
-/// The data directory does not exist.
-pub fn log(flags: &Flags) -> Result<Log, Failure> {
-    let data_dir = PathBuf::from(flags.string(DATA_DIR.name));
-    std::fs::read_dir(&data_dir).map_err(|error| {
-        Failure::new(exit::BAD_ARGS, format!("--data-dir {data_dir:?}: {}", os_error(&error)))
-    })?;
+/// The data directory cannot be read.
+pub fn check_data_dir(flags: &Flags) -> Result<(), Failure> {
+    let dir = flags.string(DATA_DIR.name);
+    let unreadable = |error| Failure::new(exit::BAD_ARGS, format!("--data-dir {dir:?}: {}", os_error(&error)));
+    std::fs::read_dir(dir).map(drop).map_err(unreadable)
+}
+
+/// Returns the member's log. The member need not have written it yet.
+pub fn log(flags: &Flags) -> Log {
     let dir = match flags.string(WAL_DIR.name) {
-        "" => data_dir.join("member/wal"),
+        "" => Path::new(flags.string(DATA_DIR.name)).join("member/wal"),
         given => given.into(),
     };
-    Ok(Log { disk: Arc::new(RealDisk), dir })
+    Log { disk: Arc::new(RealDisk), dir }
 }
 
 /// # Errors
 /// No file can be created in the directory.
 pub fn work_dir(flags: &Flags) -> Result<PathBuf, Failure> {
     // /tmp is often in memory.
-    let usual = || if std::path::Path::new("/var/tmp").is_dir() { "/var/tmp" } else { "/tmp" };
+    let usual = || if Path::new("/var/tmp").is_dir() { "/var/tmp" } else { "/tmp" };
     let dir = match flags.string(WORK_DIR.name) {
         "" => {
             std::env::var_os("TMPDIR").filter(|dir| !dir.is_empty()).unwrap_or_else(|| usual().into()).into()

@@ -65,7 +65,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         if !matches!(format, Format::Simple | Format::Json) {
             return Err(format.unsupported());
         }
-        let log = follow::flags::log(&run.flags)?;
+        follow::flags::check_data_dir(&run.flags)?;
+        let log = follow::flags::log(&run.flags);
         let verdict = follow_member(&run.flags, &Remote::new(session, log.clone()), &log, &interrupt)?;
         if format == Format::Json {
             write_line(&verdict.json())

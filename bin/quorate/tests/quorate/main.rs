@@ -1,6 +1,7 @@
 //! Runs the multi-call binary under each of its names, and checks the hints that `etcdctl` derives from a real member.
 
 mod auto;
+mod backup;
 mod cloned;
 mod cluster;
 mod quota;

@@ -47,7 +47,10 @@ const CHILD_OOM_SCORE: &str = "1000";
 pub fn run(run: &mut Invocation, interrupt: &Interrupt) -> Outcome {
     let session = Session::open(run)?;
     let flags = &run.flags;
-    let (log, settings) = (follow::flags::log(flags)?, settings(flags)?);
+    if !flags.bool("keep-trying") {
+        follow::flags::check_data_dir(flags)?;
+    }
+    let (log, settings) = (follow::flags::log(flags), settings(flags)?);
     let archive = archive(flags, &settings)?;
     let host = Machine { started: Instant::now(), verify_arguments: verify_arguments(flags, &settings) };
     let member = Box::new(Remote::new(session, log.clone()));
@@ -131,7 +134,7 @@ fn archive(flags: &Flags, settings: &Settings) -> Result<Archive, Failure> {
     if let Location::Directory(path) = location {
         Directory(path.into()).create().map_err(exit::with(exit::ERROR))?;
     }
-    match if settings.is_write_only { None } else { store.folders().err() } {
+    match if settings.is_write_only || flags.bool("keep-trying") { None } else { store.folders().err() } {
         Some(error) if error.cause != Cause::Failure => Err(Failure::new(exit::ERROR, error)),
         _ => Ok(Archive { store, keys }),
     }

@@ -1,70 +1,25 @@
-//! A store in a bucket of S3, Google Cloud Storage or Azure, configured by their usual variables.
-//!
-//! Without credentials, `object_store` would ask the cloud's metadata address. That needs an explicit flag here.
-
-use std::time::Duration;
+//! A store in a bucket of S3, Google Cloud Storage or Azure.
 
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, future::ready, stream};
-use notation::os_error;
-use object_store::{
-    BackoffConfig, Certificate, ClientOptions, ObjectMeta, ObjectStore, ObjectStoreExt as _, RetryConfig,
-    aws::AmazonS3Builder, azure::MicrosoftAzureBuilder, gcp::GoogleCloudStorageBuilder, path::Path,
-};
+use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, path::Path};
 use tokio::runtime::Handle;
 
-use super::{Cause, Error, Store};
-
-/// An object of 16 MiB gets through in this time at 1 Mbit/s.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(150);
-/// The longest wait for a response, once the request has begun, and between two pieces of it.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
-/// A request is repeated this often within [`RETRY_TIMEOUT`]. The writer then says so, and goes on trying.
-const RETRIES_MAX: usize = 5;
-const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
-
-/// For each scheme, the sets of variables of which one gives credentials.
-const CREDENTIALS: [(&str, &[&[&str]]); 3] = [
-    (
-        "s3",
-        &[
-            &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
-            &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
-            &["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
-            &["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
-        ],
-    ),
-    (
-        "gs",
-        &[&["GOOGLE_APPLICATION_CREDENTIALS"], &["GOOGLE_SERVICE_ACCOUNT"], &["GOOGLE_SERVICE_ACCOUNT_KEY"]],
-    ),
-    (
-        "az",
-        &[
-            &["AZURE_STORAGE_ACCOUNT_KEY"],
-            &["AZURE_STORAGE_SAS_TOKEN"],
-            &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_CLIENT_SECRET"],
-            &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE"],
-        ],
-    ),
-];
+use super::{Cause, Error, Store, settings::Settings};
 
 pub struct Cloud {
     bucket: Box<dyn ObjectStore>,
     prefix: Path,
     /// `SCHEME://BUCKET`, for messages.
     shown: String,
+    /// The values that no message may show.
+    secrets: Vec<String>,
     runtime: Handle,
 }
 
 impl Cloud {
     /// Opens `SCHEME://BUCKET/PREFIX`, without a request. Call this within [`follow::run_blocking`].
     pub fn open(scheme: &str, rest: &str, may_ask_instance: bool) -> Result<Cloud, String> {
-        let Some((_, credentials)) = CREDENTIALS.iter().find(|(known, _)| *known == scheme) else {
-            return Err(format!(
-                "unknown kind of store {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"
-            ));
-        };
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         // The text is not repeated, because it may hold a password.
         if bucket.is_empty()
@@ -75,41 +30,11 @@ impl Cloud {
                 "the URL must be {scheme}://BUCKET/PREFIX; variables give the endpoint and the credentials"
             ));
         }
-        if !may_ask_instance
-            && !credentials.iter().any(|names| names.iter().all(|name| variable(name).is_some()))
-        {
-            let names = credentials[0].join(" and ");
-            return Err(format!(
-                "no credentials: set {names}, or pass --instance-credentials for those of this machine"
-            ));
-        }
-        let (shown, prefix) =
-            (format!("{scheme}://{bucket}"), Path::parse(prefix).map_err(|error| error.to_string())?);
-        let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
-        let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
-        let bucket: object_store::Result<Box<dyn ObjectStore>> = match scheme {
-            "s3" => {
-                s3()?.with_bucket_name(bucket).with_retry(retry).build().map(|store| Box::new(store) as _)
-            }
-            "gs" => {
-                let builder = GoogleCloudStorageBuilder::from_env().with_bucket_name(bucket);
-                builder
-                    .with_client_options(options())
-                    .with_retry(retry)
-                    .build()
-                    .map(|store| Box::new(store) as _)
-            }
-            _ => {
-                let builder = MicrosoftAzureBuilder::from_env().with_container_name(bucket);
-                builder
-                    .with_client_options(options())
-                    .with_retry(retry)
-                    .build()
-                    .map(|store| Box::new(store) as _)
-            }
-        };
-        let bucket = bucket.map_err(|error| described(format!("open {shown}"), &error).to_string())?;
-        Ok(Cloud { bucket, prefix, shown, runtime: Handle::current() })
+        let (shown, prefix) = (format!("{scheme}://{bucket}"), Path::parse(prefix).map_err(|error| error.to_string())?);
+        let settings = Settings::read(scheme, may_ask_instance)?;
+        let (bucket, secrets) = (settings.build(bucket)?, settings.secrets());
+        let bucket = bucket.map_err(|error| described(format!("open {shown}"), &error, &secrets).to_string())?;
+        Ok(Cloud { bucket, prefix, shown, secrets, runtime: Handle::current() })
     }
 
     fn path(&self, parts: &[&str]) -> Path {
@@ -124,7 +49,7 @@ impl Cloud {
     ) -> Result<T, Error> {
         self.runtime
             .block_on(request)
-            .map_err(|error| described(format!("{verb} {}/{path}", self.shown), &error))
+            .map_err(|error| described(format!("{verb} {}/{path}", self.shown), &error, &self.secrets))
     }
 }
 
@@ -172,55 +97,9 @@ impl Store for Cloud {
     }
 }
 
-fn options() -> ClientOptions {
-    ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_read_timeout(READ_TIMEOUT)
-}
-
-/// Reads the variables that `object_store` knows, and those of AWS's own tools that it does not.
-fn s3() -> Result<AmazonS3Builder, String> {
-    let endpoint = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().find_map(variable);
-    let is_plain = match endpoint.as_deref().map(|url| url.parse::<http::Uri>()) {
-        None => false,
-        Some(Ok(url))
-            if matches!(url.scheme_str(), Some("http" | "https")) && !url.to_string().contains('@') =>
-        {
-            url.scheme_str() == Some("http")
-        }
-        Some(_) => return Err("AWS_ENDPOINT_URL must be http://HOST[:PORT] or https://HOST[:PORT]".into()),
-    };
-    let mut options = options().with_allow_http(is_plain).with_no_system_certificates(is_plain);
-    if let Some(path) = variable("AWS_CA_BUNDLE").filter(|_| !is_plain) {
-        let pem =
-            std::fs::read(&path).map_err(|error| format!("AWS_CA_BUNDLE {path:?}: {}", os_error(&error)))?;
-        let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|found| !found.is_empty());
-        let certificates =
-            certificates.ok_or_else(|| format!("AWS_CA_BUNDLE {path:?} holds no certificate"))?;
-        options = certificates.into_iter().fold(options, ClientOptions::with_root_certificate);
-    }
-    let mut builder = AmazonS3Builder::new().with_client_options(options);
-    for name in std::env::vars_os()
-        .filter_map(|(name, _)| name.into_string().ok())
-        .filter(|name| name.starts_with("AWS_"))
-    {
-        if let (Ok(key), Some(value)) = (name.to_lowercase().parse(), variable(&name)) {
-            // A value that cannot stand in a header would make the signer panic.
-            if !value.chars().all(|c| c.is_ascii_graphic() || name.ends_with("_FILE")) {
-                return Err(format!("{name} holds a space, or a character that is not ASCII"));
-            }
-            builder = builder.with_config(key, value);
-        }
-    }
-    Ok(builder)
-}
-
-/// An empty variable counts as unset. A Kubernetes secret that was made from a file often ends with a newline.
-fn variable(name: &str) -> Option<String> {
-    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
-}
-
-fn described(operation: String, error: &object_store::Error) -> Error {
+fn described(operation: String, error: &object_store::Error, secrets: &[String]) -> Error {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
     let (text, root) = (error.to_string(), causes.last().map(ToString::to_string).unwrap_or_default());
     // The root of a network's error, such as a refused connection, is not in the outer text.
-    Error::of_response(operation, if text.contains(&root) { &text } else { &root })
+    Error::of_response(operation, if text.contains(&root) { &text } else { &root }, secrets)
 }

@@ -7,9 +7,6 @@ use std::fmt::{self, Display, Formatter};
 
 /// The most characters of a store's own words in an error.
 const DETAIL_CHARS_MAX: usize = 400;
-/// A variable of a cloud holds a credential if its name has one of these parts.
-const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
-const CLOUD_PREFIXES: [&str; 3] = ["AWS_", "AZURE_", "GOOGLE_"];
 
 /// Words by which stores report a cause, in lower case. The first match counts.
 const SIGNS: [(Cause, &[&str]); 6] = [
@@ -53,11 +50,7 @@ pub struct Error {
 
 impl Error {
     /// Interprets the text of a cloud's error.
-    pub fn of_response(operation: String, text: &str) -> Error {
-        Error::without(operation, text, &secrets())
-    }
-
-    fn without(operation: String, text: &str, secrets: &[String]) -> Error {
+    pub fn of_response(operation: String, text: &str, secrets: &[String]) -> Error {
         let lower = text.to_lowercase();
         let sign = SIGNS.iter().find(|(_, words)| words.iter().any(|word| lower.contains(word)));
         let mut detail = match (element(text, "Code"), element(text, "Message")) {
@@ -98,19 +91,6 @@ fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     xml.split_once(&format!("<{name}>"))?.1.split('<').next()
 }
 
-fn secrets() -> Vec<String> {
-    let is_secret = |name: &str| {
-        CLOUD_PREFIXES.iter().any(|prefix| name.starts_with(prefix))
-            && SECRET_PARTS.iter().any(|part| name.contains(part))
-    };
-    let variables =
-        std::env::vars_os().filter(|(name, value)| is_secret(&name.to_string_lossy()) && !value.is_empty());
-    variables
-        .map(|(_, value)| value.to_string_lossy().trim().to_owned())
-        .filter(|value| !value.is_empty())
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -132,12 +112,12 @@ mod tests {
                 "{status}: <Error><Code>{code}</Code><Message>{message}</Message>\
                  <CanonicalRequest>x-amz-security-token:session</CanonicalRequest></Error>"
             );
-            let error = Error::without("list b".into(), &text, &secrets);
+            let error = Error::of_response("list b".into(), &text, &secrets);
             let shown = error.to_string();
             assert!(error.cause == cause && shown.contains(code), "{shown}");
             assert!(["GK31c2", "session", "\x1b"].iter().all(|part| !shown.contains(part)), "{shown}");
         }
-        let error = Error::without("list b".into(), "GET https://a/b?sig=secret in 2s - timed out", &[]);
+        let error = Error::of_response("list b".into(), "GET https://a/b?sig=secret in 2s - timed out", &[]);
         assert_eq!(error.to_string(), "cannot list b: GET https://a/b in 2s - timed out");
     }
 }

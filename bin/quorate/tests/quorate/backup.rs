@@ -1,0 +1,110 @@
+//! `quorate backup` and `quorate trial` beside a real member, and their refusals. `tests/backup` has the long drills.
+
+use std::{fs, path::Path, process::Stdio};
+
+use kit::{Invocation, Member, Signal, wait};
+
+use crate::{QUORATE, command};
+
+const ENDPOINT: &str = "unix://localhost:1";
+
+fn quorate(dir: &Path, line: &str) -> Invocation {
+    let mut invocation = command("quorate", dir, line).env("HOME", "").env("ETCDCTL_ENDPOINTS", ENDPOINT);
+    for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("AWS_")) {
+        invocation.command.env_remove(name);
+    }
+    invocation.env("ETCDCTL_COMMAND_TIMEOUT", "1m").env("ETCDCTL_DIAL_TIMEOUT", "1m")
+}
+
+/// Checks the exit code, and that the output contains `part`.
+#[track_caller]
+fn expect(mut invocation: Invocation, code: i32, part: &str) -> String {
+    let finished = invocation.run();
+    let text = finished.stdout + &finished.stderr;
+    assert!(finished.code == Some(code) && text.contains(part), "exit code {:?}, {part:?}:\n{text}", finished.code);
+    text
+}
+
+fn named(name: &str, dir: &Path, line: &str) -> Invocation {
+    command(name, dir, line).env("ETCDCTL_ENDPOINTS", ENDPOINT).env("ETCDCTL_COMMAND_TIMEOUT", "1m")
+}
+
+fn start(dir: &Path, data: &str) -> Member {
+    let mut member = Member::new(Path::new(QUORATE), "default", &dir.join(data), ENDPOINT.into(), "unix://localhost:2".into());
+    member.working_directory = Some(dir.to_owned());
+    member.start().and_then(|()| member.wait_healthy()).expect("it serves");
+    member
+}
+
+fn names(dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(dir).expect("a directory");
+    let mut names: Vec<_> = entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect();
+    names.sort();
+    names
+}
+
+#[test]
+fn a_wrong_delete_is_undone() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    let mut member = start(dir, "data");
+    expect(quorate(dir, "backup keygen --output key"), 0, "age1");
+    expect(quorate(dir, "backup keygen --output key"), 1, "file exists");
+    let mut run = quorate(dir, "backup run --data-dir data --to store --identity key");
+    let mut writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
+    let is_verified = |listing: &str| listing.contains("restorable") && !listing.contains("never");
+    wait::until(|| Some(quorate(dir, "backup list --from store").run().stdout).filter(|text| is_verified(text)).ok_or("no chain"))
+        .expect("a verified chain");
+    expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
+    expect(named("etcdctl", dir, "del greeting"), 0, "1");
+    expect(quorate(dir, "trial --data-dir data --duration 1ms"), 0, "no difference, up to revision 3");
+    writer.signal(Signal::SIGTERM).expect("it runs");
+    assert!(writer.wait().expect("it exits").success());
+    member.kill();
+
+    fs::create_dir(dir.join("out")).expect("a directory");
+    let restore = |flags: &str| quorate(dir, &format!("backup restore --from store --output out/db {flags}"));
+    expect(restore("--identity key --to-revision 4"), 1, "revisions 1 to 3");
+    expect(restore("--identity key --to-time 2020-01-01"), 1, "does not hold the time");
+    expect(restore("--to-revision 2"), 1, "pass the private key with --identity");
+    assert!(names(&dir.join("out")).is_empty());
+    expect(restore("--identity key --to-revision 2"), 0, "Restored revision 2,");
+    expect(restore("--identity key"), 128, "must name a file that does not exist");
+    expect(named("etcdutl", dir, "snapshot restore out/db --data-dir restored --initial-advertise-peer-urls unix://localhost:2 --initial-cluster default=unix://localhost:2"), 0, "");
+    let _member = start(dir, "restored");
+    expect(named("etcdctl", dir, "get greeting"), 0, "hello");
+
+    let chain = dir.join("store").join(&names(&dir.join("store"))[0]);
+    let base = &names(&chain)[0];
+    fs::write(chain.join(base), "cut").expect("a file");
+    expect(quorate(dir, "backup verify --from store --identity key"), 3, base);
+    fs::remove_file(chain.join(base)).expect("a file");
+    expect(quorate(dir, "backup list --from store"), 0, "/base-000001-… is missing");
+}
+
+#[test]
+fn bad_settings_are_named_before_anything_is_written() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    for (line, part) in [
+        ("run --data-dir absent --to store", "--data-dir \"absent\": no such file"),
+        ("run --data-dir . --to s3://bucket", "pass --recipient"),
+        ("run --data-dir . --to s3://bucket --unencrypted", "no credentials"),
+        ("run --data-dir . --to s3:/bucket", "must be a directory, or a URL"),
+        ("run --data-dir . --to store --recipient key", "no public key"),
+        ("run --data-dir . --to store --keep-for week", "--keep-for: \"week\" is no duration"),
+        ("run --data-dir . --to store --keep-chains 0", "at least 1"),
+        ("run --data-dir . --to store --write-only --keep-for 1d", "--write-only forbids"),
+        ("run --data-dir . --to store --work-dir absent", "choose another --work-dir"),
+        ("list --from ftp://host/path", "unknown kind of store"),
+        ("list --from s3://user:secret@bucket", "must be s3://BUCKET/PREFIX"),
+        ("list --from store --cacert file", "has no use for --cacert"),
+        ("restore --from store --output db --key file", "--identity"),
+        ("restore --from store --output db --to-time 5", "is no time"),
+        ("restore --from store --output db --to-time 10:00 --to-revision 5", "not both"),
+    ] {
+        assert!(!expect(quorate(dir, &format!("backup {line}")), 128, part).contains("secret@"));
+    }
+    expect(quorate(dir, "backup restore --from store --output db"), 1, "cannot list \"store\": it does not exist");
+    assert!(names(dir).is_empty(), "{:?}", names(dir));
+}

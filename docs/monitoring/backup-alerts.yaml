@@ -1,0 +1,33 @@
+# Alerting rules for `quorate backup run` on the hosts of one cluster, which are scraped as the job "etcd-backup".
+# ../backup.md describes them, and tests/conformance/alerts tests them. Any one host's view counts, since only one writes.
+groups:
+  - name: etcd-backup
+    rules:
+      - alert: EtcdBackupNotRunning
+        expr: absent(quorate_backup_writing{job="etcd-backup"})
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: No host runs the backup.
+      - alert: EtcdBackupBehind
+        expr: min by (job) (quorate_backup_last_shipped_age_seconds{job="etcd-backup"}) > 60
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: The backup is more than a minute behind.
+      - alert: EtcdBackupUnverified
+        expr: min by (job) (quorate_backup_last_verified_age_seconds{job="etcd-backup"}) > 48 * 3600
+        for: 2h
+        labels: {severity: warning}
+        annotations:
+          summary: No restore of the backup was verified in two days.
+      - alert: EtcdBackupFails
+        expr: increase(quorate_backup_failures_total{job="etcd-backup", activity=~"verification|retention"}[2h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The backup's {{ $labels.activity }} has failed on {{ $labels.instance }}.
+      - alert: EtcdBackupGap
+        expr: increase(quorate_backup_gaps_total{job="etcd-backup"}[1h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The backup has a gap, which {{ $labels.instance }} could not close.

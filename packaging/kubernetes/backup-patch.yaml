@@ -1,0 +1,37 @@
+# Adds a continuous backup to each pod of etcd.yaml. Set the image, the store and the public key, and run:
+#
+#   kubectl create secret generic etcd-backup --from-literal=AWS_ACCESS_KEY_ID=… --from-literal=AWS_SECRET_ACCESS_KEY=…
+#   kubectl patch statefulset etcd --patch-file backup-patch.yaml
+#
+# The secret may also hold AWS_REGION, AWS_ENDPOINT_URL and, with authentication, ETCDCTL_USER and ETCDCTL_PASSWORD.
+spec:
+  template:
+    spec:
+      containers:
+        - name: backup
+          image: registry.example.com/quorate:latest
+          command:
+            - /usr/local/bin/quorate
+            - backup
+            - run
+            - --data-dir=/var/lib/etcd/data
+            - --to=s3://backups/etcd
+            - --recipient=PUBLIC_KEY
+            - --work-dir=/work
+            - --listen-metrics=:2382
+            # A container that exits would make the pod unready, and take the member from its clients.
+            - --keep-trying
+          envFrom: [{secretRef: {name: etcd-backup}}]
+          ports:
+            - {name: backup-metrics, containerPort: 2382}
+          resources:
+            requests: {cpu: 50m, memory: 200Mi}
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: {drop: [ALL]}
+          volumeMounts:
+            - {name: data, mountPath: /var/lib/etcd, readOnly: true}
+            - {name: backup-work, mountPath: /work}
+      volumes:
+        - {name: backup-work, emptyDir: {}}

@@ -1,0 +1,58 @@
+#!/bin/bash
+# Tests `quorate backup` and `quorate trial` with real members and stores. Each case has its own network and process
+# namespaces, and leaves its files in target/backup/CASE. Exit code 3: skipped.
+#
+#   run.sh [CASE...]   by default all cases
+#
+#   STORE-SERVER       drill.py, with the store directory, garage or seaweedfs, beside the server ours or go
+#   trial-RELEASE      trial.py, beside Go etcd 3.5 or 3.7
+#
+#   QUORATE_ORACLE     the directory for Go's programs (tests/conformance/oracles.sh)
+#   QUORATE_AT_ONCE    how many cases run at a time (3); they spend most of their time waiting
+set -euo pipefail
+cd "$(dirname "$0")/../.."
+target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
+oracle=${QUORATE_ORACLE:-$target/oracle} stores=$target/backup/stores
+[ $# != 0 ] || set -- {directory,garage,seaweedfs}-{ours,go} trial-{3.5,3.7}
+for name; do
+    [[ $name =~ ^((directory|garage|seaweedfs)-(ours|go)|trial-3\.[57])$ ]] || { echo "backup: no case '$name'" >&2; exit 2; }
+done
+
+skip() {
+    echo "backup: SKIPPED: this needs $1"
+    exit 3
+}
+if [ "$(id -u)" != 0 ] || ! unshare --net --pid --fork true; then skip "root and namespaces"; fi
+packages=(age curl faketime iproute2 python3 zstd)
+if ! dpkg -s "${packages[@]}" >/dev/null 2>&1; then
+    { apt-get -q update && apt-get -q install -y "${packages[@]}"; } >/dev/null || skip "Debian's ${packages[*]}"
+fi
+if [ ! -x "$stores/bin/weed" ]; then
+    timeout 600 micromamba create -q -y -p "$stores" -c conda-forge garage seaweedfs || skip "micromamba and conda-forge"
+fi
+tests/conformance/oracles.sh || skip "Go etcd"
+bin=$(tests/programs.sh)
+
+run_case() {
+    local dir=$target/backup/$1 server=$oracle/etcd command begun=$SECONDS
+    case $1 in
+        trial-3.5) server=$oracle/3.5/etcd ;;
+        *-ours) server=$bin/etcd ;;
+    esac
+    command=(python3 tests/backup/trial.py "$server" "$dir")
+    [[ $1 = trial-* ]] || command=(kit up --members 3 --program "$server" --port 2379 --dir "$dir/members" --flag --bcrypt-cost=4
+        -- python3 tests/backup/drill.py "${1%-*}" "$server" "$oracle/etcdutl" "$dir")
+    rm -rf "$dir" && mkdir -p "$dir"
+    if PATH=$bin:$PATH:$stores/bin PYTHONPATH=tests/conformance timeout -k 10 1200 unshare --net --pid --fork --kill-child \
+        --mount-proc bash -ec 'ip link set lo up; "$@"' - "${command[@]}" >"$dir/log" 2>&1; then
+        printf 'ok      %-16s %4d s  %s\n' "$1" $((SECONDS - begun)) "$(tail -n 1 "$dir/log")"
+    else
+        tail -n 30 "$dir/log"
+        printf 'FAILED  %-16s %4d s  see %s\n' "$1" $((SECONDS - begun)) "$dir"
+        return 1
+    fi
+}
+export -f run_case
+export target oracle stores bin
+# shellcheck disable=SC2016 # The inner shell expands it.
+printf '%s\n' "$@" | xargs -P "${QUORATE_AT_ONCE:-3}" -n 1 bash -c 'run_case "$1"' - || exit 1

@@ -1,0 +1,148 @@
+//! The settings of a cloud, from its usual variables.
+//!
+//! Without credentials, `object_store` would ask the cloud's metadata address. That needs an explicit flag here.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use notation::os_error;
+use object_store::{
+    BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig, aws::AmazonS3Builder, azure::MicrosoftAzureBuilder,
+    gcp::GoogleCloudStorageBuilder,
+};
+
+use super::profile;
+
+/// An object of 16 MiB gets through in this time at 1 Mbit/s.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(150);
+/// The longest wait for a response, once the request has begun, and between two pieces of it.
+const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// A request is repeated this often within [`RETRY_TIMEOUT`]. The writer then says so, and goes on trying.
+const RETRIES_MAX: usize = 5;
+const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// A variable holds a credential if its name has one of these parts.
+const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
+
+/// For each scheme, the prefix of its variables, and the sets of them of which one gives credentials.
+const CLOUDS: [(&str, &str, &[&[&str]]); 3] = [
+    (
+        "s3", "AWS_",
+        &[
+            &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
+            &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
+            &["AWS_CONTAINER_CREDENTIALS_FULL_URI", "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE"],
+            &["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI"],
+        ],
+    ),
+    (
+        "gs", "GOOGLE_",
+        &[&["GOOGLE_APPLICATION_CREDENTIALS"], &["GOOGLE_SERVICE_ACCOUNT"], &["GOOGLE_SERVICE_ACCOUNT_KEY"]],
+    ),
+    (
+        "az", "AZURE_",
+        &[
+            &["AZURE_STORAGE_ACCOUNT_KEY"],
+            &["AZURE_STORAGE_SAS_TOKEN"],
+            &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_CLIENT_SECRET"],
+            &["AZURE_CLIENT_ID", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE"],
+        ],
+    ),
+];
+
+pub struct Settings {
+    scheme: &'static str,
+    variables: BTreeMap<String, String>,
+}
+
+impl Settings {
+    pub fn read(scheme: &str, may_ask_instance: bool) -> Result<Settings, String> {
+        let Some((scheme, prefix, credentials)) = CLOUDS.into_iter().find(|(known, ..)| *known == scheme) else {
+            return Err(format!("unknown kind of store {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"));
+        };
+        // An empty variable counts as unset. A Kubernetes secret that was made from a file often ends with a newline.
+        let all = std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().trim().to_owned()));
+        let variables = all.filter(|(name, value)| name.starts_with(prefix) && !value.is_empty()).collect();
+        let mut settings = Settings { scheme, variables };
+        let is_complete = |settings: &Settings| credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()));
+        if scheme == "s3" && !is_complete(&settings) && !may_ask_instance {
+            settings.read_profile()?;
+        }
+        if !is_complete(&settings) && !may_ask_instance {
+            let names = credentials[0].join(" and ");
+            return Err(format!("no credentials: set {names}, or pass --instance-credentials for those of this machine"));
+        }
+        Ok(settings)
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.variables.get(name).map(String::as_str)
+    }
+
+    fn read_profile(&mut self) -> Result<(), String> {
+        let file = match self.get("AWS_SHARED_CREDENTIALS_FILE") {
+            Some(path) => std::fs::read(path).map_err(|error| format!("AWS_SHARED_CREDENTIALS_FILE {path:?}: {}", os_error(&error)))?,
+            None => std::env::home_dir().and_then(|home| std::fs::read(home.join(".aws/credentials")).ok()).unwrap_or_default(),
+        };
+        let found = profile::credentials(&String::from_utf8_lossy(&file), self.get("AWS_PROFILE").unwrap_or("default"));
+        self.variables.extend(found.into_iter().map(|(name, value)| (name.to_uppercase(), value)));
+        Ok(())
+    }
+
+    pub fn secrets(&self) -> Vec<String> {
+        let secret = self.variables.iter().filter(|(name, _)| SECRET_PARTS.iter().any(|part| name.contains(part)));
+        secret.map(|(_, value)| value.clone()).collect()
+    }
+
+    /// The inner error is the library's, and may repeat a setting.
+    pub fn build(&self, bucket: &str) -> Result<object_store::Result<Box<dyn ObjectStore>>, String> {
+        let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
+        let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
+        let options = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_read_timeout(READ_TIMEOUT);
+        Ok(match self.scheme {
+            "s3" => {
+                let builder = AmazonS3Builder::new().with_client_options(self.s3_options(options)?).with_retry(retry);
+                self.configure(builder, AmazonS3Builder::with_config).with_bucket_name(bucket).build().map(boxed)
+            }
+            "gs" => {
+                let builder = GoogleCloudStorageBuilder::new().with_client_options(options).with_retry(retry);
+                self.configure(builder, GoogleCloudStorageBuilder::with_config).with_bucket_name(bucket).build().map(boxed)
+            }
+            _ => {
+                let builder = MicrosoftAzureBuilder::new().with_client_options(options).with_retry(retry);
+                self.configure(builder, MicrosoftAzureBuilder::with_config).with_container_name(bucket).build().map(boxed)
+            }
+        })
+    }
+
+    /// Passes on the variables that the builder knows.
+    fn configure<B, K: std::str::FromStr>(&self, builder: B, set: fn(B, K, String) -> B) -> B {
+        let known = self.variables.iter().filter_map(|(name, value)| Some((name.to_lowercase().parse().ok()?, value.clone())));
+        known.fold(builder, |builder, (key, value)| set(builder, key, value))
+    }
+
+    /// Does what AWS's own tools do, and `object_store` does not: allows an `http` endpoint, and reads a private CA.
+    fn s3_options(&self, options: ClientOptions) -> Result<ClientOptions, String> {
+        // The signer panics on a value that cannot stand in a header.
+        for name in ["AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION"] {
+            if self.get(name).is_some_and(|value| !value.chars().all(|c| c.is_ascii_graphic())) {
+                return Err(format!("{name} holds a space, or a character that is not ASCII"));
+            }
+        }
+        let endpoint = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().find_map(|name| self.get(name));
+        let url = endpoint.map(|text| text.parse::<http::Uri>().ok().filter(|_| !text.contains(['@', '?'])));
+        match url.as_ref().map(|url| url.as_ref().and_then(http::Uri::scheme_str)) {
+            Some(Some("http")) => return Ok(options.with_allow_http(true).with_no_system_certificates(true)),
+            Some(Some("https")) | None => {}
+            Some(_) => return Err("AWS_ENDPOINT_URL must be http://HOST[:PORT] or https://HOST[:PORT]".into()),
+        }
+        let Some(path) = self.get("AWS_CA_BUNDLE") else { return Ok(options) };
+        let pem = std::fs::read(path).map_err(|error| format!("AWS_CA_BUNDLE {path:?}: {}", os_error(&error)))?;
+        let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|found| !found.is_empty());
+        let certificates = certificates.ok_or_else(|| format!("AWS_CA_BUNDLE {path:?} holds no certificate"))?;
+        Ok(certificates.into_iter().fold(options, ClientOptions::with_root_certificate))
+    }
+}
+
+fn boxed(store: impl ObjectStore) -> Box<dyn ObjectStore> {
+    Box::new(store)
+}

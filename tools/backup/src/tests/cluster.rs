@@ -1,0 +1,247 @@
+//! Three members as a writer sees them: real log files on simulated disks, and one state machine for their answers.
+//!
+//! It has no raft. It writes the sequences of records that raft can produce, and remembers which entries were committed.
+//! All histories have the same IDs, and entries of the same sizes, so that only their content tells them apart.
+
+use std::{os::unix::fs::FileExt as _, path::Path, sync::Arc};
+
+use disk::sim::SimDisk;
+use follow::{Hash, Log, Probe, Replica, Scratch};
+use jiff::Timestamp;
+use proto::{
+    Message as _, etcdserverpb as pb,
+    raftpb::{Entry, EntryType, HardState},
+    walpb,
+};
+use seeded::Rng;
+use wal::Wal;
+
+pub const MEMBERS: usize = 3;
+const CLUSTER_ID: u64 = 0xc1;
+const DIR: &str = "member/wal";
+const SEGMENT_BYTES: u64 = 4096;
+
+pub struct Cluster {
+    /// The committed entries of each history, from index 1. The last history is the present one.
+    pub histories: Vec<Vec<Entry>>,
+    pub nodes: Vec<Node>,
+    term: u64,
+    replica: Option<Replica>,
+    next_request: u64,
+    rng: Rng,
+}
+
+pub struct Node {
+    pub log: Log,
+    wal: Option<Wal>,
+    /// The log equals the history up to this index, and ends at `last`.
+    matching: u64,
+    last: u64,
+    /// The commit index in the log.
+    commit: u64,
+    pub is_connected: bool,
+}
+
+/// All that a restore must reproduce.
+#[derive(Debug, PartialEq)]
+pub struct Truth {
+    index: u64,
+    hash: Option<Hash>,
+    leases: Vec<i64>,
+}
+
+impl Truth {
+    pub fn of(replica: &mut Replica) -> Truth {
+        let mut leases: Vec<i64> = replica.state().leases().iter().map(|lease| lease.id).collect();
+        leases.sort_unstable();
+        Truth { index: replica.index(), hash: replica.hash(0).unwrap(), leases }
+    }
+
+    pub fn after(entries: &[Entry]) -> Truth {
+        Truth::of(&mut replay(entries))
+    }
+}
+
+pub fn scratch() -> Scratch {
+    Scratch::new(&std::env::temp_dir()).unwrap()
+}
+
+fn replay(entries: &[Entry]) -> Replica {
+    let mut replica = Replica::open(scratch()).unwrap();
+    entries.iter().for_each(|entry| _ = replica.apply(entry).unwrap());
+    replica
+}
+
+impl Cluster {
+    pub fn new(rng: Rng) -> Cluster {
+        let node = |_| {
+            let log = Log { disk: Arc::new(SimDisk::new()), dir: DIR.into() };
+            Node { log, wal: None, matching: 0, last: 0, commit: 0, is_connected: true }
+        };
+        let nodes = (0..MEMBERS).map(node).collect();
+        let mut cluster =
+            Cluster { histories: Vec::new(), nodes, term: 0, replica: None, next_request: 1 << 32, rng };
+        cluster.restore();
+        cluster
+    }
+
+    pub fn history(&self) -> &[Entry] {
+        self.histories.last().unwrap()
+    }
+
+    fn commit(&self) -> u64 {
+        self.history().len() as u64
+    }
+
+    pub fn replica(&mut self) -> &mut Replica {
+        self.replica.as_mut().unwrap()
+    }
+
+    fn request(&mut self, index: u64) -> Entry {
+        self.next_request += 1;
+        let (id, revision) = (self.next_request, self.replica().revision());
+        let header = Some(pb::RequestHeader { id, ..Default::default() });
+        let mut request = pb::InternalRaftRequest { header, ..Default::default() };
+        let (key, lease) = (format!("key{}", self.rng.below(9)).into(), self.rng.between(1, 4) as i64);
+        match self.rng.below(40) {
+            0 => request.compaction = Some(pb::CompactionRequest { revision: revision - 1, physical: false }),
+            1 | 2 => request.lease_grant = Some(pb::LeaseGrantRequest { id: lease, ttl: 60 }),
+            3 => request.lease_revoke = Some(pb::LeaseRevokeRequest { id: lease }),
+            4 => request.delete_range = Some(pb::DeleteRangeRequest { key, ..Default::default() }),
+            kind => {
+                let (value, lease) = (format!("{id:0100}").into(), if kind < 10 { lease } else { 0 });
+                request.put = Some(pb::PutRequest { key, value, lease, ..Default::default() });
+            }
+        }
+        Entry::new(EntryType::EntryNormal, self.term, index, request.encode_to_vec().into())
+    }
+
+    /// Commits `count` requests.
+    pub fn write(&mut self, count: u64) {
+        // A member with uncommitted entries was the leader, and has been deposed.
+        if self.nodes.iter().any(|node| node.last > self.commit()) {
+            self.elect();
+        }
+        for _ in 0..count {
+            let entry = self.request(self.commit() + 1);
+            self.append(entry);
+        }
+        (0..MEMBERS).for_each(|n| self.replicate(n, count));
+    }
+
+    pub fn elect(&mut self) {
+        self.term += 1;
+        self.append(Entry::new(EntryType::EntryNormal, self.term, self.commit() + 1, Vec::new().into()));
+        (0..MEMBERS).for_each(|n| self.replicate(n, 1));
+    }
+
+    fn append(&mut self, entry: Entry) {
+        self.replica().apply(&entry).unwrap();
+        self.histories.last_mut().unwrap().push(entry);
+    }
+
+    /// Sends the missing entries. The log's commit index stays behind by the `pending` newest, as a real one does.
+    pub fn replicate(&mut self, n: usize, pending: u64) {
+        let (node, history) = (&mut self.nodes[n], self.histories.last().unwrap());
+        if node.is_connected && node.matching < history.len() as u64 {
+            let wal = node.wal.as_mut().unwrap();
+            history[node.matching as usize..].iter().for_each(|entry| wal.append_entry(entry));
+            (node.matching, node.last) = (history.len() as u64, history.len() as u64);
+            node.commit = node.commit.max(node.last - pending);
+            wal.append_state(&HardState::new(self.term, 0, node.commit));
+            wal.sync().unwrap();
+        }
+    }
+
+    /// Logs entries on one member that will never be committed.
+    pub fn propose_in_vain(&mut self, n: usize, count: u64) {
+        if self.nodes[n].last == self.commit() && self.nodes[n].matching == self.commit() {
+            let entries: Vec<Entry> =
+                (1..=count).map(|offset| self.request(self.commit() + offset)).collect();
+            let node = &mut self.nodes[n];
+            let wal = node.wal.as_mut().unwrap();
+            entries.iter().for_each(|entry| wal.append_entry(entry));
+            (node.last, node.commit) = (node.last + count, node.matching);
+            wal.append_state(&HardState::new(self.term, 0, node.commit));
+            wal.sync().unwrap();
+        }
+    }
+
+    /// Logs a snapshot of the present state. On a member that is behind, its commit index covers stale entries.
+    pub fn install_snapshot(&mut self, n: usize) {
+        let (index, term) = (self.commit(), self.history().last().unwrap().term);
+        let node = &mut self.nodes[n];
+        let wal = node.wal.as_mut().unwrap();
+        wal.append_snapshot(&walpb::Snapshot { index: Some(index), term, conf_state: None });
+        wal.append_state(&HardState::new(self.term, 0, index));
+        wal.sync().unwrap();
+        if node.matching < index {
+            (node.matching, node.last) = (index, index);
+        }
+        node.commit = index;
+    }
+
+    pub fn purge(&mut self, n: usize, kept: usize) {
+        let node = &mut self.nodes[n];
+        node.wal.as_mut().unwrap().release_to(node.commit).unwrap();
+        wal::purge(&*node.log.disk, Path::new(DIR), "wal", kept).unwrap();
+    }
+
+    fn empty_log(&mut self, n: usize) {
+        let node = &mut self.nodes[n];
+        node.wal = None;
+        let _absent = node.log.disk.remove_dir_all(Path::new(DIR));
+        node.log.disk.create_dir_all(Path::new("member")).unwrap();
+        let ids = pb::Metadata { node_id: Some(n as u64 + 1), cluster_id: Some(CLUSTER_ID) };
+        node.wal =
+            Some(Wal::create_sized(node.log.disk.clone(), Path::new(DIR), &ids, SEGMENT_BYTES).unwrap());
+        (node.matching, node.last, node.commit, node.is_connected) = (0, 0, 0, true);
+    }
+
+    /// Gives a member an empty disk and a snapshot.
+    pub fn replace(&mut self, n: usize) {
+        self.empty_log(n);
+        self.install_snapshot(n);
+    }
+
+    /// Begins another history at index 1, which is soon as long as the last.
+    pub fn restore(&mut self) {
+        let length = self.histories.last().map_or(0, Vec::len) as u64;
+        self.histories.push(Vec::new());
+        (self.term, self.replica) = (1, Some(replay(&[])));
+        (0..MEMBERS).for_each(|n| self.empty_log(n));
+        let count = if self.rng.percent(50) { length + 3 } else { 3 };
+        self.write(count);
+    }
+
+    /// Does what `--force-new-cluster` does: overwrites the entries after one log's commit index, in the same term.
+    pub fn force(&mut self, n: usize) {
+        let kept = self.history()[..self.nodes[n].commit as usize].to_vec();
+        self.replica = Some(replay(&kept));
+        self.histories.push(kept);
+        let index = self.commit();
+        for node in &mut self.nodes {
+            (node.matching, node.last, node.is_connected) = (index, index, false);
+        }
+        self.nodes[n].is_connected = true;
+        self.write(2);
+        (0..MEMBERS).filter(|other| *other != n).for_each(|other| self.replace(other));
+    }
+
+    pub fn probe(&mut self, n: usize, time: Timestamp) -> Option<Probe> {
+        let (commit, term) = (self.commit(), self.history().last().unwrap().term());
+        let applied = self.rng.percent(70).then_some((commit, term));
+        let revision = self.replica().revision();
+        let probe =
+            Probe { cluster_id: CLUSTER_ID, member_id: n as u64 + 1, time, commit, revision, applied };
+        self.nodes[n].is_connected.then_some(probe)
+    }
+
+    pub fn snapshot(&mut self) -> Vec<u8> {
+        let saved = self.replica.take().unwrap().into_snapshot().unwrap();
+        let mut bytes = vec![0; saved.file.metadata().unwrap().len() as usize];
+        saved.file.read_exact_at(&mut bytes, 0).unwrap();
+        self.replica = Some(Replica::open(saved).unwrap());
+        bytes
+    }
+}

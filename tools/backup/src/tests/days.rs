@@ -1,0 +1,169 @@
+//! Single events in the life of a backup, and what an operator sees of them.
+
+use jiff::SignedDuration;
+
+use super::{cluster::Truth, world::World};
+use crate::{
+    catalog::{self, Chain, Span, Target},
+    format::keys::Keys,
+    retention::Retention,
+};
+
+/// A world in which member 0 writes, and the others stand by.
+fn writing() -> World {
+    let mut world = World::new(1);
+    world.start(0);
+    world.run(10, 1);
+    (1..3).for_each(|n| world.start(n));
+    world.run(20, 1);
+    assert_eq!(world.writing(), [0]);
+    world
+}
+
+fn spans(world: &World) -> Vec<Span> {
+    catalog::spans(&world.chains().iter().flat_map(Chain::lines).collect::<Vec<_>>())
+}
+
+fn refusal(world: &World, target: Target) -> String {
+    world.restore(target, "").err().expect("a refusal").to_string()
+}
+
+#[test]
+fn a_standby_takes_over_within_a_minute_and_leaves_no_gap() {
+    let mut world = writing();
+    world.writers[0] = None;
+    world.run(50, 1);
+    assert!(
+        !world.writing().is_empty() && world.metric(world.writing()[0], "last_shipped_age_seconds") < 10.0
+    );
+    world.run(60, 1);
+    assert_eq!((world.writing().len(), world.chains().len(), spans(&world).len()), (1, 1, 1));
+}
+
+#[test]
+fn each_second_restores_to_the_writes_before_it() {
+    let mut world = writing();
+    let mut moments = Vec::new();
+    for second in 0..40 {
+        // The store is away for a while, so some marks are shipped late.
+        world.store.content().failing_percent = if (10..30).contains(&second) { 100 } else { 0 };
+        moments.push((world.now(), world.shared().cluster.history().len() as u64));
+        world.run(1, 8);
+    }
+    world.run(20, 0);
+    for pair in moments.windows(2) {
+        let [(before, least), (time, most)] = *pair else { unreachable!() };
+        let replayed = world.restore(Target::Time(time), "").unwrap();
+        assert!(
+            (least..=most).contains(&replayed.replica.index()) && (before..=time).contains(&replayed.time),
+            "{time}"
+        );
+    }
+}
+
+#[test]
+fn a_log_that_was_purged_while_the_store_was_away_is_a_reported_gap() {
+    let mut world = writing();
+    world.store.content().failing_percent = 100;
+    world.run(30, 4);
+    let lost = world.shared().cluster.replica().revision();
+    world.run(30, 4);
+    (0..3).for_each(|n| world.shared().cluster.purge(n, 1));
+    assert!(
+        world.metric(0, "last_shipped_age_seconds") > 55.0
+            && world.metric(0, "failures_total{activity=\"upload\"}") > 0.0
+    );
+    world.store.content().failing_percent = 0;
+    world.run(90, 1);
+    assert!((0..3).any(|n| world.metric(n, "gaps_total") == 1.0));
+    assert_eq!(spans(&world).len(), 2);
+    let text = refusal(&world, Target::Revision(lost));
+    assert!(
+        text.contains(&format!("does not hold revision {lost}")) && text.matches("revisions").count() == 2,
+        "{text}"
+    );
+}
+
+#[test]
+fn two_histories_with_one_revision_are_listed_and_can_be_chosen() {
+    let mut world = writing();
+    world.shared().cluster.restore();
+    world.run(200, 1);
+    let revision = spans(&world).last().unwrap().first_revision.max(spans(&world)[0].first_revision);
+    let revision = revision.min(spans(&world)[0].last_revision);
+    let text = refusal(&world, Target::Revision(revision));
+    let selectors = text.split("--chain ").skip(1).map(|rest| rest.split(' ').next().unwrap());
+    let found: Vec<Truth> = selectors
+        .map(|selector| Truth::of(&mut world.restore(Target::Revision(revision), selector).unwrap().replica))
+        .collect();
+    assert!(found.len() == 2 && found[0] != found[1], "{text}");
+}
+
+#[test]
+fn a_second_cluster_in_the_same_store_gets_its_own_backup() {
+    let (mut first, mut second) = (writing(), World::new(2));
+    second.run(30, 2);
+    second.store = first.store.clone();
+    second.start(1);
+    for _ in 0..60 {
+        first.run(1, 1);
+        second.run(1, 1);
+    }
+    assert_eq!((first.writing(), second.writing()), (vec![0], vec![1]));
+    assert!(refusal(&first, Target::Latest).contains("two different histories"));
+}
+
+#[test]
+fn new_chains_overlap_and_old_ones_expire() {
+    let mut world = World::new(3);
+    world.base_interval = SignedDuration::from_secs(60);
+    world.retention = Some(Retention { age: SignedDuration::from_secs(150), count: 2 });
+    world.start(0);
+    world.run(600, 1);
+    let [span] = spans(&world)[..] else { panic!("{:?}", spans(&world)) };
+    assert!((150..300).contains(&world.now().duration_since(span.from).as_secs()), "{span:?}");
+    for revision in (span.first_revision..=span.last_revision).step_by(7) {
+        assert_eq!(world.restore(Target::Revision(revision), "").unwrap().replica.revision(), revision);
+    }
+}
+
+#[test]
+fn a_writer_whose_clock_is_behind_still_writes_the_latest_state() {
+    let mut world = writing();
+    world.skews[1] = SignedDuration::from_mins(-10);
+    (world.writers[0], world.writers[2]) = (None, None);
+    world.start(1);
+    world.run(60, 1);
+    world.start(1);
+    world.run(30, 1);
+    world.run(10, 0);
+    let mut latest = world.restore(Target::Latest, "").unwrap();
+    assert_eq!(Truth::of(&mut latest.replica), Truth::of(world.shared().cluster.replica()));
+    assert_eq!(world.chains().len(), 1);
+}
+
+#[test]
+fn a_new_key_begins_a_new_chain_which_the_old_key_does_not_open() {
+    let mut world = writing();
+    world.key_file = Some(Keys::generate().0);
+    world.start(0);
+    world.run(20, 1);
+    assert_eq!(
+        world.chains().iter().map(|chain| chain.name.key.is_some()).collect::<Vec<_>>(),
+        [false, true]
+    );
+    world.restore(Target::Latest, "").unwrap();
+    world.key_file = Some(Keys::generate().0);
+    assert!(refusal(&world, Target::Latest).starts_with("wrong key: v1-"));
+    world.key_file = None;
+    assert!(refusal(&world, Target::Latest).ends_with("pass the private key with --identity"));
+}
+
+#[test]
+fn a_chain_that_has_lost_an_object_gets_a_successor() {
+    let mut world = writing();
+    world.store.content().objects.retain(|(_, name), _| !name.starts_with("base-000002"));
+    assert!(refusal(&world, Target::Latest).contains("/base-000002-… is missing"));
+    world.run(3700, 0);
+    assert!(world.now().duration_since(world.restore(Target::Latest, "").unwrap().time).as_secs() < 10);
+}

@@ -1,0 +1,81 @@
+//! A store in memory that fails on request.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard},
+};
+
+use bytes::Bytes;
+use seeded::Rng;
+
+use crate::store::{Cause, Error, Store};
+
+#[derive(Clone)]
+pub struct Memory(Arc<Mutex<Content>>);
+
+pub struct Content {
+    pub objects: BTreeMap<(String, String), Bytes>,
+    /// The share of the requests that fail. Half of the failed puts store their object all the same.
+    pub failing_percent: u64,
+    rng: Rng,
+}
+
+impl Memory {
+    pub fn new(seed: u64) -> Memory {
+        Memory(Arc::new(Mutex::new(Content {
+            objects: BTreeMap::new(),
+            failing_percent: 0,
+            rng: Rng::new(seed),
+        })))
+    }
+
+    pub fn content(&self) -> MutexGuard<'_, Content> {
+        self.0.lock().unwrap()
+    }
+
+    fn reach(&self) -> Result<MutexGuard<'_, Content>, Error> {
+        let mut content = self.content();
+        let percent = content.failing_percent;
+        if content.rng.percent(percent) { Err(error(Cause::Failure)) } else { Ok(content) }
+    }
+}
+
+fn error(cause: Cause) -> Error {
+    Error { cause, operation: "use the store".into(), detail: "simulated".into() }
+}
+
+impl Store for Memory {
+    fn put(&self, folder: &str, name: &str, stored: Bytes) -> Result<(), Error> {
+        let outcome = self.reach().map(drop);
+        let mut content = self.content();
+        if outcome.is_ok() || content.failing_percent < 100 && content.rng.percent(50) {
+            let before = content.objects.insert((folder.into(), name.into()), stored.clone());
+            assert!(before.is_none_or(|before| before == stored), "{folder}/{name} has changed");
+        }
+        outcome
+    }
+
+    fn get(&self, folder: &str, name: &str) -> Result<Bytes, Error> {
+        self.reach()?.objects.get(&(folder.into(), name.into())).cloned().ok_or(error(Cause::NoObject))
+    }
+
+    fn folders(&self) -> Result<Vec<String>, Error> {
+        let mut folders: Vec<String> =
+            self.reach()?.objects.keys().map(|(folder, _)| folder.clone()).collect();
+        folders.dedup();
+        Ok(folders)
+    }
+
+    fn list(&self, folder: &str, after: &str) -> Result<Vec<(String, u64)>, Error> {
+        let content = self.reach()?;
+        let found =
+            content.objects.iter().filter(|((within, name), _)| within == folder && name.as_str() > after);
+        Ok(found.map(|((_, name), stored)| (name.clone(), stored.len() as u64)).collect())
+    }
+
+    fn delete(&self, folder: &str, names: &[String]) -> Result<(), Error> {
+        names.iter().try_for_each(|name| {
+            self.reach().map(|mut content| drop(content.objects.remove(&(folder.into(), name.clone()))))
+        })
+    }
+}

@@ -1,0 +1,125 @@
+//! Writers under seeded faults of the store, the log and themselves.
+
+use jiff::SignedDuration;
+use proto::raftpb::Entry;
+
+use super::{
+    cluster::{Cluster, MEMBERS, Truth},
+    world::World,
+};
+use crate::catalog::{Chain, Line, Target};
+
+const SEEDS: u64 = 60;
+const FAULTS: usize = 30;
+
+fn upheaval(cluster: &mut Cluster, kind: u64, n: usize) {
+    match kind {
+        0 => cluster.restore(),
+        1 => cluster.force(n),
+        2 => cluster.replace(n),
+        _ => {
+            cluster.write(60);
+            cluster.purge(n, 1);
+        }
+    }
+}
+
+fn strike(world: &mut World) {
+    let writing = world.writing();
+    let n = world.rng.try_pick(&writing).copied().filter(|_| world.rng.percent(70));
+    let n = n.unwrap_or(world.rng.below(MEMBERS as u64) as usize);
+    let (fault, number, coin) = (world.rng.below(20), world.rng.below(4), world.rng.percent(50));
+    match fault {
+        0..=2 => world.shared().cluster.propose_in_vain(n, 1 + number * 8),
+        3 | 4 => {
+            let cluster = &mut world.shared().cluster;
+            cluster.propose_in_vain(n, 1 + number * 30);
+            cluster.nodes[n].is_connected = false;
+        }
+        5..=8 => {
+            let cluster = &mut world.shared().cluster;
+            for n in 0..MEMBERS {
+                cluster.nodes[n].is_connected = true;
+                if coin { cluster.install_snapshot(n) } else { cluster.replicate(n, 0) }
+            }
+        }
+        9 => world.shared().cluster.elect(),
+        10 | 11 => upheaval(&mut world.shared().cluster, number, n),
+        12 => world.shared().during_snapshot = Some(Box::new(move |cluster| upheaval(cluster, number, n))),
+        13 => world.shared().cluster.purge(n, 1 + number as usize),
+        14..=16 => world.store.content().failing_percent = [0, 0, 30, 100][number as usize],
+        17 => world.writers[n] = None,
+        _ => world.start(n),
+    }
+}
+
+/// Checks that a line holds the committed entries of one history, and restores to its state.
+fn check(world: &World, line: &Line) -> Result<(), String> {
+    let archive = world.archive();
+    let entries: Vec<Entry> =
+        line.logs.iter().flat_map(|log| archive.read_log(log).unwrap().entries).collect();
+    let mut replayed = world.replay(line, Target::Latest).map_err(|error| error.to_string())?;
+    let (found, range) =
+        (Truth::of(&mut replayed.replica), line.first().last.index as usize..line.last().last.index as usize);
+    let is_source = |history: &Vec<Entry>| {
+        history.get(range.clone()) == Some(&entries) && Truth::after(&history[..range.end]) == found
+    };
+    world
+        .shared()
+        .cluster
+        .histories
+        .iter()
+        .any(is_source)
+        .then_some(())
+        .ok_or(format!("no history has {}", line.tip()))
+}
+
+#[test]
+fn no_line_holds_an_uncommitted_entry_or_two_histories() {
+    let (mut lines, mut forks, mut takeovers, mut histories) = (0, 0, 0, 0);
+    for seed in 0..SEEDS {
+        let mut world = World::new(seed);
+        world.base_interval = SignedDuration::from_secs(*world.rng.pick(&[100, 100_000]));
+        (0..MEMBERS).for_each(|n| world.start(n));
+        for _ in 0..FAULTS {
+            let (seconds, load) = (*world.rng.pick(&[0, 1, 3, 7, 30]), *world.rng.pick(&[0, 1, 1, 3]));
+            world.run(seconds, load);
+            strike(&mut world);
+        }
+        calm_down(&mut world, seed);
+        for chain in world.chains() {
+            let sound: Vec<Line> =
+                Chain::lines(&chain).into_iter().filter(|line| line.flaw.is_none()).collect();
+            sound
+                .iter()
+                .for_each(|line| check(&world, line).unwrap_or_else(|fault| panic!("seed {seed}: {fault}")));
+            takeovers += sound.iter().filter(|line| line.first().writer != line.last().writer).count();
+            (lines, forks) = (lines + sound.len(), forks + sound.len().saturating_sub(1));
+        }
+        histories += world.shared().cluster.histories.len() - 1;
+    }
+    let counts = [lines, forks, takeovers, histories];
+    assert!(
+        counts.iter().all(|count| *count as u64 >= SEEDS / 2),
+        "the seeds have lost their bite: {counts:?}"
+    );
+}
+
+/// Without faults, one writer remains, and the latest state is the cluster's.
+fn calm_down(world: &mut World, seed: u64) {
+    world.store.content().failing_percent = 0;
+    world.shared().during_snapshot = None;
+    world.shared().cluster.nodes.iter_mut().for_each(|node| node.is_connected = true);
+    (0..MEMBERS)
+        .filter(|n| world.writers[*n].is_none())
+        .collect::<Vec<_>>()
+        .into_iter()
+        .for_each(|n| world.start(n));
+    world.shared().cluster.write(1);
+    world.run(150, 0);
+    world.run(5, 1);
+    world.run(10, 0);
+    assert_eq!(world.writing().len(), 1, "seed {seed}");
+    let mut latest = world.restore(Target::Latest, "").unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+    assert_eq!(Truth::of(&mut latest.replica), Truth::of(world.shared().cluster.replica()), "seed {seed}");
+}

@@ -1,0 +1,223 @@
+//! A writer beside each member, one store and one clock. Jobs run on the test's thread, at seeded moments.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use follow::{Hash, Interrupt, Member, Probe};
+use jiff::{SignedDuration, Timestamp};
+use seeded::Rng;
+
+use super::{
+    cluster::{Cluster, MEMBERS, scratch},
+    memory::Memory,
+};
+use crate::{
+    archive::Archive,
+    catalog::{Chain, Line, Target, choose},
+    error::Error,
+    format::{keys::Keys, name::Object},
+    replay::{Replay, Replayed},
+    retention::Retention,
+    writer::{Context, Host, Reports, Settings, Verification, Writer},
+};
+
+const STEPS_PER_SECOND: u64 = 4;
+/// The clock's start, in seconds since 1970.
+const EPOCH: i64 = 1_800_000_000;
+
+type Work = Box<dyn FnOnce() + Send>;
+type Upheaval = Box<dyn FnOnce(&mut Cluster) + Send>;
+
+pub struct Shared {
+    pub cluster: Cluster,
+    uptime: Duration,
+    jobs: Vec<Work>,
+    /// Happens while the next snapshot is being saved.
+    pub during_snapshot: Option<Upheaval>,
+}
+
+impl Shared {
+    fn now(&self) -> Timestamp {
+        Timestamp::from_second(EPOCH).unwrap() + self.uptime
+    }
+}
+
+/// The machine and the member of one writer.
+struct Seat {
+    shared: Arc<Mutex<Shared>>,
+    n: usize,
+    skew: SignedDuration,
+}
+
+impl Host for Seat {
+    fn now(&self) -> Timestamp {
+        self.shared.lock().unwrap().now() + self.skew
+    }
+
+    fn uptime(&self) -> Duration {
+        self.shared.lock().unwrap().uptime
+    }
+
+    fn spawn(&self, work: Work) {
+        self.shared.lock().unwrap().jobs.push(work);
+    }
+
+    fn verify(&self, _tip: Object) -> Verification {
+        unreachable!("these writers do not verify")
+    }
+}
+
+impl Member for Seat {
+    fn probe(&self) -> Result<Probe, follow::Error> {
+        let time = self.now();
+        let probe = self.shared.lock().unwrap().cluster.probe(self.n, time);
+        probe.ok_or(follow::Error::Unreachable { id: self.n as u64 + 1, reasons: "cut off".into() })
+    }
+
+    fn snapshot(
+        &self,
+        sink: &mut dyn FnMut(&[u8], u64) -> Result<(), follow::Error>,
+    ) -> Result<Timestamp, follow::Error> {
+        let time = self.probe()?.time;
+        let mut shared = self.shared.lock().unwrap();
+        sink(&shared.cluster.snapshot(), 0)?;
+        if let Some(upheaval) = shared.during_snapshot.take() {
+            upheaval(&mut shared.cluster);
+        }
+        Ok(time)
+    }
+
+    fn hash(&self, revision: i64) -> Result<Option<Hash>, follow::Error> {
+        self.shared.lock().unwrap().cluster.replica().hash(revision)
+    }
+}
+
+pub struct World {
+    shared: Arc<Mutex<Shared>>,
+    pub store: Memory,
+    pub writers: [Option<(Writer, Arc<Context>)>; MEMBERS],
+    pub rng: Rng,
+    /// These settings apply to the writers that start afterwards.
+    pub key_file: Option<String>,
+    pub base_interval: SignedDuration,
+    pub retention: Option<Retention>,
+    pub skews: [SignedDuration; MEMBERS],
+}
+
+impl World {
+    pub fn new(seed: u64) -> World {
+        let mut rng = Rng::new(seed);
+        let shared = Shared {
+            cluster: Cluster::new(rng.fork()),
+            uptime: Duration::ZERO,
+            jobs: Vec::new(),
+            during_snapshot: None,
+        };
+        World {
+            shared: Arc::new(Mutex::new(shared)),
+            store: Memory::new(seed),
+            writers: Default::default(),
+            rng,
+            key_file: None,
+            base_interval: SignedDuration::from_hours(24),
+            retention: None,
+            skews: Default::default(),
+        }
+    }
+
+    pub fn shared(&self) -> MutexGuard<'_, Shared> {
+        self.shared.lock().unwrap()
+    }
+
+    pub fn now(&self) -> Timestamp {
+        self.shared().now()
+    }
+
+    pub fn archive(&self) -> Archive {
+        let mut keys = Keys::default();
+        self.key_file.iter().for_each(|file| keys.add_identities(file).unwrap());
+        Archive { store: Box::new(self.store.clone()), keys }
+    }
+
+    /// Starts a writer in place of the one that may be there, whose jobs still run.
+    pub fn start(&mut self, n: usize) {
+        let seat = || Box::new(Seat { shared: self.shared.clone(), n, skew: self.skews[n] });
+        let settings = Settings {
+            work_dir: std::env::temp_dir(),
+            base_interval: self.base_interval,
+            log_bytes_min: 1 << 20,
+            object_bytes: 8192,
+            retention: self.retention,
+            verifies: false,
+            is_write_only: false,
+        };
+        let (log, archive) = (self.shared().cluster.nodes[n].log.clone(), self.archive());
+        let cx = Arc::new(Context {
+            host: seat(),
+            member: seat(),
+            log,
+            archive,
+            settings,
+            reports: Reports::default(),
+        });
+        self.writers[n] = Some((Writer::new(cx.clone()), cx));
+    }
+
+    /// Lets time pass, with up to `load` requests in each step.
+    pub fn run(&mut self, seconds: u64, load: u64) {
+        for _ in 0..seconds * STEPS_PER_SECOND {
+            let count = self.rng.below(load + 1);
+            let mut shared = self.shared();
+            shared.uptime += Duration::from_millis(1000 / STEPS_PER_SECOND);
+            if count > 0 {
+                shared.cluster.write(count);
+            }
+            drop(shared);
+            self.writers.iter_mut().flatten().for_each(|(writer, _)| writer.step());
+            let jobs = std::mem::take(&mut self.shared().jobs);
+            for job in jobs {
+                if self.rng.percent(70) { job() } else { self.shared().jobs.push(job) }
+            }
+        }
+    }
+
+    /// The value of a metric of writer `n`, which is 0 if it does not run.
+    pub fn metric(&self, n: usize, name: &str) -> f64 {
+        let page = self.writers[n].as_ref().map(|(_, cx)| cx.reports.metrics(self.now())).unwrap_or_default();
+        let value = page.lines().find_map(|line| line.strip_prefix(&format!("quorate_backup_{name} ")));
+        value.map_or(0.0, |value| value.parse().unwrap())
+    }
+
+    pub fn writing(&self) -> Vec<usize> {
+        (0..MEMBERS).filter(|n| self.metric(*n, "writing") == 1.0).collect()
+    }
+
+    pub fn chains(&self) -> Vec<Chain> {
+        Chain::load_all(&self.archive()).unwrap()
+    }
+
+    pub fn replay(&self, line: &Line, target: Target) -> Result<Replayed, Error> {
+        Replay {
+            archive: &self.archive(),
+            line,
+            target,
+            hashes: &line.hashes(),
+            interrupt: &Interrupt::default(),
+        }
+        .run(scratch())
+    }
+
+    pub fn restore(&self, target: Target, selector: &str) -> Result<Replayed, Error> {
+        self.replay(&choose(&self.archive(), &self.chains(), target, selector)?, target)
+    }
+}
+
+impl Drop for World {
+    /// A job holds its context, which holds the list of jobs.
+    fn drop(&mut self) {
+        let jobs = self.shared.lock().map(|mut shared| std::mem::take(&mut shared.jobs)).unwrap_or_default();
+        drop(jobs);
+    }
+}
