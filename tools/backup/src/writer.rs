@@ -19,9 +19,13 @@ use notation::hex;
 pub use context::{Context, Host, Settings, Verification};
 pub use reports::Reports;
 
-use crate::{error::Error, format::payload::Mark};
+use crate::{
+    error::Error,
+    format::{name::ChainName, payload::Mark},
+};
+use chores::Finding;
 use context::Job;
-use lookout::{Advice, Lookout, Role};
+use lookout::{Advice, Lookout, Role, STALE};
 use reports::Activity;
 use shipper::Shipper;
 
@@ -30,6 +34,7 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const STANDBY_SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 const WRITER_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
 const CHORES_INTERVAL: Duration = Duration::from_secs(3600);
+const CHORES_RETRY_PAUSE: Duration = Duration::from_secs(300);
 /// The pause between two snapshots doubles within these bounds until a base is whole, to spare the member.
 const BASE_PAUSE_MIN: Duration = Duration::from_secs(5);
 const BASE_PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -40,6 +45,8 @@ pub struct Writer {
     cx: Arc<Context>,
     marks: VecDeque<Mark>,
     probe_due: Duration,
+    /// The time of the last probe that succeeded.
+    probed: Duration,
     /// Oldest first. There are two while a new base is on its way.
     shippers: Vec<Shipper>,
     /// `None` during a survey.
@@ -51,7 +58,7 @@ pub struct Writer {
     base: Option<Job<Result<(Base, Tail), Error>>>,
     base_due: Duration,
     base_pause: Duration,
-    chores: Option<Job<bool>>,
+    chores: Option<Job<(ChainName, Finding)>>,
     chores_due: Duration,
     /// The earliest time at which a damaged chain is replaced.
     repair_due: Duration,
@@ -64,6 +71,7 @@ impl Writer {
             cx,
             marks: VecDeque::new(),
             probe_due: Duration::ZERO,
+            probed: Duration::ZERO,
             shippers: Vec::new(),
             lookout: Some(Lookout::default()),
             survey: None,
@@ -121,7 +129,15 @@ impl Writer {
         if has_restarted {
             self.marks.clear();
         }
-        let probe = self.cx.check(Activity::Member, probe)?;
+        let Some(probe) = self.cx.check(Activity::Member, probe) else {
+            // Another host may have continued the line by now, and this member may come back with another history.
+            if self.cx.host.uptime() > self.probed + STALE && !self.cx.settings.is_write_only {
+                self.shippers.iter_mut().for_each(Shipper::close);
+                self.survey_due = Duration::ZERO;
+            }
+            return None;
+        };
+        self.probed = self.cx.host.uptime();
         if self.marks.len() == MARKS_KEPT {
             self.marks.pop_front();
         }
@@ -177,7 +193,7 @@ impl Writer {
         {
             let tip = shipper.tip();
             self.chores_due = now + CHORES_INTERVAL;
-            self.chores = Some(Job::start(&self.cx, move |cx| chores::run(cx, tip)));
+            self.chores = Some(Job::start(&self.cx, move |cx| (tip.chain, chores::run(cx, tip))));
         }
         if shipper.wants_successor(&self.cx) {
             self.start_base();
@@ -222,15 +238,19 @@ impl Writer {
     }
 
     fn finish_chores(&mut self) {
-        if Job::finish(&mut self.chores) == Some(false)
-            && let [shipper] = &mut self.shippers[..]
-        {
-            // A fault that every chain has must not cause a snapshot every few seconds.
-            let now = self.cx.host.uptime();
-            shipper.condemn(now.max(self.repair_due));
-            if now >= self.repair_due {
-                self.repair_due = now + CHORES_INTERVAL;
+        let now = self.cx.host.uptime();
+        match (Job::finish(&mut self.chores), &mut self.shippers[..]) {
+            (Some((_, Finding::Unknown)), _) => {
+                self.chores_due = self.chores_due.min(now + CHORES_RETRY_PAUSE)
             }
+            (Some((chain, Finding::Damaged)), [shipper]) if shipper.chain() == chain => {
+                // A fault that every chain has must not cause a snapshot every few seconds.
+                shipper.condemn(now.max(self.repair_due));
+                if now >= self.repair_due {
+                    self.repair_due = now + CHORES_INTERVAL;
+                }
+            }
+            _ => {}
         }
     }
 }

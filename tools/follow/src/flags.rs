@@ -1,6 +1,9 @@
 //! The flags that name a member's files and a working directory.
 
-use std::{path::{Path, PathBuf}, sync::Arc};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use cobra::{
     exit::{self, Failure},
@@ -27,7 +30,8 @@ pub const WORK_DIR: Flag = Flag::string(
 /// The data directory cannot be read.
 pub fn check_data_dir(flags: &Flags) -> Result<(), Failure> {
     let dir = flags.string(DATA_DIR.name);
-    let unreadable = |error| Failure::new(exit::BAD_ARGS, format!("--data-dir {dir:?}: {}", os_error(&error)));
+    let unreadable =
+        |error| Failure::new(exit::BAD_ARGS, format!("--data-dir {dir:?}: {}", os_error(&error)));
     std::fs::read_dir(dir).map(drop).map_err(unreadable)
 }
 

@@ -18,7 +18,7 @@ mod tail;
 pub use base::{Base, CHECKSUM_BYTES};
 pub use error::{Error, Lost};
 pub use interrupt::{Interrupt, run_blocking};
-pub use member::{Hash, Member, Probe};
+pub use member::{Hash, Member, Probe, Sink};
 pub use progress::Progress;
 pub use remote::Remote;
 pub use replica::{Kind, Replica};

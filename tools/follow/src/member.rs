@@ -5,14 +5,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::Error;
 
+/// Takes a piece of a snapshot, and the number of bytes that are still to come.
+pub type Sink<'a> = dyn FnMut(&[u8], u64) -> Result<(), Error> + 'a;
+
 /// A member's client port. All methods block.
 pub trait Member: Send + Sync {
     /// Asks how far the member is. Fails unless the member is in touch with a quorum.
     fn probe(&self) -> Result<Probe, Error>;
 
-    /// Passes each piece of a snapshot to `sink`, with the number of bytes that are still to come. Returns a time after
-    /// the snapshot's last write.
-    fn snapshot(&self, sink: &mut dyn FnMut(&[u8], u64) -> Result<(), Error>) -> Result<Timestamp, Error>;
+    /// Passes a snapshot to `sink`. Returns a time after the snapshot's last write.
+    fn snapshot(&self, sink: &mut Sink<'_>) -> Result<Timestamp, Error>;
 
     /// Calls `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
     fn hash(&self, revision: i64) -> Result<Option<Hash>, Error>;

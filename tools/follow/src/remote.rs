@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use proto::etcdserverpb as pb;
 use tokio::runtime::Handle;
 
-use crate::{Error, Hash, Log, Member, Probe};
+use crate::{Error, Hash, Log, Member, Probe, Sink};
 
 /// The longest wait for a piece of a snapshot. The member sends without a pause.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -104,7 +104,7 @@ impl Member for Remote {
         })
     }
 
-    fn snapshot(&self, sink: &mut dyn FnMut(&[u8], u64) -> Result<(), Error>) -> Result<Timestamp, Error> {
+    fn snapshot(&self, sink: &mut Sink<'_>) -> Result<Timestamp, Error> {
         self.runtime.block_on(async {
             let (client, call) = (self.client().await?, CallOptions::default());
             let mut stream =

@@ -128,9 +128,8 @@ pub struct Tail {
     follower: Follower,
     /// The last entry that is known to be committed.
     committed: Position,
-    /// True if the log, as far as it was read, holds `committed`. That can change back and forth before the log's
-    /// commit index reaches it.
-    is_joined: bool,
+    /// Set until the log is known to hold the first `committed` for good.
+    search: Option<Search>,
     /// The entries after `committed`.
     uncommitted: VecDeque<Entry>,
     /// The entries up to `committed` that have not been taken.
@@ -138,32 +137,39 @@ pub struct Tail {
     ready_bytes: usize,
 }
 
+/// Before its commit, an entry may have been written, overwritten and written again.
+#[derive(Debug)]
+struct Search {
+    /// The entry that is sought, with its request ID once it was seen.
+    start: Position,
+    /// The first entry that agreed with `start`. A forced start writes another with the same index and term.
+    seen: Option<Entry>,
+    /// True if the log, as far as it was read, holds it.
+    is_present: bool,
+}
+
 impl Tail {
     /// Finds the committed entry `start` in the log. Returns the tail after it, and `start` with its request ID.
     ///
     /// # Errors
     /// [`Error::Lost`] if the log does not hold the entry.
-    pub fn after(log: &Log, start: Position) -> Result<(Tail, Position), Error> {
-        let follower = log.follower(start.index)?.ok_or(Lost::Purged(start.index))?;
-        let (uncommitted, ready) = (VecDeque::new(), VecDeque::new());
+    pub fn after(log: &Log, mut start: Position) -> Result<(Tail, Position), Error> {
         let mut tail = Tail {
             log: log.clone(),
-            follower,
+            follower: log.follower(start.index)?.ok_or(Lost::Purged(start.index))?,
             committed: start,
-            is_joined: false,
-            uncommitted,
-            ready,
+            search: Some(Search { start, seen: None, is_present: false }),
+            uncommitted: VecDeque::new(),
+            ready: VecDeque::new(),
             ready_bytes: 0,
         };
-        let mut found = None;
         loop {
-            let is_at_end = tail.read(|tail| {
-                found = found.or(tail.is_joined.then_some(tail.committed));
-            })?;
-            match found {
-                Some(start) => return Ok((tail, start)),
-                None if is_at_end => return Err(Lost::Behind(start.index).into()),
-                None => {}
+            let is_at_end =
+                tail.read(|tail| start = tail.search.as_ref().map_or(start, |search| search.start))?;
+            match &tail.search {
+                Some(_) if !is_at_end => {}
+                Some(Search { is_present: false, .. }) => return Err(Lost::Behind(start.index).into()),
+                _ => return Ok((Tail { search: None, ..tail }, start)),
             }
         }
     }
@@ -223,19 +229,22 @@ impl Tail {
     }
 
     fn on_entry(&mut self, entry: Entry) -> Result<(), Lost> {
-        if entry.index() <= self.committed.index {
-            self.uncommitted.clear();
-            let known = self.committed;
-            let found = (entry.index() == known.index).then(|| Position::of(&entry));
-            let same = found.filter(|found| *found == known || Position { request: 0, ..*found } == known);
-            (self.is_joined, self.committed) = (same.is_some(), same.unwrap_or(known));
-        } else if self.is_joined {
-            let slot = entry.index() - self.committed.index - 1;
-            if slot > self.uncommitted.len() as u64 {
+        match (entry.index().checked_sub(self.committed.index + 1), &mut self.search) {
+            // Only a forced start overwrites a committed entry.
+            (None, None) => return Err(Lost::Diverged(self.committed.index)),
+            (None, Some(search)) => {
+                self.uncommitted.clear();
+                search.on_entry(entry);
+                self.committed = search.start;
+            }
+            (Some(_), Some(Search { is_present: false, .. })) => {}
+            (Some(slot), _) if slot > self.uncommitted.len() as u64 => {
                 return Err(Lost::Skipped(self.committed.index));
             }
-            self.uncommitted.truncate(slot as usize);
-            self.uncommitted.push_back(entry);
+            (Some(slot), _) => {
+                self.uncommitted.truncate(slot as usize);
+                self.uncommitted.push_back(entry);
+            }
         }
         Ok(())
     }
@@ -243,9 +252,12 @@ impl Tail {
     fn on_commit(&mut self, index: u64) -> Result<(), Lost> {
         match index.checked_sub(self.committed.index) {
             None => Ok(()),
-            Some(_) if !self.is_joined => Err(Lost::Diverged(self.committed.index)),
+            Some(_) if !self.holds(self.committed.index, self.committed.term) => {
+                Err(Lost::Diverged(self.committed.index))
+            }
             Some(count) if count > self.uncommitted.len() as u64 => Err(Lost::Skipped(self.committed.index)),
             Some(_) => {
+                self.search = None;
                 self.commit(index);
                 Ok(())
             }
@@ -255,14 +267,12 @@ impl Tail {
     /// A snapshot from a leader commits an index whose entries in this log may be stale.
     fn on_snapshot(&mut self, index: u64, term: u64) -> Result<(), Lost> {
         if index < self.committed.index || self.holds(index, term) {
-            Ok(())
-        } else if self.committed == (Position { index, term, request: 0 }) {
-            self.uncommitted.clear();
-            self.is_joined = true;
-            Ok(())
-        } else {
-            Err(Lost::Skipped(self.committed.index))
+            return Ok(());
         }
+        let is_start = |search: &&mut Search| search.start == Position { index, term, request: 0 };
+        self.search.as_mut().filter(is_start).ok_or(Lost::Skipped(self.committed.index))?.is_present = true;
+        self.uncommitted.clear();
+        Ok(())
     }
 
     /// True if the log holds this entry, and it is `committed` or follows it.
@@ -272,7 +282,7 @@ impl Tail {
             Some(0) => Some(self.committed.term),
             Some(count) => self.uncommitted.get(count as usize - 1).map(Entry::term),
         };
-        self.is_joined && found == Some(term)
+        self.search.as_ref().is_none_or(|search| search.is_present) && found == Some(term)
     }
 
     fn commit(&mut self, index: u64) {
@@ -284,6 +294,17 @@ impl Tail {
             self.ready_bytes += weight(&entry);
             self.ready.push_back(entry);
         }
+    }
+}
+
+impl Search {
+    /// Takes an entry at or before the one that is sought.
+    fn on_entry(&mut self, entry: Entry) {
+        let found = (entry.index() == self.start.index).then(|| Position::of(&entry));
+        let found =
+            found.filter(|found| *found == self.start || Position { request: 0, ..*found } == self.start);
+        self.is_present = found.is_some() && *self.seen.get_or_insert_with(|| entry.clone()) == entry;
+        self.start = found.filter(|_| self.is_present).unwrap_or(self.start);
     }
 }
 

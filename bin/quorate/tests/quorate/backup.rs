@@ -21,7 +21,11 @@ fn quorate(dir: &Path, line: &str) -> Invocation {
 fn expect(mut invocation: Invocation, code: i32, part: &str) -> String {
     let finished = invocation.run();
     let text = finished.stdout + &finished.stderr;
-    assert!(finished.code == Some(code) && text.contains(part), "exit code {:?}, {part:?}:\n{text}", finished.code);
+    assert!(
+        finished.code == Some(code) && text.contains(part),
+        "exit code {:?}, {part:?}:\n{text}",
+        finished.code
+    );
     text
 }
 
@@ -30,7 +34,13 @@ fn named(name: &str, dir: &Path, line: &str) -> Invocation {
 }
 
 fn start(dir: &Path, data: &str) -> Member {
-    let mut member = Member::new(Path::new(QUORATE), "default", &dir.join(data), ENDPOINT.into(), "unix://localhost:2".into());
+    let mut member = Member::new(
+        Path::new(QUORATE),
+        "default",
+        &dir.join(data),
+        ENDPOINT.into(),
+        "unix://localhost:2".into(),
+    );
     member.working_directory = Some(dir.to_owned());
     member.start().and_then(|()| member.wait_healthy()).expect("it serves");
     member
@@ -38,7 +48,8 @@ fn start(dir: &Path, data: &str) -> Member {
 
 fn names(dir: &Path) -> Vec<String> {
     let entries = fs::read_dir(dir).expect("a directory");
-    let mut names: Vec<_> = entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect();
+    let mut names: Vec<_> =
+        entries.map(|entry| entry.expect("an entry").file_name().to_string_lossy().into_owned()).collect();
     names.sort();
     names
 }
@@ -53,8 +64,12 @@ fn a_wrong_delete_is_undone() {
     let mut run = quorate(dir, "backup run --data-dir data --to store --identity key");
     let mut writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
     let is_verified = |listing: &str| listing.contains("restorable") && !listing.contains("never");
-    wait::until(|| Some(quorate(dir, "backup list --from store").run().stdout).filter(|text| is_verified(text)).ok_or("no chain"))
-        .expect("a verified chain");
+    wait::until(|| {
+        Some(quorate(dir, "backup list --from store").run().stdout)
+            .filter(|text| is_verified(text))
+            .ok_or("no chain")
+    })
+    .expect("a verified chain");
     expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
     expect(named("etcdctl", dir, "del greeting"), 0, "1");
     expect(quorate(dir, "trial --data-dir data --duration 1ms"), 0, "no difference, up to revision 3");
@@ -70,7 +85,15 @@ fn a_wrong_delete_is_undone() {
     assert!(names(&dir.join("out")).is_empty());
     expect(restore("--identity key --to-revision 2"), 0, "Restored revision 2,");
     expect(restore("--identity key"), 128, "must name a file that does not exist");
-    expect(named("etcdutl", dir, "snapshot restore out/db --data-dir restored --initial-advertise-peer-urls unix://localhost:2 --initial-cluster default=unix://localhost:2"), 0, "");
+    expect(
+        named(
+            "etcdutl",
+            dir,
+            "snapshot restore out/db --data-dir restored --initial-advertise-peer-urls unix://localhost:2 --initial-cluster default=unix://localhost:2",
+        ),
+        0,
+        "",
+    );
     let _member = start(dir, "restored");
     expect(named("etcdctl", dir, "get greeting"), 0, "hello");
 
@@ -105,6 +128,10 @@ fn bad_settings_are_named_before_anything_is_written() {
     ] {
         assert!(!expect(quorate(dir, &format!("backup {line}")), 128, part).contains("secret@"));
     }
-    expect(quorate(dir, "backup restore --from store --output db"), 1, "cannot list \"store\": it does not exist");
+    expect(
+        quorate(dir, "backup restore --from store --output db"),
+        1,
+        "cannot list \"store\": it does not exist",
+    );
     assert!(names(dir).is_empty(), "{:?}", names(dir));
 }

@@ -28,7 +28,7 @@ pub enum Target {
 pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &str) -> Result<Line, Error> {
     let lines = select(chains, selector)?;
     let mut holders: Vec<Line> = match target {
-        Target::Latest => latest(&lines)?,
+        Target::Latest => latest(archive, &lines)?,
         _ => lines.iter().filter(|line| line.flaw.is_none() && holds(line, target)).cloned().collect(),
     };
     holders = holders
@@ -83,7 +83,7 @@ fn holds(line: &Line, target: Target) -> bool {
 }
 
 /// Returns the lines that were being written at the end. Refuses to pass over a newer line that is damaged.
-fn latest(lines: &[Line]) -> Result<Vec<Line>, Error> {
+fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
     let sound = || lines.iter().filter(|line| line.flaw.is_none());
     let Some(newest) = sound().max_by_key(|line| line.reach()) else { return Ok(Vec::new()) };
     let until = newest.last().until;
@@ -103,10 +103,17 @@ fn latest(lines: &[Line]) -> Result<Vec<Line>, Error> {
             )));
         }
     }
-    let is_rival = |line: &&Line| {
-        line.last().until >= newest.chain().started && until.duration_since(line.last().until) <= RIVALRY
-    };
-    Ok(sound().filter(|line| line.tip() == newest.tip() || is_rival(line)).cloned().collect())
+    let mut rivals = Vec::new();
+    for line in sound() {
+        let last = line.last();
+        let is_recent = last.until >= newest.chain().started && until.duration_since(last.until) <= RIVALRY;
+        // A line that goes beyond the newest with earlier times has a writer whose clock is behind.
+        let is_further = line.chain() == newest.chain() && last.last.index >= newest.last().last.index;
+        if is_recent || is_further && is_one_history(archive, newest, line)? {
+            rivals.push(line.clone());
+        }
+    }
+    Ok(rivals)
 }
 
 fn is_one_history(archive: &Archive, one: &Line, other: &Line) -> Result<bool, Error> {

@@ -57,7 +57,10 @@ const RUN: Command = Command {
             ),
             Flag::new("keep-chains", Kind::Uint, "2", "keep at least this many chains, however old"),
             Flag::bool("write-only", "never list, read or delete; every host then writes its own chains"),
-            Flag::bool("keep-trying", "do not exit if, at the start, the store refuses or --data-dir is missing"),
+            Flag::bool(
+                "keep-trying",
+                "do not exit if, at the start, the store refuses or --data-dir is missing",
+            ),
             Flag::string("listen-metrics", "", "serve /metrics at this address, such as 127.0.0.1:2382"),
         ],
         Action::Run,

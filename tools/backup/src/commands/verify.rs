@@ -31,7 +31,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let chains = names.map(|name| Chain::load(&archive, name)).collect::<Result<Vec<_>, _>>()?;
     let verify = |selector: &str| {
         let line = choose(&archive, &chains, Target::Latest, selector)?;
-        verify_line(&archive, &line, &work_dir, flags.bool("record"), interrupt)
+        verify_line(&archive, &line, &work_dir, flags, interrupt)
     };
     let is_unfinished = |chain: &&Chain| matches!(chain.base(), Err(Flaw::NoPart { was_whole: false, .. }));
     let finished: Vec<&Chain> = chains.iter().filter(|chain| !is_unfinished(chain)).collect();
@@ -55,7 +55,7 @@ fn verify_line(
     archive: &Archive,
     line: &Line,
     work_dir: &Path,
-    is_recorded: bool,
+    flags: &Flags,
     interrupt: &Interrupt,
 ) -> Outcome {
     let scratch = Scratch::new(work_dir).map_err(Error::from)?;
@@ -66,11 +66,10 @@ fn verify_line(
     let restored = format!("restored {entries} entries, up to revision {revision} at {}", show(time));
     if hashes_compared == 0 {
         // A chain that lasted only seconds has no hash. That is no damage, and no verification either.
-        return write_line(&format!(
-            "{chain}: {restored}; not verified, since it has no hash to compare yet"
-        ));
+        let text = format!("{chain}: {restored}; not verified, since it has no hash to compare");
+        return if flags.bool("all") { write_line(&text) } else { Err(Failure::new(exit::ERROR, text)) };
     }
-    if is_recorded {
+    if flags.bool("record") {
         let time = Timestamp::from_millisecond(Timestamp::now().as_millisecond()).unwrap_or(time);
         let content = serde_json::json!({"revision": revision, "hashes": hashes_compared}).to_string();
         let sealed =

@@ -30,10 +30,12 @@ impl Cloud {
                 "the URL must be {scheme}://BUCKET/PREFIX; variables give the endpoint and the credentials"
             ));
         }
-        let (shown, prefix) = (format!("{scheme}://{bucket}"), Path::parse(prefix).map_err(|error| error.to_string())?);
+        let (shown, prefix) =
+            (format!("{scheme}://{bucket}"), Path::parse(prefix).map_err(|error| error.to_string())?);
         let settings = Settings::read(scheme, may_ask_instance)?;
         let (bucket, secrets) = (settings.build(bucket)?, settings.secrets());
-        let bucket = bucket.map_err(|error| described(format!("open {shown}"), &error, &secrets).to_string())?;
+        let bucket =
+            bucket.map_err(|error| described(format!("open {shown}"), &error, &secrets).to_string())?;
         Ok(Cloud { bucket, prefix, shown, secrets, runtime: Handle::current() })
     }
 

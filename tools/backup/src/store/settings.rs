@@ -6,8 +6,8 @@ use std::{collections::BTreeMap, time::Duration};
 
 use notation::os_error;
 use object_store::{
-    BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig, aws::AmazonS3Builder, azure::MicrosoftAzureBuilder,
-    gcp::GoogleCloudStorageBuilder,
+    BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig, aws::AmazonS3Builder,
+    azure::MicrosoftAzureBuilder, gcp::GoogleCloudStorageBuilder,
 };
 
 use super::profile;
@@ -26,7 +26,8 @@ const SECRET_PARTS: [&str; 3] = ["KEY", "SECRET", "TOKEN"];
 /// For each scheme, the prefix of its variables, and the sets of them of which one gives credentials.
 const CLOUDS: [(&str, &str, &[&[&str]]); 3] = [
     (
-        "s3", "AWS_",
+        "s3",
+        "AWS_",
         &[
             &["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"],
             &["AWS_WEB_IDENTITY_TOKEN_FILE", "AWS_ROLE_ARN"],
@@ -35,11 +36,13 @@ const CLOUDS: [(&str, &str, &[&[&str]]); 3] = [
         ],
     ),
     (
-        "gs", "GOOGLE_",
+        "gs",
+        "GOOGLE_",
         &[&["GOOGLE_APPLICATION_CREDENTIALS"], &["GOOGLE_SERVICE_ACCOUNT"], &["GOOGLE_SERVICE_ACCOUNT_KEY"]],
     ),
     (
-        "az", "AZURE_",
+        "az",
+        "AZURE_",
         &[
             &["AZURE_STORAGE_ACCOUNT_KEY"],
             &["AZURE_STORAGE_SAS_TOKEN"],
@@ -56,20 +59,29 @@ pub struct Settings {
 
 impl Settings {
     pub fn read(scheme: &str, may_ask_instance: bool) -> Result<Settings, String> {
-        let Some((scheme, prefix, credentials)) = CLOUDS.into_iter().find(|(known, ..)| *known == scheme) else {
-            return Err(format!("unknown kind of store {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"));
+        let Some((scheme, prefix, credentials)) = CLOUDS.into_iter().find(|(known, ..)| *known == scheme)
+        else {
+            return Err(format!(
+                "unknown kind of store {scheme:?}; give a directory, or an s3://, gs:// or az:// URL"
+            ));
         };
         // An empty variable counts as unset. A Kubernetes secret that was made from a file often ends with a newline.
-        let all = std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into_owned(), value.to_string_lossy().trim().to_owned()));
+        let all = std::env::vars_os().map(|(name, value)| {
+            (name.to_string_lossy().into_owned(), value.to_string_lossy().trim().to_owned())
+        });
         let variables = all.filter(|(name, value)| name.starts_with(prefix) && !value.is_empty()).collect();
         let mut settings = Settings { scheme, variables };
-        let is_complete = |settings: &Settings| credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()));
+        let is_complete = |settings: &Settings| {
+            credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()))
+        };
         if scheme == "s3" && !is_complete(&settings) && !may_ask_instance {
             settings.read_profile()?;
         }
         if !is_complete(&settings) && !may_ask_instance {
             let names = credentials[0].join(" and ");
-            return Err(format!("no credentials: set {names}, or pass --instance-credentials for those of this machine"));
+            return Err(format!(
+                "no credentials: set {names}, or pass --instance-credentials for those of this machine"
+            ));
         }
         Ok(settings)
     }
@@ -80,16 +92,23 @@ impl Settings {
 
     fn read_profile(&mut self) -> Result<(), String> {
         let file = match self.get("AWS_SHARED_CREDENTIALS_FILE") {
-            Some(path) => std::fs::read(path).map_err(|error| format!("AWS_SHARED_CREDENTIALS_FILE {path:?}: {}", os_error(&error)))?,
-            None => std::env::home_dir().and_then(|home| std::fs::read(home.join(".aws/credentials")).ok()).unwrap_or_default(),
+            Some(path) => std::fs::read(path)
+                .map_err(|error| format!("AWS_SHARED_CREDENTIALS_FILE {path:?}: {}", os_error(&error)))?,
+            None => std::env::home_dir()
+                .and_then(|home| std::fs::read(home.join(".aws/credentials")).ok())
+                .unwrap_or_default(),
         };
-        let found = profile::credentials(&String::from_utf8_lossy(&file), self.get("AWS_PROFILE").unwrap_or("default"));
+        let found = profile::credentials(
+            &String::from_utf8_lossy(&file),
+            self.get("AWS_PROFILE").unwrap_or("default"),
+        );
         self.variables.extend(found.into_iter().map(|(name, value)| (name.to_uppercase(), value)));
         Ok(())
     }
 
     pub fn secrets(&self) -> Vec<String> {
-        let secret = self.variables.iter().filter(|(name, _)| SECRET_PARTS.iter().any(|part| name.contains(part)));
+        let secret =
+            self.variables.iter().filter(|(name, _)| SECRET_PARTS.iter().any(|part| name.contains(part)));
         secret.map(|(_, value)| value.clone()).collect()
     }
 
@@ -100,23 +119,36 @@ impl Settings {
         let options = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_read_timeout(READ_TIMEOUT);
         Ok(match self.scheme {
             "s3" => {
-                let builder = AmazonS3Builder::new().with_client_options(self.s3_options(options)?).with_retry(retry);
-                self.configure(builder, AmazonS3Builder::with_config).with_bucket_name(bucket).build().map(boxed)
+                let builder =
+                    AmazonS3Builder::new().with_client_options(self.s3_options(options)?).with_retry(retry);
+                self.configure(builder, AmazonS3Builder::with_config)
+                    .with_bucket_name(bucket)
+                    .build()
+                    .map(boxed)
             }
             "gs" => {
                 let builder = GoogleCloudStorageBuilder::new().with_client_options(options).with_retry(retry);
-                self.configure(builder, GoogleCloudStorageBuilder::with_config).with_bucket_name(bucket).build().map(boxed)
+                self.configure(builder, GoogleCloudStorageBuilder::with_config)
+                    .with_bucket_name(bucket)
+                    .build()
+                    .map(boxed)
             }
             _ => {
                 let builder = MicrosoftAzureBuilder::new().with_client_options(options).with_retry(retry);
-                self.configure(builder, MicrosoftAzureBuilder::with_config).with_container_name(bucket).build().map(boxed)
+                self.configure(builder, MicrosoftAzureBuilder::with_config)
+                    .with_container_name(bucket)
+                    .build()
+                    .map(boxed)
             }
         })
     }
 
     /// Passes on the variables that the builder knows.
     fn configure<B, K: std::str::FromStr>(&self, builder: B, set: fn(B, K, String) -> B) -> B {
-        let known = self.variables.iter().filter_map(|(name, value)| Some((name.to_lowercase().parse().ok()?, value.clone())));
+        let known = self
+            .variables
+            .iter()
+            .filter_map(|(name, value)| Some((name.to_lowercase().parse().ok()?, value.clone())));
         known.fold(builder, |builder, (key, value)| set(builder, key, value))
     }
 
@@ -128,17 +160,23 @@ impl Settings {
                 return Err(format!("{name} holds a space, or a character that is not ASCII"));
             }
         }
-        let endpoint = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"].into_iter().find_map(|name| self.get(name));
+        let endpoint = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"]
+            .into_iter()
+            .find_map(|name| self.get(name));
         let url = endpoint.map(|text| text.parse::<http::Uri>().ok().filter(|_| !text.contains(['@', '?'])));
         match url.as_ref().map(|url| url.as_ref().and_then(http::Uri::scheme_str)) {
             Some(Some("http")) => return Ok(options.with_allow_http(true).with_no_system_certificates(true)),
             Some(Some("https")) | None => {}
-            Some(_) => return Err("AWS_ENDPOINT_URL must be http://HOST[:PORT] or https://HOST[:PORT]".into()),
+            Some(_) => {
+                return Err("AWS_ENDPOINT_URL must be http://HOST[:PORT] or https://HOST[:PORT]".into());
+            }
         }
         let Some(path) = self.get("AWS_CA_BUNDLE") else { return Ok(options) };
-        let pem = std::fs::read(path).map_err(|error| format!("AWS_CA_BUNDLE {path:?}: {}", os_error(&error)))?;
+        let pem =
+            std::fs::read(path).map_err(|error| format!("AWS_CA_BUNDLE {path:?}: {}", os_error(&error)))?;
         let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|found| !found.is_empty());
-        let certificates = certificates.ok_or_else(|| format!("AWS_CA_BUNDLE {path:?} holds no certificate"))?;
+        let certificates =
+            certificates.ok_or_else(|| format!("AWS_CA_BUNDLE {path:?} holds no certificate"))?;
         Ok(certificates.into_iter().fold(options, ClientOptions::with_root_certificate))
     }
 }

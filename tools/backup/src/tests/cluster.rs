@@ -26,6 +26,8 @@ pub struct Cluster {
     pub histories: Vec<Vec<Entry>>,
     pub nodes: Vec<Node>,
     term: u64,
+    /// A member that was forced to start has no leader yet.
+    must_elect: bool,
     replica: Option<Replica>,
     next_request: u64,
     rng: Rng,
@@ -54,7 +56,7 @@ impl Truth {
     pub fn of(replica: &mut Replica) -> Truth {
         let mut leases: Vec<i64> = replica.state().leases().iter().map(|lease| lease.id).collect();
         leases.sort_unstable();
-        Truth { index: replica.index(), hash: replica.hash(0).unwrap(), leases }
+        Truth { index: replica.index(), hash: replica.hash(replica.revision()).unwrap(), leases }
     }
 
     pub fn after(entries: &[Entry]) -> Truth {
@@ -73,15 +75,23 @@ fn replay(entries: &[Entry]) -> Replica {
 }
 
 impl Cluster {
-    pub fn new(rng: Rng) -> Cluster {
+    pub fn new(mut rng: Rng) -> Cluster {
+        let next_request = rng.between(1 << 50, 1 << 51);
         let node = |_| {
             let log = Log { disk: Arc::new(SimDisk::new()), dir: DIR.into() };
             Node { log, wal: None, matching: 0, last: 0, commit: 0, is_connected: true }
         };
         let nodes = (0..MEMBERS).map(node).collect();
-        let mut cluster =
-            Cluster { histories: Vec::new(), nodes, term: 0, replica: None, next_request: 1 << 32, rng };
-        cluster.restore();
+        let mut cluster = Cluster {
+            histories: Vec::new(),
+            nodes,
+            term: 0,
+            must_elect: false,
+            replica: None,
+            next_request,
+            rng,
+        };
+        cluster.restore(false);
         cluster
     }
 
@@ -119,7 +129,7 @@ impl Cluster {
     /// Commits `count` requests.
     pub fn write(&mut self, count: u64) {
         // A member with uncommitted entries was the leader, and has been deposed.
-        if self.nodes.iter().any(|node| node.last > self.commit()) {
+        if std::mem::take(&mut self.must_elect) || self.nodes.iter().any(|node| node.last > self.commit()) {
             self.elect();
         }
         for _ in 0..count {
@@ -204,14 +214,13 @@ impl Cluster {
         self.install_snapshot(n);
     }
 
-    /// Begins another history at index 1, which is soon as long as the last.
-    pub fn restore(&mut self) {
+    /// Begins another history at index 1. With `is_long`, it is at once longer than the last.
+    pub fn restore(&mut self, is_long: bool) {
         let length = self.histories.last().map_or(0, Vec::len) as u64;
         self.histories.push(Vec::new());
         (self.term, self.replica) = (1, Some(replay(&[])));
         (0..MEMBERS).for_each(|n| self.empty_log(n));
-        let count = if self.rng.percent(50) { length + 3 } else { 3 };
-        self.write(count);
+        self.write(if is_long { length + 3 } else { 3 });
     }
 
     /// Does what `--force-new-cluster` does: overwrites the entries after one log's commit index, in the same term.
@@ -225,6 +234,7 @@ impl Cluster {
         }
         self.nodes[n].is_connected = true;
         self.write(2);
+        self.must_elect = true;
         (0..MEMBERS).filter(|other| *other != n).for_each(|other| self.replace(other));
     }
 

@@ -49,7 +49,8 @@ fn a_restore_is_right_or_refused() {
     world.start(0);
     world.run(70, 1);
     world.run(7, 0);
-    let (sound, chains) = (world.store.content().objects.clone(), world.chains());
+    let sound = world.store.content().objects.clone();
+    let chains = world.chains();
     let (first, newest) =
         (chains[0].best_line().unwrap().first(), chains.last().and_then(Chain::best_line).unwrap());
     let (mut rng, mut refused) = (Rng::new(7), 0);

@@ -87,7 +87,7 @@ fn a_log_that_was_purged_while_the_store_was_away_is_a_reported_gap() {
 #[test]
 fn two_histories_with_one_revision_are_listed_and_can_be_chosen() {
     let mut world = writing();
-    world.shared().cluster.restore();
+    world.shared().cluster.restore(false);
     world.run(200, 1);
     let revision = spans(&world).last().unwrap().first_revision.max(spans(&world)[0].first_revision);
     let revision = revision.min(spans(&world)[0].last_revision);

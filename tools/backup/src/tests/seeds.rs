@@ -1,5 +1,7 @@
 //! Writers under seeded faults of the store, the log and themselves.
 
+use std::ops::Range;
+
 use jiff::SignedDuration;
 use proto::raftpb::Entry;
 
@@ -9,12 +11,13 @@ use super::{
 };
 use crate::catalog::{Chain, Line, Target};
 
-const SEEDS: u64 = 60;
+/// The variable `QUORATE_SEEDS=FIRST..END` selects others.
+const SEEDS: Range<u64> = 0..60;
 const FAULTS: usize = 30;
 
 fn upheaval(cluster: &mut Cluster, kind: u64, n: usize) {
     match kind {
-        0 => cluster.restore(),
+        0 => cluster.restore(n == 0),
         1 => cluster.force(n),
         2 => cluster.replace(n),
         _ => {
@@ -77,7 +80,10 @@ fn check(world: &World, line: &Line) -> Result<(), String> {
 #[test]
 fn no_line_holds_an_uncommitted_entry_or_two_histories() {
     let (mut lines, mut forks, mut takeovers, mut histories) = (0, 0, 0, 0);
-    for seed in 0..SEEDS {
+    let parse =
+        |text: String| text.split_once("..").map(|(first, end)| first.parse().unwrap()..end.parse().unwrap());
+    let seeds = std::env::var("QUORATE_SEEDS").ok().and_then(parse).unwrap_or(SEEDS);
+    for seed in seeds.clone() {
         let mut world = World::new(seed);
         world.base_interval = SignedDuration::from_secs(*world.rng.pick(&[100, 100_000]));
         (0..MEMBERS).for_each(|n| world.start(n));
@@ -100,7 +106,7 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
     }
     let counts = [lines, forks, takeovers, histories];
     assert!(
-        counts.iter().all(|count| *count as u64 >= SEEDS / 2),
+        counts.iter().all(|count| *count >= seeds.clone().count() / 2),
         "the seeds have lost their bite: {counts:?}"
     );
 }

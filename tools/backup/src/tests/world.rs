@@ -5,7 +5,7 @@ use std::{
     time::Duration,
 };
 
-use follow::{Hash, Interrupt, Member, Probe};
+use follow::{Hash, Interrupt, Member, Probe, Sink};
 use jiff::{SignedDuration, Timestamp};
 use seeded::Rng;
 
@@ -76,10 +76,7 @@ impl Member for Seat {
         probe.ok_or(follow::Error::Unreachable { id: self.n as u64 + 1, reasons: "cut off".into() })
     }
 
-    fn snapshot(
-        &self,
-        sink: &mut dyn FnMut(&[u8], u64) -> Result<(), follow::Error>,
-    ) -> Result<Timestamp, follow::Error> {
+    fn snapshot(&self, sink: &mut Sink<'_>) -> Result<Timestamp, follow::Error> {
         let time = self.probe()?.time;
         let mut shared = self.shared.lock().unwrap();
         sink(&shared.cluster.snapshot(), 0)?;

@@ -16,11 +16,21 @@ use crate::{
 /// Only this many of the newest chains are verified, so that an old store does not delay the present one.
 const CHAINS_VERIFIED: usize = 3;
 
-/// Returns false if the line that ends with `tip` cannot be restored.
-pub fn run(cx: &Context, tip: Object) -> bool {
-    let Some((summaries, unverified, mut is_sound)) = cx.check(Activity::Survey, inspect(cx, tip)) else {
-        return true;
+/// The state of the writer's own line, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Finding {
+    Sound,
+    /// Some of the work has failed, for a reason outside the chains.
+    Unknown,
+    Damaged,
+}
+
+/// `tip` is the end of the writer's line.
+pub fn run(cx: &Context, tip: Object) -> Finding {
+    let Some((summaries, unverified, is_complete)) = cx.check(Activity::Survey, inspect(cx, tip)) else {
+        return Finding::Unknown;
     };
+    let mut finding = if is_complete { Finding::Sound } else { Finding::Damaged };
     if let Some(retention) = cx.settings.retention {
         for chain in
             retention.expired(summaries, cx.host.now()).into_iter().filter(|chain| *chain != tip.chain)
@@ -32,7 +42,11 @@ pub fn run(cx: &Context, tip: Object) -> bool {
     }
     for end in unverified.into_iter().rev().filter(|_| cx.settings.verifies) {
         let verification = cx.host.verify(end);
-        is_sound &= !(end.chain == tip.chain && matches!(verification, Verification::Damaged(_)));
+        finding = finding.max(match verification {
+            Verification::Damaged(_) if end.chain == tip.chain => Finding::Damaged,
+            Verification::Failed(_) => Finding::Unknown,
+            _ => Finding::Sound,
+        });
         let outcome = match verification {
             Verification::Passed => Ok(()),
             Verification::Damaged(reason) | Verification::Failed(reason) => {
@@ -44,7 +58,7 @@ pub fn run(cx: &Context, tip: Object) -> bool {
             log::info!(target: LOGGER, chain:% = end.chain, revision = end.stretch().revision; "verified the chain");
         }
     }
-    is_sound
+    finding
 }
 
 /// Returns the summaries of all chains, the tips to verify, and whether the line that ends with `tip` is complete.

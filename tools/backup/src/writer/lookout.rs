@@ -23,11 +23,13 @@ use crate::{
 };
 
 /// A line without a new object for this long is stale. With two surveys, another host takes over within 45 s.
-const STALE: Duration = Duration::from_secs(20);
+pub const STALE: Duration = Duration::from_secs(20);
 /// Only this many of the newest chains are watched. The members of a cluster that start at once begin one each.
 const CHAINS_WATCHED: usize = 8;
-/// A chain that has not changed for this long is not listed again, unless it reaches furthest.
-const COLD: Duration = Duration::from_secs(120);
+/// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th survey, unless it
+/// reaches furthest. Stores charge for listings.
+const COLD: u32 = 12;
+const COLD_PERIOD: u32 = 30;
 /// A listing begins this long before the chain's end, to find the objects of a writer whose clock is behind.
 const LOOK_BACK: SignedDuration = SignedDuration::from_mins(2);
 /// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
@@ -70,7 +72,8 @@ struct Watched {
     chain: Chain,
     /// Each tip, and the time at which it becomes stale.
     tips: HashMap<Digest, (Object, Duration)>,
-    changed: Duration,
+    /// Surveys since the last change.
+    quiet: u32,
 }
 
 impl Lookout {
@@ -118,20 +121,17 @@ impl Lookout {
             (cx.host.uptime(), self.chains.values().map(|watched| watched.chain.until()).max());
         for name in names {
             match self.chains.get_mut(name) {
-                Some(watched) if now - watched.changed < COLD || Some(watched.chain.until()) == furthest => {
+                Some(watched) if watched.is_due() || Some(watched.chain.until()) == furthest => {
                     let since = watched.chain.until().saturating_sub(LOOK_BACK).unwrap_or(name.started);
                     let after =
                         if watched.chain.base().is_ok() { Kind::before_logs(since) } else { String::new() };
                     watched.chain.add(cx.archive.objects(*name, &after)?);
                     watched.note_tips(now, |_| Duration::ZERO);
                 }
-                Some(_) => {}
+                Some(watched) => watched.quiet += 1,
                 None => {
-                    let mut watched = Watched {
-                        chain: Chain::load(&cx.archive, *name)?,
-                        tips: HashMap::new(),
-                        changed: now,
-                    };
+                    let mut watched =
+                        Watched { chain: Chain::load(&cx.archive, *name)?, tips: HashMap::new(), quiet: 0 };
                     let age = |tip: &Object| cx.host.now().duration_since(tip.stretch().until);
                     watched.note_tips(now, |tip| age(tip).max(SignedDuration::ZERO).unsigned_abs());
                     self.chains.insert(*name, watched);
@@ -192,7 +192,8 @@ impl Lookout {
         };
         // Objects may have been deleted since they were listed.
         let chain = Chain::load(&cx.archive, known.chain())?;
-        let Some(line) = chain.best_line().filter(|line| line.last().until == chain.until()) else {
+        let Some(line) = chain.best_line().filter(|_| chain.lines().iter().all(|line| line.flaw.is_none()))
+        else {
             return Ok(Advice::Found);
         };
         let (tip, last) = (line.tip(), line.last());
@@ -230,12 +231,17 @@ impl Lookout {
 }
 
 impl Watched {
+    fn is_due(&self) -> bool {
+        self.quiet < COLD || self.quiet.is_multiple_of(COLD_PERIOD)
+    }
+
     /// Notes the new tips. `age` estimates how long ago one was written.
     fn note_tips(&mut self, now: Duration, age: impl Fn(&Object) -> Duration) {
         let known = std::mem::take(&mut self.tips);
+        self.quiet += 1;
         for tip in self.chain.tips() {
             let stale = known.get(&tip.digest).map(|(_, stale)| *stale).unwrap_or_else(|| {
-                self.changed = now;
+                self.quiet = 0;
                 now + STALE.saturating_sub(age(&tip))
             });
             self.tips.insert(tip.digest, (tip, stale));
