@@ -17,7 +17,6 @@ spec:
             - --data-dir=/var/lib/etcd/data
             - --to=s3://backups/etcd
             - --recipient=PUBLIC_KEY
-            - --work-dir=/work
             - --listen-metrics=:2382
             # A container that exits would make the pod unready, and take the member from its clients.
             - --keep-trying
@@ -32,6 +31,6 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd, readOnly: true}
-            - {name: backup-work, mountPath: /work}
+            - {name: backup-work, mountPath: /var/tmp}
       volumes:
         - {name: backup-work, emptyDir: {}}

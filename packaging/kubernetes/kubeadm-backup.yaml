@@ -24,7 +24,6 @@ spec:
         - --data-dir=/var/lib/etcd
         - --to=s3://backups/etcd
         - --recipient=PUBLIC_KEY
-        - --work-dir=/work
         - --listen-metrics=127.0.0.1:2382
         - --endpoints=https://127.0.0.1:2379
         - --cacert=/pki/ca.crt
@@ -43,7 +42,7 @@ spec:
         - {name: data, mountPath: /var/lib/etcd, readOnly: true}
         - {name: pki, mountPath: /pki, readOnly: true}
         - {name: settings, mountPath: /settings, readOnly: true}
-        - {name: work, mountPath: /work}
+        - {name: work, mountPath: /var/tmp}
   volumes:
     - {name: data, hostPath: {path: /var/lib/etcd, type: Directory}}
     - {name: pki, hostPath: {path: /etc/kubernetes/pki/etcd, type: Directory}}

@@ -403,7 +403,7 @@ backup_container() {
         sed -n -e "s|s3://backups/etcd|/store|; s|PUBLIC_KEY|$public_key|" -e 's/^ *- \([-/].*\|backup\|run\)$/\1/p')
     inside install -d -m 777 "/srv/$name-store" "/srv/$name-work"
     podman run --detach --name "$name" --cap-drop ALL --read-only --read-only-tmpfs=false --http-proxy=false \
-        --volume "/srv/$name-store:/store" --volume "/srv/$name-work:/work" "${@:2}" "$image" "${command[@]}"
+        --volume "/srv/$name-store:/store" --volume "/srv/$name-work:/var/tmp" "${@:2}" "$image" "${command[@]}"
 }
 
 the_kubeadm_backup_ships() {

@@ -47,7 +47,7 @@ impl Base {
             return Err(Error::Snapshot("it records no term; this needs etcd 3.5 or newer".into()));
         }
         let (tail, position) = Tail::after(log, position)?;
-        // The same log before and after proves that no restore came between the snapshot and the tail.
+        // A log that goes on from before the snapshot proves that no restore came in between.
         end.advance()?;
         Ok((Base { snapshot, bytes, checksum, position, revision, time, origin }, tail))
     }

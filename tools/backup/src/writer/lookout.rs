@@ -2,7 +2,7 @@
 //!
 //! A line is *active* while its tip keeps changing, by this host's own clock. A host stands by only for an active line
 //! whose last entry is in its member's log, so that a second cluster in the same store never goes without a backup.
-//! Of two writers, the one with the higher member ID stands down.
+//! If two hosts write, the one with the higher member ID stands down.
 
 use std::{
     collections::{BTreeMap, HashMap},
