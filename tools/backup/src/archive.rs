@@ -44,13 +44,15 @@ impl Archive {
 
     /// Returns the chains, oldest first.
     pub fn chains(&self) -> Result<Vec<ChainName>, Error> {
-        let folders = self.store.folders()?;
-        if let Some(later) = folders.iter().find(|name| ChainName::is_of_later_format(name)) {
-            return Err(Error::Target(format!("{later:?} has a later format; use a newer quorate")));
-        }
-        let mut chains: Vec<_> = folders.iter().filter_map(|name| ChainName::parse(name)).collect();
+        let mut chains: Vec<_> =
+            self.store.folders()?.iter().filter_map(|name| ChainName::parse(name)).collect();
         chains.sort();
         Ok(chains)
+    }
+
+    /// Returns a chain that a newer program has written, if there is one.
+    pub fn later_format(&self) -> Result<Option<String>, Error> {
+        Ok(self.store.folders()?.into_iter().find(|name| ChainName::is_of_later_format(name)))
     }
 
     /// Returns the objects of a chain whose names sort after `after`. Other files are ignored.

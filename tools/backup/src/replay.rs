@@ -148,7 +148,7 @@ impl Comparisons {
                 .hash(recorded.revision)?
                 .filter(|found| found.compact_revision == recorded.compact_revision)
             {
-                Some(found) if found != recorded => {
+                Some(found) if found != recorded && replica.is_hash_certain() => {
                     let (object, revision) = (object.to_string(), recorded.revision);
                     return Err(Error::Different {
                         object,
@@ -157,7 +157,7 @@ impl Comparisons {
                         found: found.hash,
                     });
                 }
-                found => self.count += usize::from(found.is_some()),
+                found => self.count += usize::from(found == Some(recorded)),
             }
         }
         Ok(())

@@ -14,6 +14,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Base, Probe, Tail};
+use jiff::{SignedDuration, Timestamp};
 use notation::hex;
 
 pub use context::{Context, Host, Settings, Verification};
@@ -53,6 +54,8 @@ pub struct Writer {
     lookout: Option<Lookout>,
     survey: Option<Job<(Lookout, Result<Advice, Error>)>>,
     survey_due: Duration,
+    /// The latest time that is known to be in the store.
+    horizon: Option<Timestamp>,
     /// False after a line has ended where it was resumed, as it would again.
     may_resume: bool,
     base: Option<Job<Result<(Base, Tail), Error>>>,
@@ -76,6 +79,7 @@ impl Writer {
             lookout: Some(Lookout::default()),
             survey: None,
             survey_due: Duration::ZERO,
+            horizon: None,
             may_resume: true,
             base: None,
             base_due: Duration::ZERO,
@@ -89,7 +93,7 @@ impl Writer {
 
     /// Call this several times a second.
     pub fn step(&mut self) {
-        let is_due = !self.is_stopping && self.cx.host.uptime() >= self.probe_due;
+        let is_due = self.cx.host.uptime() >= self.probe_due;
         let probe = if is_due { self.probe() } else { None };
         self.ship(probe.as_ref());
         if !self.is_stopping {
@@ -110,8 +114,13 @@ impl Writer {
             let probe = self.probe();
             self.ship(probe.as_ref());
         }
-        self.shippers.iter_mut().for_each(Shipper::close);
+        self.close();
         self.is_stopping = true;
+    }
+
+    fn close(&mut self) {
+        let now = self.cx.host.uptime();
+        self.shippers.iter_mut().for_each(|shipper| shipper.close(now));
     }
 
     pub fn is_idle(&self) -> bool {
@@ -132,7 +141,7 @@ impl Writer {
         let Some(probe) = self.cx.check(Activity::Member, probe) else {
             // Another host may have continued the line by now, and this member may come back with another history.
             if self.cx.host.uptime() > self.probed + STALE && !self.cx.settings.is_write_only {
-                self.shippers.iter_mut().for_each(Shipper::close);
+                self.close();
                 self.survey_due = Duration::ZERO;
             }
             return None;
@@ -150,12 +159,15 @@ impl Writer {
         self.shippers.retain_mut(|shipper| match shipper.step(cx, probe) {
             Ok(has_news) => {
                 if has_news {
-                    (self.chores_due, self.base_pause) = (now, BASE_PAUSE_MIN);
+                    (self.chores_due, self.base_pause, self.may_resume) = (now, BASE_PAUSE_MIN, true);
                 }
                 !shipper.is_finished()
             }
             Err(error) => {
                 log::warn!(target: LOGGER, chain:% = shipper.chain(), error:% = error; "cannot continue the chain");
+                if cx.settings.is_write_only && shipper.is_whole() {
+                    cx.reports.on_gap(shipper.tip(), &error.to_string());
+                }
                 (self.may_resume, self.survey_due) = (shipper.has_advanced(), now);
                 false
             }
@@ -163,7 +175,7 @@ impl Writer {
         if let [old, new] = &mut self.shippers[..]
             && new.is_whole()
         {
-            old.close();
+            old.close(now);
         }
     }
 
@@ -202,6 +214,7 @@ impl Writer {
 
     fn finish_survey(&mut self) {
         let Some((lookout, advice)) = Job::finish(&mut self.survey) else { return };
+        self.horizon = self.horizon.max(lookout.horizon());
         self.lookout = Some(lookout);
         match self.cx.check(Activity::Survey, advice) {
             Some(Advice::StandBy) => {
@@ -232,7 +245,10 @@ impl Writer {
         self.base_pause = (self.base_pause * 2).min(BASE_PAUSE_MAX);
         let Some((base, tail)) = self.cx.check(Activity::Snapshot, taken) else { return };
         let (revision, bytes, member) = (base.revision, base.bytes, hex(base.origin.member_id));
-        let shipper = Shipper::found(&self.cx, base, tail, &self.marks);
+        let earliest = self.horizon.and_then(|time| time.checked_add(SignedDuration::from_millis(1)).ok());
+        let started = earliest.map_or(base.time, |earliest| earliest.max(base.time));
+        self.horizon = Some(started);
+        let shipper = Shipper::found(&self.cx, started, base, tail, &self.marks);
         log::info!(target: LOGGER, chain:% = shipper.chain(), revision, bytes, member:% = member; "beginning a chain");
         self.shippers.push(shipper);
     }

@@ -16,7 +16,8 @@ pub trait Member: Send + Sync {
     /// Passes a snapshot to `sink`. Returns a time after the snapshot's last write.
     fn snapshot(&self, sink: &mut Sink<'_>) -> Result<Timestamp, Error>;
 
-    /// Calls `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
+    /// Calls `HashKV`, at the current revision if `revision` is 0. For the revision of a compaction, a member may return the
+    /// hash from before that compaction. Returns `None` if the revision is compacted, or does not exist yet.
     fn hash(&self, revision: i64) -> Result<Option<Hash>, Error>;
 }
 

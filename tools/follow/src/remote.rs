@@ -19,6 +19,7 @@ use crate::{Error, Hash, Log, Member, Probe, Sink};
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest wait for a hash, which reads the whole database.
 const HASH_TIMEOUT: Duration = Duration::from_secs(3600);
+const HASH_OF_NO_ROWS: u32 = 1_084_519_789;
 /// A probe counts this key, as `etcdctl endpoint health` reads it.
 const PROBED_KEY: &str = "health";
 
@@ -119,16 +120,21 @@ impl Member for Remote {
     }
 
     fn hash(&self, revision: i64) -> Result<Option<Hash>, Error> {
-        self.runtime.block_on(async {
+        let answer = self.runtime.block_on(async {
             let (client, call) = (self.client().await?, CallOptions::with_timeout(HASH_TIMEOUT));
-            match client.call(&method::HASH_KV, call, pb::HashKvRequest { revision }).await {
-                Ok(pb::HashKvResponse { hash, compact_revision, .. }) => {
-                    Ok(Some(Hash { revision, compact_revision: compact_revision.max(0), hash }))
-                }
-                Err(error) if error.code() == Some(Code::OutOfRange) => Ok(None),
-                Err(error) => Err(refused("a hash")(error)),
-            }
-        })
+            Ok::<_, Error>(client.call(&method::HASH_KV, call, pb::HashKvRequest { revision }).await)
+        })?;
+        let pb::HashKvResponse { header, hash, compact_revision, .. } = match answer {
+            Err(error) if error.code() == Some(Code::OutOfRange) => return Ok(None),
+            answer => answer.map_err(refused("a hash"))?,
+        };
+        let current = header.unwrap_or_default().revision;
+        // After a compaction at revision 0, its stored hash is the answer to 0.
+        if revision == 0 && hash == HASH_OF_NO_ROWS && compact_revision < 0 && current > 1 {
+            return self.hash(current);
+        }
+        let revision = if revision == 0 { current } else { revision };
+        Ok(Some(Hash { revision, compact_revision: compact_revision.max(0), hash }))
     }
 }
 

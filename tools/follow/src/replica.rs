@@ -70,14 +70,23 @@ impl Replica {
 
     /// Computes `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
     pub fn hash(&mut self, revision: i64) -> Result<Option<Hash>, Error> {
-        let found = match self.state.hash_kv(revision) {
+        // 0 avoids the hash that a compaction at the current revision has stored.
+        let is_compacted = revision == self.revision() && revision == self.compact_revision();
+        let found = match self.state.hash_kv(if is_compacted { 0 } else { revision }) {
             Err(_) => return Ok(None),
+            Ok(HashJob::Done(found)) if found.hash_revision != revision => return Ok(None),
             Ok(HashJob::Done(found)) => found,
             Ok(HashJob::Work(work)) => {
                 work.run().map_err(|error| self.failed(state::Error::from_mvcc(error)))?
             }
         };
         Ok(Some(Hash { revision, compact_revision: found.compact_revision.max(0), hash: found.hash }))
+    }
+
+    /// False if a sound member may have another hash. Without any live key, `HashKV` covers the rows that a running
+    /// compaction has not removed yet.
+    pub fn is_hash_certain(&self) -> bool {
+        self.state.mvcc().keys_live() > 0 || self.compact_revision() == 0
     }
 
     /// Turns the copy into a snapshot of the present state, and returns the file. It is not synced.

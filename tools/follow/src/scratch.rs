@@ -1,21 +1,27 @@
 //! A working copy of a database.
 
 use std::{
-    fs::File,
-    io,
-    os::fd::AsRawFd as _,
+    fs::{File, OpenOptions, Permissions},
+    io::{self, Seek as _},
+    os::{
+        fd::AsRawFd as _,
+        unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+    },
     path::{Path, PathBuf},
 };
 
 use disk::{Disk as _, RealDisk};
+use rustix::fs::{AtFlags, CWD, linkat};
 
 use crate::Error;
+
+const FILE_MODE: u32 = 0o600;
 
 #[derive(Debug)]
 pub struct Scratch {
     pub file: File,
     /// The directory that holds the file, for messages.
-    pub dir: PathBuf,
+    pub(crate) dir: PathBuf,
 }
 
 impl Scratch {
@@ -34,6 +40,26 @@ impl Scratch {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Durably gives the content the new name `path`, in the same directory. Only its owner can read it.
+    pub fn publish(mut self, path: &Path) -> io::Result<()> {
+        self.file.set_permissions(Permissions::from_mode(FILE_MODE))?;
+        self.file.sync_all()?;
+        // Some file systems cannot link a file that has no name.
+        let copied = match linkat(CWD, self.path(), CWD, path, AtFlags::SYMLINK_FOLLOW) {
+            Ok(()) => Ok(()),
+            Err(_) => {
+                let mut copy = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(path)?;
+                self.file
+                    .rewind()
+                    .and_then(|()| io::copy(&mut self.file, &mut copy))
+                    .and_then(|_| copy.sync_all())
+            }
+        };
+        copied
+            .and_then(|()| File::open(&self.dir)?.sync_all())
+            .inspect_err(|_| drop(std::fs::remove_file(path)))
     }
 
     /// A path by which this process can open the file again.

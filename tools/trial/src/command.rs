@@ -29,7 +29,7 @@ const GRACE: Duration = Duration::from_secs(600);
 const STEP_PAUSE: Duration = Duration::from_secs(1);
 /// The pause after a comparison is at least this many times its length, which limits the load on the member.
 const REST_FACTOR: u32 = 10;
-/// The pause before another snapshot, after the log has ended.
+/// The pause after a snapshot or a comparison has failed.
 const RESTART_PAUSE: Duration = Duration::from_secs(10);
 
 pub static COMMAND: Command<()> = Command {
@@ -99,7 +99,7 @@ fn follow_member(
     complain!("Following the member from revision {}. Ctrl-C prints the verdict.", verdict.first_revision);
     let (mut due, mut complaint) = (Instant::now(), String::new());
     loop {
-        let (now, compared) = (Instant::now(), verdict.hashes_compared);
+        let (now, compared, was_following) = (Instant::now(), verdict.hashes_compared, trial.is_some());
         let is_last = interrupt.is_raised() || !length.is_zero() && started.elapsed() >= length;
         let outcome = match &mut trial {
             Some(trial) => trial.step(member, is_last || now >= due, &mut verdict),
@@ -109,6 +109,8 @@ fn follow_member(
         if verdict.hashes_compared > compared {
             (due, complaint) = (Instant::now() + interval.max(now.elapsed() * REST_FACTOR), String::new());
             complain!("{}", verdict.progress());
+        } else if now >= due && was_following {
+            due = Instant::now() + interval.min(RESTART_PAUSE).max(now.elapsed() * REST_FACTOR);
         }
         if let Err(error) = outcome {
             if trial.is_none() || matches!(error, Error::Lost(_) | Error::Replay { .. }) {

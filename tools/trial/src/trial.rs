@@ -114,7 +114,13 @@ impl Trial {
         verdict: &mut Verdict,
     ) -> Result<Comparison, Error> {
         let ours = self.replica.hash(revision)?;
-        let Some(theirs) = member.hash(revision)? else { return Ok(Comparison::Unknown) };
+        let mut theirs = member.hash(revision)?;
+        if revision == self.replica.compact_revision()
+            && theirs.is_some_and(|theirs| theirs.compact_revision < revision)
+        {
+            theirs = member.hash(0)?.filter(|theirs| theirs.revision == revision);
+        }
+        let Some(theirs) = theirs else { return Ok(Comparison::Unknown) };
         let ours = match ours.filter(|ours| ours.compact_revision == theirs.compact_revision) {
             Some(ours) => Some(ours),
             // The member has compacted meanwhile.
@@ -123,9 +129,11 @@ impl Trial {
                 self.replica.hash(revision)?.filter(|ours| ours.compact_revision == theirs.compact_revision)
             }
         };
-        Ok(ours.map_or(Comparison::Unknown, |ours| {
-            if ours == theirs { Comparison::Equal } else { Comparison::Different }
-        }))
+        Ok(match ours {
+            Some(ours) if ours == theirs => Comparison::Equal,
+            Some(_) if self.replica.is_hash_certain() => Comparison::Different,
+            _ => Comparison::Unknown,
+        })
     }
 
     /// Finds the first differing revision by bisection. `different` is known to differ.

@@ -72,6 +72,8 @@ fn a_wrong_delete_is_undone() {
     .expect("a verified chain");
     expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
     expect(named("etcdctl", dir, "del greeting"), 0, "1");
+    // The member then has a stored hash for its current revision, which the trial cannot reproduce.
+    expect(named("etcdctl", dir, "compaction 3 --physical"), 0, "compacted");
     expect(quorate(dir, "trial --data-dir data --duration 1ms"), 0, "no difference, up to revision 3");
     writer.signal(Signal::SIGTERM).expect("it runs");
     assert!(writer.wait().expect("it exits").success());

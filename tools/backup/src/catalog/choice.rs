@@ -26,29 +26,33 @@ pub enum Target {
 /// Returns a restorable line that ends with the object that holds `target`. `selector` is empty, `CHAIN` or
 /// `CHAIN/DIGEST`, with the first digits of a log object's digest.
 pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &str) -> Result<Line, Error> {
+    if let Some(later) = archive.later_format()?.filter(|_| selector.is_empty()) {
+        return Err(Error::Target(format!(
+            "{later:?} has a later format; use a newer quorate, or name a --chain"
+        )));
+    }
     let lines = select(chains, selector)?;
+    let sound = lines.iter().filter(|line| line.flaw.is_none());
     let mut holders: Vec<Line> = match target {
         Target::Latest => latest(archive, &lines)?,
-        _ => lines.iter().filter(|line| line.flaw.is_none() && holds(line, target)).cloned().collect(),
+        Target::Time(time) => sound.filter_map(|line| line.up_to(time)).collect(),
+        Target::Revision(revision) => {
+            let holders =
+                sound.filter(|line| (line.first().revision..=line.last().revision).contains(&revision));
+            holders.map(|line| line.clone().cut(|stretch| stretch.revision >= revision)).collect()
+        }
     };
-    holders = holders
-        .into_iter()
-        .map(|line| {
-            line.cut(|stretch| match target {
-                Target::Latest => false,
-                Target::Time(time) => stretch.until >= time,
-                Target::Revision(revision) => stretch.revision >= revision,
-            })
-        })
-        .collect();
+    let merit = |line: &Line| match target {
+        Target::Latest => line.last().last.index,
+        Target::Time(_) => 0,
+        // A base at the revision itself may hold later changes to leases and users.
+        Target::Revision(revision) if line.first().revision == revision => {
+            u64::MAX - 1 - line.first().last.index
+        }
+        Target::Revision(_) => u64::MAX,
+    };
     // The newest base leaves the least to replay.
-    holders.sort_by_key(|line| {
-        (
-            if target == Target::Latest { line.last().last.index } else { 0 },
-            line.chain().started,
-            line.reach(),
-        )
-    });
+    holders.sort_by_key(|line| (merit(line), line.chain().started, line.reach()));
     let Some(best) = holders.pop() else { return Err(outside(&lines, target)) };
     for other in &holders {
         if !is_one_history(archive, &best, other)? {
@@ -74,25 +78,20 @@ fn select(chains: &[Chain], selector: &str) -> Result<Vec<Line>, Error> {
     }
 }
 
-fn holds(line: &Line, target: Target) -> bool {
-    match target {
-        Target::Latest => true,
-        Target::Time(time) => line.spans().iter().any(|span| (span.from..=span.until).contains(&time)),
-        Target::Revision(revision) => (line.first().revision..=line.last().revision).contains(&revision),
-    }
-}
-
 /// Returns the lines that were being written at the end. Refuses to pass over a newer line that is damaged.
 fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
     let sound = || lines.iter().filter(|line| line.flaw.is_none());
     let Some(newest) = sound().max_by_key(|line| line.reach()) else { return Ok(Vec::new()) };
     let until = newest.last().until;
+    // A line that goes beyond the newest with earlier times has a writer whose clock is behind.
+    let is_further =
+        |line: &Line| line.chain() == newest.chain() && line.last().last.index > newest.last().last.index;
     for line in lines {
         let is_newer = match line.flaw {
             None => continue,
             // The previous chain goes on while a base is written, but its last object may be a moment older.
             Some(Flaw::NoPart { was_whole: false, .. }) => line.last().until.duration_since(until) > HOLE,
-            Some(_) => line.reach() > newest.reach(),
+            Some(_) => line.reach() > newest.reach() || is_further(line),
         };
         if let Some(flaw) = line.flaw.filter(|_| is_newer) {
             return Err(Error::Missing(format!(
@@ -107,9 +106,10 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
     for line in sound() {
         let last = line.last();
         let is_recent = last.until >= newest.chain().started && until.duration_since(last.until) <= RIVALRY;
-        // A line that goes beyond the newest with earlier times has a writer whose clock is behind.
-        let is_further = line.chain() == newest.chain() && last.last.index >= newest.last().last.index;
-        if is_recent || is_further && is_one_history(archive, newest, line)? {
+        if line.tip() == newest.tip()
+            || is_recent
+            || is_further(line) && is_one_history(archive, newest, line)?
+        {
             rivals.push(line.clone());
         }
     }

@@ -60,7 +60,7 @@ impl Line {
 
     /// Orders lines by how recent their end is.
     pub fn reach(&self) -> (Timestamp, u64) {
-        (self.last().until, self.last().last.index)
+        (self.last().until.max(self.chain().started), self.last().last.index)
     }
 
     /// Returns the hashes that this line must reproduce, oldest first.
@@ -86,19 +86,32 @@ impl Line {
         self
     }
 
+    /// Returns the line up to the object that holds `time`. A clock that was set makes a line's times jump.
+    pub fn up_to(&self, time: Timestamp) -> Option<Line> {
+        let holds = |at: &usize, is_pause_allowed: bool| {
+            let (before, own) = (self.logs[at.saturating_sub(1)].stretch(), self.logs[*at].stretch());
+            let is_joined = is_adjacent(before, own) || is_pause_allowed && is_pause(before, own);
+            (if is_joined { before.until.min(own.from) } else { own.from }..=own.until).contains(&time)
+        };
+        let find = |is_pause_allowed| (0..self.logs.len()).find(|at| holds(at, is_pause_allowed));
+        let at = find(false).or_else(|| find(true))?;
+        Some(Line { logs: self.logs[..=at].to_vec(), ..self.clone() })
+    }
+
     pub fn spans(&self) -> Vec<Span> {
-        let mut spans: Vec<Span> = Vec::new();
-        for Stretch { from, until, revision, .. } in self.logs.iter().map(Object::stretch) {
+        let (mut spans, mut before) = (Vec::<Span>::new(), self.first());
+        for own in self.logs.iter().map(Object::stretch) {
+            let Stretch { from, until, revision: last_revision, .. } = own;
             match spans.last_mut() {
-                Some(span) if from.duration_since(span.until) <= HOLE || revision == span.last_revision => {
-                    (span.until, span.last_revision) = (span.until.max(until), revision);
+                Some(span) if is_adjacent(before, own) || is_pause(before, own) => {
+                    (span.until, span.last_revision) = (span.until.max(until), last_revision);
                 }
-                before => {
-                    let first_revision = before.map_or(revision, |span| span.last_revision);
-                    let cluster_id = self.chain().cluster_id;
-                    spans.push(Span { from, until, first_revision, last_revision: revision, cluster_id });
+                _ => {
+                    let (first_revision, cluster_id) = (before.revision, self.chain().cluster_id);
+                    spans.push(Span { from, until, first_revision, last_revision, cluster_id });
                 }
             }
+            before = own;
         }
         spans
     }
@@ -115,6 +128,15 @@ impl Line {
             }
         }
     }
+}
+
+fn is_adjacent(before: Stretch, after: Stretch) -> bool {
+    after.from.duration_since(before.until).abs() <= HOLE
+}
+
+/// True if time has passed between two objects, but no entry.
+fn is_pause(before: Stretch, after: Stretch) -> bool {
+    before.until <= after.from && before.last.index == after.last.index
 }
 
 /// Returns the spans of all restorable lines, oldest first, with those joined that continue each other.

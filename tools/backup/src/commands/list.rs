@@ -1,6 +1,7 @@
 //! `backup list`: the spans of time that can be restored, the gaps between them, and the chains.
 
 use cobra::{
+    complain,
     exit::{Outcome, write_line, write_out},
     flag::Flags,
     format::Format,
@@ -48,7 +49,11 @@ pub fn run(flags: &Flags) -> Outcome {
     if !matches!(format, Format::Simple | Format::Table | Format::Json) {
         return Err(format.unsupported());
     }
-    let chains = Chain::load_all(&location::source(flags)?)?;
+    let archive = location::source(flags)?;
+    if let Some(later) = archive.later_format()? {
+        complain!("{later:?} has a later format, which only a newer quorate lists.");
+    }
+    let chains = Chain::load_all(&archive)?;
     let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
     let spans = catalog::spans(lines.iter().flatten());
     let gaps = gaps(&spans);

@@ -1,6 +1,6 @@
 //! `backup restore`. The snapshot gets its name only when it is whole and durable.
 
-use std::{fs::File, path::Path};
+use std::path::Path;
 
 use cobra::{
     exit::{self, Failure, Outcome, write_out},
@@ -33,19 +33,14 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     }
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let failed = |error| Failure::new(exit::ERROR, format!("cannot write {output:?}: {}", os_error(&error)));
-    let (file, partial) = tempfile::Builder::new()
-        .prefix("restoring-")
-        .suffix(".part")
-        .tempfile_in(dir)
-        .map_err(failed)?
-        .into_parts();
+    let scratch = Scratch::new(dir).map_err(Error::from)?;
 
     let archive = location::source(flags)?;
     let line = choose(&archive, &Chain::load_all(&archive)?, target, flags.string(CHAIN.name))?;
     let hashes = if flags.bool("skip-hash-check") { Vec::new() } else { line.hashes() };
     let last_hash = &hashes[hashes.len().saturating_sub(1)..];
     let replay = Replay { archive: &archive, line: &line, target, hashes: last_hash, interrupt };
-    let Replayed { replica, time, entries, .. } = replay.run(Scratch { file, dir: dir.into() })?;
+    let Replayed { replica, time, entries, .. } = replay.run(scratch)?;
 
     let state = replica.state();
     let mut report = format!(
@@ -62,13 +57,9 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         .voters()
         .filter_map(|member| Some((member.name_or_id(), member.peer_urls.first()?.clone())));
     report += &next_steps(output, &voters.collect::<Vec<_>>(), Timestamp::now().as_second());
-    replica.into_snapshot().map_err(Error::from)?.file.sync_all().map_err(failed)?;
+    let snapshot = replica.into_snapshot().map_err(Error::from)?;
     interrupt.check().map_err(Error::from)?;
-    partial.persist_noclobber(path).map_err(|refusal| failed(refusal.error))?;
-    File::open(dir)
-        .and_then(|dir| dir.sync_all())
-        .inspect_err(|_| drop(std::fs::remove_file(path)))
-        .map_err(failed)?;
+    snapshot.publish(path).map_err(failed)?;
     write_out(report.as_bytes())
 }
 

@@ -40,7 +40,8 @@ impl Display for Digest {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ChainName {
-    /// The time of the base.
+    /// The time of the base, or just after the end of the other chains if that is later. So the order of chains does not
+    /// depend on their writers' clocks.
     pub started: Timestamp,
     pub cluster_id: u64,
     /// Identifies the set of public keys; `None` if the chain is not encrypted.

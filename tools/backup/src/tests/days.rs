@@ -167,3 +167,79 @@ fn a_chain_that_has_lost_an_object_gets_a_successor() {
     world.run(3700, 0);
     assert!(world.now().duration_since(world.restore(Target::Latest, "").unwrap().time).as_secs() < 10);
 }
+
+#[test]
+fn a_new_chain_is_the_latest_even_if_its_clock_is_behind() {
+    let mut world = writing();
+    (world.writers, world.skews[0]) = (Default::default(), SignedDuration::from_mins(-10));
+    world.shared().cluster.replace(0);
+    world.shared().cluster.write(20);
+    world.shared().cluster.replace(0);
+    world.start(0);
+    world.run(30, 1);
+    world.run(10, 0);
+    let mut latest = world.restore(Target::Latest, "").unwrap();
+    assert_eq!(
+        (world.chains().len(), Truth::of(&mut latest.replica)),
+        (2, Truth::of(world.shared().cluster.replica()))
+    );
+}
+
+#[test]
+fn a_clock_that_jumps_and_comes_back_hides_no_time() {
+    let mut world = writing();
+    world.writers = Default::default();
+    world.run(10, 0);
+    for (hours, load) in [(1, 0), (0, 1)] {
+        world.skews[0] = SignedDuration::from_hours(hours);
+        world.start(0);
+        world.run(20, load);
+    }
+    let (time, least) =
+        (world.now() + SignedDuration::from_secs(2), world.shared().cluster.history().len() as u64);
+    world.run(15, 1);
+    assert!(world.restore(Target::Time(time), "").unwrap().replica.index() >= least);
+}
+
+#[test]
+fn a_time_without_a_writer_is_a_gap_if_any_entry_falls_into_it() {
+    for has_entry in [false, true] {
+        let mut world = writing();
+        world.run(10, 0);
+        world.writers = Default::default();
+        world.run(30, 0);
+        if has_entry {
+            world.shared().cluster.elect();
+        }
+        let time = world.now();
+        world.run(30, 0);
+        world.start(0);
+        world.run(20, 0);
+        assert_eq!(world.restore(Target::Time(time), "").is_err(), has_entry);
+    }
+}
+
+#[test]
+fn a_writer_that_stops_under_load_ships_all_that_was_committed() {
+    for seconds in 0..10 {
+        let mut world = writing();
+        world.run(seconds, 3);
+        world.shared().cluster.write(2);
+        let committed = world.shared().cluster.history().len() as u64;
+        world.writers[0].as_mut().unwrap().0.stop();
+        world.run(5, 3);
+        assert!(world.writers[0].as_ref().unwrap().0.is_idle());
+        assert!(world.restore(Target::Latest, "").unwrap().replica.index() >= committed);
+    }
+}
+
+#[test]
+fn a_later_format_stops_no_writer_and_is_not_passed_over() {
+    let mut world = writing();
+    let chain = world.chains()[0].name.to_string();
+    world.store.content().objects.insert((chain.replace("v1", "v2"), "object".into()), Vec::new().into());
+    world.start(0);
+    world.run(30, 1);
+    assert!(world.now().duration_since(world.restore(Target::Latest, &chain).unwrap().time).as_secs() < 10);
+    assert!(refusal(&world, Target::Latest).contains("has a later format"));
+}

@@ -87,7 +87,9 @@ impl Member for Seat {
     }
 
     fn hash(&self, revision: i64) -> Result<Option<Hash>, follow::Error> {
-        self.shared.lock().unwrap().cluster.replica().hash(revision)
+        let mut shared = self.shared.lock().unwrap();
+        let replica = shared.cluster.replica();
+        replica.hash(if revision == 0 { replica.revision() } else { revision })
     }
 }
 

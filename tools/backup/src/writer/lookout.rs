@@ -11,7 +11,7 @@ use std::{
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Lost, Probe, Tail};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use notation::hex;
 
 use super::context::Context;
@@ -64,8 +64,6 @@ pub struct Lookout {
     has_seen_stranger: bool,
     /// The writer for which this host stands by.
     deferring_to: Option<u64>,
-    /// The last tip before a gap that was reported.
-    gap_after: Option<Digest>,
 }
 
 struct Watched {
@@ -77,6 +75,11 @@ struct Watched {
 }
 
 impl Lookout {
+    /// The latest time in any name.
+    pub fn horizon(&self) -> Option<Timestamp> {
+        self.chains.values().map(|watched| watched.chain.until().max(watched.chain.name.started)).max()
+    }
+
     pub fn survey(&mut self, cx: &Context, role: Role) -> Result<Advice, Error> {
         if cx.settings.is_write_only {
             return Ok(Advice::Found);
@@ -182,7 +185,7 @@ impl Lookout {
     }
 
     /// Continues the line that reaches furthest, if the member's log holds its end.
-    fn succeed(&mut self, cx: &Context, may_resume: bool) -> Result<Advice, Error> {
+    fn succeed(&self, cx: &Context, may_resume: bool) -> Result<Advice, Error> {
         let end = cx.log.end()?;
         let probe = cx.member.probe()?;
         end.check(&probe)?;
@@ -194,6 +197,7 @@ impl Lookout {
         let chain = Chain::load(&cx.archive, known.chain())?;
         let Some(line) = chain.best_line().filter(|_| chain.lines().iter().all(|line| line.flaw.is_none()))
         else {
+            cx.reports.on_gap(known.tip(), "objects of the chain are missing");
             return Ok(Advice::Found);
         };
         let (tip, last) = (line.tip(), line.last());
@@ -219,13 +223,7 @@ impl Lookout {
             },
             _ => "the member's log does not continue it".to_owned(),
         };
-        if self.gap_after.replace(tip.digest) != Some(tip.digest) {
-            cx.reports.on_gap();
-            log::warn!(
-                target: LOGGER, chain:% = tip.chain, after:% = show(last.until), revision = last.revision, reason:% = reason;
-                "the backup has a gap until the next base"
-            );
-        }
+        cx.reports.on_gap(tip, &reason);
         Ok(Advice::Found)
     }
 }

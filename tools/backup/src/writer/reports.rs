@@ -10,6 +10,11 @@ use ctl::TOOL_LOGGER as LOGGER;
 use jiff::Timestamp;
 use notation::prometheus::{head, label_text, sample};
 
+use crate::{
+    format::name::{Digest, Object, Stretch},
+    moment::show,
+};
+
 /// A failure that lasts is logged again after this time.
 const REMINDER: Duration = Duration::from_secs(60);
 
@@ -48,6 +53,8 @@ struct Figures {
     entries: u64,
     stored_bytes: u64,
     gaps: u64,
+    /// The tip before the last gap, which is reported once.
+    gap_after: Option<Digest>,
     failures: [u64; ACTIVITIES.len()],
     /// For each activity that is failing, the time of its last log line.
     logged: [Option<Duration>; ACTIVITIES.len()],
@@ -80,8 +87,16 @@ impl Reports {
         self.figures().stored_bytes += bytes;
     }
 
-    pub(super) fn on_gap(&self) {
-        self.figures().gaps += 1;
+    /// Reports that the line which ends with `tip` will not be continued.
+    pub(super) fn on_gap(&self, tip: Object, reason: &str) {
+        let Stretch { until, revision, .. } = tip.stretch();
+        if self.figures().gap_after.replace(tip.digest) != Some(tip.digest) {
+            self.figures().gaps += 1;
+            log::warn!(
+                target: LOGGER, chain:% = tip.chain, after:% = show(until), revision, reason;
+                "the backup has a gap until the next base"
+            );
+        }
     }
 
     pub(super) fn on_success(&self, activity: Activity) {

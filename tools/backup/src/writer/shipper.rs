@@ -8,7 +8,7 @@ mod extras;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use follow::{Base, Lost, Position, Probe, Tail};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{context::Context, lookout::Resumption, reports::Activity, upload::Upload};
 use crate::{
@@ -25,11 +25,15 @@ use extras::Extras;
 const SHIP_INTERVAL: Duration = Duration::from_secs(5);
 /// The line ends if the log lacks a committed entry for this long.
 const STALL_MAX: Duration = Duration::from_secs(30);
+/// A line that is closed waits this long for the log to show that its last entries are committed.
+const CLOSE_WAIT: Duration = Duration::from_secs(3);
 /// Limits the marks that wait for the store to those of a day.
 const MARKS_MAX: usize = 86_400;
 
 pub struct Shipper {
     chain: ChainName,
+    /// The time of the base, by its writer's clock.
+    founded: Timestamp,
     member_id: u64,
     tail: Tail,
     /// True if the tail has stopped before the end of the log.
@@ -49,21 +53,24 @@ pub struct Shipper {
     extras: Extras,
     /// Set if the chain is damaged: the time from which it wants a successor.
     condemned: Option<Duration>,
-    is_closing: bool,
+    /// Set once it takes no further marks: the time after which it stops waiting for their entries.
+    closing: Option<Duration>,
 }
 
 impl Shipper {
     /// Begins a chain.
-    pub fn found(cx: &Arc<Context>, base: Base, tail: Tail, marks: &VecDeque<Mark>) -> Shipper {
+    pub fn found(
+        cx: &Arc<Context>,
+        started: Timestamp,
+        base: Base,
+        tail: Tail,
+        marks: &VecDeque<Mark>,
+    ) -> Shipper {
         let mut random = [0; 4];
         aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
         let (cluster_id, writer) = (base.origin.cluster_id, base.origin.member_id);
-        let chain = ChainName {
-            started: base.time,
-            cluster_id,
-            key: cx.archive.keys.id(),
-            random: u32::from_be_bytes(random),
-        };
+        let chain =
+            ChainName { started, cluster_id, key: cx.archive.keys.id(), random: u32::from_be_bytes(random) };
         let Base { time, revision, position: last, .. } = base;
         let root = Stretch { from: time, until: time, revision, last, writer, previous: Digest::NONE };
         let header = Header {
@@ -81,6 +88,7 @@ impl Shipper {
         let shipper =
             Shipper::new(line.chain(), member_id, tail, line.last(), marks, Extras::after(&line, cx));
         Shipper {
+            founded: line.first().from,
             tip: Some(line.tip()),
             log_bytes: line.logs.iter().map(|log| log.stored_bytes).sum(),
             ..shipper
@@ -98,6 +106,7 @@ impl Shipper {
         let is_later = |mark: &&Mark| mark.index >= sealed.last.index && mark.time() > sealed.until;
         Shipper {
             chain,
+            founded: sealed.from,
             member_id,
             tail,
             has_backlog: true,
@@ -111,7 +120,7 @@ impl Shipper {
             log_bytes: 0,
             extras,
             condemned: None,
-            is_closing: false,
+            closing: None,
         }
     }
 
@@ -135,10 +144,10 @@ impl Shipper {
     }
 
     pub fn wants_successor(&self, cx: &Context) -> bool {
-        let is_old = cx.host.now().duration_since(self.chain.started) >= cx.settings.base_interval;
+        let is_old = cx.host.now().duration_since(self.founded).abs() >= cx.settings.base_interval;
         let is_long = self.log_bytes > self.extras.base_bytes().max(cx.settings.log_bytes_min);
         self.is_whole()
-            && !self.is_closing
+            && self.closing.is_none()
             && (is_old || is_long || self.condemned.is_some_and(|due| cx.host.uptime() >= due))
     }
 
@@ -147,12 +156,12 @@ impl Shipper {
     }
 
     /// Takes no further marks.
-    pub fn close(&mut self) {
-        self.is_closing = true;
+    pub fn close(&mut self, now: Duration) {
+        self.closing.get_or_insert(now + CLOSE_WAIT);
     }
 
     pub fn is_finished(&self) -> bool {
-        self.is_closing && self.marks.is_empty() && self.upload.is_idle()
+        self.closing.is_some() && self.marks.is_empty() && self.upload.is_idle()
     }
 
     /// Returns true if the chain has become whole, or has a new hash.
@@ -164,8 +173,11 @@ impl Shipper {
         if let Some(probe) = probe {
             self.on_probe(probe)?;
         }
-        if probe.is_some() || self.has_backlog {
+        if probe.is_some() || self.has_backlog || self.closing.is_some() {
             self.read(cx, probe)?;
+        }
+        if self.closing.is_some_and(|end| cx.host.uptime() >= end) && !self.has_backlog {
+            self.marks.retain(|mark| mark.index <= self.tail.committed());
         }
         if let Some(stored) = self.upload.poll(cx)? {
             let before = self.tip.replace(stored).map_or(self.first_index, |tip| tip.stretch().last.index);
@@ -174,7 +186,7 @@ impl Shipper {
         }
         let has_hash = self.extras.step(cx, self.chain, self.tip, probe)?;
         let is_full = self.tail.ready_bytes() >= cx.settings.object_bytes;
-        if self.upload.is_idle() && (is_full || self.is_closing || cx.host.uptime() >= self.ship_due) {
+        if self.upload.is_idle() && (is_full || self.closing.is_some() || cx.host.uptime() >= self.ship_due) {
             self.seal(cx, is_full);
         }
         if self.is_whole() && self.condemned.is_none() {
@@ -188,7 +200,7 @@ impl Shipper {
         if !is_same_member || probe.commit < self.tail.committed() {
             return Err(Lost::Diverged(self.tail.committed()));
         }
-        if !self.is_closing && self.marks.len() < MARKS_MAX {
+        if self.closing.is_none() && self.marks.len() < MARKS_MAX {
             self.marks.push_back(Mark::new(probe.time, probe.commit, probe.revision));
         }
         Ok(())

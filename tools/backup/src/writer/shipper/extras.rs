@@ -112,11 +112,11 @@ impl Extras {
 
     fn step_hash(&mut self, cx: &Arc<Context>, tip: Object, probe: Option<&Probe>) {
         let now = cx.host.uptime();
-        if let Some(Probe { commit, revision, .. }) = probe.copied() {
+        if let Some(Probe { commit, .. }) = probe.copied() {
             match &mut self.hash {
                 Some((_, index)) => *index = index.or(Some(commit)),
                 None if self.asking.is_none() && now >= self.hash_due => {
-                    self.asking = Some(Job::start(cx, move |cx| cx.member.hash(revision)));
+                    self.asking = Some(Job::start(cx, |cx| cx.member.hash(0)));
                 }
                 None => {}
             }
