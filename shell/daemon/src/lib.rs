@@ -20,7 +20,7 @@ mod workers;
 use config::{
     Config, Invalid,
     flags::{
-        ParseError, environment, help, {self},
+        ParseError, environment, help, self,
     },
     version,
 };

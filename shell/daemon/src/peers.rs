@@ -16,7 +16,7 @@ use state::Membership;
 use std::{
     collections::BTreeMap,
     io::{
-        Read, {self},
+        Read, self,
     },
     sync::{
         Arc,

@@ -3,7 +3,7 @@
 //! `net/tls` describes its failures as text, in Go's words, and names the file in it.
 
 use crate::{data_dir::DirError, discovery};
-use member::{Cause, Fault, Part};
+use member::Fault;
 use notation::os_error;
 use rpc::Address;
 use std::{io, path::PathBuf};
@@ -62,32 +62,4 @@ pub enum Error {
     HashRefused(state::Reject),
     #[error("{member_id:x} found data inconsistency with peers")]
     HashDiffers { member_id: u64 },
-}
-
-impl Error {
-    pub fn cause(&self) -> Cause {
-        match self {
-            Error::Fault(fault) | Error::Open(StartError::Fault(fault)) => fault.cause(),
-            Error::Open(StartError::Unrepaired { damage, .. }) => Cause::Damage(damage.part),
-            Error::HashDiffers { .. } => Cause::Damage(Part::Database),
-            Error::HashRefused(_) => Cause::Bug,
-            _ => Cause::Environment,
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use member::restart;
-
-    #[test]
-    fn only_wrong_data_is_damage() {
-        let open = |error: restart::Error| Error::Open(StartError::Fault(error.into())).cause();
-        assert_eq!(open(restart::Error::NoSnapshotDatabase), Cause::Damage(Part::Database));
-        assert_eq!(open(restart::Error::Bootstrap("no cluster".into())), Cause::Environment);
-        assert_eq!(open(restart::Error::State(state::Error::V2UserData("1".into()))), Cause::Environment);
-        assert_eq!(Error::HashDiffers { member_id: 1 }.cause(), Cause::Damage(Part::Database));
-        assert_eq!(Error::from(io::Error::from(io::ErrorKind::StorageFull)).cause(), Cause::Environment);
-    }
 }

@@ -14,7 +14,7 @@ use mio::Waker;
 use startup::{security, settings};
 use std::{io, sync::Arc, time::Duration};
 use telemetry::metrics::{
-    Metrics, {self},
+    Metrics, self,
 };
 
 /// Maximum number of connections. Only probes and scrapers connect.

@@ -4,7 +4,7 @@ use super::points::{pass, return_value};
 use ::disk::{Disk, File, OpenMode, RealDisk};
 use std::{
     io::{
-        ErrorKind, {self},
+        ErrorKind, self,
     },
     path::Path,
     sync::Arc,

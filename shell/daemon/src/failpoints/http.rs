@@ -1,14 +1,14 @@
 //! gofail's HTTP protocol, which reads, arms and disarms failpoints.
 
 use super::points::{
-    FailpointError, {self},
+    FailpointError, self,
 };
 use bytes::BytesMut;
 use call::{HttpRequest, http::plain};
 use link::http1::{Body, ResponseMode, put_response, request_head};
 use std::{
     io::{
-        Read, Write, {self},
+        Read, Write, self,
     },
     net::{TcpListener, TcpStream},
     thread,

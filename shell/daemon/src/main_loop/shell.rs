@@ -6,7 +6,7 @@ mod results;
 
 use crate::{
     auto::{
-        rejoin, {self},
+        rejoin, self,
     },
     damage,
     failpoints::ON as FAILPOINTS,
@@ -15,7 +15,7 @@ use crate::{
     reports::{
         advice, notices, observe,
         slow::{
-            TurnTimer, {self},
+            TurnTimer, self,
         },
     },
     traces::Tracer,

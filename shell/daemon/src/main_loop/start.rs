@@ -3,14 +3,14 @@
 //! Client connections wait in the listen queue until the member has joined its cluster.
 
 use super::shell::{
-    Shell, Workers, {self},
+    Shell, Workers, self,
 };
 use crate::{
     auto, damage, failpoints,
     main_loop::defragment,
     os::{clock::Clock, init::Init, memory, signals::Signals},
     peers::{
-        Peers, {self},
+        Peers, self,
     },
     reports::{notices, slow::TurnTimer},
     start_error::StartError,
@@ -19,7 +19,7 @@ use crate::{
     web,
     workers::{
         gateway::{
-            Gateway, {self},
+            Gateway, self,
         },
         profiler::Profiler,
         readers::Readers,
@@ -38,10 +38,10 @@ use server::Server;
 use startup::{
     Remote, Start, discovery,
     force_new_cluster::{
-        DroppedMembers, {self},
+        DroppedMembers, self,
     },
     security::{
-        Clients, {self},
+        Clients, self,
     },
     settings,
 };

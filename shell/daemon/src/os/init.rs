@@ -7,7 +7,7 @@ use notation::os_error;
 use std::{
     env,
     io::{
-        ErrorKind, {self},
+        ErrorKind, self,
     },
     os::{
         linux::net::SocketAddrExt,

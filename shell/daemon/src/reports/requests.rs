@@ -9,7 +9,7 @@ use proto::{
         compare::{CompareResult, CompareTarget, TargetUnion},
         request_op::Request,
         watch_request::RequestUnion as WatchUnion,
-        {self as pb},
+        self as pb,
     },
     method::Rpc,
     raftpb,
@@ -18,7 +18,7 @@ use state::{
     Op,
     auth::Caller,
     command::{
-        Command, Put, {self},
+        Command, Put, self,
     },
 };
 use std::fmt::{Arguments, Display, Write};

@@ -6,7 +6,7 @@ use super::{
     EventKind, Started,
     context::{Context, Ids},
     operation::{
-        Operation, {self},
+        Operation, self,
     },
 };
 use call::{CallId, Status, code};

@@ -11,7 +11,7 @@ use std::{
     io,
     sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     thread::{
-        JoinHandle, {self},
+        JoinHandle, self,
     },
     time::{Duration, Instant},
 };

@@ -23,10 +23,10 @@ use call::{
 use proto::etcdserverpb::AlarmMember;
 use telemetry::{
     metrics::{
-        Metrics, Process, {self},
+        Metrics, Process, self,
     },
     profiles::{
-        ProfileKind, Route, {self},
+        ProfileKind, Route, self,
     },
 };
 

@@ -7,7 +7,7 @@
 use crate::{
     web::{
         http::{GatewayRoute, Headers, Port, for_gateway},
-        {self},
+        self,
     },
     workers::stages::{Done, ResultSender},
 };

@@ -10,7 +10,7 @@ use std::{
     thread,
 };
 use telemetry::profiles::{
-    ProfileKind, refusal, {self},
+    ProfileKind, refusal, self,
 };
 
 /// Limit on concurrent profiles.

@@ -2,7 +2,7 @@
 
 use crate::workers::stages::{Done, ResultSender};
 use member::reader::{
-    ReadJob, Waiter, {self},
+    ReadJob, Waiter, self,
 };
 use std::{
     io,

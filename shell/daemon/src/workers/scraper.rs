@@ -6,7 +6,7 @@ use crate::{
     os::clock::Clock,
     reports::advice,
     web::http::{
-        Headers, {self},
+        Headers, self,
     },
     workers::stages::{Done, ResultSender},
 };
@@ -17,7 +17,7 @@ use std::{
     sync::{
         Arc,
         mpsc::{
-            RecvTimeoutError, {self},
+            RecvTimeoutError, self,
         },
     },
     thread,

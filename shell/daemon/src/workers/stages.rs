@@ -29,7 +29,7 @@ use std::{
         mpsc,
     },
     thread::{
-        JoinHandle, {self},
+        JoinHandle, self,
     },
     time::{Duration, Instant},
 };

@@ -5,7 +5,7 @@ use prost::Message;
 use std::{
     collections::HashMap,
     io::{
-        Write, {self},
+        Write, self,
     },
     ptr,
     time::{Duration, SystemTime},

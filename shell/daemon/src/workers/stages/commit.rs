@@ -10,7 +10,7 @@ use disk::Disk;
 use member::{
     InstallJob,
     restart::{
-        Layout, {self},
+        Layout, self,
     },
 };
 use std::{
