@@ -19,9 +19,7 @@ mod workers;
 
 use config::{
     Config, Invalid,
-    flags::{
-        ParseError, environment, help, self,
-    },
+    flags::{self, ParseError, environment, help},
     version,
 };
 use logging::{EXIT_FAILURE, EXIT_USAGE, Level};

@@ -15,9 +15,7 @@ use startup::{Remote, discovery::source::Lookups, settings};
 use state::Membership;
 use std::{
     collections::BTreeMap,
-    io::{
-        Read, self,
-    },
+    io::{self, Read},
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering::SeqCst},

@@ -6,13 +6,13 @@ use notation::{os_error, si_size};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("cannot read a member's log in {dir:?}: {source}")]
+    #[error("cannot read a member's log in {dir:?}: {source}; check --data-dir and --wal-dir")]
     Log { dir: PathBuf, source: wal::Error },
     #[error(transparent)]
     Lost(#[from] Lost),
-    #[error("cannot reach member {id:x}, whose log this is: {reasons}")]
+    #[error("cannot ask the local member {id:x}: {reasons}")]
     Unreachable { id: u64, reasons: String },
-    #[error("the member has refused {call}: {source}")]
+    #[error("the member has refused {call}: {}", explained(.source))]
     Refused { call: &'static str, source: client::Error },
     #[error("the log in {0:?} is not the one that the running member writes; check --data-dir and --wal-dir")]
     OtherLog(PathBuf),
@@ -45,4 +45,11 @@ pub enum Lost {
     Diverged(u64),
     #[error("the member's log has not reached entry {0}, which is committed")]
     Behind(u64),
+}
+
+/// Adds the remedy to a refusal for lack of rights.
+pub(crate) fn explained(error: &client::Error) -> String {
+    let lacks_rights =
+        ["etcdserver: user name is empty", "etcdserver: permission denied"].iter().any(|text| error.is(text));
+    if lacks_rights { format!("{error}; pass a --user with the role root") } else { error.to_string() }
 }

@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use proto::etcdserverpb as pb;
 use tokio::runtime::Handle;
 
-use crate::{Error, Hash, Log, Member, Probe, Sink};
+use crate::{Error, Hash, Log, Member, Probe, Sink, error::explained};
 
 /// The longest wait for a piece of a snapshot. The member sends without a pause.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -56,7 +56,7 @@ impl Remote {
                 Err(client::Error::DeadlineExceeded) => {
                     reasons.push(format!("{endpoint} does not answer; check --endpoints and the TLS flags"));
                 }
-                Err(error) => reasons.push(format!("{endpoint}: {error}")),
+                Err(error) => reasons.push(format!("{endpoint}: {}", explained(&error))),
             }
         }
         Err(Error::Unreachable { id, reasons: reasons.join("; ") })
@@ -75,8 +75,8 @@ impl Remote {
         let id = self.log.metadata()?.node_id();
         let reasons = match client.call(&method::STATUS, self.session.call(), pb::StatusRequest {}).await {
             Ok(status) if status.header.is_some_and(|header| header.member_id == id) => return Ok(status),
-            Ok(_) => "another member has answered".to_owned(),
-            Err(error) => error.to_string(),
+            Ok(_) => "another member has its address now".to_owned(),
+            Err(error) => explained(&error),
         };
         self.remember(None);
         Err(Error::Unreachable { id, reasons })

@@ -37,7 +37,7 @@ pub static COMMAND: Command<()> = Command {
     short: "Replays a live member's traffic on Quorate, and compares the results",
     long: "Replays a live member's traffic on Quorate's state machine, and compares the hashes of the keys. Run it\n\
            beside Go etcd 3.5 or newer. It never joins the cluster, and never writes to it. End it with Ctrl-C.\n\
-           The exit code is 0 without a difference, 3 with one, and 1 if nothing could be compared.\n",
+           The exit code is 0 without a difference, 3 with one, and 1 if no write was compared.\n",
     example: "  quorate trial --data-dir /var/lib/etcd --duration 24h",
     flags: &[
         DATA_DIR,
@@ -73,7 +73,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         } else {
             write_out(verdict.text().as_bytes())
         }?;
-        match (&verdict.difference, verdict.hashes_compared) {
+        match (&verdict.difference, verdict.writes_compared) {
             (Some(_), _) => Err(Failure::silent(DIFFERENT)),
             (None, 0) => Err(Failure::silent(exit::ERROR)),
             (None, _) => Ok(()),

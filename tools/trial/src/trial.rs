@@ -80,9 +80,10 @@ impl Trial {
         loop {
             let is_at_end = self.tail.advance(Some(probe), READ_BYTES)?;
             while let Some(entry) = self.tail.take(probe.commit) {
+                let before = self.replica.revision();
                 match self.replica.apply(&entry) {
                     Ok(kind) => {
-                        verdict.on_entry(kind);
+                        verdict.on_entry(kind, self.replica.revision() > before);
                         self.history.record(entry.index(), kind, self.replica.revision());
                     }
                     Err(Error::Unapplied(source)) => {

@@ -17,6 +17,12 @@ pub struct Verdict {
     /// The last revision whose hashes were equal.
     pub equal_revision: i64,
     pub hashes_compared: u64,
+    /// The replayed revisions that an equal hash covers, and all of them.
+    pub writes_compared: u64,
+    pub writes: u64,
+    /// The revision of the last snapshot or equal hash.
+    #[serde(skip)]
+    settled_revision: i64,
     pub requests: BTreeMap<Kind, u64>,
     pub difference: Option<Difference>,
 }
@@ -38,15 +44,18 @@ impl Verdict {
         if self.snapshots == 0 {
             self.first_revision = revision;
         }
-        self.snapshots += 1;
+        (self.snapshots, self.settled_revision) = (self.snapshots + 1, revision);
     }
 
-    pub fn on_entry(&mut self, kind: Kind) {
+    pub fn on_entry(&mut self, kind: Kind, is_write: bool) {
+        self.writes += u64::from(is_write);
         *self.requests.entry(kind).or_default() += 1;
     }
 
     pub fn on_equal(&mut self, revision: i64) {
         (self.equal_revision, self.hashes_compared) = (revision, self.hashes_compared + 1);
+        self.writes_compared += u64::try_from(revision - self.settled_revision).unwrap_or(0);
+        self.settled_revision = self.settled_revision.max(revision);
     }
 
     fn entries(&self) -> u64 {
@@ -73,7 +82,10 @@ impl Verdict {
         for (kind, count) in kinds {
             text += &format!("{count:>12}  {kind}\n");
         }
-        text += &format!("Equal hashes: {}.\n", self.hashes_compared);
+        text += &format!(
+            "Equal hashes: {}. They cover {} of {} writes.\n",
+            self.hashes_compared, self.writes_compared, self.writes
+        );
         if self.snapshots > 1 {
             text += &format!(
                 "The member's log broke off, so the trial took {} snapshots and left entries out.\n",
@@ -82,7 +94,7 @@ impl Verdict {
         }
         let verdict = match &self.difference {
             Some(difference) => difference.text(),
-            None if self.hashes_compared == 0 => "NONE: no hash could be compared.".into(),
+            None if self.writes_compared == 0 => "NONE: no write was replayed and compared.".into(),
             None => format!("no difference, up to revision {}.", self.equal_revision),
         };
         format!("{text}{NOT_TESTED}\nVerdict: {verdict}\n")

@@ -74,7 +74,11 @@ fn a_wrong_delete_is_undone() {
     expect(named("etcdctl", dir, "del greeting"), 0, "1");
     // The member then has a stored hash for its current revision, which the trial cannot reproduce.
     expect(named("etcdctl", dir, "compaction 3 --physical"), 0, "compacted");
-    expect(quorate(dir, "trial --data-dir data --duration 1ms"), 0, "no difference, up to revision 3");
+    expect(
+        quorate(dir, "trial --data-dir data --duration 1ms"),
+        1,
+        "Equal hashes: 1. They cover 0 of 0 writes.",
+    );
     writer.signal(Signal::SIGTERM).expect("it runs");
     assert!(writer.wait().expect("it exits").success());
     member.kill();

@@ -13,9 +13,7 @@ use config::Config;
 use mio::Waker;
 use startup::{security, settings};
 use std::{io, sync::Arc, time::Duration};
-use telemetry::metrics::{
-    Metrics, self,
-};
+use telemetry::metrics::{self, Metrics};
 
 /// Maximum number of connections. Only probes and scrapers connect.
 const CONNECTIONS_MAX: usize = 256;

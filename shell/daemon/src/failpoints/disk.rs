@@ -3,9 +3,7 @@
 use super::points::{pass, return_value};
 use ::disk::{Disk, File, OpenMode, RealDisk};
 use std::{
-    io::{
-        ErrorKind, self,
-    },
+    io::{self, ErrorKind},
     path::Path,
     sync::Arc,
 };

@@ -1,15 +1,11 @@
 //! gofail's HTTP protocol, which reads, arms and disarms failpoints.
 
-use super::points::{
-    FailpointError, self,
-};
+use super::points::{self, FailpointError};
 use bytes::BytesMut;
 use call::{HttpRequest, http::plain};
 use link::http1::{Body, ResponseMode, put_response, request_head};
 use std::{
-    io::{
-        Read, Write, self,
-    },
+    io::{self, Read, Write},
     net::{TcpListener, TcpStream},
     thread,
 };

@@ -5,18 +5,14 @@ mod long_entry;
 mod results;
 
 use crate::{
-    auto::{
-        rejoin, self,
-    },
+    auto::{self, rejoin},
     damage,
     failpoints::ON as FAILPOINTS,
     os::{clock::Clock, init::Init, signals::Signals},
     peers::Peers,
     reports::{
         advice, notices, observe,
-        slow::{
-            TurnTimer, self,
-        },
+        slow::{self, TurnTimer},
     },
     traces::Tracer,
     web::{Web, http::Deferred},

@@ -2,25 +2,19 @@
 //!
 //! Client connections wait in the listen queue until the member has joined its cluster.
 
-use super::shell::{
-    Shell, Workers, self,
-};
+use super::shell::{self, Shell, Workers};
 use crate::{
     auto, damage, failpoints,
     main_loop::defragment,
     os::{clock::Clock, init::Init, memory, signals::Signals},
-    peers::{
-        Peers, self,
-    },
+    peers::{self, Peers},
     reports::{notices, slow::TurnTimer},
     start_error::StartError,
     tokens::tokens,
     traces::Tracer,
     web,
     workers::{
-        gateway::{
-            Gateway, self,
-        },
+        gateway::{self, Gateway},
         profiler::Profiler,
         readers::Readers,
         scraper::Scraper,
@@ -37,12 +31,8 @@ use peer::Dialer;
 use server::Server;
 use startup::{
     Remote, Start, discovery,
-    force_new_cluster::{
-        DroppedMembers, self,
-    },
-    security::{
-        Clients, self,
-    },
+    force_new_cluster::{self, DroppedMembers},
+    security::{self, Clients},
     settings,
 };
 use std::{

@@ -6,9 +6,7 @@
 use notation::os_error;
 use std::{
     env,
-    io::{
-        ErrorKind, self,
-    },
+    io::{self, ErrorKind},
     os::{
         linux::net::SocketAddrExt,
         unix::net::{SocketAddr, UnixDatagram},

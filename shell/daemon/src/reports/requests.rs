@@ -5,11 +5,10 @@ use prost::encoding::{encoded_len_varint, key_len};
 use proto::{
     Message,
     etcdserverpb::{
-        Compare, RequestOp, TxnRequest,
+        self as pb, Compare, RequestOp, TxnRequest,
         compare::{CompareResult, CompareTarget, TargetUnion},
         request_op::Request,
         watch_request::RequestUnion as WatchUnion,
-        self as pb,
     },
     method::Rpc,
     raftpb,
@@ -17,9 +16,7 @@ use proto::{
 use state::{
     Op,
     auth::Caller,
-    command::{
-        Command, Put, self,
-    },
+    command::{self, Command, Put},
 };
 use std::fmt::{Arguments, Display, Write};
 

@@ -5,9 +5,7 @@
 use super::{
     EventKind, Started,
     context::{Context, Ids},
-    operation::{
-        Operation, self,
-    },
+    operation::{self, Operation},
 };
 use call::{CallId, Status, code};
 use notation::Url;

@@ -10,9 +10,7 @@ use otlp::{Collector, messages::ScopeSpans};
 use std::{
     io,
     sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
-    thread::{
-        JoinHandle, self,
-    },
+    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 

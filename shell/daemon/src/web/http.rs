@@ -22,12 +22,8 @@ use call::{
 };
 use proto::etcdserverpb::AlarmMember;
 use telemetry::{
-    metrics::{
-        Metrics, Process, self,
-    },
-    profiles::{
-        ProfileKind, Route, self,
-    },
+    metrics::{self, Metrics, Process},
+    profiles::{self, ProfileKind, Route},
 };
 
 /// The member's state as the HTTP endpoints report it, borrowed for one request.

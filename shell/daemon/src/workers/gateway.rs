@@ -6,8 +6,8 @@
 
 use crate::{
     web::{
-        http::{GatewayRoute, Headers, Port, for_gateway},
         self,
+        http::{GatewayRoute, Headers, Port, for_gateway},
     },
     workers::stages::{Done, ResultSender},
 };

@@ -9,9 +9,7 @@ use std::{
     },
     thread,
 };
-use telemetry::profiles::{
-    ProfileKind, refusal, self,
-};
+use telemetry::profiles::{self, ProfileKind, refusal};
 
 /// Limit on concurrent profiles.
 const IN_FLIGHT_MAX: usize = 4;

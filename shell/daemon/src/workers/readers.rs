@@ -1,9 +1,7 @@
 //! The reader threads and their queues.
 
 use crate::workers::stages::{Done, ResultSender};
-use member::reader::{
-    ReadJob, Waiter, self,
-};
+use member::reader::{self, ReadJob, Waiter};
 use std::{
     io,
     sync::{Arc, Mutex, mpsc},

@@ -5,9 +5,7 @@
 use crate::{
     os::clock::Clock,
     reports::advice,
-    web::http::{
-        Headers, self,
-    },
+    web::http::{self, Headers},
     workers::stages::{Done, ResultSender},
 };
 use call::{CallId, HttpRequest, HttpResponse, http::with_headers};
@@ -16,9 +14,7 @@ use std::{
     io,
     sync::{
         Arc,
-        mpsc::{
-            RecvTimeoutError, self,
-        },
+        mpsc::{self, RecvTimeoutError},
     },
     thread,
     time::Duration,

@@ -28,9 +28,7 @@ use std::{
         atomic::{AtomicBool, Ordering::Relaxed},
         mpsc,
     },
-    thread::{
-        JoinHandle, self,
-    },
+    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 

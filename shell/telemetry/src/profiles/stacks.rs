@@ -4,9 +4,7 @@ use flate2::{Compression, write::GzEncoder};
 use prost::Message;
 use std::{
     collections::HashMap,
-    io::{
-        Write, self,
-    },
+    io::{self, Write},
     ptr,
     time::{Duration, SystemTime},
 };

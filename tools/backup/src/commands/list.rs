@@ -1,5 +1,7 @@
 //! `backup list`: the spans of time that can be restored, the gaps between them, and the chains.
 
+use std::cmp::Ordering;
+
 use cobra::{
     complain,
     exit::{Outcome, write_line, write_out},
@@ -66,14 +68,17 @@ pub fn run(flags: &Flags) -> Outcome {
         );
     }
     if chains.is_empty() {
-        return write_line("The store holds no backup.");
+        return write_line("The store holds no backup. --from must be the URL that `run` has in --to.");
     }
     let mut times: Vec<_> =
         spans.iter().map(|span| ("restorable", span)).chain(gaps.iter().map(|gap| ("GAP", gap))).collect();
     times.sort_by_key(|(_, span)| (span.from, span.until));
     let time_row = |(state, span): (&str, &Span)| {
-        let revisions = match span.first_revision == span.last_revision {
-            true if state == "GAP" => "its revisions can be restored".to_owned(),
+        let revisions = match span.first_revision.cmp(&span.last_revision) {
+            Ordering::Equal if state == "GAP" => "its revisions can be restored".to_owned(),
+            Ordering::Greater => {
+                format!("back from {} to {}, by a restore", span.first_revision, span.last_revision)
+            }
             _ => format!("{} to {}", span.first_revision, span.last_revision),
         };
         vec![state.to_owned(), show(span.from), show(span.until), revisions]

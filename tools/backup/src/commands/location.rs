@@ -20,7 +20,9 @@ pub enum Location<'a> {
 impl<'a> Location<'a> {
     pub fn parse(url: &'a str) -> Result<Location<'a>, Failure> {
         // Such a slip would otherwise put the backup into a local directory named `s3:`.
-        let is_slip = |path: &str| path.split('/').next().is_some_and(|first| first.contains(':'));
+        let is_slip = |path: &str| {
+            path.starts_with("s3//") || path.split('/').next().is_some_and(|first| first.contains(':'))
+        };
         match url.split_once("://") {
             Some(("file", path)) if path.starts_with('/') => Ok(Location::Directory(path)),
             Some((scheme, rest)) if !scheme.contains('/') && scheme != "file" => {

@@ -44,7 +44,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
 
     let state = replica.state();
     let mut report = format!(
-        "Restored revision {}, as of {}, to {}.\nIt has {} keys and {} leases. Replayed {entries} entries of {}.\n",
+        "Restored revision {}, as of {}, to {}.\nKeys: {}. Leases: {}. Entries replayed: {entries}, from {}.\n",
         replica.revision(),
         show(time),
         shell_word(output),
@@ -85,7 +85,8 @@ fn next_steps(output: &str, voters: &[(String, String)], unique: i64) -> String 
     );
     let cluster: Vec<String> = voters.iter().map(|(name, url)| format!("{name}={url}")).collect();
     let mut text =
-        "\nTo make a cluster of it, stop all members and move their data directories (DIR) away.\n\n\
+        "\nTo make a cluster of it, stop all members and move their data directories (DIR) away.\n\
+                    If they have a --wal-dir, move that away too, and add the flag to the command.\n\n\
                     With a static list of members, copy the file to each host, and run its line there:\n\n"
             .to_owned();
     for (name, url) in voters {

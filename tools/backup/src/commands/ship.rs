@@ -34,6 +34,8 @@ use crate::{
 };
 
 const STEP_PAUSE: Duration = Duration::from_millis(100);
+/// The wait for the store after a signal.
+const STOP_TIMEOUT: Duration = Duration::from_secs(9);
 /// Small enough for one put, and for several to be in memory.
 const OBJECT_BYTES: usize = 16 << 20;
 /// A log of this size is replayed in a few minutes, so a small database needs no new base before it.
@@ -75,7 +77,14 @@ pub fn run(run: &mut Invocation, interrupt: &Interrupt) -> Outcome {
         thread::sleep(STEP_PAUSE);
     }
     writer.stop();
+    let deadline = Instant::now() + STOP_TIMEOUT;
     while !writer.is_idle() {
+        if Instant::now() > deadline {
+            return Err(Failure::new(
+                exit::ERROR,
+                "stopped before the last entries were stored; the next writer ships them",
+            ));
+        }
         thread::sleep(STEP_PAUSE);
         writer.step();
     }

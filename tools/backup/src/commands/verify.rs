@@ -75,7 +75,7 @@ fn verify_line(
         let sealed =
             archive.seal(chain, Kind::Verified { time, at: line.tip().digest }, content.into_bytes())?;
         let unrecorded = |error| {
-            format!("{chain} is sound, but {error}; with credentials that only read, pass --record=false")
+            format!("{chain} is sound, but {error}; --record=false verifies without a note in the store")
         };
         archive.put(&sealed).map_err(|error| Failure::new(exit::ERROR, unrecorded(error)))?;
     }

@@ -9,8 +9,9 @@ use std::fmt::{self, Display, Formatter};
 const DETAIL_CHARS_MAX: usize = 400;
 
 /// Words by which stores report a cause, in lower case. The first match counts.
-const SIGNS: [(Cause, &[&str]); 6] = [
+const SIGNS: [(Cause, &[&str]); 7] = [
     (Cause::Clock, &["requesttimetooskewed", "date is too old", "date is too far", "not yet valid"]),
+    (Cause::Authority, &["unknownissuer"]),
     (Cause::Region, &["authorizationheadermalformed", "permanentredirect", "configured region"]),
     (Cause::Bucket, &["nosuchbucket", "containernotfound"]),
     (
@@ -35,6 +36,7 @@ pub enum Cause {
     Bucket,
     Region,
     Clock,
+    Authority,
     NoObject,
     /// Any other failure, which may pass.
     Failure,
@@ -80,6 +82,9 @@ impl Display for Error {
             Cause::Bucket => "the bucket does not exist",
             Cause::Region => "wrong region: set AWS_REGION to that of the bucket",
             Cause::Clock => "skewed clock: the time of this machine is too far from the store's",
+            Cause::Authority => {
+                "the store's certificate is from an unknown CA: name its file in AWS_CA_BUNDLE"
+            }
             Cause::NoObject => "it does not exist",
             Cause::Failure => return write!(f, "cannot {operation}: {detail}"),
         };

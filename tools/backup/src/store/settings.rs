@@ -74,7 +74,8 @@ impl Settings {
         let is_complete = |settings: &Settings| {
             credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()))
         };
-        if scheme == "s3" && !is_complete(&settings) && !may_ask_instance {
+        let has_half_a_key = credentials[0].iter().any(|name| settings.get(name).is_some());
+        if scheme == "s3" && !is_complete(&settings) && !has_half_a_key && !may_ask_instance {
             settings.read_profile()?;
         }
         if !is_complete(&settings) && !may_ask_instance {
@@ -102,6 +103,9 @@ impl Settings {
             &String::from_utf8_lossy(&file),
             self.get("AWS_PROFILE").unwrap_or("default"),
         );
+        if let Some(name) = self.get("AWS_PROFILE").filter(|_| found.is_empty()) {
+            return Err(format!("the shared credentials file has no keys for AWS_PROFILE {name:?}"));
+        }
         self.variables.extend(found.into_iter().map(|(name, value)| (name.to_uppercase(), value)));
         Ok(())
     }

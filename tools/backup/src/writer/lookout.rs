@@ -60,8 +60,8 @@ pub struct Lookout {
     chains: BTreeMap<ChainName, Watched>,
     /// The writers of each chain that are known to follow this history, and until when.
     trusted: HashMap<(ChainName, u64), Duration>,
-    /// True if the last survey has found an active line of another history.
-    has_seen_stranger: bool,
+    /// The active tip of another history that the last survey has found.
+    stranger: Option<Object>,
     /// The writer for which this host stands by.
     deferring_to: Option<u64>,
 }
@@ -88,7 +88,7 @@ impl Lookout {
         // The probe follows the listing, so its commit index covers every line of this history.
         let Ok(probe) = cx.member.probe() else { return Ok(Advice::Wait) };
         let (peers, stranger) = self.active_lines(cx, &probe)?;
-        let is_stranger_new = !std::mem::replace(&mut self.has_seen_stranger, stranger.is_some());
+        let stranger_before = std::mem::replace(&mut self.stranger, stranger);
         let prevails = |(tip, is_whole): &&(Object, bool)| match role {
             Role::Standby { .. } => true,
             Role::Writer { is_whole: own } => (!*is_whole, tip.stretch().writer) < (!own, probe.member_id),
@@ -101,14 +101,19 @@ impl Lookout {
             return Ok(Advice::StandBy);
         }
         self.deferring_to = None;
-        match (stranger, role) {
+        match (stranger, stranger_before) {
             // A member that has just received a snapshot cannot find a line's last entry, but will find the next.
-            (Some(_), _) if is_stranger_new => return Ok(Advice::Wait),
-            (Some(tip), _) => log::warn!(
+            (Some(tip), None)
+                if tip.chain.cluster_id == probe.cluster_id && tip.stretch().last.index <= probe.commit =>
+            {
+                return Ok(Advice::Wait);
+            }
+            // After a restore, the old cluster's last object is recent too, but it stays the last.
+            (Some(tip), Some(before)) if tip.stretch().until > before.stretch().until => log::warn!(
                 target: LOGGER, chain:% = tip.chain, writer:% = hex(tip.stretch().writer);
                 "another cluster writes to this store; give each cluster its own URL"
             ),
-            (None, _) => {}
+            _ => {}
         }
         match role {
             Role::Standby { may_resume } => self.succeed(cx, may_resume),
@@ -172,7 +177,9 @@ impl Lookout {
                             Err(error) => return Err(error.into()),
                         });
                 if !is_peer {
-                    stranger = Some(*tip);
+                    stranger = stranger
+                        .filter(|other: &Object| other.stretch().until > stretch.until)
+                        .or(Some(*tip));
                     continue;
                 }
                 peers.push((*tip, is_whole));

@@ -9,9 +9,7 @@ use backend::{Batch, Committer};
 use disk::Disk;
 use member::{
     InstallJob,
-    restart::{
-        Layout, self,
-    },
+    restart::{self, Layout},
 };
 use std::{
     sync::{
