@@ -66,6 +66,12 @@ pub struct Lookout {
     deferring_to: Option<u64>,
 }
 
+/// An active line of another member of this history.
+struct Peer {
+    tip: Object,
+    is_whole: bool,
+}
+
 struct Watched {
     chain: Chain,
     /// Each tip, and the time at which it becomes stale.
@@ -89,11 +95,11 @@ impl Lookout {
         let Ok(probe) = cx.member.probe() else { return Ok(Advice::Wait) };
         let (peers, stranger) = self.active_lines(cx, &probe)?;
         let stranger_before = std::mem::replace(&mut self.stranger, stranger);
-        let prevails = |(tip, is_whole): &&(Object, bool)| match role {
+        let prevails = |Peer { tip, is_whole }: &&Peer| match role {
             Role::Standby { .. } => true,
             Role::Writer { is_whole: own } => (!*is_whole, tip.stretch().writer) < (!own, probe.member_id),
         };
-        if let Some((tip, _)) = peers.iter().find(prevails) {
+        if let Some(Peer { tip, .. }) = peers.iter().find(prevails) {
             let writer = tip.stretch().writer;
             if self.deferring_to.replace(writer) != Some(writer) {
                 log::info!(target: LOGGER, writer:% = hex(writer), chain:% = tip.chain; "standing by");
@@ -149,13 +155,8 @@ impl Lookout {
         Ok(())
     }
 
-    /// Returns the active tips of other members of this history, each with whether its base is whole, and one active tip
-    /// of another history.
-    fn active_lines(
-        &mut self,
-        cx: &Context,
-        probe: &Probe,
-    ) -> Result<(Vec<(Object, bool)>, Option<Object>), Error> {
+    /// Returns the peers, and the newest active tip of another history.
+    fn active_lines(&mut self, cx: &Context, probe: &Probe) -> Result<(Vec<Peer>, Option<Object>), Error> {
         let (now, mut peers, mut stranger) = (cx.host.uptime(), Vec::new(), None);
         self.trusted.retain(|_, until| now < *until);
         for Watched { chain, tips, .. } in self.chains.values() {
@@ -182,7 +183,7 @@ impl Lookout {
                         .or(Some(*tip));
                     continue;
                 }
-                peers.push((*tip, is_whole));
+                peers.push(Peer { tip: *tip, is_whole });
                 if is_whole {
                     cx.reports.on_shipped(stretch.until);
                 }
