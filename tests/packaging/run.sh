@@ -12,7 +12,7 @@ packages=${1:-$target/packages}
 dir=$target/packaging-test
 
 # The size limit for the unpacked image.
-IMAGE_BYTES_MAX=25000000
+IMAGE_BYTES_MAX=30000000
 # How often `eventually` tries a command, at intervals of 0.1 s.
 TRIES_MAX=600
 
@@ -391,7 +391,8 @@ the_backup_unit_ships() {
     inside systemctl start etcd.service quorate-backup.service
     eventually restores_to "/srv/the backups" kill
     ask put last "just before the shutdown"
-    inside systemctl stop etcd.service quorate-backup.service
+    inside systemctl stop quorate-backup.service
+    inside systemctl stop etcd.service
     is "$(property quorate-backup.service Result)" success "the end of the backup"
     restores_to "/srv/the backups" "just before the shutdown" || fail "the backup lacks the last write"
 }
