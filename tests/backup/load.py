@@ -1,4 +1,4 @@
-"""Runs `bench kubernetes`, so that a tool can run beside its first member."""
+"""Runs `bench`, so that a tool can run beside its first member."""
 
 import subprocess
 
@@ -8,16 +8,19 @@ ADDRESS = "127.0.0.1:21300"
 
 
 class Bench:
-    def __init__(self, server, dir, *options):
-        """Returns when the objects exist, and the measured load begins."""
-        command = ["bench", "kubernetes", "--one", server, "--dir", dir, "--port", ADDRESS.partition(":")[2], *map(str, options)]
+    def __init__(self, server, dir, *words):
+        command = ["bench", *map(str, words), "--one", server, "--dir", dir, "--port", ADDRESS.partition(":")[2]]
         self.process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
         self.data = dir / f"data-{self.process.pid}/m0"
+
+    def prepared(self):
+        """Returns when Kubernetes' objects exist, and the measured load begins."""
+        lines = []
         for line in self.process.stdout:
             if "measuring" in line:
-                return
-            print(line, end="")
-        raise Failure("bench has ended early")
+                return self
+            lines.append(line)
+        raise Failure("".join(lines))
 
     def report(self):
         """Waits for the end."""

@@ -1,9 +1,14 @@
-"""Measures `quorate backup` beside a member under `bench kubernetes`, for docs/performance.md.
+"""Measures `quorate backup` beside one member under `bench`, for docs/performance.md.
 
-    measure.py DIRECTORY SECONDS [FILLER_GB]
+    measure.py DIRECTORY STEP...
 
-The PATH must have bench, etcd and quorate of a release build. The load runs twice, first without a backup. With a filler, it
-runs once, after that many gigabytes of random values have been written.
+    alone    the latency under the load of 5,000 nodes, without a backup
+    steady   the same with a writer that has stored its base before the load begins
+    base     the same with a writer that begins under load
+    large    the writer's cost when random values have made the database ten times as large
+    restore  the speed of a restore of small puts
+
+The PATH must have bench, etcd and quorate of a release build.
 """
 
 import base64
@@ -21,9 +26,11 @@ from kit import until
 from load import ADDRESS, Bench
 
 METRICS = "127.0.0.1:21399"
+SECONDS = 60
+FILLER_MB = 4500
 
-dir, seconds, filler_gb = Path(sys.argv[1]), int(sys.argv[2]), float((sys.argv[3:] or [0])[0])
-store, key = dir / "store", dir / "key"
+dir, steps = Path(sys.argv[1]), sys.argv[2:]
+store, key, server = dir / "store", dir / "key", shutil.which("etcd")
 
 
 def metric(name):
@@ -38,44 +45,78 @@ def cpu_seconds(pid):
     return sum(map(int, Path(f"/proc/{pid}/stat").read_text().split()[13:15])) / os.sysconf("SC_CLK_TCK")
 
 
-def start_load(length):
-    bench = Bench(shutil.which("etcd"), dir, "--nodes", 5000, "--seconds", length)
-    gateway = Gateway([ADDRESS])
-    for number in range(int(filler_gb * 1000)):
-        gateway.put(f"filler/{number}", base64.b64encode(os.urandom(750_000)))
-    return bench
+def load(seconds=SECONDS):
+    return Bench(server, dir, "kubernetes", "--nodes", 5000, "--seconds", seconds)
 
 
-def watch(writer):
-    """Prints the cost of the base, and then that of the log until `seconds` have passed."""
-    begun = time.monotonic()
+def start_writer(bench):
+    shutil.rmtree(store, ignore_errors=True)
+    flags = ["--data-dir", bench.data, "--endpoints", ADDRESS, "--to", store, "--recipient", recipient, "--work-dir", dir]
+    command = ["quorate", "backup", "run", *flags, "--listen-metrics", METRICS, "--keep-trying"]
+    writers.append(subprocess.Popen(command, stderr=subprocess.DEVNULL))
+
+
+def watch(seconds):
+    """Prints the cost of the base, and then that of the log."""
+    pid, begun = writers[-1].pid, time.monotonic()
     until("the base is stored", lambda: metric("last_shipped_age_seconds") < 10, 3600)
-    print(f"base: {metric('stored_bytes_total') / 1e6:.0f} MB stored in {time.monotonic() - begun:.0f} s, {cpu_seconds(writer.pid):.1f} CPU s")
-    end, begun, cpu, stored, ages = begun + seconds, time.monotonic(), cpu_seconds(writer.pid), metric("stored_bytes_total"), []
-    while time.monotonic() < max(end, begun + seconds / 2):
+    print(f"base: {time.monotonic() - begun:.0f} s, {cpu_seconds(pid):.1f} CPU s")
+    begun, cpu, stored, ages = time.monotonic(), cpu_seconds(pid), metric("stored_bytes_total"), []
+    while time.monotonic() < begun + seconds:
         ages.append(metric("last_shipped_age_seconds"))
         time.sleep(0.5)
-    length, peak = time.monotonic() - begun, re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{writer.pid}/status").read_text())[1]
-    hourly = (metric("stored_bytes_total") - stored) / length * 3600
-    print(f"log: {(cpu_seconds(writer.pid) - cpu) / length:.3f} cores, at most {max(ages):.1f} s behind, {hourly / 1e6:.0f} MB stored an hour")
-    print(f"peak memory: {int(peak) * 1024 / 1e6:.0f} MB")
+    length, peak = time.monotonic() - begun, re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]
+    cores, hourly = (cpu_seconds(pid) - cpu) / length, (metric("stored_bytes_total") - stored) / length * 3600
+    print(f"log: {cores:.3f} cores, at most {max(ages):.1f} s behind, {hourly / 1e6:.0f} MB an hour; peak {int(peak) * 1024 / 1e6:.0f} MB")
 
 
-def percentiles(report):
-    return "".join(line for line in report.splitlines(keepends=True) if "p99" in line or "database file" in line)
+def print_latency(bench):
+    print("".join(line for line in bench.report().splitlines(keepends=True) if re.search("(update|get) p99|peak database", line)), end="")
+
+
+def alone():
+    print_latency(load())
+
+
+def steady():
+    bench = load()
+    start_writer(bench)
+    bench.prepared()
+    watch(SECONDS - 10)
+    print_latency(bench)
+
+
+def base():
+    bench = load().prepared()
+    start_writer(bench)
+    print_latency(bench)
+
+
+def large():
+    bench, gateway = load(600).prepared(), Gateway([ADDRESS])
+    for number in range(FILLER_MB):
+        gateway.put(f"filler/{number}", base64.b64encode(os.urandom(750_000)))
+    start_writer(bench)
+    watch(SECONDS / 2)
+    bench.stop()
+
+
+def restore():
+    bench = Bench(server, dir, "--loads", "put-100-1000", "--pairs", 1, "--seconds", 15)
+    start_writer(bench)
+    bench.report()
+    begun = time.monotonic()
+    report = subprocess.check_output(["quorate", "backup", "restore", "--from", store, "--identity", key, "--output", dir / "db"], text=True)
+    entries, length = int(re.search(r"Entries replayed: (\d+)", report)[1]), time.monotonic() - begun
+    print(f"{entries} entries in {length:.1f} s, with the base and the checksum: {entries / length:.0f} a second")
 
 
 dir.mkdir(parents=True)
-recipient = subprocess.check_output(["quorate", "backup", "keygen", "--output", key], text=True).strip()
-if not filler_gb:
-    print("without a backup:\n" + percentiles(start_load(seconds).report()))
-bench = start_load(3600 if filler_gb else seconds + 2)
-flags = ["--data-dir", bench.data, "--endpoints", ADDRESS, "--to", store, "--recipient", recipient, "--listen-metrics", METRICS]
-writer = subprocess.Popen(["quorate", "backup", "run", *flags, "--work-dir", dir])
-try:
-    watch(writer)
-finally:
-    writer.kill()
-    if filler_gb:
-        bench.stop()
-print("with a backup:\n" + percentiles(bench.report()))
+recipient, writers = subprocess.check_output(["quorate", "backup", "keygen", "--output", key], text=True).strip(), []
+for step in steps:
+    print(f"== {step}", flush=True)
+    try:
+        {"alone": alone, "steady": steady, "base": base, "large": large, "restore": restore}[step]()
+    finally:
+        while writers:
+            writers.pop().kill()

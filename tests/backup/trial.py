@@ -5,6 +5,7 @@
 
 import json
 import mmap
+import shlex
 import subprocess
 import sys
 import time
@@ -18,7 +19,17 @@ MARKER = b"a value that the disk will change"
 SECONDS = 45
 
 dir = Path(sys.argv[2])
-bench = Bench(sys.argv[1], dir, "--nodes", 1000, "--seconds", 300, "--compact-seconds", 20)
+server = Path(sys.argv[1])
+if "etcd Version: 3.5" in subprocess.check_output([server, "--version"], text=True):
+    # 3.5 has another name for one flag of `bench`, and lacks another flag.
+    script = f"""#!/bin/bash
+set -- "${{@/#--watch-progress/--experimental-watch-progress}}"
+exec {shlex.quote(str(server))} "${{@/#--warning-unary-request-duration/--experimental-warning-apply-duration}}"
+"""
+    server = dir / "etcd"
+    server.write_text(script)
+    server.chmod(0o755)
+bench = Bench(server, dir, "kubernetes", "--nodes", 1000, "--seconds", 600, "--compact-seconds", 30).prepared()
 
 
 def start(seconds):
@@ -56,9 +67,10 @@ while change_marker():
     pass
 found = verdict(trial, 3)["difference"]
 bench.stop()
-# A compaction may pass the revision before the next comparison, and leaves only a bound.
-is_exact = (found["revision"], found["kind"]) == (revision, "Put")
-if not is_exact and (found["since_entry"] is not None or found["revision"] < revision):
+# On a slow machine, a compaction passes the revision during the search, which then gives only a bound.
+is_exact = found["since_entry"] is not None and found["since_entry"] == found["entry"]
+if found["revision"] < revision or is_exact and (found["revision"], found["kind"]) != (revision, "Put"):
     raise Failure(f"the difference is at revision {revision}")
+place = f"{'at' if is_exact else 'at or before'} entry {found['entry']}"
 entries = sum(clean["requests"].values())
-print(f"{entries} entries and {clean['hashes_compared']} hashes without a difference; the planted one is at entry {found['entry']}")
+print(f"{entries} entries and {clean['hashes_compared']} hashes without a difference; the planted one is {place}")

@@ -1,6 +1,6 @@
 //! Rebuilds the state at a target: writes a line's base to a file, applies its entries, and compares its hashes.
 
-use std::{io::Write as _, ops::ControlFlow};
+use std::ops::ControlFlow;
 
 use follow::{CHECKSUM_BYTES, Hash, Interrupt, Progress, Replica, Scratch};
 use jiff::Timestamp;
@@ -104,7 +104,7 @@ impl Replay<'_> {
         let mut hash = Sha256::new();
         self.archive.read_each(&self.line.base, |part, content| {
             self.interrupt.check()?;
-            (&scratch.file).write_all(&content).map_err(|error| scratch.failed(error))?;
+            scratch.append(&content)?;
             // The last part holds the whole checksum, because the sizes of a database and of a part are multiples of it.
             let checksum_bytes =
                 if Some(part) == self.line.base.last() { CHECKSUM_BYTES as usize } else { 0 };

@@ -3,7 +3,7 @@
 //! The snapshot is saved to a local file at full speed. Go etcd cannot defragment or reuse pages while it sends one, so
 //! it must not wait for a slower consumer.
 
-use std::{io::Write as _, path::Path};
+use std::path::Path;
 
 use backend::{Bucket, ReadTx, meta, row_key::RowKey};
 use disk::RealDisk;
@@ -64,7 +64,7 @@ fn download(member: &dyn Member, snapshot: &Scratch) -> Result<(Timestamp, u64, 
             snapshot.check_space(total)?;
             progress = Some(Progress::new("saving a snapshot", total));
         }
-        (&snapshot.file).write_all(piece).map_err(|error| snapshot.failed(error))?;
+        snapshot.append(piece)?;
         bytes += piece.len() as u64;
         progress.iter_mut().for_each(|progress| progress.add(piece.len() as u64));
         held.extend_from_slice(piece);

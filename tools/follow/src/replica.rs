@@ -39,7 +39,7 @@ impl Replica {
         cut.map_err(|error| scratch.failed(error))?;
         match load(&scratch) {
             Ok((committer, state)) => Ok(Replica { scratch, committer, state, batch_bytes: 0 }),
-            Err(source) => Err(Error::Replay { dir: scratch.dir, source }),
+            Err(source) => Err(Error::Replay { dir: scratch.dir.clone(), source }),
         }
     }
 
@@ -119,6 +119,8 @@ impl Replica {
         self.batch_bytes += entry.data().len();
         if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
             self.commit()?;
+            // For the sake of a member on the same disk; see `Scratch`.
+            self.scratch.file.sync_data().map_err(backend::Error::from)?;
         }
         Ok(match applied.op {
             Some(op) => op.name(),

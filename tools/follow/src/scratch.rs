@@ -1,16 +1,19 @@
 //! A working copy of a database.
+//!
+//! It may share a disk with a member's log, whose syncs would wait behind a large write or a large deletion. So the copy is
+//! synced and freed in steps.
 
 use std::{
     fs::{File, OpenOptions, Permissions},
-    io::{self, Seek as _},
+    io::{self, Seek as _, Write as _},
     os::{
         fd::AsRawFd as _,
-        unix::fs::{OpenOptionsExt as _, PermissionsExt as _},
+        unix::fs::{MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _},
     },
     path::{Path, PathBuf},
 };
 
-use disk::{Disk as _, RealDisk};
+use disk::{BACKGROUND_STEP_BYTES, Disk as _, RealDisk};
 use rustix::fs::{AtFlags, CWD, linkat};
 
 use crate::Error;
@@ -42,6 +45,15 @@ impl Scratch {
         }
     }
 
+    pub fn append(&self, bytes: &[u8]) -> Result<(), Error> {
+        let write = |piece: &[u8]| {
+            (&self.file).write_all(piece)?;
+            let is_step_full = (&self.file).stream_position()? % BACKGROUND_STEP_BYTES < piece.len() as u64;
+            if is_step_full { self.file.sync_data() } else { Ok(()) }
+        };
+        bytes.chunks(BACKGROUND_STEP_BYTES as usize).try_for_each(write).map_err(|error| self.failed(error))
+    }
+
     /// Durably gives the content the new name `path`, in the same directory. Only its owner can read it.
     pub fn publish(mut self, path: &Path) -> io::Result<()> {
         self.file.set_permissions(Permissions::from_mode(FILE_MODE))?;
@@ -69,5 +81,14 @@ impl Scratch {
 
     pub fn failed(&self, source: io::Error) -> Error {
         Error::Scratch { dir: self.dir.clone(), source }
+    }
+}
+
+impl Drop for Scratch {
+    fn drop(&mut self) {
+        let bytes = self.file.metadata().map_or(0, |file| if file.nlink() == 0 { file.len() } else { 0 });
+        let mut sizes = (1..=bytes / BACKGROUND_STEP_BYTES).rev().map(|steps| steps * BACKGROUND_STEP_BYTES);
+        let _freed_at_once =
+            sizes.try_for_each(|size| self.file.set_len(size).and_then(|()| self.file.sync_data()));
     }
 }

@@ -93,7 +93,9 @@ impl Extras {
         }
         if parts.stored == parts.count {
             log::info!(target: LOGGER, chain:% = chain, "stored-bytes" = self.base_bytes; "stored the base");
-            self.base = None;
+            // Freeing the copy takes long.
+            let parts = self.base.take();
+            Job::start(cx, |_| drop(parts));
         } else if self.upload.is_idle() {
             let (base, kind) =
                 (parts.base.clone(), Kind::Base { part: parts.stored + 1, parts: parts.count });
