@@ -8,10 +8,9 @@
     large    the writer's cost when random values have made the database ten times as large
     restore  the speed of a restore of small puts
 
-The PATH must have bench, etcd and quorate of a release build.
+The PATH must have bench, etcd, etcdctl and quorate of a release build.
 """
 
-import base64
 import os
 import re
 import shutil
@@ -21,7 +20,6 @@ import time
 import urllib.request
 from pathlib import Path
 
-from gateway import Gateway
 from kit import until
 from load import ADDRESS, Bench
 
@@ -93,9 +91,10 @@ def base():
 
 
 def large():
-    bench, gateway = load(600).prepared(), Gateway([ADDRESS])
+    bench = load(900).prepared()
     for number in range(FILLER_MB):
-        gateway.put(f"filler/{number}", base64.b64encode(os.urandom(750_000)))
+        put = ["etcdctl", "--endpoints", ADDRESS, "put", f"filler/{number}"]
+        subprocess.run(put, input=os.urandom(1_000_000), stdout=subprocess.DEVNULL, check=True)
     start_writer(bench)
     watch(SECONDS / 2)
     bench.stop()

@@ -10,10 +10,12 @@ use disk::RealDisk;
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
 
-use crate::{Error, Log, Member, Position, Probe, Progress, Scratch, Tail};
+use crate::{Error, Log, Member, Position, Probe, Progress, Scratch, Tail, held::Held};
 
 /// A snapshot is a database, followed by its SHA-256 of this many bytes.
 pub const CHECKSUM_BYTES: u64 = 32;
+/// The log is looked at again after this many bytes of the snapshot.
+const KEEP_UP_BYTES: u64 = 4 << 20;
 /// Bytes of pages cached while a few rows are read.
 const CACHE_BYTES: usize = 1 << 20;
 
@@ -39,22 +41,31 @@ impl Base {
         let origin = member.probe()?;
         end.check(&origin)?;
         let snapshot = Scratch::new(work_dir)?;
-        let (time, bytes, checksum) = download(member, &snapshot)?;
+        let mut held = Held::new(log.disk.clone(), log.dir.clone());
+        held.update();
+        let (time, bytes, checksum) = download(member, &snapshot, || {
+            held.update();
+            end.advance()
+        })?;
         let unusable = |error: bolt::Error| Error::Snapshot(error.to_string());
         let database = bolt::Store::read(&RealDisk, &snapshot.path(), CACHE_BYTES).map_err(unusable)?;
         let (position, revision) = place(&database).map_err(unusable)?;
         if position.term == 0 {
             return Err(Error::Snapshot("it records no term; this needs etcd 3.5 or newer".into()));
         }
-        let (tail, position) = Tail::after(log, position)?;
+        let (tail, position) = Tail::after_held(log, held, position)?;
         // A log that goes on from before the snapshot proves that no restore came in between.
         end.advance()?;
         Ok((Base { snapshot, bytes, checksum, position, revision, time, origin }, tail))
     }
 }
 
-/// Returns the snapshot's time, size and verified checksum.
-fn download(member: &dyn Member, snapshot: &Scratch) -> Result<(Timestamp, u64, [u8; 32]), Error> {
+/// Returns the snapshot's time, size and verified checksum. Calls `keep_up` several times a second.
+fn download(
+    member: &dyn Member,
+    snapshot: &Scratch,
+    mut keep_up: impl FnMut() -> Result<(), Error>,
+) -> Result<(Timestamp, u64, [u8; 32]), Error> {
     let (mut hash, mut bytes, mut progress) = (Sha256::new(), 0, None);
     // The last bytes received, which are the checksum if no more follow.
     let mut held = Vec::new();
@@ -66,6 +77,9 @@ fn download(member: &dyn Member, snapshot: &Scratch) -> Result<(Timestamp, u64, 
         }
         snapshot.append(piece)?;
         bytes += piece.len() as u64;
+        if bytes % KEEP_UP_BYTES < piece.len() as u64 {
+            keep_up()?;
+        }
         progress.iter_mut().for_each(|progress| progress.add(piece.len() as u64));
         held.extend_from_slice(piece);
         let count = held.len().saturating_sub(CHECKSUM_BYTES as usize);

@@ -7,6 +7,7 @@
 mod base;
 mod error;
 pub mod flags;
+mod held;
 mod interrupt;
 mod member;
 mod progress;

@@ -14,7 +14,7 @@ use proto::{
 };
 use wal::{Followed, Follower, Record};
 
-use crate::{Error, Lost, Probe};
+use crate::{Error, Lost, Probe, held::Held};
 
 /// Bytes of records in memory at a time.
 const READ_BYTES: usize = 1 << 20;
@@ -125,6 +125,8 @@ impl LogEnd {
 #[derive(Debug)]
 pub struct Tail {
     log: Log,
+    /// Set while `log` includes held segments: the log as it is now.
+    present: Option<Log>,
     follower: Follower,
     /// The last entry that is known to be committed.
     committed: Position,
@@ -156,6 +158,7 @@ impl Tail {
     pub fn after(log: &Log, mut start: Position) -> Result<(Tail, Position), Error> {
         let mut tail = Tail {
             log: log.clone(),
+            present: None,
             follower: log.follower(start.index)?.ok_or(Lost::Purged(start.index))?,
             committed: start,
             search: Some(Search { start, seen: None, is_present: false }),
@@ -172,6 +175,12 @@ impl Tail {
                 _ => return Ok((Tail { search: None, ..tail }, start)),
             }
         }
+    }
+
+    /// Like [`Tail::after`], and reads the held segments too, until it first reaches the end of the log.
+    pub(crate) fn after_held(log: &Log, held: Held, start: Position) -> Result<(Tail, Position), Error> {
+        let (tail, start) = Tail::after(&Log { disk: Arc::new(held), dir: log.dir.clone() }, start)?;
+        Ok((Tail { present: Some(log.clone()), ..tail }, start))
     }
 
     /// The index of the last entry that is known to be committed.
@@ -192,6 +201,11 @@ impl Tail {
     pub fn advance(&mut self, probe: Option<&Probe>, bytes_max: usize) -> Result<bool, Error> {
         while self.ready_bytes < bytes_max {
             if self.read(|_| {})? {
+                // The held files may be of a log that was replaced. Only the present one can confirm the probe.
+                if let Some(present) = self.present.take() {
+                    self.log = present;
+                    continue;
+                }
                 if let Some((index, term)) = probe.and_then(|probe| probe.applied)
                     && self.holds(index, term)
                 {

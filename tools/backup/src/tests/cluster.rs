@@ -139,6 +139,17 @@ impl Cluster {
         (0..MEMBERS).for_each(|n| self.replicate(n, count));
     }
 
+    /// Commits a put of a megabyte.
+    pub fn write_large(&mut self) {
+        let put = Some(pb::PutRequest {
+            key: "large".into(),
+            value: vec![1; 1 << 20].into(),
+            ..Default::default()
+        });
+        let data = pb::InternalRaftRequest { put, ..Default::default() }.encode_to_vec();
+        self.append(Entry::new(EntryType::EntryNormal, self.term, self.commit() + 1, data.into()));
+    }
+
     pub fn elect(&mut self) {
         self.term += 1;
         self.append(Entry::new(EntryType::EntryNormal, self.term, self.commit() + 1, Vec::new().into()));

@@ -243,3 +243,20 @@ fn a_later_format_stops_no_writer_and_is_not_passed_over() {
     assert!(world.now().duration_since(world.restore(Target::Latest, &chain).unwrap().time).as_secs() < 10);
     assert!(refusal(&world, Target::Latest).contains("has a later format"));
 }
+
+#[test]
+fn a_snapshot_may_take_longer_than_the_member_keeps_its_log() {
+    let mut world = World::new(4);
+    (0..24).for_each(|_| world.shared().cluster.write_large());
+    world.shared().cluster.write(1);
+    world.start(0);
+    let cx = world.writers[0].as_ref().unwrap().1.clone();
+    let (base, mut tail) = follow::Base::take(&*cx.member, &cx.log, &cx.settings.work_dir).unwrap();
+    assert!(follow::Tail::after(&cx.log, base.position).is_err(), "the segment is purged");
+    assert!(tail.advance(None, usize::MAX).unwrap());
+    let entries: Vec<_> = std::iter::from_fn(|| tail.take(u64::MAX)).collect();
+    assert!(
+        entries.len() > 100
+            && world.shared().cluster.history()[base.position.index as usize..].starts_with(&entries)
+    );
+}

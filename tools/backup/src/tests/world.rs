@@ -79,7 +79,14 @@ impl Member for Seat {
     fn snapshot(&self, sink: &mut Sink<'_>) -> Result<Timestamp, follow::Error> {
         let time = self.probe()?.time;
         let mut shared = self.shared.lock().unwrap();
-        sink(&shared.cluster.snapshot(), 0)?;
+        for (number, piece) in shared.cluster.snapshot().chunks(1 << 20).enumerate() {
+            // A large snapshot takes so long that the member purges its log meanwhile.
+            if number > 0 {
+                shared.cluster.write(5);
+                shared.cluster.purge(self.n, 3);
+            }
+            sink(piece, 0)?;
+        }
         if let Some(upheaval) = shared.during_snapshot.take() {
             upheaval(&mut shared.cluster);
         }
