@@ -167,8 +167,11 @@ def step_rows():
     outcomes = {path.parent.name: Outcome(*lines(path)[0].split("\t", 3)) for path in RESULTS.glob("*/outcome")}
     steps = [line.split("\t") for line in lines(HERE / "steps.tsv")]
     for name in sorted(outcomes.keys() - {step[0] for step in steps}):
-        # Preparations, control runs against Go etcd, and the suites reported above matter here only if they go wrong.
-        auxiliary = name.endswith(("-build", "-install", "-go")) or name.startswith("suite-")
+        # A suite that has run to its end is reported above, test by test.
+        if name.startswith("suite-") and " left out, " in outcomes[name].detail:
+            continue
+        # Preparations and control runs against Go etcd matter here only if they go wrong.
+        auxiliary = name.endswith(("-build", "-install", "-go"))
         if not auxiliary or outcomes[name].result != "passed":
             steps.append([name, "", "", "a control run against Go etcd" if name.endswith("-go") else ""])
     for name, _, counterpart, description in steps:

@@ -248,7 +248,8 @@ fn a_later_format_stops_no_writer_and_is_not_passed_over() {
 fn a_snapshot_may_take_longer_than_the_member_keeps_its_log() {
     let mut world = World::new(4);
     (0..24).for_each(|_| world.shared().cluster.write_large());
-    world.shared().cluster.write(1);
+    // The second write begins a small segment. The simulated disk shrinks a large one even while it is open.
+    (0..2).for_each(|_| world.shared().cluster.write(2));
     world.start(0);
     let cx = world.writers[0].as_ref().unwrap().1.clone();
     let (base, mut tail) = follow::Base::take(&*cx.member, &cx.log, &cx.settings.work_dir).unwrap();
