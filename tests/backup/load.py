@@ -1,7 +1,11 @@
-"""Runs `bench`, so that a tool can run beside its first member."""
+"""Starts a member under load, so that a tool can run beside it."""
 
+import itertools
 import subprocess
+import threading
+import time
 
+from gateway import Gateway, encoded
 from kit import Failure
 
 ADDRESS = "127.0.0.1:21300"
@@ -25,6 +29,38 @@ class Bench:
     def report(self):
         """Waits for the end."""
         return self.process.stdout.read()
+
+    def stop(self):
+        self.process.terminate()
+        self.process.wait()
+
+
+class Updates:
+    """Writes as kube-apiserver does, for etcd 3.5: the lists of `bench kubernetes` need 3.7."""
+
+    def __init__(self, server, dir):
+        command = ["kit", "up", "--program", server, "--dir", dir / "member", "--port", ADDRESS.partition(":")[2], "--", "sleep", "600"]
+        self.process, self.data, self.gateway = subprocess.Popen(command), dir / "member/m0", Gateway([ADDRESS])
+        self.gateway.put("first", "value")
+        threading.Thread(target=self.write, daemon=True).start()
+
+    def write(self):
+        revisions, lease, compacted = {}, 0, time.monotonic()
+        for number in itertools.count():
+            if number % 100 == 0:
+                lease = self.gateway.call("lease/grant", TTL=10)["ID"]
+            is_event = number % 10 == 0
+            key = encoded(f"/registry/events/{number}" if is_event else f"/registry/pods/{number % 997}")
+            put = {"key": key, "value": encoded(f"{number:02000}"), "lease": lease if is_event else 0}
+            compare = {"key": key, "target": "MOD", "mod_revision": revisions.get(key, 0)}
+            branches = {"success": [{"request_put": put}], "failure": [{"request_range": {"key": key}}]}
+            answer = self.gateway.attempt("kv/txn", compare=[compare], **branches)
+            if answer and answer.get("succeeded"):
+                revisions[key] = int(answer["header"]["revision"])
+            if time.monotonic() > compacted + 20:
+                self.gateway.attempt("kv/compaction", revision=max(1, max(revisions.values()) - 1000))
+                compacted = time.monotonic()
+            time.sleep(0.005)
 
     def stop(self):
         self.process.terminate()

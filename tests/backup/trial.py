@@ -5,7 +5,6 @@
 
 import json
 import mmap
-import shlex
 import subprocess
 import sys
 import time
@@ -13,23 +12,17 @@ from pathlib import Path
 
 from gateway import Gateway
 from kit import Failure
-from load import ADDRESS, Bench
+from load import ADDRESS, Bench, Updates
 
 MARKER = b"a value that the disk will change"
 SECONDS = 45
 
 dir = Path(sys.argv[2])
-server = Path(sys.argv[1])
+server = sys.argv[1]
 if "etcd Version: 3.5" in subprocess.check_output([server, "--version"], text=True):
-    # 3.5 has another name for one flag of `bench`, and lacks another flag.
-    script = f"""#!/bin/bash
-set -- "${{@/#--watch-progress/--experimental-watch-progress}}"
-exec {shlex.quote(str(server))} "${{@/#--warning-unary-request-duration/--experimental-warning-apply-duration}}"
-"""
-    server = dir / "etcd"
-    server.write_text(script)
-    server.chmod(0o755)
-bench = Bench(server, dir, "kubernetes", "--nodes", 1000, "--seconds", 600, "--compact-seconds", 30).prepared()
+    bench = Updates(server, dir)
+else:
+    bench = Bench(server, dir, "kubernetes", "--nodes", 1000, "--seconds", 600, "--compact-seconds", 30).prepared()
 
 
 def start(seconds):
