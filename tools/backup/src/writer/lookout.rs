@@ -24,6 +24,8 @@ use crate::{
 
 /// A line without a new object for this long is stale. With two surveys, another host takes over within 45 s.
 pub const STALE: Duration = Duration::from_secs(20);
+/// A host whose log lacks the end of a line leaves it to the others for this long. A new base would leave a gap.
+const TAKEOVER: SignedDuration = SignedDuration::from_secs(50);
 /// Only this many of the newest chains are watched. The members of a cluster that start at once begin one each.
 const CHAINS_WATCHED: usize = 8;
 /// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th survey, unless it
@@ -215,6 +217,7 @@ impl Lookout {
                 "skewed clock: the backup ends in this machine's future"
             );
         }
+        let is_recent = probe.time.duration_since(last.until).abs() < TAKEOVER;
         // Only an entry with a request ID tells two histories apart.
         let anchor = line.logs.iter().rfind(|log| log.stretch().last.request != 0).copied();
         let reason = match anchor.map(|anchor| (anchor, anchor.stretch().last)) {
@@ -225,6 +228,9 @@ impl Lookout {
                     let resumption =
                         Resumption { line: chain.line(anchor), tail, member_id: probe.member_id };
                     return Ok(Advice::Resume(Box::new(resumption)));
+                }
+                Err(follow::Error::Lost(Lost::Skipped(_) | Lost::Purged(_))) if is_recent => {
+                    return Ok(Advice::Wait);
                 }
                 Err(follow::Error::Lost(lost)) => lost.to_string(),
                 Err(error) => return Err(error.into()),
