@@ -4,7 +4,7 @@ use std::{fs, path::Path, process::Stdio};
 
 use kit::{Invocation, Member, Signal, wait};
 
-use crate::{QUORATE, command};
+use crate::{QUORATE, command, tools};
 
 const ENDPOINT: &str = "unix://localhost:1";
 
@@ -16,17 +16,9 @@ fn quorate(dir: &Path, line: &str) -> Invocation {
     invocation.env("ETCDCTL_COMMAND_TIMEOUT", "1m").env("ETCDCTL_DIAL_TIMEOUT", "1m")
 }
 
-/// Checks the exit code, and that the output contains `part`.
 #[track_caller]
 fn expect(mut invocation: Invocation, code: i32, part: &str) -> String {
-    let finished = invocation.run();
-    let text = finished.stdout + &finished.stderr;
-    assert!(
-        finished.code == Some(code) && text.contains(part),
-        "exit code {:?}, {part:?}:\n{text}",
-        finished.code
-    );
-    text
+    tools::expect(invocation.run(), code, part)
 }
 
 fn named(name: &str, dir: &Path, line: &str) -> Invocation {

@@ -16,7 +16,7 @@ fn run(name: &str, line: &str) -> Finished {
 
 /// Checks the exit code, and that the output contains `part`.
 #[track_caller]
-fn expect(finished: Finished, code: i32, part: &str) -> String {
+pub fn expect(finished: Finished, code: i32, part: &str) -> String {
     let text = finished.stdout + &finished.stderr;
     assert!(
         finished.code == Some(code) && text.contains(part),

@@ -261,3 +261,12 @@ fn a_snapshot_may_take_longer_than_the_member_keeps_its_log() {
             && world.shared().cluster.history()[base.position.index as usize..].starts_with(&entries)
     );
 }
+
+#[test]
+fn a_writer_whose_member_is_replaced_leaves_the_line_to_a_standby() {
+    let mut world = writing();
+    world.shared().cluster.write(5);
+    world.shared().cluster.replace(0);
+    world.run(90, 1);
+    assert_eq!((world.writing().len(), world.chains().len(), spans(&world).len()), (1, 1, 1));
+}
