@@ -246,6 +246,13 @@ def meet_refusals():
         check(store.put(f"{store.url.removeprefix('s3://')}/{chain['name']}/a[1-1100]"), "the store refuses")
 
 
+def use_a_profile():
+    (dir / "credentials").write_text(f"[second]\naws_access_key_id = {stores.KEY_ID}\naws_secret_access_key = {stores.SECRET}\n")
+    variables = {"AWS_SHARED_CREDENTIALS_FILE": str(dir / "credentials"), "AWS_PROFILE": "second"}
+    unset = ["env", "-u", "AWS_ACCESS_KEY_ID", "-u", "AWS_SECRET_ACCESS_KEY"]
+    check("restorable" in backup("list", "--from", store.url, variables=variables, prefix=unset), "the profile is not used")
+
+
 def main():
     store.create()
     os.environ.update(store.variables)
@@ -266,6 +273,7 @@ def main():
         open_without_quorate()
     else:
         meet_refusals()
+        use_a_profile()
     lost = destroy(writers, load)
     print(backup("list", "--from", store.url), backup("verify", "--from", store.url, "--identity", key, "--all"))
     compare(random.sample(points, RESTORES))

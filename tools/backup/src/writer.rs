@@ -25,7 +25,7 @@ use crate::{
     format::{name::ChainName, payload::Mark},
 };
 use chores::Finding;
-use context::Job;
+use context::{Job, discard};
 use lookout::{Advice, Lookout, Role, STALE};
 use reports::Activity;
 use shipper::Shipper;
@@ -109,7 +109,9 @@ impl Writer {
 
     /// Ships what is committed now, and nothing after it. Go on stepping until [`Writer::is_idle`].
     pub fn stop(&mut self) {
-        self.shippers.retain(Shipper::is_whole);
+        for unfinished in self.shippers.extract_if(.., |shipper| !shipper.is_whole()) {
+            discard(&self.cx, unfinished);
+        }
         if !self.shippers.is_empty() {
             let probe = self.probe();
             self.ship(probe.as_ref());
@@ -156,12 +158,12 @@ impl Writer {
 
     fn ship(&mut self, probe: Option<&Probe>) {
         let (cx, now) = (&self.cx, self.cx.host.uptime());
-        self.shippers.retain_mut(|shipper| match shipper.step(cx, probe) {
+        let ended = self.shippers.extract_if(.., |shipper| match shipper.step(cx, probe) {
             Ok(has_news) => {
                 if has_news {
                     (self.chores_due, self.base_pause, self.may_resume) = (now, BASE_PAUSE_MIN, true);
                 }
-                !shipper.is_finished()
+                shipper.is_finished()
             }
             Err(error) => {
                 log::warn!(target: LOGGER, chain:% = shipper.chain(), error:% = error; "cannot continue the chain");
@@ -169,9 +171,10 @@ impl Writer {
                     cx.reports.on_gap(shipper.tip(), &error.to_string());
                 }
                 (self.may_resume, self.survey_due) = (shipper.has_advanced(), now);
-                false
+                true
             }
         });
+        ended.for_each(|shipper| discard(cx, shipper));
         if let [old, new] = &mut self.shippers[..]
             && new.is_whole()
         {
@@ -218,8 +221,10 @@ impl Writer {
         self.lookout = Some(lookout);
         match self.cx.check(Activity::Survey, advice) {
             Some(Advice::StandBy) => {
-                (self.base, self.may_resume) = (None, true);
-                self.shippers.clear();
+                if self.base.is_some() || !self.shippers.is_empty() {
+                    discard(&self.cx, (self.base.take(), std::mem::take(&mut self.shippers)));
+                }
+                self.may_resume = true;
                 self.survey_due = self.survey_due.min(self.cx.host.uptime() + STANDBY_SURVEY_INTERVAL);
             }
             Some(Advice::Resume(resumption)) if self.shippers.is_empty() => {

@@ -40,10 +40,10 @@ impl Base {
         let mut end = log.end()?;
         let origin = member.probe()?;
         end.check(&origin)?;
-        let snapshot = Scratch::new(work_dir)?;
+        let mut snapshot = Scratch::new(work_dir)?;
         let mut held = Held::new(log.disk.clone(), log.dir.clone());
         held.update();
-        let (time, bytes, checksum) = download(member, &snapshot, || {
+        let (time, bytes, checksum) = download(member, &mut snapshot, || {
             held.update();
             end.advance()
         })?;
@@ -63,7 +63,7 @@ impl Base {
 /// Returns the snapshot's time, size and verified checksum. Calls `keep_up` several times a second.
 fn download(
     member: &dyn Member,
-    snapshot: &Scratch,
+    snapshot: &mut Scratch,
     mut keep_up: impl FnMut() -> Result<(), Error>,
 ) -> Result<(Timestamp, u64, [u8; 32]), Error> {
     let (mut hash, mut bytes, mut progress) = (Sha256::new(), 0, None);
@@ -72,7 +72,7 @@ fn download(
     let time = member.snapshot(&mut |piece, remaining_bytes| {
         if bytes == 0 {
             let total = piece.len() as u64 + remaining_bytes;
-            snapshot.check_space(total)?;
+            snapshot.limit_space(total)?;
             progress = Some(Progress::new("saving a snapshot", total));
         }
         snapshot.append(piece)?;

@@ -62,10 +62,18 @@ impl Replica {
 
     /// Applies the entry after [`Replica::index`].
     pub fn apply(&mut self, entry: &Entry) -> Result<Kind, Error> {
-        self.try_apply(entry).map_err(|error| match error {
+        let kind = self.try_apply(entry).map_err(|error| match error {
             state::Error::Backend(_) => self.failed(error),
             error => Error::Unapplied(error),
-        })
+        })?;
+        self.batch_bytes += entry.data().len();
+        if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
+            self.commit().map_err(|error| self.failed(error))?;
+            // For the sake of a member on the same disk; see `Scratch`.
+            self.scratch.file.sync_data().map_err(|error| self.scratch.failed(error))?;
+            self.scratch.check_growth()?;
+        }
+        Ok(kind)
     }
 
     /// Computes `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
@@ -115,12 +123,6 @@ impl Replica {
         }
         if matches!(applied.effect, Some(Effect::Compaction { .. })) {
             compact(&mut self.state, &mut self.committer)?;
-        }
-        self.batch_bytes += entry.data().len();
-        if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
-            self.commit()?;
-            // For the sake of a member on the same disk; see `Scratch`.
-            self.scratch.file.sync_data().map_err(backend::Error::from)?;
         }
         Ok(match applied.op {
             Some(op) => op.name(),

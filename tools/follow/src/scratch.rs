@@ -25,18 +25,31 @@ pub struct Scratch {
     pub file: File,
     /// The directory that holds the file, for messages.
     pub(crate) dir: PathBuf,
+    /// True if the copy may take only half of the free space.
+    is_limited: bool,
 }
 
 impl Scratch {
     /// Creates a file without a name in `dir`, so that no copy of the keys outlives a killed process.
     pub fn new(dir: &Path) -> Result<Scratch, Error> {
         let file = tempfile::tempfile_in(dir).map_err(|source| Error::Scratch { dir: dir.into(), source })?;
-        Ok(Scratch { file, dir: dir.into() })
+        Ok(Scratch { file, dir: dir.into(), is_limited: false })
     }
 
-    /// Refuses a database that would take more than half of the free space. A member may need the same disk.
-    pub fn check_space(&self, database_bytes: u64) -> Result<(), Error> {
-        let needed_bytes = database_bytes.saturating_mul(2);
+    /// Refuses a database that would take more than half of the free space, now or as it grows. A member may need the
+    /// same disk.
+    pub fn limit_space(&mut self, database_bytes: u64) -> Result<(), Error> {
+        self.is_limited = true;
+        self.check_free(database_bytes.saturating_mul(2))
+    }
+
+    /// Refuses a limited copy that has become larger than the space that it leaves.
+    pub(crate) fn check_growth(&self) -> Result<(), Error> {
+        let bytes = self.file.metadata().map_err(|error| self.failed(error))?.len();
+        if self.is_limited { self.check_free(bytes) } else { Ok(()) }
+    }
+
+    fn check_free(&self, needed_bytes: u64) -> Result<(), Error> {
         match RealDisk.space(&self.dir).map(|space| space.free_bytes) {
             Some(free_bytes) if free_bytes < needed_bytes => {
                 Err(Error::NoSpace { dir: self.dir.clone(), free_bytes, needed_bytes })
@@ -90,5 +103,23 @@ impl Drop for Scratch {
         let mut sizes = (1..=bytes / BACKGROUND_STEP_BYTES).rev().map(|steps| steps * BACKGROUND_STEP_BYTES);
         let _freed_at_once =
             sizes.try_for_each(|size| self.file.set_len(size).and_then(|()| self.file.sync_data()));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_limited_copy_leaves_half_of_the_free_space() {
+        let dir = std::env::temp_dir();
+        let (mut scratch, free_bytes) = (Scratch::new(&dir).unwrap(), RealDisk.space(&dir).unwrap().free_bytes);
+        // The file is sparse, so it takes no space.
+        scratch.file.set_len(free_bytes * 3 / 2).unwrap();
+        let (unlimited, small) = (scratch.check_growth(), scratch.limit_space(1));
+        let (grown, large) = (scratch.check_growth(), scratch.limit_space(free_bytes * 3 / 4));
+        scratch.file.set_len(0).unwrap();
+        assert!(unlimited.is_ok() && small.is_ok() && scratch.check_growth().is_ok());
+        assert!(matches!((grown, large), (Err(Error::NoSpace { .. }), Err(Error::NoSpace { .. }))));
     }
 }

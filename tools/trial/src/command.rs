@@ -113,7 +113,8 @@ fn follow_member(
             due = Instant::now() + interval.min(RESTART_PAUSE).max(now.elapsed() * REST_FACTOR);
         }
         if let Err(error) = outcome {
-            if trial.is_none() || matches!(error, Error::Lost(_) | Error::Replay { .. }) {
+            let is_copy_lost = matches!(error, Error::Replay { .. } | Error::Scratch { .. } | Error::NoSpace { .. });
+            if trial.is_none() || is_copy_lost || matches!(error, Error::Lost(_)) {
                 (trial, due) = (None, Instant::now() + RESTART_PAUSE);
             }
             if std::mem::replace(&mut complaint, error.to_string()) != error.to_string() {

@@ -104,6 +104,22 @@ fn a_wrong_delete_is_undone() {
 }
 
 #[test]
+fn a_writer_that_only_writes_waits_for_its_member() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    let mut run = quorate(dir, "backup run --data-dir data --to store --write-only --keep-trying");
+    let mut writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
+    wait::until(|| dir.join("store").exists().then_some(()).ok_or("no store")).expect("it has started");
+    let _member = start(dir, "data");
+    let list = || quorate(dir, "backup list --from store").run().stdout;
+    wait::until(|| list().contains("restorable").then_some(()).ok_or("no chain")).expect("a chain");
+    expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
+    writer.signal(Signal::SIGTERM).expect("it runs");
+    assert!(writer.wait().expect("it exits").success());
+    expect(quorate(dir, "backup restore --from store --output db"), 0, "Restored revision 2,");
+}
+
+#[test]
 fn bad_settings_are_named_before_anything_is_written() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();

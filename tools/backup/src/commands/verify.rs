@@ -58,10 +58,10 @@ fn verify_line(
     flags: &Flags,
     interrupt: &Interrupt,
 ) -> Outcome {
-    let scratch = Scratch::new(work_dir).map_err(Error::from)?;
+    let mut scratch = Scratch::new(work_dir).map_err(Error::from)?;
     // The writer verifies beside a member, whose disk must not fill up. No part is larger than the first.
     let base_bytes = archive.read(&line.base[0])?.len() * line.base.len();
-    scratch.check_space(base_bytes as u64).map_err(Error::from)?;
+    scratch.limit_space(base_bytes as u64).map_err(Error::from)?;
     let replay = Replay { archive, line, target: Target::Latest, hashes: &line.hashes(), interrupt };
     let Replayed { replica, time, entries, hashes_compared } = replay.run(scratch)?;
     let (chain, revision) = (line.chain(), replica.revision());

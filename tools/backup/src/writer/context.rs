@@ -70,6 +70,11 @@ impl Context {
     }
 }
 
+/// Drops `owner` in the background, because freeing a copy of the database takes long.
+pub fn discard(cx: &Context, owner: impl Send + 'static) {
+    cx.host.spawn(Box::new(move || drop(owner)));
+}
+
 /// Work in the background. Dropping it discards the result.
 pub struct Job<T>(Receiver<T>);
 

@@ -10,7 +10,7 @@ use crate::{
     error::Error,
     format::name::{ChainName, Kind, Object},
     writer::{
-        context::{Context, Job},
+        context::{Context, Job, discard},
         reports::Activity,
         upload::Upload,
     },
@@ -93,9 +93,7 @@ impl Extras {
         }
         if parts.stored == parts.count {
             log::info!(target: LOGGER, chain:% = chain, "stored-bytes" = self.base_bytes; "stored the base");
-            // Freeing the copy takes long.
-            let parts = self.base.take();
-            Job::start(cx, |_| drop(parts));
+            discard(cx, self.base.take());
         } else if self.upload.is_idle() {
             let (base, kind) =
                 (parts.base.clone(), Kind::Base { part: parts.stored + 1, parts: parts.count });
