@@ -88,6 +88,22 @@ impl Session {
         Client::connect(self.config_for(endpoint)).await.map_err(exit::with(exit::BAD_CONNECTION))
     }
 
+    /// For a tool that prints either text or JSON.
+    ///
+    /// # Errors
+    /// Another format is requested, or `--hex`.
+    pub fn wants_json(&self) -> Result<bool, Failure> {
+        match self.printer.format {
+            _ if self.printer.style.hex => Err(Failure::new(
+                exit::BAD_ARGS,
+                "this tool has no use for --hex; -w json has the exact bytes",
+            )),
+            Format::Simple | Format::Table => Ok(false),
+            Format::Json => Ok(true),
+            format => Err(format.unsupported()),
+        }
+    }
+
     /// Returns call options with a deadline `--command-timeout` from now.
     #[must_use]
     pub fn call(&self) -> CallOptions {

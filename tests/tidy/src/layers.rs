@@ -70,6 +70,7 @@ const LAYERS: &[Layer] = &[
     layer("client", "net/client", &["dns", "tls", "proto", "notation"]),
     layer("zap", "lib/zap", &[]),
     layer("cobra", "lib/cobra", &["notation"]),
+    layer("terminal", "lib/terminal", &["notation"]),
     layer("initial_cluster", "shell/initial_cluster", &["member", "notation"]),
     layer(
         "utl",
@@ -169,14 +170,20 @@ const LAYERS: &[Layer] = &[
     layer(
         "follow",
         "tools/follow",
-        &["ctl", "client", "cobra", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto", "notation"],
+        &[
+            "ctl", "client", "cobra", "terminal", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto",
+            "notation",
+        ],
     ),
-    layer("backup", "tools/backup", &["follow", "ctl", "cobra", "proto", "notation"]),
+    layer("backup", "tools/backup", &["follow", "ctl", "cobra", "terminal", "proto", "notation"]),
     layer("trial", "tools/trial", &["follow", "ctl", "cobra"]),
+    layer("kube", "tools/kube", &[]),
+    layer("keys", "tools/keys", &["kube", "backup", "follow", "ctl", "client", "cobra", "terminal", "state", "mvcc", "proto", "notation"]),
+    layer("doctor", "tools/doctor", &["backup", "follow", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation"]),
     layer(
         "toolbox",
         "tools/toolbox",
-        &["backup", "trial", "daemon", "config", "proxy", "ctl", "utl", "cobra", "state"],
+        &["doctor", "keys", "backup", "trial", "daemon", "config", "proxy", "ctl", "utl", "cobra", "state"],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),
     layer("etcdctl", "bin/etcdctl", &["ctl"]),

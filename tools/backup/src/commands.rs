@@ -3,7 +3,6 @@
 mod exits;
 mod keygen;
 mod list;
-mod location;
 mod metrics_page;
 mod restore;
 mod ship;

@@ -15,14 +15,21 @@ mod archive;
 mod catalog;
 mod commands;
 mod error;
+pub mod flags;
 mod format;
-mod moment;
+mod location;
+pub mod moment;
 mod replay;
 mod retention;
+mod source;
 mod store;
 mod writer;
 
 #[cfg(test)]
 mod tests;
 
+pub use catalog::Target;
 pub use commands::{COMMAND, run};
+pub use error::Error;
+pub use replay::Replayed;
+pub use source::{Freshness, Source, target};

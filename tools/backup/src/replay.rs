@@ -2,16 +2,17 @@
 
 use std::ops::ControlFlow;
 
-use follow::{CHECKSUM_BYTES, Hash, Interrupt, Progress, Replica, Scratch};
+use follow::{CHECKSUM_BYTES, Hash, Interrupt, Replica, Scratch};
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
+use terminal::Progress;
 
 use crate::{
     archive::{Archive, damaged},
     catalog::{Line, Target},
     error::Error,
     format::{
-        name::Object,
+        name::{ChainName, Object},
         payload::{Mark, Payload, hex},
     },
 };
@@ -28,6 +29,7 @@ pub struct Replay<'a> {
 
 pub struct Replayed {
     pub replica: Replica,
+    pub chain: ChainName,
     /// The state holds no write after this time.
     pub time: Timestamp,
     pub entries: u64,
@@ -44,7 +46,7 @@ impl Replay<'_> {
         let mut comparisons = Comparisons::load(self.archive, self.hashes)?;
         let mut replica = self.base(scratch)?;
         let (first_index, mut time) = (replica.index(), mark.map(Mark::time));
-        let mut progress = Progress::new("replaying the log", stored_bytes(&self.line.logs));
+        let mut progress = Progress::bytes("replaying the log", stored_bytes(&self.line.logs));
         self.archive.read_each(&self.line.logs, |object, content| {
             self.interrupt.check()?;
             let Payload { header, entries } =
@@ -82,7 +84,7 @@ impl Replay<'_> {
             return Err(damaged(&self.line.tip(), format!("it ends at revision {}", replica.revision())));
         }
         let (time, entries) = (time.unwrap_or(self.line.last().until), replica.index() - first_index);
-        Ok(Replayed { replica, time, entries, hashes_compared: comparisons.count })
+        Ok(Replayed { replica, chain: self.line.chain(), time, entries, hashes_compared: comparisons.count })
     }
 
     /// Finds the last mark at or before `time`. Objects without marks may lie between it and the line's end.
@@ -100,7 +102,7 @@ impl Replay<'_> {
     fn base(&self, scratch: Scratch) -> Result<Replica, Error> {
         let root = &self.line.logs[0];
         let recorded = self.archive.read_log(root)?.header.base_sha256;
-        let mut progress = Progress::new("reading the base", stored_bytes(&self.line.base));
+        let mut progress = Progress::bytes("reading the base", stored_bytes(&self.line.base));
         let mut hash = Sha256::new();
         self.archive.read_each(&self.line.base, |part, content| {
             self.interrupt.check()?;

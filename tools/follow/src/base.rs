@@ -9,8 +9,9 @@ use backend::{Bucket, ReadTx, meta, row_key::RowKey};
 use disk::RealDisk;
 use jiff::Timestamp;
 use sha2::{Digest as _, Sha256};
+use terminal::Progress;
 
-use crate::{Error, Log, Member, Position, Probe, Progress, Scratch, Tail, held::Held};
+use crate::{Error, Log, Member, Position, Probe, Scratch, Tail, held::Held};
 
 /// A snapshot is a database, followed by its SHA-256 of this many bytes.
 pub const CHECKSUM_BYTES: u64 = 32;
@@ -73,7 +74,7 @@ fn download(
         if bytes == 0 {
             let total = piece.len() as u64 + remaining_bytes;
             snapshot.limit_space(total)?;
-            progress = Some(Progress::new("saving a snapshot", total));
+            progress = Some(Progress::bytes("saving a snapshot", total));
         }
         snapshot.append(piece)?;
         bytes += piece.len() as u64;

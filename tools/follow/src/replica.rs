@@ -8,8 +8,9 @@ use mvcc::{CompactionStep, HashJob, Indexer};
 use proto::raftpb::{Entry, EntryType};
 use sha2::{Digest as _, Sha256};
 use state::{Context, Effect, Options, Reply, State, Unreadable};
+use terminal::Progress;
 
-use crate::{CHECKSUM_BYTES, Error, Hash, Progress, Scratch};
+use crate::{CHECKSUM_BYTES, Error, Hash, Scratch};
 
 /// The open batch is committed at this many changes, or at this many bytes of entries.
 const BATCH_CHANGES: usize = 50_000;
@@ -184,7 +185,7 @@ fn compact(state: &mut State, committer: &mut Committer) -> Result<(), state::Er
 fn append_checksum(scratch: &Scratch, bytes: u64) -> io::Result<()> {
     scratch.file.set_len(bytes)?;
     let (mut hash, mut buffer) = (Sha256::new(), vec![0; CHUNK_BYTES as usize]);
-    let mut progress = Progress::new("computing the checksum", bytes);
+    let mut progress = Progress::bytes("computing the checksum", bytes);
     for offset in (0..bytes).step_by(CHUNK_BYTES as usize) {
         let chunk = &mut buffer[..(bytes - offset).min(CHUNK_BYTES) as usize];
         scratch.file.read_exact_at(chunk, offset)?;

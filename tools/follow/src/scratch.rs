@@ -113,7 +113,8 @@ mod tests {
     #[test]
     fn a_limited_copy_leaves_half_of_the_free_space() {
         let dir = std::env::temp_dir();
-        let (mut scratch, free_bytes) = (Scratch::new(&dir).unwrap(), RealDisk.space(&dir).unwrap().free_bytes);
+        let (mut scratch, free_bytes) =
+            (Scratch::new(&dir).unwrap(), RealDisk.space(&dir).unwrap().free_bytes);
         // The file is sparse, so it takes no space.
         scratch.file.set_len(free_bytes * 3 / 2).unwrap();
         let (unlimited, small) = (scratch.check_growth(), scratch.limit_space(1));

@@ -113,7 +113,8 @@ fn follow_member(
             due = Instant::now() + interval.min(RESTART_PAUSE).max(now.elapsed() * REST_FACTOR);
         }
         if let Err(error) = outcome {
-            let is_copy_lost = matches!(error, Error::Replay { .. } | Error::Scratch { .. } | Error::NoSpace { .. });
+            let is_copy_lost =
+                matches!(error, Error::Replay { .. } | Error::Scratch { .. } | Error::NoSpace { .. });
             if trial.is_none() || is_copy_lost || matches!(error, Error::Lost(_)) {
                 (trial, due) = (None, Instant::now() + RESTART_PAUSE);
             }

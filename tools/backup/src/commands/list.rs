@@ -12,10 +12,11 @@ use cobra::{
 use notation::si_size;
 use serde::Serialize;
 
-use super::location;
 use crate::{
     catalog::{self, Chain, Flaw, Line, Span},
+    flags::FROM,
     moment::show,
+    source::Source,
 };
 
 #[derive(Serialize)]
@@ -51,7 +52,7 @@ pub fn run(flags: &Flags) -> Outcome {
     if !matches!(format, Format::Simple | Format::Table | Format::Json) {
         return Err(format.unsupported());
     }
-    let archive = location::source(flags)?;
+    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
     if let Some(later) = archive.later_format()? {
         complain!("{later:?} has a later format, which only a newer quorate lists.");
     }

@@ -8,15 +8,15 @@ use cobra::{
     shell_word,
 };
 use follow::{Interrupt, Scratch};
-use jiff::{Timestamp, Zoned};
+use jiff::Timestamp;
 use notation::os_error;
 
-use super::{location, table::CHAIN};
 use crate::{
-    catalog::{Chain, Target, choose},
     error::Error,
-    moment::{self, show},
-    replay::{Replay, Replayed},
+    flags::{CHAIN, FROM},
+    moment::show,
+    replay::Replayed,
+    source::{Source, target},
 };
 
 /// Raises the revision above any that a client has seen since the target.
@@ -35,22 +35,23 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let failed = |error| Failure::new(exit::ERROR, format!("cannot write {output:?}: {}", os_error(&error)));
     let scratch = Scratch::new(dir).map_err(Error::from)?;
 
-    let archive = location::source(flags)?;
-    let line = choose(&archive, &Chain::load_all(&archive)?, target, flags.string(CHAIN.name))?;
-    let hashes = if flags.bool("skip-hash-check") { Vec::new() } else { line.hashes() };
-    let last_hash = &hashes[hashes.len().saturating_sub(1)..];
-    let replay = Replay { archive: &archive, line: &line, target, hashes: last_hash, interrupt };
-    let Replayed { replica, time, entries, .. } = replay.run(scratch)?;
+    let source = Source::open(flags.string(FROM.name), flags)?;
+    let Replayed { replica, chain, time, entries, .. } = source.replay(
+        target,
+        flags.string(CHAIN.name),
+        !flags.bool("skip-hash-check"),
+        scratch,
+        interrupt,
+    )?;
 
     let state = replica.state();
     let mut report = format!(
-        "Restored revision {}, as of {}, to {}.\nKeys: {}. Leases: {}. Entries replayed: {entries}, from {}.\n",
+        "Restored revision {}, as of {}, to {}.\nKeys: {}. Leases: {}. Entries replayed: {entries}, from {chain}.\n",
         replica.revision(),
         show(time),
         shell_word(output),
         state.mvcc().keys_live(),
         state.leases().len(),
-        line.chain(),
     );
     let voters = state
         .members()
@@ -61,17 +62,6 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     interrupt.check().map_err(Error::from)?;
     snapshot.publish(path).map_err(failed)?;
     write_out(report.as_bytes())
-}
-
-fn target(flags: &Flags) -> Result<Target, Failure> {
-    let target = match (flags.changed("to-time"), flags.changed("to-revision")) {
-        (true, true) => Err("give --to-time or --to-revision, not both".into()),
-        (true, false) => moment::parse(flags.string("to-time"), &Zoned::now()).map(Target::Time),
-        (false, true) if flags.int("to-revision") < 1 => Err("--to-revision must be at least 1".into()),
-        (false, true) => Ok(Target::Revision(flags.int("to-revision"))),
-        (false, false) => Ok(Target::Latest),
-    };
-    target.map_err(exit::with(exit::BAD_ARGS))
 }
 
 /// `voters` has the name and a peer URL of each.

@@ -20,13 +20,14 @@ use notation::os_error;
 
 use super::{
     exits::{DAMAGED, bad_args},
-    location::{self, Location},
     metrics_page,
-    table::{IDENTITY, INSTANCE, Invocation},
+    table::Invocation,
 };
 use crate::{
     archive::Archive,
+    flags::{IDENTITY, INSTANCE},
     format::name::Object,
+    location::{self, Location},
     moment::parse_duration,
     retention::Retention,
     store::{Cause, Directory},

@@ -6,6 +6,8 @@ use cobra::{
 };
 use follow::flags::{DATA_DIR, WAL_DIR, WORK_DIR};
 
+use crate::flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
     Run,
@@ -17,14 +19,6 @@ pub enum Action {
 
 type Command = cobra::spec::Command<Action>;
 pub type Invocation = cobra::resolve::Invocation<Action>;
-
-pub const FROM: Flag = Flag::string("from", "", "the backup: a directory, or s3://BUCKET/PREFIX").required();
-pub const IDENTITY: Flag = Flag::string("identity", "", "file with the private key");
-pub const INSTANCE: Flag = Flag::bool(
-    "instance-credentials",
-    "ask the cloud's metadata address for the credentials of this machine",
-);
-pub const CHAIN: Flag = Flag::string("chain", "", "use only this chain, as `list` or an error names it");
 
 const fn leaf(usage: &'static str, short: &'static str, flags: &'static [Flag], action: Action) -> Command {
     Command { usage, short, flags, action: Some(action), positional: Positional::Exactly(0), ..Command::NONE }
@@ -75,14 +69,10 @@ const RESTORE: Command = Command {
         "restore --from URL --output FILE [options]",
         "Writes a snapshot of any moment",
         &[
-            FROM,
+            FROM.required(),
             Flag::string("output", "", "the snapshot to write; it must not exist").short('o').required(),
-            Flag::string(
-                "to-time",
-                "",
-                "such as 2026-03-01T14:30:00Z, \"2026-03-01 14:30\" (local) or \"10m ago\"",
-            ),
-            Flag::int("to-revision", "stop after the write with this revision"),
+            TO_TIME,
+            TO_REVISION,
             IDENTITY,
             INSTANCE,
             CHAIN,
@@ -102,7 +92,7 @@ const VERIFY: Command = Command {
         "verify --from URL [options]",
         "Restores a chain for real, and compares hashes",
         &[
-            FROM,
+            FROM.required(),
             IDENTITY,
             INSTANCE,
             CHAIN,
@@ -128,7 +118,7 @@ pub static COMMAND: Command = Command {
         leaf(
             "list --from URL [options]",
             "Shows which times can be restored",
-            &[FROM, INSTANCE],
+            &[FROM.required(), INSTANCE],
             Action::List,
         ),
         VERIFY,

@@ -10,21 +10,23 @@ use cobra::{
 use follow::{Interrupt, Scratch};
 use jiff::Timestamp;
 
-use super::{location, table::CHAIN};
 use crate::{
     archive::Archive,
     catalog::{Chain, Flaw, Line, Target, choose},
     error::Error,
+    flags::{CHAIN, FROM},
     format::name::Kind,
     moment::show,
     replay::{Replay, Replayed},
+    source::Source,
 };
 
 pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     if flags.bool("all") && flags.changed(CHAIN.name) {
         return Err(Failure::new(exit::BAD_ARGS, "give --all or --chain, not both"));
     }
-    let (archive, work_dir) = (location::source(flags)?, follow::flags::work_dir(flags)?);
+    let (archive, work_dir) =
+        (Source::open(flags.string(FROM.name), flags)?.archive, follow::flags::work_dir(flags)?);
     let (selector, names) = (flags.string(CHAIN.name), archive.chains()?);
     let names =
         names.into_iter().filter(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
@@ -63,8 +65,8 @@ fn verify_line(
     let base_bytes = archive.read(&line.base[0])?.len() * line.base.len();
     scratch.limit_space(base_bytes as u64).map_err(Error::from)?;
     let replay = Replay { archive, line, target: Target::Latest, hashes: &line.hashes(), interrupt };
-    let Replayed { replica, time, entries, hashes_compared } = replay.run(scratch)?;
-    let (chain, revision) = (line.chain(), replica.revision());
+    let Replayed { replica, chain, time, entries, hashes_compared } = replay.run(scratch)?;
+    let revision = replica.revision();
     replica.into_snapshot().map_err(Error::from)?;
     let restored = format!("restored {entries} entries, up to revision {revision} at {}", show(time));
     if hashes_compared == 0 {

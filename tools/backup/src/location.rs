@@ -5,9 +5,8 @@ use cobra::{
     flag::Flags,
 };
 
-use super::table::{FROM, IDENTITY, INSTANCE};
 use crate::{
-    archive::Archive,
+    flags::{IDENTITY, INSTANCE},
     format::keys::Keys,
     store::{Cloud, Directory, Store},
 };
@@ -56,9 +55,4 @@ pub fn keys(flags: &Flags) -> Result<Keys, Failure> {
         keys.add_identity_file(flags.string(IDENTITY.name).as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
     }
     Ok(keys)
-}
-
-/// Opens the backup in `--from`.
-pub fn source(flags: &Flags) -> Result<Archive, Failure> {
-    Ok(Archive { keys: keys(flags)?, store: Location::parse(flags.string(FROM.name))?.open(flags)? })
 }

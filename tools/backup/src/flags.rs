@@ -1,0 +1,14 @@
+//! The flags that name a backup and a moment in it. Other tools take them too.
+
+use cobra::flag::Flag;
+
+pub const FROM: Flag = Flag::string("from", "", "the backup: a directory, or s3://BUCKET/PREFIX");
+pub const IDENTITY: Flag = Flag::string("identity", "", "file with the private key");
+pub const INSTANCE: Flag = Flag::bool(
+    "instance-credentials",
+    "ask the cloud's metadata address for the credentials of this machine",
+);
+pub const CHAIN: Flag = Flag::string("chain", "", "use only this chain, as `list` or an error names it");
+pub const TO_TIME: Flag =
+    Flag::string("to-time", "", "such as 2026-03-01T14:30:00Z, \"2026-03-01 14:30\" (local) or \"10m ago\"");
+pub const TO_REVISION: Flag = Flag::int("to-revision", "stop after the write with this revision");
