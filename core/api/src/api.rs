@@ -3,9 +3,10 @@
 
 use crate::{
     ClientCalls, Config, Probe, Promotions, ProposalCounts,
+    activity::{Activity, Report},
     auth::{
         access,
-        credentials::Credentials,
+        credentials::{Credentials, Identity},
         secret::{SecretJob, SecretResult},
     },
     call_map::KeyedHash,
@@ -13,13 +14,15 @@ use crate::{
     dispatch::Services,
     env::{Context, Shared},
     slow::SlowCall,
+    usage::Walks,
 };
 use call::{
-    Budget, CallId, Event, HttpRequest, Origin, Status,
+    Budget, CallId, Event, HttpRequest, Metadata, Origin, Status,
     peer::{ReceivedResponse, RequestError, RequestId},
 };
-use member::reader::ReadDone;
+use member::{Member, reader::ReadDone};
 use proto::method::Role;
+use std::sync::Arc;
 
 /// Identifies the linearizable reads and reader jobs that the server starts for itself. The API never uses these
 /// values for a waiting call.
@@ -30,6 +33,8 @@ pub const SERVER_TOKENS: std::ops::Range<u64> = 1 << 63..(1 << 63) + 8;
 pub struct Api {
     services: Services,
     shared: Shared,
+    activity: Activity,
+    walks: Walks,
 }
 
 impl Api {
@@ -37,11 +42,18 @@ impl Api {
     /// and affects no output.
     pub fn new(config: Config, budget: Budget, seed: u64, hash_secret: u64) -> Api {
         let hash = KeyedHash::new(hash_secret);
-        Api { services: Services::new(seed, hash), shared: Shared::new(config, budget, hash) }
+        let activity = Activity::new(seed, hash, &budget);
+        Api {
+            services: Services::new(seed, hash),
+            shared: Shared::new(config, budget, hash),
+            activity,
+            walks: Walks::default(),
+        }
     }
 
     /// Handles an event of a gRPC call. A plain HTTP request is returned to the caller.
     pub fn event(&mut self, event: Event, cx: &mut Context<'_>) -> Option<(CallId, Origin, HttpRequest)> {
+        self.activity.on_event(&event, &self.shared.tokens, cx.now_ms);
         let env = &mut self.shared.env(cx);
         if !self.services.auth.may_defer(env) {
             return self.services.on_event(event, env);
@@ -109,8 +121,33 @@ impl Api {
         self.services.after_turn(&mut self.shared.env(cx));
     }
 
+    /// Counts the responses in the outbox. Call it just before they are delivered.
+    pub fn before_delivery(&mut self, cx: &mut Context<'_>) {
+        self.activity.on_responses(cx.outbox, &self.shared.tokens, cx.now_ms);
+    }
+
+    /// Reports the recent calls.
+    pub fn activity(&self, member: &Member, now_ms: u64) -> Report {
+        self.activity.report(member, now_ms)
+    }
+
+    pub fn walks(&mut self) -> &mut Walks {
+        &mut self.walks
+    }
+
+    /// Notes the caller of a call that starts, for [`Api::name`].
+    pub fn identity(&self, metadata: &Metadata) -> Identity {
+        Identity::of(metadata, &self.shared.tokens)
+    }
+
+    /// Returns the user, or the name in the certificate, or `None` for an anonymous caller and an unknown token.
+    pub fn name(&self, identity: &mut Identity) -> Option<Arc<str>> {
+        identity.name(&self.shared.tokens)
+    }
+
     /// Runs timers and fails expired calls. Call it at least once per heartbeat.
     pub fn tick(&mut self, cx: &mut Context<'_>) {
+        self.activity.tick(cx.now_ms);
         self.services.tick(&mut self.shared.env(cx));
         let waits = &self.shared.waits;
         cx.member.forget(

@@ -7,6 +7,7 @@
 //! everything shared as an `Env`. A call that cannot be answered at once enters the table in `waits` with a
 //! `Continuation`, which names the service and the step that resume it.
 
+pub mod activity;
 mod api;
 mod config;
 mod dispatch;
@@ -20,6 +21,7 @@ mod kv;
 mod lease;
 mod maintenance;
 mod range;
+pub mod usage;
 mod watch;
 
 // Shared by the services.
@@ -42,6 +44,7 @@ mod timeouts;
 mod waits;
 
 pub use api::{Api, SERVER_TOKENS};
+pub use auth::credentials::Identity;
 pub use clients::ClientCalls;
 pub use cluster::Promotions;
 pub use config::Config;

@@ -65,6 +65,16 @@ pub struct Metadata {
     pub common_name: Option<Arc<str>>,
 }
 
+impl Metadata {
+    /// Reads a plain HTTP request as if it were a gRPC call.
+    pub fn of_http(origin: &Origin, request: &HttpRequest) -> Metadata {
+        let headers =
+            request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
+        let (headers, common_name) = (headers.collect::<Vec<_>>().into(), origin.common_name.clone());
+        Metadata { headers, timeout: None, peer: origin.peer, common_name }
+    }
+}
+
 /// Describes the connection on which a plain HTTP request arrived.
 #[derive(Clone, Debug, Default)]
 pub struct Origin {
@@ -72,6 +82,7 @@ pub struct Origin {
     pub listener_tag: u8,
     /// The connection uses TLS.
     pub secure: bool,
+    pub peer: Option<SocketAddr>,
     /// The client certificate's common name, if certificates identify users.
     pub common_name: Option<Arc<str>>,
 }

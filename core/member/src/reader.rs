@@ -6,7 +6,7 @@
 use backend::{HashScope, Place, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
-    Census, Change, CompactionRead, HashKv, HashWork,
+    Census, Change, CompactionRead, HashKv, HashWork, UsageWalk,
     watch::{CatchUp, ColdRow, REVISIONS_PER_PASS_MAX},
 };
 use sha2::{Digest, Sha256};
@@ -62,6 +62,12 @@ pub enum ReadJob {
         read_tx: ReadTx,
         census: Box<Census>,
         bytes: u64,
+    },
+    /// Reads the next slice of a walk.
+    Usage {
+        tag: u64,
+        view: View,
+        walk: Box<UsageWalk>,
     },
 }
 
@@ -135,6 +141,10 @@ pub enum ReadDone {
     },
     Scrub(Slice),
     Census(Box<Census>),
+    Usage {
+        tag: u64,
+        walk: Box<UsageWalk>,
+    },
 }
 
 /// A chunk of an image, and the number of image bytes after it.
@@ -230,6 +240,10 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
         ReadJob::Census { read_tx, mut census, bytes } => {
             census.read_slice(&read_tx, bytes).map_err(fault)?;
             ReadDone::Census(census)
+        }
+        ReadJob::Usage { tag, view, mut walk } => {
+            walk.read(&view).map_err(fault)?;
+            ReadDone::Usage { tag, walk }
         }
     })
 }

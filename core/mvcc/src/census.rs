@@ -1,16 +1,21 @@
 //! Measures which share of the stored rows is current data, and which share is history that a compaction could remove.
+//! It also finds the largest prefixes.
 //!
 //! The index does not know the sizes of rows, so a census reads them all. It reads in slices, each from the newest
 //! commit, because a commit that is held for long keeps freed pages from being reused. The result is an estimate if the
 //! rows change meanwhile.
 
-use crate::{Error, row};
+use crate::{Error, Sums, Tally, row};
 use backend::{Bucket, ReadTx, row_key::RowKey};
 use rustc_hash::FxBuildHasher;
 use std::{collections::BTreeMap, hash::BuildHasher};
 
 /// About this many keys are tracked at most, which takes a few MB. A larger key space is sampled.
 const KEYS_MAX: usize = 200_000;
+/// The levels of a prefix, as in `/registry/pods/`.
+const PREFIX_DEPTH: usize = 2;
+/// Enough for some thousand prefixes.
+const TALLY_BYTES: usize = 1 << 20;
 
 #[derive(Debug, Default)]
 pub struct Census {
@@ -21,6 +26,8 @@ pub struct Census {
     newest: BTreeMap<u64, usize>,
     /// The bytes of all rows that were read.
     all_bytes: u64,
+    /// Counts every row as history, since only the sizes are compared.
+    prefixes: Tally,
     /// The key of the row at which the next slice starts.
     next: Vec<u8>,
     is_complete: bool,
@@ -29,7 +36,8 @@ pub struct Census {
 impl Census {
     /// `keys` is the number of keys in the index.
     pub fn new(keys: usize) -> Census {
-        Census { stride: (keys / KEYS_MAX + 1) as u64, ..Census::default() }
+        let prefixes = Tally::new(b"", PREFIX_DEPTH, TALLY_BYTES);
+        Census { stride: (keys / KEYS_MAX + 1) as u64, prefixes, ..Census::default() }
     }
 
     /// Reads about `bytes` of further rows.
@@ -44,7 +52,9 @@ impl Census {
             }
             let row_bytes = key.len() + value.len();
             self.all_bytes += row_bytes as u64;
-            let hash = FxBuildHasher.hash_one(row::user_key(&value));
+            let user_key = row::user_key(&value);
+            self.prefixes.add(user_key, Sums::of(row_bytes, false));
+            let hash = FxBuildHasher.hash_one(user_key);
             if RowKey::decode(&key).is_none_or(|row| row.tombstone) {
                 self.newest.remove(&hash);
             } else if hash.is_multiple_of(self.stride) {
@@ -53,6 +63,11 @@ impl Census {
         }
         self.is_complete = true;
         Ok(())
+    }
+
+    /// Returns the `count` prefixes with the most bytes of data and history, largest first.
+    pub fn into_largest(self, count: usize) -> Vec<(Vec<u8>, u64)> {
+        self.prefixes.finish(count).groups.into_iter().map(|(prefix, sums)| (prefix, sums.bytes())).collect()
     }
 
     /// The share of current data, from 0 to 1. Returns `None` until the last slice is read.

@@ -19,6 +19,7 @@ mod revision;
 mod row;
 mod row_cache;
 mod store;
+mod usage;
 mod versions;
 pub mod watch;
 
@@ -37,3 +38,4 @@ pub use store::{
     scan::{Collect, Hits, Scan},
     write::{Change, Operations, Write},
 };
+pub use usage::{Largest, Sums, Tally, UsageWalk, group_of};

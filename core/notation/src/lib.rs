@@ -20,6 +20,6 @@ pub use duration::{DurationError, GoDuration, parse_duration};
 pub use id::hex;
 pub use number::{NumberError, float_text, parse_bool, parse_int, parse_uint};
 pub use os_error::{os_context, os_error};
-pub use quote::{quote, quote_list, unquote};
+pub use quote::{is_print, quote, quote_list, unquote};
 pub use size::si_size;
 pub use url::{Scheme, Url, UrlError, UrlParts, UrlSyntax, parse_urls, split_host_port};

@@ -42,7 +42,7 @@ fn push_char(out: &mut String, c: char) {
 }
 
 /// Whether Go considers `c` printable: a letter, mark, number, punctuation, symbol or the ASCII space.
-fn is_print(c: char) -> bool {
+pub fn is_print(c: char) -> bool {
     match c {
         ' '..='~' => true,
         c if c.is_ascii() => false,

@@ -43,6 +43,7 @@ pub mod walpb {
     include!("generated/walpb.rs");
 }
 
+pub mod fields;
 pub mod method;
 mod raft_types;
 pub mod txn;

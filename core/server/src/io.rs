@@ -126,6 +126,8 @@ pub enum Phase {
     Answered {
         calls: usize,
     },
+    /// The outbox is complete, and is delivered next.
+    Delivering,
 }
 
 /// The reason why a server has stopped.

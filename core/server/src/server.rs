@@ -112,7 +112,7 @@ impl Server {
         self.dispatch(driver);
         self.answer(driver)?;
         self.dispatch(driver);
-        driver.deliver(&mut self.outbox);
+        self.deliver(driver);
 
         let exit = self.exit(driver);
         if exit.is_some() {
@@ -130,7 +130,7 @@ impl Server {
         driver.http_requests(self);
         self.answer(driver)?;
         self.with_api(Api::end_expired);
-        driver.deliver(&mut self.outbox);
+        self.deliver(driver);
         Ok(())
     }
 
@@ -317,6 +317,12 @@ impl Server {
         self.with_api(Api::after_turn);
         driver.observe(Phase::Answered { calls }, self);
         self.api.take_fault().map_or(Ok(()), |fault| Err(fault.into()))
+    }
+
+    fn deliver(&mut self, driver: &mut impl Driver) {
+        self.with_api(Api::before_delivery);
+        driver.observe(Phase::Delivering, self);
+        driver.deliver(&mut self.outbox);
     }
 
     fn exit(&mut self, driver: &mut impl Driver) -> Option<Exit> {

@@ -36,8 +36,9 @@ pub struct SpaceConfig {
 /// News for the operator. The driver calls [`SpaceNotice::log`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SpaceNotice {
-    /// The file has reached `percent` of the quota: 80, 90, or 100 if a NOSPACE alarm is active too.
-    Filling { percent: u64, usage: Usage, action: String },
+    /// The file has reached `percent` of the quota: 80, 90, or 100 if a NOSPACE alarm is active too. `largest` has prefixes,
+    /// each with its bytes.
+    Filling { percent: u64, usage: Usage, largest: Vec<(Vec<u8>, u64)>, action: String },
     /// This member has proposed to disarm the NOSPACE alarm of the member `id`.
     Disarming { id: u64, is_member: bool },
     /// The NOSPACE alarm of the member `id` will not end by itself.
@@ -52,14 +53,18 @@ impl SpaceNotice {
     pub fn log(&self) {
         const SEE: &str = "docs/recovery.md#the-database-is-full";
         match self {
-            SpaceNotice::Filling { percent, usage, action } => {
+            SpaceNotice::Filling { percent, usage, largest, action } => {
+                let show = |(prefix, bytes): &(Vec<u8>, u64)| {
+                    format!("{} {}", notation::quote(prefix), si_size(*bytes))
+                };
+                let largest = largest.iter().map(show).collect::<Vec<_>>().join(", ");
                 let lasts = usage.full_in_ms.map_or("not growing".to_owned(), |ms| {
                     GoDuration::from(Duration::from_secs(ms / 1000)).to_string()
                 });
                 log::warn!(
                     quota = si_size(usage.quota_bytes), data = si_size(usage.data_bytes),
                     history = si_size(usage.history_bytes), free = si_size(usage.free_bytes), "full-in" = lasts,
-                    action, see = SEE; "the database has reached {percent} % of its quota"
+                    largest, action, see = SEE; "the database has reached {percent} % of its quota"
                 );
             }
             SpaceNotice::Disarming { id, is_member: true } => {

@@ -37,14 +37,6 @@ pub fn command_line() -> Vec<Arg> {
     std::env::args_os().map(OsStringExt::into_vec).collect()
 }
 
-/// Quotes `text`, if necessary, so that a shell reads it as one argument.
-#[must_use]
-pub fn shell_word(text: &str) -> String {
-    let is_plain =
-        !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,".contains(c));
-    if is_plain { text.to_owned() } else { format!("'{}'", text.replace('\'', r"'\''")) }
-}
-
 /// On failure, prints the message and exits the process.
 pub fn finish(outcome: Outcome) {
     if let Err(Failure { code, message }) = outcome {

@@ -10,6 +10,7 @@
 //! Logging never waits: each output has a bounded queue and a thread. Call [`flush`] before the process ends or executes
 //! a program. Each line is a single write. Installing a logger replaces the previous one.
 
+pub mod audit;
 pub mod fault;
 mod journal;
 mod outputs;
@@ -114,6 +115,7 @@ pub fn install(settings: &Settings) -> Result<(), SinkError> {
 
 /// Waits until the lines logged so far are written. An output that is blocked delays this by a few seconds at most.
 pub fn flush() {
+    audit::flush();
     if let Some(core) = LOGGER.get().and_then(Logger::core) {
         core.outputs.flush();
     }

@@ -19,7 +19,7 @@ use std::{
 use thiserror::Error;
 
 /// The longest time for which slow outputs delay the end of the process.
-const FLUSH_TIME_MAX: Duration = Duration::from_secs(10);
+pub const FLUSH_TIME_MAX: Duration = Duration::from_secs(10);
 const DEV_NULL: &str = "/dev/null";
 /// The output name of the systemd journal.
 pub const JOURNAL: &str = "systemd/journal";

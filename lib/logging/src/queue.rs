@@ -101,17 +101,24 @@ impl Queue {
 
     /// Queues a line without waiting. A full queue takes only the lines that explain the end of the process.
     pub fn push(&self, entry: Entry) {
+        let bytes_max =
+            if matches!(entry.level, Level::Panic | Level::Fatal) { usize::MAX } else { QUEUED_BYTES_MAX };
+        self.push_lines(entry, 1, bytes_max, &DROPPED);
+    }
+
+    /// Queues an entry of `count` lines if fewer than `bytes_max` wait, and otherwise adds them to `dropped`.
+    pub fn push_lines(&self, entry: Entry, count: u64, bytes_max: usize, dropped: &AtomicU64) {
         let mut state = self.0.lock();
-        if state.bytes < QUEUED_BYTES_MAX || matches!(entry.level, Level::Panic | Level::Fatal) {
+        if state.bytes < bytes_max {
             state.bytes += entry.text.len();
             state.items.push_back(Item::Line(entry));
         } else {
-            DROPPED.fetch_add(1, Relaxed);
+            dropped.fetch_add(count, Relaxed);
             if let Some(Item::Gap(lines)) = state.items.back_mut() {
-                *lines += 1;
+                *lines += count;
                 return;
             }
-            state.items.push_back(Item::Gap(1));
+            state.items.push_back(Item::Gap(count));
         }
         state.queued += 1;
         drop(state);

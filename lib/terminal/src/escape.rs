@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use notation::{quote, si_size};
+use notation::{is_print, quote, si_size};
 
 /// A name is cut after this many bytes, which is more than Kubernetes' keys usually have.
 const NAME_BYTES_MAX: usize = 256;
@@ -62,10 +62,6 @@ pub fn argument(bytes: impl AsRef<[u8]>) -> String {
             text + "'"
         }
     }
-}
-
-pub(crate) fn is_print(c: char) -> bool {
-    if c.is_ascii() { !c.is_ascii_control() } else { quote(c.to_string()).contains(c) }
 }
 
 #[cfg(test)]

@@ -3,9 +3,8 @@
 use std::fmt::Write as _;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use notation::is_print;
 use serde::{Serialize, Serializer, ser::SerializeStruct as _};
-
-use crate::escape::is_print;
 
 /// A key or a prefix. In JSON it is an object with the `text` that [`crate::name`] shows, and the exact `base64`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -12,7 +12,9 @@ use crate::{
     socket::{self, Received, Socket},
 };
 use bytes::Bytes;
-use call::{Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, ResponsePart, Status, code};
+use call::{
+    Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Origin, ResponsePart, Status, code,
+};
 use rpc::Counts;
 use std::{
     collections::{BTreeSet, HashMap},
@@ -151,10 +153,10 @@ impl Gateway {
     pub fn event(&mut self, event: Event) {
         match event {
             // Only an HTTP/1.1 connection can be upgraded.
-            Event::Http { id, request, .. } if id.stream == 0 && socket::is_upgrade(&request) => {
-                self.upgrade(id, &request);
+            Event::Http { id, origin, request, .. } if id.stream == 0 && socket::is_upgrade(&request) => {
+                self.upgrade(id, &origin, &request);
             }
-            Event::Http { id, request, open, .. } => self.begin(id, &request, open),
+            Event::Http { id, origin, request, open } => self.begin(id, &origin, &request, open),
             Event::HttpBody { id, .. } if id.stream == 0 && !self.expects_body(id) => self.cancel(id),
             Event::HttpBody { id, bytes, end } => match self.sockets.get_mut(&id) {
                 None => self.feed(id, &bytes, end),
@@ -188,14 +190,14 @@ impl Gateway {
         self.sockets.contains_key(&client) || call.is_some_and(|call| call.body_open)
     }
 
-    fn upgrade(&mut self, client: CallId, request: &HttpRequest) {
+    fn upgrade(&mut self, client: CallId, origin: &Origin, request: &HttpRequest) {
         match socket::accept(request) {
             Err(refusal) => self.turn.responses.push((client, ResponsePart::Http(Box::new(refusal)))),
             Ok(accepted) => {
                 self.turn.responses.push((client, ResponsePart::HttpUpgrade(Box::new(accepted))));
                 let socket = Socket::new(VALUE_FACTOR * self.limits.message_bytes_max, &self.limits.budget);
                 self.sockets.insert(client, socket);
-                self.begin(client, &socket::inner_request(request), true);
+                self.begin(client, origin, &socket::inner_request(request), true);
             }
         }
     }
@@ -228,13 +230,19 @@ impl Gateway {
         }
     }
 
-    fn begin(&mut self, client: CallId, request: &HttpRequest, open: bool) {
-        if let Err(status) = self.try_begin(client, request, open) {
+    fn begin(&mut self, client: CallId, origin: &Origin, request: &HttpRequest, open: bool) {
+        if let Err(status) = self.try_begin(client, origin, request, open) {
             self.respond(client, ResponsePart::Http(Box::new(response::failure(&status))));
         }
     }
 
-    fn try_begin(&mut self, client: CallId, request: &HttpRequest, open: bool) -> Result<(), Status> {
+    fn try_begin(
+        &mut self,
+        client: CallId,
+        origin: &Origin,
+        request: &HttpRequest,
+        open: bool,
+    ) -> Result<(), Status> {
         let refuse = |code, message: &str| Err(Status { code, message: message.to_owned() });
         let Some(route) = request.path.strip_prefix("/v3/").and_then(|path| self.routes.get(path)) else {
             return refuse(code::NOT_FOUND, "Not Found");
@@ -243,7 +251,8 @@ impl Gateway {
         if method != "POST" {
             return refuse(code::UNIMPLEMENTED, "Method Not Allowed");
         }
-        let (route, metadata) = (route.clone(), headers::metadata(request)?);
+        let (route, metadata) =
+            (route.clone(), Metadata { peer: origin.peer, ..headers::metadata(request)? });
         self.calls_created += 1;
         let id = CallId { connection: self.worker << CallId::WORKER_SHIFT | self.calls_created, stream: 1 };
         let call = Call {

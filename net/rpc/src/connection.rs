@@ -266,6 +266,7 @@ impl Connection {
         Origin {
             listener_tag: self.listener_tag,
             secure: self.stream.is_secure(),
+            peer: self.peer,
             common_name: named.map(Arc::from),
         }
     }

@@ -19,6 +19,7 @@ pub(super) fn build(
     mode: Mode,
     release: Version,
     auto: Option<Auto>,
+    audit: Option<Audit>,
 ) -> Config {
     Config {
         member: member(&flags),
@@ -43,6 +44,7 @@ pub(super) fn build(
         auth: auth(&flags),
         features: features(flags.gates()),
         logging,
+        audit,
         flags,
     }
 }

@@ -7,6 +7,7 @@
 //! [`Compaction::auto`]), so that startup fails at the same step as in etcd.
 
 mod advertise;
+mod audit;
 mod auto;
 mod build;
 mod compaction;
@@ -21,6 +22,7 @@ mod validate;
 pub mod version;
 
 pub use advertise::detect_default_host;
+pub use audit::Audit;
 pub use auto::{Auto, PeerSource, bracketed};
 pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
@@ -69,6 +71,8 @@ pub struct Config {
     /// `None` if tracing is disabled.
     pub tracing: Option<Tracing>,
     pub logging: logging::Settings,
+    /// `None` without an audit log.
+    pub audit: Option<Audit>,
     pub auth: Auth,
     pub features: Features,
     /// The flags as given, for log lines. Private, so that the rest of the server uses the typed fields.

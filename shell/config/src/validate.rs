@@ -34,7 +34,8 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
     warn_default_name(&flags);
     security::check(&flags)?;
     let release = release(&flags)?;
-    Ok(build(flags, logging, mode, release, auto))
+    let audit = Audit::new(&flags)?;
+    Ok(build(flags, logging, mode, release, auto, audit))
 }
 
 pub(super) fn warn(flags: &Flags) {

@@ -4,6 +4,7 @@
 //! Replicated state and all decisions about it are in `core`. Messages, their order and exit codes match etcd 3.7.5: 0
 //! for success, otherwise [`EXIT_FAILURE`] or [`EXIT_USAGE`].
 
+mod audit;
 mod auto;
 mod damage;
 mod failpoints;

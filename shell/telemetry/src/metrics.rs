@@ -157,6 +157,7 @@ families! {
     hash_mismatches: Labelled<Gauge, 0> = labelled("quorate_hash_mismatch_peers", "Peers whose keys differ from this member's.", []),
     db_unchecked_pages: Labelled<Gauge, 0> = labelled("quorate_db_pages_without_checksum", "Database pages that Go etcd or an earlier release wrote, and in which damage can go unnoticed.", []),
     db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "Time since a background pass or the start finished verifying all database pages.", []),
+    audit_lines_dropped: Labelled<Counter, 0> = labelled("quorate_audit_lines_dropped_total", "Audit lines dropped because the file was slow or could not be written.", []),
     log_lines_dropped: Labelled<Counter, 0> = labelled("quorate_log_lines_dropped_total", "Log lines dropped because an output was blocked.", []),
     proposals_repeated: Labelled<Counter, 0> = labelled("quorate_proposals_repeated_total", "Writes that were proposed again because a change of leader had lost them.", []),
     db_part_bytes: Labelled<Gauge, 1> = labelled("quorate_db_part_bytes", "Bytes of the database file that are data, history or free. Data and history are 0 below 80 % of the quota.", ["part"]),
@@ -225,6 +226,7 @@ impl Metrics {
     /// Copies the logger's count of dropped lines.
     pub fn count_dropped_lines(&self) {
         self.log_lines_dropped.with([]).raise(logging::dropped_lines());
+        self.audit_lines_dropped.with([]).raise(logging::audit::dropped_lines());
     }
 
     /// Records the result of one `livez` or `readyz` check.

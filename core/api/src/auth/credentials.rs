@@ -37,10 +37,7 @@ impl Credentials {
 
     /// Reads a plain HTTP request by the same rules as a gRPC call.
     pub fn resolve_http(origin: &Origin, request: &HttpRequest, tokens: &Tokens) -> Credentials {
-        let headers =
-            request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
-        let (headers, common_name) = (headers.collect::<Vec<_>>().into(), origin.common_name.clone());
-        Credentials::resolve(&Metadata { headers, common_name, ..Metadata::default() }, tokens)
+        Credentials::resolve(&Metadata::of_http(origin, request), tokens)
     }
 
     pub fn resolve_token(token: Bytes, tokens: &Tokens) -> Credentials {
@@ -64,6 +61,37 @@ impl Credentials {
             log::warn!("invalid auth token");
             Refusal::InvalidToken
         })
+    }
+}
+
+/// The name under which a call is counted and audited. It grants nothing, and does not count as a use of a token.
+#[derive(Clone, Debug)]
+pub enum Identity {
+    Known(Option<Arc<str>>),
+    /// A token that this member did not know when the call started.
+    Pending(Bytes),
+}
+
+impl Identity {
+    pub(crate) fn of(metadata: &Metadata, tokens: &Tokens) -> Identity {
+        match metadata::token(metadata) {
+            Some(token) => match tokens.user_name(token_text(&token)) {
+                None => Identity::Pending(token),
+                name => Identity::Known(name),
+            },
+            None => {
+                Identity::Known(metadata.common_name.clone().filter(|_| !metadata::is_from_gateway(metadata)))
+            }
+        }
+    }
+
+    pub(crate) fn name(&mut self, tokens: &Tokens) -> Option<Arc<str>> {
+        match self {
+            Identity::Known(name) => name.clone(),
+            Identity::Pending(token) => tokens
+                .user_name(token_text(token))
+                .inspect(|name| *self = Identity::Known(Some(name.clone()))),
+        }
     }
 }
 

@@ -120,6 +120,14 @@ impl Tokens {
         }
     }
 
+    /// Returns the user of a token that this member knows, even if it has expired.
+    pub fn user_name(&self, token: &str) -> Option<Arc<str>> {
+        match &self.signed {
+            Some(signed) => signed.cached(token).map(|claims| claims.caller.name.as_str().into()),
+            None => self.logins.get(token)?.user.upgrade(),
+        }
+    }
+
     /// Returns the user of a valid token. `revision` is the current auth revision.
     pub fn owner(&mut self, token: &str, revision: u64, now_ms: u64) -> Option<Caller> {
         let session = match &mut self.signed {

@@ -170,7 +170,9 @@ impl Services {
             ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Previous => {
                 unreachable!("the member started this job")
             }
-            ReadDone::Scrub(_) | ReadDone::Census(_) => unreachable!("upkeep started this job"),
+            ReadDone::Scrub(_) | ReadDone::Census(_) | ReadDone::Usage { .. } => {
+                unreachable!("the server started this job")
+            }
         };
         // Queued jobs must start even if the client of this one has gone.
         self.ranges.on_job_finished(ticket);

@@ -89,6 +89,9 @@ impl Server {
             }
             JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice),
             JobResult::Read(ReadDone::Census(census)) => self.upkeep.on_census(census),
+            JobResult::Read(ReadDone::Usage { tag, walk }) => {
+                self.out.reads.extend(self.api.walks().on_slice(tag, walk, &mut self.member, self.now_ms))
+            }
             JobResult::DiskSpace(measured) => self.upkeep.on_disk_space(measured),
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
             JobResult::Secret { ticket, result } => {

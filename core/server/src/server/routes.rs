@@ -3,6 +3,7 @@
 //! A request is checked for its method, for its caller's role, and for a repair in progress, in that order. On the peer
 //! port, a repair refuses every request first, whatever its path.
 
+mod load;
 mod operator;
 mod peer;
 
@@ -28,6 +29,8 @@ pub static ROUTES: &[Route] = &[
     route("GET", Survivor::PATH, CLIENT_AND_METRICS, Role::Anyone, operator::log),
     route("GET", "/quorate/members", CLIENT, Role::User, operator::members),
     route("GET", "/quorate/rivals", CLIENT, Role::User, operator::rivals),
+    route("GET", "/quorate/top", CLIENT, Role::Root, load::top).uncached(),
+    route("GET", "/quorate/usage", CLIENT, Role::Root, load::usage).uncached(),
     route("POST", "/quorate/keep", CLIENT, Role::Root, operator::keep),
     route("POST", "/quorate/stoppable", CLIENT, Role::Root, operator::stoppable),
     route("GET", upkeep::PROCESS_PATH, PEER, Role::Anyone, peer::process).also_under_repair().uncached(),

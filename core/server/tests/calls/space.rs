@@ -69,7 +69,7 @@ fn raise(hosts: &mut Hosts, member_id: u64, alarm: AlarmType) {
 fn lines(host: &Host) -> Vec<(u64, Usage, &str)> {
     let mut lines = Vec::new();
     for notice in &host.space_notices {
-        if let SpaceNotice::Filling { percent, usage, action } = notice {
+        if let SpaceNotice::Filling { percent, usage, action, .. } = notice {
             lines.push((*percent, *usage, action.as_str()));
         }
     }

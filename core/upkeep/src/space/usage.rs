@@ -12,6 +12,8 @@ use std::collections::VecDeque;
 
 /// Bytes that a census reads per heartbeat interval.
 const SLICE_BYTES: u64 = 16 << 20;
+/// The number of prefixes that a line names.
+const PREFIXES_NAMED: usize = 3;
 /// The time after which the census and the line are repeated.
 const REPEAT_MS: u64 = 600_000;
 /// The time between two samples of the bytes in use.
@@ -92,7 +94,8 @@ impl UsageMonitor {
         if is_news {
             self.reported = (percent, cx.now_ms + REPEAT_MS);
             let usage = self.usage(cx.member, cx.now_ms);
-            notify(SpaceNotice::Filling { percent, usage, action: action(&usage, config, cx.member) }, out);
+            let (largest, action) = (census.into_largest(PREFIXES_NAMED), action(&usage, config, cx.member));
+            notify(SpaceNotice::Filling { percent, usage, largest, action }, out);
         }
     }
 

@@ -5,6 +5,7 @@ mod long_entry;
 mod results;
 
 use crate::{
+    audit::Audit,
     auto::{self, rejoin},
     damage,
     failpoints::ON as FAILPOINTS,
@@ -59,7 +60,7 @@ pub struct Shell {
     pub dropped_members: Option<DroppedMembers>,
 }
 
-/// The client side of the shell: the RPC server, plain HTTP, the JSON gateway and tracing.
+/// The client side of the shell: the RPC server, plain HTTP, the JSON gateway, tracing and the audit log.
 pub struct Clients {
     pub rpc: rpc::Server,
     /// Events that the server has not yet taken.
@@ -71,11 +72,13 @@ pub struct Clients {
     pub gateway: Option<Gateway>,
     /// `None` if calls are not traced.
     pub traces: Option<Tracer>,
+    /// `None` without an audit log.
+    pub audit: Option<Audit>,
 }
 
 impl Clients {
-    pub fn new(rpc: rpc::Server, gateway: Option<Gateway>, traces: Option<Tracer>) -> Clients {
-        Clients { rpc, events: Vec::new(), http: Vec::new(), web: Web::new(), gateway, traces }
+    pub fn new(rpc: rpc::Server, gateway: Option<Gateway>, traces: Option<Tracer>, audit: Option<Audit>) -> Clients {
+        Clients { rpc, events: Vec::new(), http: Vec::new(), web: Web::new(), gateway, traces, audit }
     }
 }
 
@@ -155,6 +158,9 @@ impl Shell {
         if let Some(traces) = &mut self.clients.traces {
             traces.record_event(&event);
         }
+        if let Some(audit) = &mut self.clients.audit {
+            audit.on_event(&event, server);
+        }
         let http = match &mut self.clients.gateway {
             // The gateway takes no gRPC requests, and passing them through it would copy them.
             Some(gateway) if !matches!(event, Event::Call { .. } | Event::Message { .. }) => {
@@ -227,6 +233,9 @@ impl Driver for Shell {
         observe::handovers(metrics, server.upkeep().handover());
         observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {
+            if let Some(audit) = &mut clients.audit {
+                audit.on_http(call, &origin, &request, server);
+            }
             let later = clients.web.request((call, &origin), &request, config, metrics, server);
             match (later, &mut clients.traces) {
                 (Some((Deferred::Scrape, headers)), _) => workers.scraper.scrape(call, headers, &request),
@@ -315,7 +324,6 @@ impl Driver for Shell {
     }
 
     fn deliver(&mut self, outbox: &mut Outbox) {
-        self.clients.web.operator.deliver(outbox);
         if FAILPOINTS {
             failpoints::before_delivery(outbox);
         }
@@ -354,6 +362,12 @@ impl Driver for Shell {
             Phase::Answered { calls } => {
                 self.timer.end(calls, server.member_mut());
                 server.with_api(|api, cx| self.clients.web.probed(api.take_probes(), &self.metrics, cx));
+            }
+            Phase::Delivering => {
+                self.clients.web.operator.deliver(server.outbox());
+                if let Some(audit) = &mut self.clients.audit {
+                    audit.before_delivery(server);
+                }
             }
         }
     }

@@ -4,6 +4,7 @@
 
 use super::shell::{self, Shell, Workers};
 use crate::{
+    audit::Audit,
     auto, damage, failpoints,
     main_loop::defragment,
     os::{clock::Clock, init::Init, memory, signals::Signals},
@@ -53,6 +54,7 @@ pub(super) fn start(
     let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
     let start = auto::newcomer::wait_for_cluster(&config, &mut peer_sockets, &members.dialer)?;
     let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
+    let audit = config.audit.as_ref().map(|settings| Audit::start(settings, &budget)).transpose()?;
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
@@ -94,7 +96,7 @@ pub(super) fn start(
     let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone())?;
     let profiler = Profiler::new(to_main);
     let shell = Shell {
-        clients: shell::Clients::new(rpc, gateway, traces),
+        clients: shell::Clients::new(rpc, gateway, traces, audit),
         peers,
         workers: Workers { stages, readers, secrets, scraper, profiler, results, deferred: VecDeque::new() },
         timer: TurnTimer::new(extensive.then(|| metrics.rounds.with(["state"]))),

@@ -14,7 +14,7 @@ use crate::{
 use ::gateway::{Limits, Turn};
 use ::rpc::Server;
 use call::{
-    Batch, Budget, CallId, Charge, Event, Origin, Outbox, ResponsePart,
+    Batch, Budget, CallId, Charge, Event, Outbox, ResponsePart,
     http::{text_error, with_headers},
 };
 use config::Http;
@@ -89,12 +89,7 @@ impl Gateway {
                     GatewayRoute::Forward(headers) => {
                         self.exchanges.insert(id, Exchange { headers, response_started: false });
                         let bytes = request.body.len();
-                        self.submit(
-                            id,
-                            Event::Http { id, origin: Origin::default(), request, open },
-                            bytes,
-                            outbox,
-                        );
+                        self.submit(id, Event::Http { id, origin, request, open }, bytes, outbox);
                     }
                 }
             }

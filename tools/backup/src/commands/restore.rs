@@ -5,11 +5,11 @@ use std::path::Path;
 use cobra::{
     exit::{self, Failure, Outcome, write_out},
     flag::Flags,
-    shell_word,
 };
 use follow::{Interrupt, Scratch};
 use jiff::Timestamp;
 use notation::os_error;
+use terminal::argument;
 
 use crate::{
     error::Error,
@@ -49,7 +49,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         "Restored revision {}, as of {}, to {}.\nKeys: {}. Leases: {}. Entries replayed: {entries}, from {chain}.\n",
         replica.revision(),
         show(time),
-        shell_word(output),
+        argument(output),
         state.mvcc().keys_live(),
         state.leases().len(),
     );
@@ -66,12 +66,10 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
 
 /// `voters` has the name and a peer URL of each.
 fn next_steps(output: &str, voters: &[(String, String)], unique: i64) -> String {
-    // A member chooses its own name, which must not reach a terminal as a control sequence.
-    let word = |text: &str| shell_word(&text.replace(char::is_control, "_"));
     let file = if output.starts_with('-') { format!("./{output}") } else { output.to_owned() };
     let restore = format!(
         "etcdutl snapshot restore {} --data-dir DIR --initial-cluster-token restored-{unique}",
-        shell_word(&file)
+        argument(&file)
     );
     let cluster: Vec<String> = voters.iter().map(|(name, url)| format!("{name}={url}")).collect();
     let mut text =
@@ -80,7 +78,7 @@ fn next_steps(output: &str, voters: &[(String, String)], unique: i64) -> String 
                     With a static list of members, copy the file to each host, and run its line there:\n\n"
             .to_owned();
     for (name, url) in voters {
-        let (name, url, cluster) = (word(name), word(url), word(&cluster.join(",")));
+        let (name, url, cluster) = (argument(name), argument(url), argument(cluster.join(",")));
         text += &format!(
             "  {restore} --name {name} --initial-advertise-peer-urls {url} --initial-cluster {cluster}\n"
         );
@@ -99,10 +97,13 @@ mod tests {
         let text = super::next_steps("-my $x.db", &[("a;b\x1b".into(), "http://a:1".into())], 7);
         assert!(
             text.contains(
-                "restore './-my $x.db' --data-dir DIR --initial-cluster-token restored-7 --name 'a;b_' "
+                "restore './-my $x.db' --data-dir DIR --initial-cluster-token restored-7 --name $'a;b\\x1b' "
             ),
             "{text}"
         );
-        assert!(text.contains("--initial-cluster 'a;b_=http://a:1'\n") && !text.contains('\x1b'), "{text}");
+        assert!(
+            text.contains("--initial-cluster $'a;b\\x1b=http://a:1'\n") && !text.contains('\x1b'),
+            "{text}"
+        );
     }
 }

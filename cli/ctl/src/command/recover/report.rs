@@ -1,7 +1,6 @@
 //! The texts that tell the operator what was found, what may be lost, and what to do next.
 
 use cobra::flag::Flags;
-use cobra::shell_word;
 use member::restart::recover::Recovered;
 use member::restart::restored::EntryId;
 
@@ -136,7 +135,7 @@ pub fn steps_after(plan: &Plan, recovered: &Recovered) -> String {
     }
     join += "Add one member at a time, start it empty with the printed settings, and run `etcdctl member promote ID`:";
     for row in plan.rows.iter().filter(|row| row.peer.id != peer.id) {
-        let (name, urls) = (shell_word(&row.label), shell_word(&row.peer.peer_urls.join(",")));
+        let (name, urls) = (terminal::argument(&row.label), terminal::argument(row.peer.peer_urls.join(",")));
         join += &format!("\netcdctl member add {name} --learner --peer-urls {urls}");
     }
     steps.extend([join, "Save a backup: etcdctl snapshot save FILE".to_owned()]);
@@ -160,9 +159,9 @@ fn numbered(steps: &[String]) -> String {
 /// Quotes one value of a flag that takes a comma-separated list.
 fn list_item(text: &str) -> String {
     if text.contains([',', '"']) {
-        shell_word(&format!("\"{}\"", text.replace('"', "\"\"")))
+        terminal::argument(format!("\"{}\"", text.replace('"', "\"\"")))
     } else {
-        shell_word(text)
+        terminal::argument(text)
     }
 }
 

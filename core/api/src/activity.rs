@@ -1,0 +1,272 @@
+//! Counts calls and bytes by client, prefix and method, and remembers the slowest calls, for `quorate top`.
+//!
+//! It sees only the network's events and the outbox, so no service knows of it. Counting a call costs a tenth of a cached
+//! read. So in a busy turn only a random sample of the small messages is counted, each for those that were passed over.
+//! Large messages, and calls that may have a large response, always count for themselves.
+
+mod report;
+mod subject;
+mod table;
+
+pub use report::{ClientName, Counts, Report, Row, SlowEntry};
+
+use crate::{
+    auth::{credentials::Identity, tokens::Tokens},
+    call_map::{CallMap, KeyedHash},
+};
+use call::{Budget, CallId, Charge, Event, Metadata, Outbox, ResponsePart};
+use member::Member;
+use notation::quote;
+use proto::method::{Kind, Rpc};
+use std::{cmp::Reverse, mem, net::IpAddr, sync::Arc};
+use table::Table;
+
+/// A report covers the running window and the one before it.
+const WINDOW_MS: u64 = 5000;
+/// Likewise for the slowest calls.
+const SLOW_WINDOW_MS: u64 = 60_000;
+const SLOW_CALLS_MAX: usize = 10;
+/// A faster call is never listed as slow: the clock cannot tell it from one that took no time.
+const SLOW_MS_MIN: u64 = 2;
+/// This many small messages of each turn are always counted.
+const EXACT_PER_TURN: u32 = 4;
+/// The most messages for which one sample counts. The mean is half of it.
+const GAP_MAX: u64 = 48;
+/// A message of this many bytes is not small.
+const LARGE_BYTES: usize = 4096;
+/// Only this many bytes of a key are kept.
+const KEY_BYTES_MAX: usize = 128;
+
+/// A user or a certificate's name, and an address. Connections from one host count together.
+type Client = (Option<Arc<str>>, Option<IpAddr>);
+
+/// A call that is counted.
+#[derive(Debug)]
+struct Tracked {
+    rpc: Rpc,
+    identity: Identity,
+    address: Option<IpAddr>,
+    key: Box<[u8]>,
+    since_ms: u64,
+    /// The number of calls for which it counts.
+    weight: u64,
+    /// Not yet in the tables, and without the weight.
+    pending: Counts,
+}
+
+#[derive(Debug, Default)]
+struct Window {
+    since_ms: u64,
+    clients: Table<Client>,
+    prefixes: Table<Box<[u8]>>,
+    methods: Table<&'static str>,
+}
+
+#[derive(Debug)]
+pub struct Activity {
+    calls: CallMap<Tracked>,
+    /// Covers `calls`.
+    charge: Charge,
+    sampler: Sampler,
+    /// The earlier one is first.
+    windows: [Window; 2],
+    /// Each is sorted, slowest first, and has the time at which each call has ended.
+    slowest: [Vec<(u64, SlowEntry)>; 2],
+    slow_since_ms: u64,
+}
+
+impl Activity {
+    pub fn new(seed: u64, hash: KeyedHash, budget: &Budget) -> Activity {
+        Activity {
+            calls: CallMap::with_hasher(hash),
+            charge: budget.charge(0),
+            sampler: Sampler { seen: 0, passed: 0, gap: 1, random: seeded::Rng::new(seed) },
+            windows: Default::default(),
+            slowest: Default::default(),
+            slow_since_ms: 0,
+        }
+    }
+
+    #[inline]
+    pub fn on_event(&mut self, event: &Event, tokens: &Tokens, now_ms: u64) {
+        match event {
+            Event::Call { id, method, metadata, body } => {
+                let rpc = Rpc::ALL[*method];
+                if let Some(weight) =
+                    self.sampler.weigh(body.len() < LARGE_BYTES && subject::is_brief(rpc, body))
+                {
+                    self.calls.insert(*id, Tracked::new(rpc, metadata, body, weight, tokens, now_ms));
+                }
+            }
+            Event::Open { id, method, metadata } => {
+                self.calls.insert(*id, Tracked::new(Rpc::ALL[*method], metadata, &[], 1, tokens, now_ms));
+            }
+            Event::Message { id, body } => {
+                let counts = Counts { calls: 1, bytes_in: body.len() as u64, bytes_out: 0 };
+                self.on_message(*id, counts, || subject::watched_key(body), tokens);
+            }
+            Event::Closed { id } => self.end(*id, 0, tokens, now_ms),
+            _ => {}
+        }
+    }
+
+    /// Counts the responses of a turn, just before they are delivered.
+    pub fn on_responses(&mut self, outbox: &mut Outbox, tokens: &Tokens, now_ms: u64) {
+        for batch in outbox.batches_mut().iter().filter(|batch| !batch.is_empty()) {
+            batch.each(|id, part, message| match part {
+                ResponsePart::Chunk { remaining: 1.., len } | ResponsePart::Message { len } => {
+                    let counts = Counts { bytes_out: *len as u64, ..Counts::default() };
+                    self.on_message(id, counts, || subject::event_key(message), tokens);
+                }
+                ResponsePart::Reply { .. }
+                | ResponsePart::Chunk { .. }
+                | ResponsePart::Finish
+                | ResponsePart::Fail(_) => {
+                    self.end(id, message.len(), tokens, now_ms);
+                }
+                _ => {}
+            });
+        }
+        self.sampler.seen = 0;
+    }
+
+    pub fn tick(&mut self, now_ms: u64) {
+        self.charge.set(self.calls.len() * (size_of::<(CallId, Tracked)>() * 2 + KEY_BYTES_MAX));
+        if now_ms >= self.windows[1].since_ms + WINDOW_MS {
+            self.windows[0] =
+                mem::replace(&mut self.windows[1], Window { since_ms: now_ms, ..Window::default() });
+        }
+        if now_ms >= self.slow_since_ms + SLOW_WINDOW_MS {
+            (self.slowest[0], self.slow_since_ms) = (mem::take(&mut self.slowest[1]), now_ms);
+        }
+    }
+
+    /// Counts a message of a call that goes on. `key` finds its key if the call is a watch stream.
+    #[inline]
+    fn on_message<'a>(
+        &mut self,
+        id: CallId,
+        counts: Counts,
+        key: impl FnOnce() -> &'a [u8],
+        tokens: &Tokens,
+    ) {
+        let Some(weight) = self.sampler.weigh(counts.bytes_in + counts.bytes_out < LARGE_BYTES as u64) else {
+            return;
+        };
+        let Some(call) = self.calls.get_mut(&id) else { return };
+        let key = if call.rpc == Rpc::Watch { Some(key()) } else { None };
+        call.pending += counts.times(weight);
+        self.windows[1].add(call, key, tokens);
+    }
+
+    #[inline]
+    fn end(&mut self, id: CallId, bytes: usize, tokens: &Tokens, now_ms: u64) {
+        if let Some(call) = self.calls.remove(&id) {
+            self.count_ended(call, bytes, tokens, now_ms);
+        }
+    }
+
+    fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now_ms: u64) {
+        call.pending.bytes_out += bytes as u64;
+        self.windows[1].add(&mut call, None, tokens);
+        let (took_ms, slowest) = (now_ms - call.since_ms, &mut self.slowest[1]);
+        let to_beat_ms = slowest.get(SLOW_CALLS_MAX - 1).map_or(SLOW_MS_MIN - 1, |(_, last)| last.took_ms);
+        if took_ms > to_beat_ms && !subject::waits_by_design(call.rpc) {
+            let client = ClientName::of(&(call.identity.name(tokens), call.address));
+            let entry = SlowEntry {
+                method: call.rpc.name().into(),
+                client,
+                key: quote(&call.key),
+                took_ms,
+                age_ms: 0,
+            };
+            slowest.insert(slowest.partition_point(|(_, other)| other.took_ms >= took_ms), (now_ms, entry));
+            slowest.truncate(SLOW_CALLS_MAX);
+        }
+    }
+
+    pub fn report(&self, member: &Member, now_ms: u64) -> Report {
+        let [before, now] = &self.windows;
+        let aged =
+            |(ended_ms, entry): &(u64, SlowEntry)| SlowEntry { age_ms: now_ms - ended_ms, ..entry.clone() };
+        let mut slowest: Vec<_> = self.slowest.iter().flatten().map(aged).collect();
+        slowest.sort_by_key(|entry| Reverse(entry.took_ms));
+        slowest.truncate(SLOW_CALLS_MAX);
+        Report {
+            span_ms: now_ms - before.since_ms,
+            clients: before.clients.rows_with(&now.clients, ClientName::of),
+            prefixes: before.prefixes.rows_with(&now.prefixes, |prefix| quote(prefix)),
+            methods: before.methods.rows_with(&now.methods, |name| (*name).to_owned()),
+            watchers: member.hub().watcher_count(),
+            watch_streams: member.hub().stream_count(),
+            leases: member.state().leases().len(),
+            slowest,
+        }
+    }
+}
+
+impl Tracked {
+    fn new(rpc: Rpc, metadata: &Metadata, body: &[u8], weight: u64, tokens: &Tokens, now_ms: u64) -> Tracked {
+        let key = subject::key(rpc, body);
+        Tracked {
+            rpc,
+            identity: Identity::of(metadata, tokens),
+            address: metadata.peer.map(|peer| peer.ip().to_canonical()),
+            key: key[..key.len().min(KEY_BYTES_MAX)].into(),
+            since_ms: now_ms,
+            weight,
+            // Each message of a stream counts as a call, and its opening does not.
+            pending: Counts {
+                calls: (rpc.kind() != Kind::Bidirectional).into(),
+                bytes_in: body.len() as u64,
+                bytes_out: 0,
+            },
+        }
+    }
+}
+
+impl Window {
+    /// Takes the call's pending counts. They go to the prefix of `key`, or else of the call's own key.
+    fn add(&mut self, call: &mut Tracked, key: Option<&[u8]>, tokens: &Tokens) {
+        let counts = mem::take(&mut call.pending).times(call.weight);
+        if counts == Counts::default() {
+            return;
+        }
+        self.clients.add(&(call.identity.name(tokens), call.address), Client::clone, counts);
+        self.methods.add(&call.rpc.name(), |name| *name, counts);
+        let key = key.unwrap_or(&call.key);
+        if !key.is_empty() {
+            self.prefixes.add(
+                subject::folder(&key[..key.len().min(KEY_BYTES_MAX)]),
+                |folder| folder.into(),
+                counts,
+            );
+        }
+    }
+}
+
+#[derive(Debug)]
+struct Sampler {
+    /// The small messages of this turn.
+    seen: u32,
+    /// The messages since the last sample, and the number at which the next is taken.
+    passed: u64,
+    gap: u64,
+    random: seeded::Rng,
+}
+
+impl Sampler {
+    /// Returns the number of messages for which this one counts, or `None` if it is passed over.
+    #[inline]
+    fn weigh(&mut self, is_small: bool) -> Option<u64> {
+        self.seen += u32::from(is_small);
+        if !is_small || self.seen <= EXACT_PER_TURN {
+            return Some(1);
+        }
+        self.passed += 1;
+        (self.passed == self.gap).then(|| {
+            self.gap = self.random.between(1, GAP_MAX);
+            mem::take(&mut self.passed)
+        })
+    }
+}

@@ -1,0 +1,77 @@
+//! Counts by name, in bounded memory. A full table merges its lighter half into one sum, so the heavy rows stay.
+
+use super::{Counts, Row};
+use std::{borrow::Borrow, cmp::Reverse, collections::BTreeMap};
+
+const ROWS_MAX: usize = 512;
+/// Limits the named rows in a report, which the main loop encodes.
+const REPORTED_MAX: usize = 100;
+
+#[derive(Debug)]
+pub struct Table<K> {
+    rows: BTreeMap<K, Counts>,
+    others: Counts,
+}
+
+impl<K> Default for Table<K> {
+    fn default() -> Table<K> {
+        Table { rows: BTreeMap::new(), others: Counts::default() }
+    }
+}
+
+impl<K: Ord> Table<K> {
+    /// `own` makes the name of a new row.
+    pub fn add<Q: Ord + ?Sized>(&mut self, name: &Q, own: impl FnOnce(&Q) -> K, counts: Counts)
+    where
+        K: Borrow<Q>,
+    {
+        if let Some(row) = self.rows.get_mut(name) {
+            return *row += counts;
+        }
+        if self.rows.len() == ROWS_MAX {
+            let mut loads: Vec<u64> = self.rows.values().map(Counts::load).collect();
+            let median = *loads.select_nth_unstable(ROWS_MAX / 2).1;
+            self.rows.retain(|_, row| {
+                self.others += if row.load() > median { Counts::default() } else { *row };
+                row.load() > median
+            });
+        }
+        self.rows.insert(own(name), counts);
+    }
+
+    /// Sums two tables, heaviest row first.
+    pub fn rows_with<N>(&self, other: &Table<K>, show: impl Fn(&K) -> N) -> Vec<Row<N>> {
+        let (mut sums, mut others) = (BTreeMap::<&K, Counts>::new(), self.others);
+        self.rows
+            .iter()
+            .chain(&other.rows)
+            .for_each(|(name, counts)| *sums.entry(name).or_default() += *counts);
+        let mut sums = Vec::from_iter(sums);
+        sums.sort_by_key(|(_, counts)| Reverse(counts.load()));
+        others += other.others;
+        sums.drain(sums.len().min(REPORTED_MAX)..).for_each(|(_, counts)| others += counts);
+        let named = sums.into_iter().map(|(name, counts)| Row { name: Some(show(name)), counts });
+        named.chain((others != Counts::default()).then_some(Row { name: None, counts: others })).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flood_of_names_leaves_the_heavy_row_and_the_sum() {
+        let (mut table, call) = (Table::default(), Counts { calls: 1, ..Counts::default() });
+        for name in 1..=100_000 {
+            table.add(&name, u32::clone, call);
+            table.add(&0, u32::clone, call.times((name % 50 == 0).into()));
+            assert!(table.rows.len() <= ROWS_MAX);
+        }
+        let rows = table.rows_with(&Table::default(), u32::clone);
+        assert_eq!(
+            (&rows[0], rows.len()),
+            (&Row { name: Some(0), counts: call.times(2000) }, REPORTED_MAX + 1)
+        );
+        assert_eq!(rows.iter().map(|row| row.counts.calls).sum::<u64>(), 102_000);
+    }
+}

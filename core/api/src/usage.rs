@@ -1,0 +1,85 @@
+//! The walks that `/quorate/usage` has begun. A client polls for its walk, which ends if nobody does.
+//!
+//! A walk pins no revision, so it never holds up the compaction of a full database. It fails if a compaction passes it.
+
+use member::{Member, reader::ReadJob};
+use mvcc::{Largest, Tally, UsageWalk};
+use std::collections::BTreeMap;
+
+/// Limits the walks at a time, and so their memory.
+const WALKS_MAX: usize = 2;
+/// A walk ends this long after its last poll.
+const PATIENCE_MS: u64 = 5000;
+
+#[derive(Debug)]
+pub enum Progress {
+    /// A reader job is in flight.
+    Reading {
+        read_bytes: u64,
+    },
+    Done {
+        revision: i64,
+        largest: Largest,
+    },
+    Compacted,
+}
+
+#[derive(Debug, Default)]
+pub struct Walks {
+    /// Each walk's progress, and the time of its last poll.
+    walks: BTreeMap<u64, (Progress, u64)>,
+}
+
+impl Walks {
+    /// Returns the walk's ID and its first job, or `None` if too many are running.
+    pub fn begin(
+        &mut self,
+        tally: Tally,
+        limit: usize,
+        member: &mut Member,
+        now_ms: u64,
+    ) -> Option<(u64, ReadJob)> {
+        self.walks.retain(|_, (progress, polled_ms)| {
+            matches!(progress, Progress::Reading { .. }) || now_ms < *polled_ms + PATIENCE_MS
+        });
+        if self.walks.len() == WALKS_MAX {
+            return None;
+        }
+        let (tag, walk) =
+            (member.next_id(), Box::new(UsageWalk::new(member.state().revision(), tally, limit)));
+        self.walks.insert(tag, (Progress::Reading { read_bytes: 0 }, now_ms));
+        Some((tag, ReadJob::Usage { tag, view: member.state_mut().view(), walk }))
+    }
+
+    /// Returns the walk's next job, if it goes on.
+    pub fn on_slice(
+        &mut self,
+        tag: u64,
+        mut walk: Box<UsageWalk>,
+        member: &mut Member,
+        now_ms: u64,
+    ) -> Option<ReadJob> {
+        let (progress, polled_ms) = self.walks.get_mut(&tag)?;
+        if now_ms >= *polled_ms + PATIENCE_MS {
+            self.walks.remove(&tag);
+        } else if let Some(largest) = walk.take_result() {
+            *progress = Progress::Done { revision: walk.revision, largest };
+        } else if member.state().mvcc().readable(walk.revision).is_err() {
+            *progress = Progress::Compacted;
+        } else {
+            *progress = Progress::Reading { read_bytes: walk.read_bytes() };
+            walk.judge(member.state().mvcc());
+            return Some(ReadJob::Usage { tag, view: member.state_mut().view(), walk });
+        }
+        None
+    }
+
+    /// Forgets a walk that has ended.
+    pub fn poll(&mut self, id: u64, now_ms: u64) -> Option<Progress> {
+        if let (Progress::Reading { read_bytes }, polled_ms) = self.walks.get_mut(&id)? {
+            *polled_ms = now_ms;
+            return Some(Progress::Reading { read_bytes: *read_bytes });
+        }
+        self.walks.remove(&id).map(|(progress, _)| progress)
+    }
+}

@@ -1,0 +1,61 @@
+//! The handlers of the routes that show what fills and loads a member. Keys travel as Go's string literals.
+
+use super::{RouteReply, RouteRequest, Server};
+use api::usage::Progress;
+use call::{
+    HttpResponse,
+    http::{json, text_error},
+};
+use mvcc::Tally;
+use notation::{path::query_values, quote, unquote};
+use serde_json::json;
+
+/// Limits the groups in a response, which the main loop encodes.
+const GROUPS_MAX: usize = 1000;
+
+pub(super) fn top(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
+    RouteReply::Now(json(&server.api.activity(&server.member, server.now_ms)))
+}
+
+/// Begins a walk, or polls one. The status is 202 until the result is ready.
+pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let value = |name| query_values(&request.http.query, name).pop();
+    let number = |name| value(name)?.parse::<usize>().ok().filter(|number| *number > 0);
+    let prefix = value("prefix").and_then(|literal| unquote(literal.as_bytes()));
+    let walk = value("walk").and_then(|id| u64::from_str_radix(&id, 16).ok());
+    RouteReply::Now(match (walk, prefix, number("depth"), number("limit")) {
+        (Some(id), None, None, None) => poll(server, id),
+        (None, Some(prefix), Some(depth), Some(limit @ ..=GROUPS_MAX)) => {
+            let tally = Tally::new(&prefix, depth, Tally::USUAL_BYTES);
+            match server.api.walks().begin(tally, limit, &mut server.member, server.now_ms) {
+                Some((id, job)) => {
+                    server.out.reads.push(job);
+                    poll(server, id)
+                }
+                None => text_error(429, "other clients are measuring the usage; try again"),
+            }
+        }
+        _ => text_error(
+            400,
+            "the parameters are prefix=\"PREFIX\", depth=N and limit=N up to 1000; or walk=ID",
+        ),
+    })
+}
+
+fn poll(server: &mut Server, id: u64) -> HttpResponse {
+    match server.api.walks().poll(id, server.now_ms) {
+        None => text_error(410, "this walk has ended"),
+        Some(Progress::Compacted) => text_error(409, "a compaction has overtaken this walk"),
+        Some(Progress::Reading { read_bytes }) => {
+            let bytes = server.member.state().read_tx().size_in_use();
+            let body = json!({ "walk": notation::hex(id), "read_bytes": read_bytes, "bytes_in_use": bytes });
+            HttpResponse { status: 202, ..json(&body) }
+        }
+        Some(Progress::Done { revision, largest }) => {
+            let groups: Vec<_> = largest.groups.iter().map(|(name, sums)| (quote(name), sums)).collect();
+            json(
+                &json!({ "revision": revision, "groups": groups, "total": largest.total, "exact": largest.is_exact }),
+            )
+        }
+    }
+}

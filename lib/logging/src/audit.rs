@@ -1,0 +1,179 @@
+//! The file of the audit log. It has a queue and a thread like any output, but takes whole batches of finished lines.
+//!
+//! Every line is written or counted as dropped. The count also appears in the file, where the lines are missing.
+
+use crate::{
+    Level, Rotation,
+    outputs::FLUSH_TIME_MAX,
+    queue::{Entry, Item, Queue},
+    rotated::RotatedFile,
+};
+use jiff::Timestamp;
+use std::{
+    fs::{self, File, OpenOptions},
+    io::{self, Write as _},
+    os::unix::fs::FileTypeExt as _,
+    path::{Path, PathBuf},
+    sync::{
+        OnceLock,
+        atomic::{AtomicU64, Ordering::Relaxed},
+    },
+    time::Instant,
+};
+
+/// Lines are dropped while this many bytes wait. That is about 80,000 usual lines.
+const QUEUED_BYTES_MAX: usize = 16 << 20;
+/// Lines are written in pieces of about this size, since a file rotates only between two writes.
+const PIECE_BYTES: usize = 64 << 10;
+
+static QUEUE: OnceLock<Queue> = OnceLock::new();
+static DROPPED: AtomicU64 = AtomicU64::new(0);
+
+pub fn dropped_lines() -> u64 {
+    DROPPED.load(Relaxed)
+}
+
+/// Opens the file, once in a process.
+pub fn open(path: &Path, rotation: &Rotation) -> io::Result<()> {
+    let mut writer = Writer { target: Target::open(path, rotation)?, missing: 0, is_failing: false };
+    let queue = Queue::start(move |item| writer.take(item))?;
+    QUEUE.set(queue).map_err(|_| io::Error::other("an audit log is already open"))
+}
+
+/// Queues `count` whole lines without waiting.
+pub fn write(mut text: Vec<u8>, count: u64) {
+    if let Some(queue) = QUEUE.get() {
+        text.shrink_to_fit();
+        let entry = Entry { level: Level::Info, caller: String::new(), text };
+        queue.push_lines(entry, count, QUEUED_BYTES_MAX, &DROPPED);
+    }
+}
+
+pub(crate) fn flush() {
+    if let Some(queue) = QUEUE.get() {
+        queue.flush(Instant::now() + FLUSH_TIME_MAX);
+    }
+}
+
+enum Target {
+    File(RotatedFile),
+    /// A pipe, a device or a link such as `/dev/stdout`, which a rotation must not rename. It is opened at the first
+    /// write, because a pipe waits for its reader then.
+    Other(PathBuf, Option<File>),
+}
+
+impl Target {
+    fn open(path: &Path, rotation: &Rotation) -> io::Result<Target> {
+        let kind = fs::metadata(path).map(|found| found.file_type());
+        if kind.as_ref().is_ok_and(|kind| kind.is_fifo()) {
+            return Ok(Target::Other(path.into(), None));
+        }
+        let mut target = match kind.is_ok_and(|kind| !kind.is_file()) || path.is_symlink() {
+            true => Target::Other(path.into(), None),
+            false => Target::File(RotatedFile::new(path.into(), rotation.clone())?),
+        };
+        target.write(b"").map(|()| target)
+    }
+
+    fn write(&mut self, text: &[u8]) -> io::Result<()> {
+        match self {
+            Target::File(file) => file.write(text),
+            Target::Other(path, open) => {
+                let mut file = open.take().map_or_else(|| OpenOptions::new().append(true).open(path), Ok)?;
+                file.write_all(text).map(|()| *open = Some(file))
+            }
+        }
+    }
+}
+
+struct Writer {
+    target: Target,
+    /// The dropped lines that the file does not mention yet.
+    missing: u64,
+    /// True if the last write has failed, and may have left a part of a line.
+    is_failing: bool,
+}
+
+impl Writer {
+    fn take(&mut self, item: Item) {
+        let text = match item {
+            Item::Line(entry) => entry.text,
+            Item::Gap(lines) => {
+                self.missing += lines;
+                Vec::new()
+            }
+        };
+        self.note_gap();
+        let mut rest = &text[..];
+        while !rest.is_empty() {
+            let start = PIECE_BYTES.min(rest.len() - 1);
+            let end =
+                rest[start..].iter().position(|byte| *byte == b'\n').map_or(rest.len(), |at| start + at + 1);
+            let (piece, after) = rest.split_at(end);
+            if self.missing > 0 || !self.write(piece) {
+                let lines = piece.iter().filter(|byte| **byte == b'\n').count() as u64;
+                self.missing += lines;
+                DROPPED.fetch_add(lines, Relaxed);
+                self.note_gap();
+            }
+            rest = after;
+        }
+    }
+
+    fn note_gap(&mut self) {
+        if self.missing > 0 {
+            let (start, now, lines) =
+                (if self.is_failing { "\n" } else { "" }, Timestamp::now(), self.missing);
+            if self.write(format!("{start}{{\"time\":\"{now:.3}\",\"dropped\":{lines}}}\n").as_bytes()) {
+                self.missing = 0;
+            }
+        }
+    }
+
+    fn write(&mut self, text: &[u8]) -> bool {
+        let written = self.target.write(text);
+        if let (Err(error), false) = (&written, self.is_failing) {
+            log::warn!(error:% = error, see = "docs/errors.md"; "cannot write the audit log; dropping its lines");
+        }
+        self.is_failing = written.is_err();
+        written.is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn lines(text: &str) -> Item {
+        Item::Line(Entry { level: Level::Info, caller: String::new(), text: text.into() })
+    }
+
+    #[test]
+    fn lines_that_cannot_be_written_are_counted_where_they_are_missing() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("audit.log");
+        let rotation = Rotation::parse("{}").unwrap();
+        let mut writer =
+            Writer { target: Target::open(&path, &rotation).unwrap(), missing: 0, is_failing: false };
+        writer.take(lines("1\n"));
+        let file = std::mem::replace(&mut writer.target, Target::Other("/dev/full".into(), None));
+        writer.take(lines(&"lost\n".repeat(PIECE_BYTES)));
+        writer.take(Item::Gap(4));
+        writer.target = file;
+        writer.take(lines("2\n3\n"));
+        let text = fs::read_to_string(path).unwrap();
+        assert!(
+            text.starts_with("1\n\n{\"time\":\"") && text.ends_with("\",\"dropped\":65540}\n2\n3\n"),
+            "{text}"
+        );
+        assert_eq!(dropped_lines(), PIECE_BYTES as u64);
+    }
+
+    #[test]
+    fn only_a_file_is_rotated_and_a_bad_path_is_refused() {
+        let (dir, rotation) = (tempfile::tempdir().unwrap(), Rotation::parse("{}").unwrap());
+        assert!(matches!(Target::open(Path::new("/dev/null"), &rotation), Ok(Target::Other(..))));
+        assert!(Target::open(dir.path(), &rotation).is_err() && dir.path().is_dir());
+        assert!(Target::open(Path::new("/dev/null/audit.log"), &rotation).is_err());
+    }
+}

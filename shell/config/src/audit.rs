@@ -1,0 +1,46 @@
+//! The settings of the audit log.
+
+use crate::{Invalid, flags::Flags, security::path};
+use logging::Rotation;
+use std::path::PathBuf;
+
+const ROTATION: &str = "log-rotation-config-json";
+/// The rotated files that are kept unless the flag for rotation is given. Its default keeps all, and would fill the disk.
+const FILES_DEFAULT: usize = 10;
+
+#[derive(Clone, Debug)]
+pub struct Audit {
+    pub path: PathBuf,
+    pub rotation: Rotation,
+    pub has_reads: bool,
+    pub excluded_prefixes: Vec<String>,
+}
+
+impl Audit {
+    pub(super) fn new(flags: &Flags) -> Result<Option<Audit>, Invalid> {
+        let has_reads = flags.bool("quorate-audit-reads");
+        // An empty prefix, as after a last comma, would exclude everything.
+        let given = flags.texts("quorate-audit-exclude").iter().map(|prefix| prefix.trim_start().to_owned());
+        let excluded_prefixes: Vec<String> = given.filter(|prefix| !prefix.is_empty()).collect();
+        let Some(path) = path(flags, "quorate-audit-log") else {
+            return match has_reads || !excluded_prefixes.is_empty() {
+                true => Err(Invalid::Flag(
+                    "--quorate-audit-reads and --quorate-audit-exclude need --quorate-audit-log".into(),
+                )),
+                false => Ok(None),
+            };
+        };
+        if flags
+            .texts("log-outputs")
+            .iter()
+            .any(|output| path.as_os_str() == output.as_str() && !path.starts_with("/dev"))
+        {
+            return Err(Invalid::Flag("--quorate-audit-log must not be one of --log-outputs".into()));
+        }
+        let mut rotation = Rotation::parse(flags.text(ROTATION)).map_err(Invalid::Flag)?;
+        if !flags.is_given(ROTATION) {
+            rotation.files_max = Some(FILES_DEFAULT);
+        }
+        Ok(Some(Audit { path, rotation, has_reads, excluded_prefixes }))
+    }
+}

@@ -1,0 +1,262 @@
+//! Decides which calls get a line, and writes it. Only fields that are named here or in [`keys`] can reach the file, so no
+//! value, password or token does.
+
+use super::{
+    json::Json,
+    keys::{self, SUCCEEDED_FIELD, Touch, decode},
+};
+use bytes::Bytes;
+use call::{Status, code};
+use jiff::Timestamp;
+use proto::{
+    etcdserverpb::{self as pb, alarm_request::AlarmAction, watch_request::RequestUnion},
+    fields,
+    method::Rpc,
+};
+use server::Route;
+use state::auth::Refusal;
+use std::{mem, net::SocketAddr, sync::Arc};
+
+/// The line of a failed call names this many keys at most, since anyone can send one.
+const FAILED_KEYS_MAX: usize = 128;
+/// The formatted addresses that are kept, by port. Formatting one costs as much as the rest of a line.
+const ADDRESSES: usize = 1024;
+const REFUSALS: [Refusal; 4] = [Refusal::Denied, Refusal::UserEmpty, Refusal::InvalidToken, Refusal::OldRevision];
+const HEADER_FIELD: u32 = 1;
+const REVISION_FIELD: u32 = 3;
+
+pub struct Caller {
+    pub user: Option<Arc<str>>,
+    pub address: Option<SocketAddr>,
+}
+
+pub enum Outcome<'a> {
+    /// The response, or its first part.
+    Response(&'a [u8]),
+    Failure(&'a Status),
+    Http(u16),
+}
+
+impl Outcome<'_> {
+    pub fn is_refusal(&self) -> bool {
+        match self {
+            Outcome::Response(_) => false,
+            Outcome::Failure(status) => REFUSALS.iter().any(|refusal| refusal.status().1 == status.message),
+            Outcome::Http(status) => [401, 403].contains(status),
+        }
+    }
+}
+
+/// True if a method neither writes nor administers. A transaction and an alarm may turn out to be reads too.
+pub fn only_reads(rpc: Rpc) -> bool {
+    use Rpc::{Leader, LeaseLeases, LeaseTimeToLive, MemberList, Observe, Range, RangeStream, Status};
+    matches!(rpc, Range | RangeStream | LeaseTimeToLive | LeaseLeases | MemberList | Status | Leader | Observe)
+        || is_health(rpc)
+}
+
+fn is_health(rpc: Rpc) -> bool {
+    matches!(rpc, Rpc::HealthCheck | Rpc::HealthList | Rpc::HealthWatch)
+}
+
+/// The lines of one turn.
+pub struct Lines {
+    json: Json,
+    count: u64,
+    /// The start of each line, with the turn's time. Empty before the first.
+    start: String,
+    addresses: Vec<Option<(SocketAddr, String)>>,
+    /// The keys of the line that is being written.
+    touched: Vec<Touch>,
+    has_reads: bool,
+    excluded_prefixes: Vec<String>,
+}
+
+impl Lines {
+    pub fn new(settings: &config::Audit) -> Lines {
+        Lines {
+            json: Json::default(),
+            count: 0,
+            start: String::new(),
+            addresses: vec![None; ADDRESSES],
+            touched: Vec::new(),
+            has_reads: settings.has_reads,
+            excluded_prefixes: settings.excluded_prefixes.clone(),
+        }
+    }
+
+    pub fn end_turn(&mut self) {
+        if self.count > 0 {
+            self.start.clear();
+            self.touched.shrink_to(FAILED_KEYS_MAX);
+            logging::audit::write(mem::take(&mut self.json.0), mem::take(&mut self.count));
+        }
+    }
+
+    pub fn call(&mut self, caller: &Caller, rpc: Rpc, body: &Bytes, outcome: &Outcome<'_>) {
+        let is_wanted = |is_read: bool| !is_read || outcome.is_refusal() || self.has_reads && !is_health(rpc);
+        let is_query = rpc == Rpc::Alarm && decode::<pb::AlarmRequest>(body).action() == AlarmAction::Get;
+        let response = if let Outcome::Response(response) = outcome { Some(*response) } else { None };
+        if !is_wanted(only_reads(rpc) || is_query)
+            || !is_wanted(!keys::collect(rpc, body, response, &mut self.touched))
+            || response.is_some() && self.is_excluded()
+        {
+            return self.touched.clear();
+        }
+        // A login names its user itself.
+        let user = (rpc == Rpc::Authenticate).then(|| decode::<pb::AuthenticateRequest>(body).name);
+        self.begin(user.as_deref().or(caller.user.as_deref()), caller.address, rpc.name());
+        self.write_keys(if response.is_some() { usize::MAX } else { FAILED_KEYS_MAX });
+        arguments(rpc, body, response, &mut self.json);
+        self.finish(outcome, rpc != Rpc::RangeStream);
+    }
+
+    /// Writes the line of a request for a watcher.
+    pub fn watcher(&mut self, caller: &Caller, request: Bytes, response: &pb::WatchResponse) {
+        let Some(RequestUnion::CreateRequest(create)) = decode::<pb::WatchRequest>(&request).request_union else { return };
+        self.touched.push(Touch::new("watch", create.key, create.range_end));
+        let refusal = REFUSALS.map(Refusal::status).into_iter().find(|(_, text)| response.cancel_reason.ends_with(text));
+        if refusal.is_none() && (!self.has_reads || self.is_excluded()) {
+            return self.touched.clear();
+        }
+        self.begin(caller.user.as_deref(), caller.address, Rpc::Watch.name());
+        self.write_keys(1);
+        let (code, message) = refusal.unwrap_or((code::UNKNOWN, &response.cancel_reason));
+        let failure = Status { code, message: message.into() };
+        self.finish(&if response.canceled { Outcome::Failure(&failure) } else { Outcome::Response(&[]) }, false);
+    }
+
+    pub fn route(&mut self, caller: &Caller, route: &Route, query: &str, outcome: &Outcome<'_>) {
+        if route.method != "GET" || self.has_reads || outcome.is_refusal() {
+            self.begin(caller.user.as_deref(), caller.address, &format!("{} {}", route.method, route.path));
+            self.json.text("query", query);
+            self.finish(outcome, false);
+        }
+    }
+
+    fn is_excluded(&self) -> bool {
+        let is_within = |touch: &Touch| self.excluded_prefixes.iter().any(|prefix| touch.is_within(prefix.as_bytes()));
+        !self.touched.is_empty() && self.touched.iter().all(is_within)
+    }
+
+    fn begin(&mut self, user: Option<&str>, address: Option<SocketAddr>, method: &str) {
+        if self.start.is_empty() {
+            self.start = format!("{{\"time\":\"{:.3}\"", Timestamp::now());
+        }
+        self.json.raw(&self.start).text("user", user.unwrap_or_default());
+        let address = address.map_or("", |address| {
+            let kept = &mut self.addresses[usize::from(address.port()) % ADDRESSES];
+            kept.take_if(|(other, _)| *other != address);
+            let canonical = || SocketAddr::new(address.ip().to_canonical(), address.port());
+            &kept.get_or_insert_with(|| (address, canonical().to_string())).1
+        });
+        self.json.word("address", address).word("method", method);
+    }
+
+    fn write_keys(&mut self, count_max: usize) {
+        let count = self.touched.len();
+        for (at, touch) in self.touched.drain(..).take(count_max).enumerate() {
+            touch.write(self.json.raw(if at == 0 { ",\"keys\":[" } else { "," }));
+        }
+        self.json.raw(if count > 0 { "]" } else { "" });
+        if count > count_max {
+            self.json.number("more_keys", (count - count_max) as i64);
+        }
+    }
+
+    /// `has_header` is true if a response begins with the usual header.
+    fn finish(&mut self, outcome: &Outcome<'_>, has_header: bool) {
+        match outcome {
+            Outcome::Response(response) => {
+                self.json.word("result", "OK");
+                let header = fields::bytes(response, &[HEADER_FIELD]).filter(|_| has_header);
+                if let Some(revision) = header.and_then(|header| fields::number(header, REVISION_FIELD)) {
+                    self.json.number("revision", revision as i64);
+                }
+            }
+            Outcome::Failure(Status { code, message }) => {
+                self.json.word("result", code::GO_NAMES[usize::from(*code)]).text("error", message);
+            }
+            Outcome::Http(200..300) => _ = self.json.word("result", "OK"),
+            Outcome::Http(status) => _ = self.json.word("result", &format!("HTTP {status}")),
+        }
+        self.json.raw("}\n");
+        self.count += 1;
+    }
+}
+
+/// Writes what a call is about, besides keys.
+fn arguments(rpc: Rpc, body: &Bytes, response: Option<&[u8]>, json: &mut Json) {
+    const GRANTED_ID_FIELD: u32 = 2;
+    const ADDED_MEMBER_FIELD: u32 = 2;
+    match rpc {
+        Rpc::Txn => match response {
+            Some(response) => json.flag("succeeded", fields::number(response, SUCCEEDED_FIELD) == Some(1)),
+            None => json,
+        },
+        Rpc::Compact => json.number("compact_revision", decode::<pb::CompactionRequest>(body).revision),
+        Rpc::LeaseGrant => {
+            let pb::LeaseGrantRequest { id, ttl } = decode(body);
+            let granted = response.and_then(|response| fields::number(response, GRANTED_ID_FIELD));
+            json.id("lease", granted.unwrap_or(id as u64)).number("ttl", ttl)
+        }
+        Rpc::LeaseRevoke => json.id("lease", decode::<pb::LeaseRevokeRequest>(body).id as u64),
+        Rpc::LeaseTimeToLive => json.id("lease", decode::<pb::LeaseTimeToLiveRequest>(body).id as u64),
+        Rpc::MemberAdd => {
+            let pb::MemberAddRequest { peer_ur_ls, is_learner } = decode(body);
+            if let Some(id) = response.and_then(|response| fields::number(fields::bytes(response, &[ADDED_MEMBER_FIELD])?, 1)) {
+                json.id("member", id);
+            }
+            json.text("peer_urls", peer_ur_ls.join(",")).flag("learner", is_learner)
+        }
+        Rpc::MemberUpdate => {
+            let pb::MemberUpdateRequest { id, peer_ur_ls } = decode(body);
+            json.id("member", id).text("peer_urls", peer_ur_ls.join(","))
+        }
+        Rpc::MemberRemove => json.id("member", decode::<pb::MemberRemoveRequest>(body).id),
+        Rpc::MemberPromote => json.id("member", decode::<pb::MemberPromoteRequest>(body).id),
+        Rpc::MoveLeader => json.id("member", decode::<pb::MoveLeaderRequest>(body).target_id),
+        Rpc::Alarm => {
+            let request: pb::AlarmRequest = decode(body);
+            json.word("action", request.action().as_str_name()).word("alarm", request.alarm().as_str_name());
+            json.id("member", request.member_id)
+        }
+        Rpc::Downgrade => {
+            let request: pb::DowngradeRequest = decode(body);
+            json.word("action", request.action().as_str_name()).text("version", &request.version)
+        }
+        _ => accounts(rpc, body, json),
+    };
+}
+
+/// Writes the user, the role and the permission that a call of the Auth service is about.
+fn accounts<'a>(rpc: Rpc, body: &Bytes, json: &'a mut Json) -> &'a mut Json {
+    const USER: &str = "target_user";
+    match rpc {
+        Rpc::UserAdd => json.text(USER, decode::<pb::AuthUserAddRequest>(body).name),
+        Rpc::UserGet => json.text(USER, decode::<pb::AuthUserGetRequest>(body).name),
+        Rpc::UserDelete => json.text(USER, decode::<pb::AuthUserDeleteRequest>(body).name),
+        Rpc::UserChangePassword => json.text(USER, decode::<pb::AuthUserChangePasswordRequest>(body).name),
+        Rpc::UserGrantRole => {
+            let pb::AuthUserGrantRoleRequest { user, role } = decode(body);
+            json.text(USER, user).text("role", role)
+        }
+        Rpc::UserRevokeRole => {
+            let pb::AuthUserRevokeRoleRequest { name, role } = decode(body);
+            json.text(USER, name).text("role", role)
+        }
+        Rpc::RoleAdd => json.text("role", decode::<pb::AuthRoleAddRequest>(body).name),
+        Rpc::RoleGet => json.text("role", decode::<pb::AuthRoleGetRequest>(body).role),
+        Rpc::RoleDelete => json.text("role", decode::<pb::AuthRoleDeleteRequest>(body).role),
+        Rpc::RoleGrantPermission => {
+            let pb::AuthRoleGrantPermissionRequest { name, perm } = decode(body);
+            let perm = perm.unwrap_or_default();
+            json.text("role", name).word("permission", perm.perm_type().as_str_name());
+            json.text("key", perm.key).text("range_end", perm.range_end)
+        }
+        Rpc::RoleRevokePermission => {
+            let pb::AuthRoleRevokePermissionRequest { role, key, range_end } = decode(body);
+            json.text("role", role).text("key", key).text("range_end", range_end)
+        }
+        _ => json,
+    }
+}
