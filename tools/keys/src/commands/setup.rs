@@ -1,0 +1,62 @@
+//! The flags, the connection and the exit codes that the commands share.
+
+use client::Client;
+use cobra::{
+    exit::{self, Failure},
+    flag::{Flag, Flags},
+};
+use ctl::Session;
+use kube::Secrets;
+use serde::Serialize;
+use terminal::{Raw, line};
+
+use crate::{cluster::Cluster, error::Error};
+
+pub const SHOW_SECRETS: Flag = Flag::bool("show-secrets", "print the values of Kubernetes' Secrets");
+pub const REV: Flag = Flag::int("rev", "read at this revision; by default, the current one");
+pub const HIDDEN_NOTE: &str = "The values of Secrets are hidden; --show-secrets prints them.";
+
+/// The default limit on a response, in bytes. A page of keys that exceeds it is read again in smaller pages.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
+
+/// Adds the key to a result in JSON.
+#[derive(Serialize)]
+pub struct Keyed<T> {
+    pub key: Raw,
+    #[serde(flatten)]
+    pub result: T,
+}
+
+pub async fn connect(session: &Session, flags: &Flags) -> Result<Cluster, Failure> {
+    let mut config = session.config.clone();
+    if config.max_recv_bytes == 0 {
+        config.max_recv_bytes = RESPONSE_BYTES_MAX.max(config.max_send_bytes);
+    }
+    let refused = |error: client::Error| Failure::new(exit::BAD_CONNECTION, line(error.to_string()));
+    let client = Client::connect(config).await.map_err(refused)?;
+    Ok(Cluster { client, timeout: flags.duration("command-timeout").to_std() })
+}
+
+pub fn secrets(flags: &Flags) -> Secrets {
+    if flags.bool(SHOW_SECRETS.name) { Secrets::Show } else { Secrets::Hide }
+}
+
+pub fn not_negative(flags: &Flags, name: &str) -> Result<i64, Failure> {
+    let value = flags.int(name);
+    if value < 0 { Err(bad_args(format!("--{name} must not be negative"))) } else { Ok(value) }
+}
+
+pub fn bad_args(message: impl std::fmt::Display) -> Failure {
+    Failure::new(exit::BAD_ARGS, message)
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        let code = match error {
+            Error::EmptyKey => exit::BAD_ARGS,
+            Error::Interrupted => exit::INTERRUPTED,
+            _ => exit::ERROR,
+        };
+        Failure::new(code, error)
+    }
+}

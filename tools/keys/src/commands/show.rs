@@ -1,0 +1,58 @@
+//! `quorate show`. Standard output has only the value, so that it can be piped.
+
+use cobra::{
+    complain,
+    exit::{self, Failure, Outcome, write_line, write_out},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use terminal::{Raw, json};
+
+use super::setup::{HIDDEN_NOTE, Keyed, REV, SHOW_SECRETS, connect, not_negative, secrets};
+use crate::{error::Error, show::show};
+
+pub static COMMAND: Command<()> = Command {
+    usage: "show KEY [options]",
+    short: "Prints a key's value, and a Kubernetes object as YAML",
+    long: "Prints a key's value, and a Kubernetes object as YAML. Characters that are not printable are escaped.\n\
+           For the stored bytes, use etcdctl get.\n",
+    example: "  quorate show /registry/configmaps/default/settings",
+    flags: &[REV, SHOW_SECRETS],
+    action: Some(()),
+    positional: Positional::Exactly(1),
+    ..Command::NONE
+};
+
+/// # Errors
+/// The key cannot be read.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    ctl::block_on(async {
+        let session = Session::open(&mut run)?;
+        let (key, flags) = (&run.args[0], &run.flags);
+        let (wants_json, revision) = (session.wants_json()?, not_negative(flags, REV.name)?);
+        let cluster = connect(&session, flags).await?;
+        let version = show(&cluster, key, revision, secrets(flags)).await.map_err(explain)?;
+        if wants_json {
+            return write_line(&json(&Keyed { key: Raw(key.clone()), result: version }));
+        }
+        let text: String = version.value.lines().into_iter().map(|line| line + "\n").collect();
+        write_out(text.as_bytes())?;
+        if version.value.is_hidden() {
+            complain!("{HIDDEN_NOTE}");
+        }
+        Ok(())
+    })
+}
+
+fn explain(error: Error) -> Failure {
+    let advice = match error {
+        Error::NotFound { .. } => {
+            "\"quorate history\" shows whether it was deleted, and \"quorate ls\" lists keys"
+        }
+        Error::Compacted(_) => "\"quorate history\" shows the versions that are left",
+        _ => return error.into(),
+    };
+    Failure::new(exit::ERROR, format!("{error}; {advice}"))
+}

@@ -1,0 +1,83 @@
+//! A stored value in the form in which it may be shown.
+
+use kube::{Secrets, Stored};
+use proto::mvccpb::KeyValue;
+use serde::Serialize;
+use terminal::{Raw, line, name};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[serde(tag = "format", rename_all = "snake_case")]
+pub enum Value {
+    Text {
+        text: String,
+    },
+    /// The value is not UTF-8.
+    Binary {
+        #[serde(flatten)]
+        bytes: Raw,
+    },
+    Kubernetes {
+        object: serde_json::Value,
+        has_hidden_values: bool,
+        #[serde(skip)]
+        yaml: String,
+    },
+    /// Kubernetes has encrypted the value.
+    Encrypted {
+        provider: String,
+        key_name: String,
+    },
+    /// The key is that of a Secret, and its value cannot be decoded.
+    Hidden,
+}
+
+impl Value {
+    /// Leaves out an object's `resourceVersion`, which would be part of every difference.
+    pub(crate) fn stored(row: &KeyValue, secrets: Secrets) -> Value {
+        Value::new(row, secrets, None)
+    }
+
+    /// Gives an object the `resourceVersion` that kube-apiserver reports.
+    pub(crate) fn served(row: &KeyValue, secrets: Secrets) -> Value {
+        Value::new(row, secrets, Some(row.mod_revision))
+    }
+
+    fn new(row: &KeyValue, secrets: Secrets, resource_version: Option<i64>) -> Value {
+        match kube::decode(&row.value, secrets) {
+            Some(Stored::Object(mut object)) => {
+                if let Some(revision) = resource_version {
+                    object.set_resource_version(revision);
+                }
+                let (has_hidden_values, yaml) = (object.has_hidden_values(), object.yaml());
+                Value::Kubernetes { object: object.json().clone(), has_hidden_values, yaml }
+            }
+            Some(Stored::Encrypted { provider, key_name }) => Value::Encrypted { provider, key_name },
+            None if matches!(secrets, Secrets::Hide) && kube::is_secret_key(&row.key) => Value::Hidden,
+            None => match String::from_utf8(row.value.to_vec()) {
+                Ok(text) => Value::Text { text },
+                Err(error) => Value::Binary { bytes: Raw(error.into_bytes()) },
+            },
+        }
+    }
+
+    /// True if [`Secrets::Show`] would show more.
+    #[must_use]
+    pub fn is_hidden(&self) -> bool {
+        matches!(self, Value::Hidden | Value::Kubernetes { has_hidden_values: true, .. })
+    }
+
+    /// The value's lines, escaped for a terminal. A final newline adds no line.
+    #[must_use]
+    pub fn lines(&self) -> Vec<String> {
+        let bytes = match self {
+            Value::Text { text } | Value::Kubernetes { yaml: text, .. } => text.as_bytes(),
+            Value::Binary { bytes } => &bytes.0,
+            Value::Encrypted { provider, key_name } => {
+                return vec![format!("(encrypted by {} with the key {})", name(provider), name(key_name))];
+            }
+            Value::Hidden => return vec!["(hidden)".to_owned()],
+        };
+        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
+        lines.map(|text| line(text.strip_suffix(b"\n").unwrap_or(text))).collect()
+    }
+}
