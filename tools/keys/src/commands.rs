@@ -1,4 +1,9 @@
 //! The command lines, and the text that they print.
 
+pub mod history;
+pub mod ls;
 mod setup;
 pub mod show;
+mod text;
+pub mod undo;
+mod undo_report;

@@ -9,7 +9,10 @@ use crate::tool::Tool;
 /// Returns all tools. A tool's name and flags are a promise to scripts.
 pub fn tools() -> Vec<Tool> {
     let mut tools = vec![
+        Tool::client(&keys::commands::ls::COMMAND, keys::commands::ls::run),
         Tool::client(&keys::commands::show::COMMAND, keys::commands::show::run),
+        Tool::client(&keys::commands::history::COMMAND, keys::commands::history::run),
+        Tool::client(&keys::commands::undo::COMMAND, keys::commands::undo::run),
         Tool::client(&backup::COMMAND, backup::run),
         Tool::client(&trial::COMMAND, trial::run),
         Tool::client(&ctl::quorate::MEMBER, ctl::run),

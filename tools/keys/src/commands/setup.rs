@@ -1,5 +1,7 @@
 //! The flags, the connection and the exit codes that the commands share.
 
+use std::ops::ControlFlow;
+
 use client::Client;
 use cobra::{
     exit::{self, Failure},
@@ -8,7 +10,7 @@ use cobra::{
 use ctl::Session;
 use kube::Secrets;
 use serde::Serialize;
-use terminal::{Raw, line};
+use terminal::{Progress, Raw, line};
 
 use crate::{cluster::Cluster, error::Error};
 
@@ -44,6 +46,23 @@ pub fn secrets(flags: &Flags) -> Secrets {
 pub fn not_negative(flags: &Flags, name: &str) -> Result<i64, Failure> {
     let value = flags.int(name);
     if value < 0 { Err(bad_args(format!("--{name} must not be negative"))) } else { Ok(value) }
+}
+
+/// Reads `--limit`, where 0 stands for none.
+pub fn limit(flags: &Flags) -> Result<Option<usize>, Failure> {
+    Ok(usize::try_from(not_negative(flags, "limit")?).ok().filter(|limit| *limit > 0))
+}
+
+/// Returns a callback that shows the progress until it is dropped, and that stops the work once `is_interrupted`.
+pub fn progress(
+    label: &'static str,
+    is_interrupted: impl Fn() -> bool + Send,
+) -> impl FnMut(u64, u64) -> ControlFlow<()> + Send {
+    let mut progress = Progress::count(label, 0);
+    move |done, total| {
+        progress.set(done, total);
+        if is_interrupted() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+    }
 }
 
 pub fn bad_args(message: impl std::fmt::Display) -> Failure {

@@ -1,0 +1,91 @@
+//! `quorate ls`.
+
+use cobra::{
+    complain,
+    exit::{self, Failure, Outcome, write_line, write_out},
+    flag::{Flag, Flags, Kind},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use terminal::{Align, Columns, Palette, grouped, json, name};
+
+use super::{
+    setup::{REV, bad_args, connect, limit, not_negative, progress},
+    text::{counted, key_argument},
+};
+use crate::list::{Entry, ListOptions, Listing, list};
+
+const AFTER: Flag = Flag::string("after", "", "begin after this key or folder");
+
+pub static COMMAND: Command<()> = Command {
+    usage: "ls [PREFIX] [options]",
+    short: "Lists one level of keys, and counts the keys in each folder",
+    long: "Lists the keys and folders that begin with PREFIX, at one revision. A folder is the part of a key up to the\n\
+           next slash. Its keys are counted, not read. The final slash of PREFIX may be left out.\n",
+    example: "  quorate ls\n  quorate ls /registry/pods",
+    flags: &[AFTER, Flag::new("limit", Kind::Int, "1000", "the most entries to print; 0 prints all"), REV],
+    action: Some(()),
+    positional: Positional::Any,
+    ..Command::NONE
+};
+
+/// # Errors
+/// The keys cannot be read.
+pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
+    ctl::block_on(async {
+        let session = Session::open(&mut run)?;
+        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        if run.args.len() > 1 {
+            return Err(bad_args(format!("ls takes at most one prefix, not {}", run.args.len())));
+        }
+        let prefix = run.args.first().map_or(&[][..], Vec::as_slice);
+        let revision = not_negative(flags, REV.name)?;
+        let options = ListOptions { after: after(flags, argv), limit: limit(flags)?, revision };
+        let cluster = connect(&session, flags).await?;
+        let listing = list(&cluster, prefix, &options, &mut progress("listing", || false)).await;
+        let listing = listing.map_err(|error| match error {
+            error if error.is_denied() => Failure::new(
+                exit::ERROR,
+                format!("{error}; give a prefix of which this user may read all keys"),
+            ),
+            error => error.into(),
+        })?;
+        if wants_json { write_line(&json(&listing)) } else { print(&listing, &options) }
+    })
+}
+
+/// Finds the flag's bytes in the command line, because the parsed flag has lost those that are not UTF-8.
+fn after(flags: &Flags, argv: &[Arg]) -> Option<Vec<u8>> {
+    let text = Some(flags.string(AFTER.name)).filter(|text| !text.is_empty())?;
+    let mut values = argv.windows(2).filter_map(|pair| match pair[1].strip_prefix(b"--after=") {
+        None if pair[0] == b"--after" => Some(&pair[1][..]),
+        value => value,
+    });
+    Some(values.rfind(|value| String::from_utf8_lossy(value) == text).unwrap_or(text.as_bytes()).to_vec())
+}
+
+fn print(listing: &Listing, options: &ListOptions) -> Outcome {
+    let Some(last) = listing.entries.last() else {
+        let which = if options.after.is_some() { "further keys" } else { "keys" };
+        match &listing.prefix.0[..] {
+            [] => complain!("There are no {which}."),
+            prefix => complain!("No {which} begin with {}.", name(prefix)),
+        }
+        return Ok(());
+    };
+    let row =
+        |entry: &Entry| [if entry.is_folder { grouped(entry.keys) } else { "-".into() }, name(&entry.name)];
+    let headings = [("KEYS", Align::Right), ("NAME", Align::Left)];
+    let columns = Columns { headings, rows: listing.entries.iter().map(row).collect() };
+    write_out(columns.draw(Palette::of_stdout()).as_bytes())?;
+    if listing.remaining_keys > 0 {
+        let next = key_argument(&last.name.0).map(|last| format!("--after {last}, or ")).unwrap_or_default();
+        complain!(
+            "More follow, with {}. Add {next}--limit 0 for all.",
+            counted(listing.remaining_keys, "key")
+        );
+    }
+    Ok(())
+}

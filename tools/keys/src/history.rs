@@ -1,0 +1,164 @@
+//! The versions and deletions of one key, back to the last compaction.
+
+use std::collections::VecDeque;
+
+use kube::Secrets;
+use proto::mvccpb::{Event, KeyValue, event::EventType};
+use serde::Serialize;
+
+use crate::{
+    cluster::Cluster,
+    difference::{Line, difference},
+    error::Error,
+    events::{End, Events},
+    progress::{OnProgress, report},
+    show::Version,
+    value::Value,
+};
+
+/// The first attempt finds the compaction. Further ones are needed only if another compaction overtakes the watch.
+const ATTEMPTS_MAX: usize = 10;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct History {
+    /// The cluster's revision when the history was read.
+    pub revision: i64,
+    /// The history begins with the state at this revision. It is 0 if nothing was compacted.
+    pub compact_revision: i64,
+    /// The number of older changes that the limit leaves out.
+    pub omitted: u64,
+    /// True if the member is too old to confirm that it has sent all changes.
+    pub may_be_incomplete: bool,
+    /// The oldest comes first.
+    pub changes: Vec<Change>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Change {
+    pub revision: i64,
+    pub kind: ChangeKind,
+    /// `None` for a deletion.
+    #[serde(flatten)]
+    pub version: Option<Version>,
+    /// True if the stored bytes are those of the version before.
+    pub is_value_unchanged: bool,
+    /// The difference from the version before, also across a deletion. It is empty for a deletion.
+    pub difference: Vec<Line>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ChangeKind {
+    Created,
+    Changed,
+    Deleted,
+}
+
+/// The newest events of a key.
+#[derive(Default)]
+struct Newest {
+    events: VecDeque<Event>,
+    omitted: u64,
+    /// The last version among the omitted events.
+    before: Option<KeyValue>,
+}
+
+/// Returns the newest `limit` changes of `key`. The progress is in changes.
+///
+/// # Errors
+/// A call fails.
+pub async fn history(
+    cluster: &Cluster,
+    key: &[u8],
+    limit: Option<usize>,
+    secrets: Secrets,
+    on_progress: OnProgress<'_>,
+) -> Result<History, Error> {
+    let (mut compact_revision, mut attempts) = (0, 0);
+    loop {
+        attempts += 1;
+        match attempt(cluster, key, compact_revision, limit.unwrap_or(usize::MAX), on_progress).await {
+            // A range names the revision that it could not read. Only a watch finds the newer compaction.
+            Err(Error::Compacted(found)) if attempts < ATTEMPTS_MAX => {
+                compact_revision = if found > compact_revision { found } else { 0 };
+            }
+            outcome => {
+                let (newest, revision, end) = outcome?;
+                let (omitted, may_be_incomplete) = (newest.omitted, end == End::UnorderedProgress);
+                let changes = newest.into_changes(secrets);
+                return Ok(History { revision, compact_revision, omitted, may_be_incomplete, changes });
+            }
+        }
+    }
+}
+
+/// Reads the state at `compact_revision`, and the events after it. Also returns the current revision.
+async fn attempt(
+    cluster: &Cluster,
+    key: &[u8],
+    compact_revision: i64,
+    limit: usize,
+    on_progress: OnProgress<'_>,
+) -> Result<(Newest, i64, End), Error> {
+    let (current, revision) = cluster.get(key, 0).await?;
+    let mut newest = Newest::default();
+    if compact_revision > 0
+        && let (Some(row), _) = cluster.get(key, compact_revision).await?
+    {
+        newest.push(Event { kv: Some(row), ..Event::default() }, limit);
+    }
+    let (last_revision, end) = match current {
+        Some(row) => (row.mod_revision, End::Event),
+        None => (revision, End::of_version(&cluster.status().await.unwrap_or_default().version)),
+    };
+    if last_revision > compact_revision {
+        let take = |event| {
+            newest.push(event, limit);
+            report(on_progress, newest.omitted + newest.events.len() as u64, 0)
+        };
+        Events { key, first_revision: compact_revision + 1, last_revision, end }.read(cluster, take).await?;
+    }
+    Ok((newest, revision, end))
+}
+
+impl Newest {
+    fn push(&mut self, event: Event, limit: usize) {
+        self.events.push_back(event);
+        if self.events.len() > limit
+            && let Some(oldest) = self.events.pop_front()
+        {
+            self.omitted += 1;
+            if oldest.r#type() == EventType::Put {
+                self.before = oldest.kv;
+            }
+        }
+    }
+
+    fn into_changes(self, secrets: Secrets) -> Vec<Change> {
+        let mut before = self.before.map(|row| (Value::stored(&row, secrets), row.value));
+        let change = |event: Event| {
+            let is_deletion = event.r#type() == EventType::Delete;
+            let row = event.kv.unwrap_or_default();
+            let (revision, kind) = (row.mod_revision, ChangeKind::Deleted);
+            if is_deletion {
+                return Change {
+                    revision,
+                    kind,
+                    version: None,
+                    is_value_unchanged: false,
+                    difference: Vec::new(),
+                };
+            }
+            let value = Value::stored(&row, secrets);
+            let before = before.replace((value.clone(), row.value.clone()));
+            Change {
+                revision,
+                kind: if row.version == 1 { ChangeKind::Created } else { ChangeKind::Changed },
+                is_value_unchanged: before.as_ref().is_some_and(|(_, bytes)| *bytes == row.value),
+                difference: difference(before.as_ref().map(|(value, _)| value), Some(&value)),
+                version: Some(Version::new(&row, value)),
+            }
+        };
+        self.events.into_iter().map(change).collect()
+    }
+}

@@ -1,0 +1,101 @@
+//! Reads a span of keys at one revision, in pages of bounded size.
+
+use proto::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
+
+use crate::{
+    cluster::Cluster,
+    error::{Error, is_too_large},
+    window::{Span, Windows},
+};
+
+/// The keys in the first page, whose size in bytes cannot be estimated yet.
+pub const PAGE_KEYS_FIRST: usize = 16;
+/// The most keys in a page. Larger pages save no time, and delay the member's other calls.
+pub const PAGE_KEYS_MAX: usize = 2048;
+/// The size in bytes at which a page aims, going by the page before it.
+const PAGE_BYTES: usize = 4 << 20;
+
+pub struct Pages<'a> {
+    cluster: &'a Cluster,
+    windows: Windows,
+    is_keys_only: bool,
+    /// The number of keys that are expected to fit in the next page.
+    fitting: usize,
+    /// If it begins as 0, the first page sets it to the current revision.
+    pub revision: i64,
+    /// The number of keys in the span, from the first page on.
+    pub total: Option<u64>,
+}
+
+impl<'a> Pages<'a> {
+    pub fn with_values(cluster: &'a Cluster, span: Span, revision: i64) -> Pages<'a> {
+        let windows = Windows::new(span);
+        Pages { cluster, windows, is_keys_only: false, fitting: PAGE_KEYS_FIRST, revision, total: None }
+    }
+
+    pub fn keys_only(cluster: &'a Cluster, span: Span, revision: i64) -> Pages<'a> {
+        Pages { is_keys_only: true, ..Pages::with_values(cluster, span, revision) }
+    }
+
+    /// Returns up to `limit` keys, and none only at the end.
+    pub async fn next(&mut self, limit: usize) -> Result<Vec<KeyValue>, Error> {
+        while let Some(window) = self.windows.current() {
+            let limit = limit.min(self.fitting);
+            let request = RangeRequest {
+                limit: limit as i64,
+                keys_only: self.is_keys_only,
+                ..request(&window, self.revision)
+            };
+            let page = match self.cluster.range(request).await {
+                Err(Error::Client(error)) if is_too_large(&error) && limit > 1 => {
+                    self.fitting = limit.div_ceil(8);
+                    continue;
+                }
+                page => page?,
+            };
+            if self.revision == 0 {
+                self.revision = page.header.unwrap_or_default().revision;
+            }
+            // The first window is the whole span.
+            self.total.get_or_insert(page.count as u64);
+            let ends = page.kvs.first().zip(page.kvs.last());
+            let keys = ends.map(|(first, last)| (&first.key[..], &last.key[..]));
+            self.windows.advance(keys, page.count as u64, page.more);
+            if !page.kvs.is_empty() {
+                let bytes: usize = page.kvs.iter().map(|row| row.key.len() + row.value.len()).sum();
+                self.fitting = (PAGE_BYTES * page.kvs.len() / bytes.max(1)).clamp(1, self.fitting * 4);
+                self.fitting = self.fitting.min(PAGE_KEYS_MAX);
+                return Ok(page.kvs);
+            }
+        }
+        Ok(Vec::new())
+    }
+
+    /// Continues after the end of `span`.
+    pub fn skip(&mut self, span: &Span) {
+        self.windows.skip(span);
+    }
+}
+
+/// The number of keys in a span at one revision.
+pub struct Count {
+    pub keys: u64,
+    pub current_revision: i64,
+    pub cluster_id: u64,
+}
+
+/// Counts at `revision`, or now if that is 0.
+pub async fn count(cluster: &Cluster, span: &Span, revision: i64) -> Result<Count, Error> {
+    let response = cluster.range(RangeRequest { count_only: true, ..request(span, revision) }).await?;
+    let header = response.header.unwrap_or_default();
+    Ok(Count {
+        keys: response.count as u64,
+        current_revision: header.revision,
+        cluster_id: header.cluster_id,
+    })
+}
+
+fn request(span: &Span, revision: i64) -> RangeRequest {
+    let (key, range_end) = (span.start.clone().into(), span.range_end().into());
+    RangeRequest { key, range_end, revision, ..RangeRequest::default() }
+}

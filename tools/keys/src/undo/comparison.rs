@@ -1,0 +1,125 @@
+//! Compares the past with the cluster at one revision, and yields the keys that differ.
+
+use std::{cmp::Ordering, collections::HashMap, ops::ControlFlow};
+
+use proto::mvccpb::KeyValue;
+use serde::Serialize;
+
+use super::{
+    request::{Past, Undo},
+    rows::Rows,
+};
+use crate::{cluster::Cluster, error::Error};
+
+/// The most leases whose state is remembered, which takes about 2 MB.
+const LEASES_MAX: usize = 100_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    /// The key has been deleted.
+    Restore,
+    /// The key has another value or another lease.
+    ChangeBack,
+    /// The key is new, and [`Undo::deletes_new`] is set.
+    Delete,
+    /// The key is new, and stays.
+    Keep,
+    /// The key cannot be restored or changed back, because the lease that it had has ended.
+    LeaseEnded,
+}
+
+/// A key that differs. At least one of its two states exists.
+pub struct Mismatch {
+    pub action: Action,
+    pub past: Option<KeyValue>,
+    pub present: Option<KeyValue>,
+}
+
+impl Mismatch {
+    pub fn row(&self) -> &KeyValue {
+        self.past.as_ref().or(self.present.as_ref()).expect("one state exists")
+    }
+}
+
+pub struct Comparison<'a> {
+    cluster: &'a Cluster,
+    undo: Undo<'a>,
+    past: Rows<'a>,
+    present: Rows<'a>,
+    /// The next row of the past and of the present.
+    heads: (Option<KeyValue>, Option<KeyValue>),
+    /// Whether each lease exists.
+    leases: HashMap<i64, bool>,
+    /// The number of keys that were compared.
+    pub compared: u64,
+    /// True once a key shows that the cluster never was in the past state.
+    pub has_diverged: bool,
+}
+
+impl<'a> Comparison<'a> {
+    pub async fn begin(cluster: &'a Cluster, undo: Undo<'a>, revision: i64) -> Result<Comparison<'a>, Error> {
+        let mut past = Rows::new(cluster, undo.span(), undo.past);
+        let mut present = Rows::new(cluster, undo.span(), Past::Revision(revision));
+        let (heads, leases) = ((past.next().await?, present.next().await?), HashMap::new());
+        Ok(Comparison { cluster, undo, past, present, heads, leases, compared: 0, has_diverged: false })
+    }
+
+    /// Compares one key, and returns it if it differs. Breaks after the last key.
+    pub async fn step(&mut self) -> Result<ControlFlow<(), Option<Mismatch>>, Error> {
+        let order = match &self.heads {
+            (None, None) => return Ok(ControlFlow::Break(())),
+            (Some(past), Some(present)) => past.key.cmp(&present.key),
+            (Some(_), None) => Ordering::Less,
+            (None, Some(_)) => Ordering::Greater,
+        };
+        let (mut past, mut present) = (None, None);
+        if order.is_le() {
+            past = std::mem::replace(&mut self.heads.0, self.past.next().await?);
+        }
+        if order.is_ge() {
+            present = std::mem::replace(&mut self.heads.1, self.present.next().await?);
+        }
+        self.compared += 1;
+        // In one history, a key that was last written before the past revision is the same in both states.
+        let is_old = present.as_ref().is_some_and(|row| row.mod_revision <= self.undo.past.revision());
+        self.has_diverged |= is_old && past != present;
+        let action = self.action(past.as_ref(), present.as_ref()).await?;
+        Ok(ControlFlow::Continue(action.map(|action| Mismatch { action, past, present })))
+    }
+
+    async fn action(
+        &mut self,
+        past: Option<&KeyValue>,
+        present: Option<&KeyValue>,
+    ) -> Result<Option<Action>, Error> {
+        let Some(past) = past else {
+            return Ok(Some(if self.undo.deletes_new { Action::Delete } else { Action::Keep }));
+        };
+        if is_equivalent(Some(past), present) {
+            return Ok(None);
+        }
+        if self.has_lease(past.lease).await? {
+            return Ok(Some(if present.is_some() { Action::ChangeBack } else { Action::Restore }));
+        }
+        // Nothing is lost if the key's owner has written the same value with a new lease.
+        Ok(present.is_none_or(|row| row.value != past.value).then_some(Action::LeaseEnded))
+    }
+
+    async fn has_lease(&mut self, id: i64) -> Result<bool, Error> {
+        if let Some(exists) = if id == 0 { Some(&true) } else { self.leases.get(&id) } {
+            return Ok(*exists);
+        }
+        if self.leases.len() == LEASES_MAX {
+            self.leases.clear();
+        }
+        let exists = self.cluster.has_lease(id).await?;
+        self.leases.insert(id, exists);
+        Ok(exists)
+    }
+}
+
+/// True if two states of a key differ at most in their revisions and versions.
+pub fn is_equivalent(a: Option<&KeyValue>, b: Option<&KeyValue>) -> bool {
+    a.map(|row| (&row.value, row.lease)) == b.map(|row| (&row.value, row.lease))
+}

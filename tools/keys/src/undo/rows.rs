@@ -1,0 +1,67 @@
+//! The keys and values of a span in key order, from the cluster or from a backup.
+
+use std::collections::VecDeque;
+
+use follow::Replica;
+use mvcc::{Collect, KeyRange, KeyValueRef, Revision, Scan};
+use proto::mvccpb::KeyValue;
+
+use super::request::Past;
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    pages::{PAGE_KEYS_MAX, Pages},
+    window::Span,
+};
+
+pub enum Rows<'a> {
+    Cluster { pages: Pages<'a>, page: VecDeque<KeyValue> },
+    Backup { replica: &'a Replica, scan: Scan, page: VecDeque<Revision> },
+}
+
+impl<'a> Rows<'a> {
+    pub fn new(cluster: &'a Cluster, span: Span, state: Past<'a>) -> Rows<'a> {
+        match state {
+            Past::Revision(revision) => {
+                Rows::Cluster { pages: Pages::with_values(cluster, span, revision), page: VecDeque::new() }
+            }
+            Past::Backup { replica, .. } => {
+                let range = KeyRange::new(span.start.clone().into(), span.range_end().into());
+                let scan = Scan::new(range, replica.revision(), Collect::Rows(usize::MAX));
+                Rows::Backup { replica, scan, page: VecDeque::new() }
+            }
+        }
+    }
+
+    pub async fn next(&mut self) -> Result<Option<KeyValue>, Error> {
+        match self {
+            Rows::Cluster { pages, page } => {
+                if page.is_empty() {
+                    *page = pages.next(PAGE_KEYS_MAX).await?.into();
+                }
+                Ok(page.pop_front())
+            }
+            Rows::Backup { replica, scan, page } => {
+                while page.is_empty() && !scan.done {
+                    replica.state().mvcc().step_scan(scan, PAGE_KEYS_MAX);
+                    page.extend(scan.hits.rows.drain(..));
+                }
+                Ok(page.pop_front().map(|revision| read(replica, revision)).transpose()?)
+            }
+        }
+    }
+}
+
+fn read(replica: &Replica, revision: Revision) -> Result<KeyValue, mvcc::Error> {
+    let row = replica.state().mvcc().value(replica.state().buffer(), revision)?;
+    let KeyValueRef { key, create_revision, mod_revision, version, value, lease } =
+        KeyValueRef::decode(&row)?;
+    Ok(KeyValue {
+        key: key.to_vec().into(),
+        create_revision,
+        mod_revision,
+        version,
+        value: value.to_vec().into(),
+        lease,
+    })
+}

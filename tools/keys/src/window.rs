@@ -1,0 +1,193 @@
+//! Chooses the ranges in which a span of keys is read.
+//!
+//! A member counts all keys of a range, whatever the request's limit. So reading pages that each extend to the end of
+//! the span takes quadratic time. A *window* is a range that starts at the next key, and whose end is guessed so that it
+//! holds a few thousand keys. The counts in the responses correct the guess. A wrong guess costs only time: consecutive
+//! windows leave no gap.
+
+use client::prefix_range_end;
+
+/// A window with more keys is narrowed. Counting this many takes about as long as a round trip.
+const KEYS_MAX: u64 = 16_384;
+/// After a window with fewer keys, the next one is wider.
+const KEYS_MIN: u64 = KEYS_MAX / 8;
+/// An empty window is widened by this many bits, and each further one by twice as many as the last.
+const GAP_BITS: usize = 4;
+
+/// The keys from `start` to just before `end`. `None` is the end of the key space.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Span {
+    pub start: Vec<u8>,
+    pub end: Option<Vec<u8>>,
+}
+
+impl Span {
+    pub fn prefix(prefix: &[u8]) -> Span {
+        // The empty key is invalid, so a zero byte is the first key.
+        Span { start: if prefix.is_empty() { vec![0] } else { prefix.to_vec() }, end: prefix_end(prefix) }
+    }
+
+    pub fn key(key: &[u8]) -> Span {
+        Span { start: key.to_vec(), end: Some(successor(key)) }
+    }
+
+    /// The end, as a request has it.
+    pub fn range_end(&self) -> Vec<u8> {
+        self.end.clone().unwrap_or_else(|| vec![0])
+    }
+
+    fn ends_after(&self, key: &[u8]) -> bool {
+        self.end.as_deref().is_none_or(|end| key < end)
+    }
+}
+
+fn prefix_end(prefix: &[u8]) -> Option<Vec<u8>> {
+    Some(prefix_range_end(prefix)).filter(|end| end != &[0])
+}
+
+fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
+#[derive(Debug)]
+pub struct Windows {
+    /// The part of the span that has not been read; `None` at its end.
+    rest: Option<Span>,
+    /// The end of a window is its start plus one in this bit, counted from the left. 0 selects the whole rest.
+    bits: usize,
+    gap_bits: usize,
+    /// The last key that was read.
+    last: Option<Vec<u8>>,
+}
+
+impl Windows {
+    pub fn new(span: Span) -> Windows {
+        let rest = span.ends_after(&span.start).then_some(span);
+        Windows { rest, bits: 0, gap_bits: GAP_BITS, last: None }
+    }
+
+    /// The range to read next, or `None` at the end of the span.
+    pub fn current(&self) -> Option<Span> {
+        let rest = self.rest.as_ref()?;
+        let guess = add_bit(&rest.start, self.bits.min(rest.start.len() * 8));
+        let end = guess.filter(|end| rest.ends_after(end)).or_else(|| rest.end.clone());
+        Some(Span { start: rest.start.clone(), end })
+    }
+
+    /// Takes the response for [`Windows::current`]: its first and last key, its count, and whether the limit cut it.
+    pub fn advance(&mut self, keys: Option<(&[u8], &[u8])>, count: u64, has_more: bool) {
+        let Some(window) = self.current() else { return };
+        self.bits = self.bits.min(window.start.len() * 8);
+        let Some((first, last)) = keys else {
+            (self.bits, self.gap_bits) = (self.bits.saturating_sub(self.gap_bits), self.gap_bits * 2);
+            return self.move_to(window.end);
+        };
+        if count > KEYS_MAX {
+            // The keys of one step differ in this byte, so a window that is 16 wide there holds several steps.
+            let previous = self.last.as_deref().unwrap_or(first);
+            let shared_bytes = previous.iter().zip(last).take_while(|(a, b)| a == b).count();
+            self.bits = (self.bits + 1 + (count / KEYS_MAX).ilog2() as usize).max(shared_bytes * 8 + 4);
+        } else if count < KEYS_MIN && !has_more {
+            self.bits = self.bits.saturating_sub(2);
+        }
+        (self.gap_bits, self.last) = (GAP_BITS, Some(last.to_vec()));
+        self.move_to(if has_more { Some(successor(last)) } else { window.end });
+    }
+
+    /// Continues after the end of `span`, unless that is already behind.
+    pub fn skip(&mut self, span: &Span) {
+        if self.rest.as_ref().is_some_and(|rest| span.ends_after(&rest.start)) {
+            self.move_to(span.end.clone());
+        }
+    }
+
+    fn move_to(&mut self, start: Option<Vec<u8>>) {
+        let rest = self.rest.take().zip(start).filter(|(rest, start)| rest.ends_after(start));
+        self.rest = rest.map(|(rest, start)| Span { start, end: rest.end });
+    }
+}
+
+/// Cuts `key` after the byte that has its bit number `bits`, and adds one in that bit. If the byte overflows, returns the
+/// end of the prefix before it.
+fn add_bit(key: &[u8], bits: usize) -> Option<Vec<u8>> {
+    let (byte, parent) = key[..bits.div_ceil(8)].split_last()?;
+    match byte.checked_add(1 << (7 - (bits - 1) % 8)) {
+        Some(byte) => Some([parent, &[byte]].concat()),
+        None => prefix_end(parent),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Reads sorted keys as a member serves them. With `skips`, reads only the start of each folder under `/top/`.
+    /// Returns the number of requests, and of the keys that they counted.
+    fn walk(keys: &[Vec<u8>], limit: usize, skips: bool) -> (usize, usize) {
+        let index = |key: &[u8]| keys.partition_point(|other| other.as_slice() < key);
+        let (mut windows, mut next, mut cost) = (Windows::new(Span::prefix(b"")), 0, (0, 0));
+        while let Some(window) = windows.current() {
+            let (start, end) = (index(&window.start), window.end.as_deref().map_or(keys.len(), index));
+            assert_eq!(start, next, "{window:?}");
+            next = end.min(start + limit);
+            let page = (start < next).then(|| (&keys[start][..], &keys[next - 1][..]));
+            windows.advance(page, (end - start) as u64, next < end);
+            if let Some((_, last)) = page.filter(|_| skips) {
+                let folder = Span::prefix(&last[..=5 + last[5..].iter().position(|c| *c == b'/').unwrap()]);
+                next = index(&folder.range_end());
+                windows.skip(&folder);
+            }
+            cost = (cost.0 + 1, cost.1 + end - start);
+        }
+        assert_eq!(next, keys.len());
+        cost
+    }
+
+    fn sorted(count: u64, key: impl Fn(u64) -> Vec<u8>) -> Vec<Vec<u8>> {
+        let mut keys: Vec<_> = (0..count).map(key).collect();
+        keys.sort_unstable();
+        keys
+    }
+
+    fn scattered(n: u64) -> u64 {
+        n.wrapping_mul(0x9e37_79b9_7f4a_7c15)
+    }
+
+    #[test]
+    fn a_request_counts_a_bounded_number_of_keys_on_average() {
+        let shapes: [fn(u64) -> Vec<u8>; 4] = [
+            |n| format!("/top/key-{n:07}").into(),
+            |n| format!("/top/{}/a/long/path/that/all/keys/share/{n}", n % 1000).into(),
+            |n| format!("/top/{:016x}", scattered(n)).into(),
+            |n| scattered(n).to_be_bytes().into(),
+        ];
+        for shape in shapes {
+            let (requests, counted) = walk(&sorted(400_000, shape), 1000, false);
+            assert!(requests < 1000 && counted < 400_000 * 20, "{:?}: {requests}, {counted}", shape(1));
+        }
+    }
+
+    #[test]
+    fn skipping_folders_does_not_count_the_rest_each_time() {
+        for folders in [20, 400, 4000] {
+            let decimal = sorted(400_000, |n| format!("/top/folder-{:05}/{n}", n % folders).into());
+            let random = sorted(400_000, |n| format!("/top/{:016x}/{n}", scattered(n % folders)).into());
+            for (requests, counted) in [walk(&decimal, 16, true), walk(&random, 16, true)] {
+                let folders = folders as usize;
+                assert!(requests < folders * 2 + 100, "{folders}: {requests}");
+                assert!(counted < 400_000 * 6 + folders * 16_384, "{folders}: {counted}");
+            }
+        }
+    }
+
+    #[test]
+    fn no_key_is_missed_at_the_edges_of_the_key_space() {
+        let key = |n: u64| (0..8).map(|digit| [0, 1, 0xfe, 0xff][(n >> (2 * digit)) as usize % 4]).collect();
+        let mut keys = sorted(65_536, key);
+        keys.extend((1..8).flat_map(|length| [vec![0; length], vec![0xff; length]]));
+        keys.sort_unstable();
+        for limit in [7, 1000] {
+            walk(&keys, limit, false);
+        }
+    }
+}
