@@ -193,6 +193,7 @@ impl Activity {
         slowest.sort_by_key(|entry| Reverse(entry.took_ms));
         slowest.truncate(SLOW_CALLS_MAX);
         Report {
+            member_id: member.settings().member_id,
             span_ms: now_ms - before.since_ms,
             clients: before.clients.rows_with(&now.clients, ClientName::of),
             prefixes: before.prefixes.rows_with(&now.prefixes, |prefix| quote(prefix)),

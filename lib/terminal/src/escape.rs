@@ -41,7 +41,7 @@ pub fn line(bytes: impl AsRef<[u8]>) -> String {
     text
 }
 
-/// Quotes one argument of a printed command. What is not printable needs `$'…'`, which bash and zsh know.
+/// Quotes one argument of a printed command. An unprintable one needs `$'…'`, which bash and zsh know.
 #[must_use]
 pub fn argument(bytes: impl AsRef<[u8]>) -> String {
     let bytes = bytes.as_ref();

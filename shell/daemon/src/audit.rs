@@ -70,7 +70,8 @@ impl Audit {
                 self.open(*id, Request::Stream(Rpc::ALL[*method], VecDeque::new()), 0, metadata, server);
             }
             Event::Message { id, body } => {
-                if let Some(Open { request: Request::Stream(Rpc::Watch, waiting), charge, .. }) = self.calls.get_mut(id)
+                if let Some(Open { request: Request::Stream(Rpc::Watch, waiting), charge, .. }) =
+                    self.calls.get_mut(id)
                     && let Ok(WatchRequest { request_union: Some(RequestUnion::CreateRequest(_)) }) =
                         WatchRequest::decode(body.clone())
                 {
@@ -92,7 +93,8 @@ impl Audit {
     pub fn on_http(&mut self, id: CallId, origin: &Origin, http: &HttpRequest, server: &Server) {
         let route = Route::find(crate::web::port(origin.listener_tag), &http.path);
         if let Some(route) = route.filter(|route| route.method == http.method) {
-            let (request, metadata) = (Request::Route(route, http.query.clone()), Metadata::of_http(origin, http));
+            let (request, metadata) =
+                (Request::Route(route, http.query.clone()), Metadata::of_http(origin, http));
             self.open(id, request, http.query.len(), &metadata, server);
         }
     }
@@ -108,7 +110,8 @@ impl Audit {
     }
 
     fn open(&mut self, id: CallId, request: Request, bytes: usize, metadata: &Metadata, server: &Server) {
-        let (identity, charge) = (server.api().identity(metadata), self.budget.charge(size_of::<Open>() + bytes));
+        let (identity, charge) =
+            (server.api().identity(metadata), self.budget.charge(size_of::<Open>() + bytes));
         self.calls.insert(id, Open { identity, address: metadata.peer, request, charge });
     }
 
@@ -121,7 +124,11 @@ impl Audit {
                         waiting.pop_front();
                         charge.set(charge.bytes() - size_of::<Bytes>() - request.len());
                         let caller = Caller { user: server.api().name(identity), address: *address };
-                        self.lines.watcher(&caller, request, &WatchResponse::decode(message).unwrap_or_default());
+                        self.lines.watcher(
+                            &caller,
+                            request,
+                            &WatchResponse::decode(message).unwrap_or_default(),
+                        );
                     }
                     return;
                 }
@@ -141,7 +148,9 @@ impl Audit {
         let caller = Caller { user: server.api().name(&mut open.identity), address: open.address };
         match open.request {
             Request::Call(rpc, body) => self.lines.call(&caller, rpc, &body, outcome),
-            Request::Stream(rpc, _) if outcome.is_refusal() => self.lines.call(&caller, rpc, &Bytes::new(), outcome),
+            Request::Stream(rpc, _) if outcome.is_refusal() => {
+                self.lines.call(&caller, rpc, &Bytes::new(), outcome)
+            }
             Request::Stream(..) => {}
             Request::Route(route, query) => self.lines.route(&caller, route, &query, outcome),
         }

@@ -28,7 +28,7 @@ pub struct Response {
 }
 
 /// Sends `request`, such as `GET /health`, to `url`, such as `http://127.0.0.1:2379`. An `https` URL needs
-/// `certificates`.
+/// `certificates`. A body may follow the request after a newline.
 pub fn request(url: &str, request: &str, certificates: Option<&Certificates>) -> Result<Response> {
     let response = match (url.split_once("://"), certificates) {
         (Some(("http", address)), _) => connect(address).and_then(|stream| exchange(stream, request)),
@@ -79,7 +79,9 @@ fn tls_session(
 }
 
 fn exchange(mut stream: impl Read + Write, request: &str) -> io::Result<Response> {
-    stream.write_all(format!("{request} HTTP/1.0\r\nHost: localhost\r\n\r\n").as_bytes())?;
+    let (line, body) = request.split_once('\n').unwrap_or((request, ""));
+    let length = if body.is_empty() { String::new() } else { format!("Content-Length: {}\r\n", body.len()) };
+    stream.write_all(format!("{line} HTTP/1.0\r\nHost: localhost\r\n{length}\r\n{body}").as_bytes())?;
     let mut bytes = Vec::new();
     match stream.read_to_end(&mut bytes) {
         // A server may close a TLS connection without announcing it.

@@ -177,13 +177,14 @@ const LAYERS: &[Layer] = &[
     ),
     layer("backup", "tools/backup", &["follow", "ctl", "cobra", "terminal", "proto", "notation"]),
     layer("trial", "tools/trial", &["follow", "ctl", "cobra"]),
+    layer("top", "tools/top", &["api", "ctl", "client", "cobra", "terminal", "proto", "notation"]),
     layer("kube", "tools/kube", &[]),
     layer(
         "keys",
         "tools/keys",
         &[
-            "kube", "backup", "follow", "ctl", "client", "cobra", "terminal", "state", "mvcc", "proto",
-            "notation",
+            "kube", "backup", "follow", "ctl", "client", "cobra", "terminal", "state", "mvcc", "backend",
+            "bolt", "disk", "proto", "notation",
         ],
     ),
     layer(
@@ -194,7 +195,10 @@ const LAYERS: &[Layer] = &[
     layer(
         "toolbox",
         "tools/toolbox",
-        &["doctor", "keys", "backup", "trial", "daemon", "config", "proxy", "ctl", "utl", "cobra", "state"],
+        &[
+            "doctor", "top", "keys", "backup", "trial", "daemon", "config", "proxy", "ctl", "utl", "cobra",
+            "state",
+        ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),
     layer("etcdctl", "bin/etcdctl", &["ctl"]),

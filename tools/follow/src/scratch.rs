@@ -88,7 +88,7 @@ impl Scratch {
     }
 
     /// A path by which this process can open the file again.
-    pub(crate) fn path(&self) -> PathBuf {
+    pub fn path(&self) -> PathBuf {
         format!("/proc/self/fd/{}", self.file.as_raw_fd()).into()
     }
 

@@ -7,3 +7,4 @@ pub mod show;
 mod text;
 pub mod undo;
 mod undo_report;
+pub mod usage;

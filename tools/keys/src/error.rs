@@ -18,6 +18,12 @@ pub enum Error {
     WatchEnded(String),
     #[error("cannot read the copy of the backup: {}", line(.0.to_string()))]
     Copy(#[from] mvcc::Error),
+    #[error("cannot read the snapshot {path:?}: {}", line(.source.to_string()))]
+    Snapshot { path: std::path::PathBuf, source: backend::Error },
+    #[error(transparent)]
+    Scratch(#[from] follow::Error),
+    #[error("{}", line(.0))]
+    Busy(String),
     #[error("interrupted")]
     Interrupted,
 }

@@ -1,6 +1,6 @@
-//! `quorate ls`, `show`, `history` and `undo`. They use only etcd's ordinary API, so the members may be Go etcd.
+//! `quorate ls`, `show`, `history`, `undo` and `usage`. They need only etcd's ordinary API, so the members may be Go etcd.
 //!
-//! Only [`commands`] prints. [`list()`], [`show()`], [`history()`] and [`undo`] return data that can be serialized.
+//! Only [`commands`] prints. [`list()`], [`show()`], [`history()`], [`undo`] and [`usage`] return data that can be serialized.
 //!
 //! Invariants:
 //! - A request names no key outside the key or prefix that the caller gave, so permission for that is enough.
@@ -17,6 +17,7 @@ mod pages;
 mod progress;
 mod show;
 pub mod undo;
+pub mod usage;
 mod value;
 mod window;
 

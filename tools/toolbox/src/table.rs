@@ -13,6 +13,8 @@ pub fn tools() -> Vec<Tool> {
         Tool::client(&keys::commands::show::COMMAND, keys::commands::show::run),
         Tool::client(&keys::commands::history::COMMAND, keys::commands::history::run),
         Tool::client(&keys::commands::undo::COMMAND, keys::commands::undo::run),
+        Tool::client(&keys::commands::usage::COMMAND, keys::commands::usage::run),
+        Tool::client(&top::COMMAND, top::run),
         Tool::client(&backup::COMMAND, backup::run),
         Tool::client(&trial::COMMAND, trial::run),
         Tool::client(&ctl::quorate::MEMBER, ctl::run),

@@ -1,9 +1,11 @@
 //! Runs the multi-call binary under each of its names, and checks the hints that `etcdctl` derives from a real member.
 
+mod audit;
 mod auto;
 mod backup;
 mod cloned;
 mod cluster;
+mod load;
 mod quota;
 mod recover;
 mod repair;

@@ -5,6 +5,7 @@ use std::{net::IpAddr, ops::AddAssign, sync::Arc};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
+    pub member_id: u64,
     /// The time that the counts cover.
     pub span_ms: u64,
     pub clients: Vec<Row<ClientName>>,
@@ -63,9 +64,11 @@ pub struct Counts {
 }
 
 impl Counts {
-    /// Ranks rows: a call costs a member about as much as a kilobyte.
-    pub fn load(&self) -> u64 {
-        self.calls * 1000 + self.bytes_in + self.bytes_out
+    /// Rows are ranked as if a call cost a member as much as this many bytes.
+    pub const BYTES_PER_CALL: u64 = 1000;
+
+    pub(super) fn load(&self) -> u64 {
+        self.calls * Counts::BYTES_PER_CALL + self.bytes_in + self.bytes_out
     }
 
     pub(super) fn times(self, weight: u64) -> Counts {

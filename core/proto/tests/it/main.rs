@@ -4,6 +4,7 @@
 #![expect(clippy::disallowed_methods, reason = "tests keep files of their own; the core does not")]
 
 mod contract;
+mod fields;
 mod generated;
 mod txn;
 mod varint;

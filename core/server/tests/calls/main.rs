@@ -6,6 +6,7 @@ mod hashes;
 mod hosts;
 mod leases;
 mod lifecycle;
+mod load;
 mod next_leader;
 mod repeats;
 mod restored;

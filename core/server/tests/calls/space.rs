@@ -94,6 +94,22 @@ fn a_compaction_is_the_only_command_that_a_full_cluster_needs() {
 }
 
 #[test]
+fn the_warning_names_the_three_largest_prefixes() {
+    let mut hosts = found("a", None);
+    for key in ["/a/second/1", "/a/second/2", "/a/third/a/longer/key", "/a/fourth/1"] {
+        put(&mut hosts, 0, key);
+    }
+    fill(&mut hosts, 0);
+    hosts.pass_seconds(2);
+    let Some(SpaceNotice::Filling { largest, .. }) = hosts.all[0].space_notices.first() else {
+        panic!("no warning")
+    };
+    let names: Vec<_> = largest.iter().map(|(name, _)| name.escape_ascii().to_string()).collect();
+    assert_eq!(names, ["churn", "/a/second/", "/a/third/"]);
+    assert_eq!(largest[1].1 / VALUE_BYTES as u64, 2);
+}
+
+#[test]
 fn a_compaction_without_a_quota_is_followed_by_a_defragmentation() {
     let mut hosts = Hosts::found("a", |config| config.member.free_bytes_min = 100_000);
     (0..20).for_each(|_| put(&mut hosts, 0, "churn"));

@@ -63,7 +63,11 @@ impl Json {
         } else {
             self.word(&format!("{name}_base64"), &BASE64_STANDARD.encode(bytes));
         }
-        if bytes.len() < whole.len() { self.number(&format!("{name}_bytes"), whole.len() as i64) } else { self }
+        if bytes.len() < whole.len() {
+            self.number(&format!("{name}_bytes"), whole.len() as i64)
+        } else {
+            self
+        }
     }
 }
 
@@ -81,7 +85,8 @@ mod tests {
         json.raw("{\"a\":0").text("odd", odd).text("raw", b"\xff").text("long", [b'k'; 9999]).raw("}");
         assert!(json.0.iter().all(|byte| (b' '..=b'~').contains(byte)));
         let long = "k".repeat(TEXT_BYTES_MAX);
-        let expected = serde_json::json!({"a": 0, "odd": odd, "raw_base64": "/w==", "long": long, "long_bytes": 9999});
+        let expected =
+            serde_json::json!({"a": 0, "odd": odd, "raw_base64": "/w==", "long": long, "long_bytes": 9999});
         assert_eq!(serde_json::from_slice::<serde_json::Value>(&json.0).unwrap(), expected);
     }
 }

@@ -111,7 +111,9 @@ fn read(request: pb::RangeRequest) -> Touch {
 fn transaction(txn: pb::TxnRequest, response: Option<&[u8]>, may_write: bool, found: &mut Vec<Touch>) {
     let succeeded = response.map(|response| fields::number(response, SUCCEEDED_FIELD) == Some(1));
     if succeeded != Some(true) || !may_write {
-        found.extend(txn.compare.into_iter().map(|compare| Touch::new("compare", compare.key, compare.range_end)));
+        found.extend(
+            txn.compare.into_iter().map(|compare| Touch::new("compare", compare.key, compare.range_end)),
+        );
     }
     let branches = [(txn.success, true), (txn.failure, false)];
     let operations = branches.into_iter().filter(|(_, taken)| succeeded.is_none_or(|found| found == *taken));
@@ -126,8 +128,12 @@ fn transaction(txn: pb::TxnRequest, response: Option<&[u8]>, may_write: bool, fo
         match operation.request {
             Some(Request::RequestPut(put)) => found.push(Touch::leased("put", put.key, put.lease)),
             Some(Request::RequestRange(range)) => found.push(read(range)),
-            Some(Request::RequestDeleteRange(delete)) => found.push(Touch::deletion(delete, part(RESPONSE_DELETE_FIELD))),
-            Some(Request::RequestTxn(nested)) => transaction(nested, part(RESPONSE_TXN_FIELD), may_write, found),
+            Some(Request::RequestDeleteRange(delete)) => {
+                found.push(Touch::deletion(delete, part(RESPONSE_DELETE_FIELD)))
+            }
+            Some(Request::RequestTxn(nested)) => {
+                transaction(nested, part(RESPONSE_TXN_FIELD), may_write, found)
+            }
             None => {}
         }
     }
@@ -136,7 +142,8 @@ fn transaction(txn: pb::TxnRequest, response: Option<&[u8]>, may_write: bool, fo
 /// True if `part`, the only field of `operation`, is whole, or long enough to hold its header and the next field.
 fn is_start_whole(part: &[u8], operation: Option<&[u8]>) -> bool {
     const START_BYTES: usize = 64;
-    part.len() >= START_BYTES || operation.and_then(|bytes| bytes.get(1)).is_some_and(|length| usize::from(*length) == part.len())
+    part.len() >= START_BYTES
+        || operation.and_then(|bytes| bytes.get(1)).is_some_and(|length| usize::from(*length) == part.len())
 }
 
 #[cfg(test)]
@@ -155,25 +162,53 @@ mod tests {
     fn a_transaction_shows_the_branches_that_have_run() {
         let operation = |request| pb::RequestOp { request: Some(request) };
         let delete = |key: &'static str| {
-            operation(Request::RequestDeleteRange(pb::DeleteRangeRequest { key: key.into(), ..Default::default() }))
+            operation(Request::RequestDeleteRange(pb::DeleteRangeRequest {
+                key: key.into(),
+                ..Default::default()
+            }))
         };
-        let nested = pb::TxnRequest { compare: vec![], success: vec![delete("a")], failure: vec![delete("b")] };
+        let nested =
+            pb::TxnRequest { compare: vec![], success: vec![delete("a")], failure: vec![delete("b")] };
         let compare = vec![pb::Compare { key: "c".into(), ..Default::default() }];
-        let request = pb::TxnRequest { compare, success: vec![delete("d")], failure: vec![operation(Request::RequestTxn(nested))] };
-        let txn = |succeeded, response| pb::TxnResponse { header: None, succeeded, responses: vec![pb::ResponseOp { response: Some(response) }] };
-        let deleted = Response::ResponseDeleteRange(pb::DeleteRangeResponse { deleted: 7, ..Default::default() });
+        let request = pb::TxnRequest {
+            compare,
+            success: vec![delete("d")],
+            failure: vec![operation(Request::RequestTxn(nested))],
+        };
+        let txn = |succeeded, response| pb::TxnResponse {
+            header: None,
+            succeeded,
+            responses: vec![pb::ResponseOp { response: Some(response) }],
+        };
+        let deleted =
+            Response::ResponseDeleteRange(pb::DeleteRangeResponse { deleted: 7, ..Default::default() });
         let response = txn(false, Response::ResponseTxn(txn(true, deleted))).encode_to_vec();
         assert_eq!(shown(&request, Some(&response)), ["compare c None", "delete a Some(7)"]);
-        assert_eq!(shown(&request, Some(&response[..4])), ["compare c None", "delete a None", "delete b None"]);
-        assert_eq!(shown(&request, None), ["compare c None", "delete d None", "delete a None", "delete b None"]);
+        assert_eq!(
+            shown(&request, Some(&response[..4])),
+            ["compare c None", "delete a None", "delete b None"]
+        );
+        assert_eq!(
+            shown(&request, None),
+            ["compare c None", "delete d None", "delete a None", "delete b None"]
+        );
     }
 
     #[test]
     fn a_range_that_reaches_beyond_a_prefix_is_not_within_it() {
-        for (key, end, is_within) in
-            [("/a/b", "", true), ("/a/", "/a0", true), ("/a/b", "/a/c", true), ("/a/", "/a1", false), ("/a/", "\0", false), ("/", "/a0", false)]
-        {
-            assert_eq!(Touch::new("delete", key.into(), end.into()).is_within(b"/a/"), is_within, "{key} {end}");
+        for (key, end, is_within) in [
+            ("/a/b", "", true),
+            ("/a/", "/a0", true),
+            ("/a/b", "/a/c", true),
+            ("/a/", "/a1", false),
+            ("/a/", "\0", false),
+            ("/", "/a0", false),
+        ] {
+            assert_eq!(
+                Touch::new("delete", key.into(), end.into()).is_within(b"/a/"),
+                is_within,
+                "{key} {end}"
+            );
         }
     }
 }

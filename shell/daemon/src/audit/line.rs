@@ -21,7 +21,8 @@ use std::{mem, net::SocketAddr, sync::Arc};
 const FAILED_KEYS_MAX: usize = 128;
 /// The formatted addresses that are kept, by port. Formatting one costs as much as the rest of a line.
 const ADDRESSES: usize = 1024;
-const REFUSALS: [Refusal; 4] = [Refusal::Denied, Refusal::UserEmpty, Refusal::InvalidToken, Refusal::OldRevision];
+const REFUSALS: [Refusal; 4] =
+    [Refusal::Denied, Refusal::UserEmpty, Refusal::InvalidToken, Refusal::OldRevision];
 const HEADER_FIELD: u32 = 1;
 const REVISION_FIELD: u32 = 3;
 
@@ -50,8 +51,10 @@ impl Outcome<'_> {
 /// True if a method neither writes nor administers. A transaction and an alarm may turn out to be reads too.
 pub fn only_reads(rpc: Rpc) -> bool {
     use Rpc::{Leader, LeaseLeases, LeaseTimeToLive, MemberList, Observe, Range, RangeStream, Status};
-    matches!(rpc, Range | RangeStream | LeaseTimeToLive | LeaseLeases | MemberList | Status | Leader | Observe)
-        || is_health(rpc)
+    matches!(
+        rpc,
+        Range | RangeStream | LeaseTimeToLive | LeaseLeases | MemberList | Status | Leader | Observe
+    ) || is_health(rpc)
 }
 
 fn is_health(rpc: Rpc) -> bool {
@@ -112,9 +115,15 @@ impl Lines {
 
     /// Writes the line of a request for a watcher.
     pub fn watcher(&mut self, caller: &Caller, request: Bytes, response: &pb::WatchResponse) {
-        let Some(RequestUnion::CreateRequest(create)) = decode::<pb::WatchRequest>(&request).request_union else { return };
+        let Some(RequestUnion::CreateRequest(create)) = decode::<pb::WatchRequest>(&request).request_union
+        else {
+            return;
+        };
         self.touched.push(Touch::new("watch", create.key, create.range_end));
-        let refusal = REFUSALS.map(Refusal::status).into_iter().find(|(_, text)| response.cancel_reason.ends_with(text));
+        let refusal = REFUSALS
+            .map(Refusal::status)
+            .into_iter()
+            .find(|(_, text)| response.cancel_reason.ends_with(text));
         if refusal.is_none() && (!self.has_reads || self.is_excluded()) {
             return self.touched.clear();
         }
@@ -122,7 +131,10 @@ impl Lines {
         self.write_keys(1);
         let (code, message) = refusal.unwrap_or((code::UNKNOWN, &response.cancel_reason));
         let failure = Status { code, message: message.into() };
-        self.finish(&if response.canceled { Outcome::Failure(&failure) } else { Outcome::Response(&[]) }, false);
+        self.finish(
+            &if response.canceled { Outcome::Failure(&failure) } else { Outcome::Response(&[]) },
+            false,
+        );
     }
 
     pub fn route(&mut self, caller: &Caller, route: &Route, query: &str, outcome: &Outcome<'_>) {
@@ -134,7 +146,8 @@ impl Lines {
     }
 
     fn is_excluded(&self) -> bool {
-        let is_within = |touch: &Touch| self.excluded_prefixes.iter().any(|prefix| touch.is_within(prefix.as_bytes()));
+        let is_within =
+            |touch: &Touch| self.excluded_prefixes.iter().any(|prefix| touch.is_within(prefix.as_bytes()));
         !self.touched.is_empty() && self.touched.iter().all(is_within)
     }
 
@@ -203,7 +216,9 @@ fn arguments(rpc: Rpc, body: &Bytes, response: Option<&[u8]>, json: &mut Json) {
         Rpc::LeaseTimeToLive => json.id("lease", decode::<pb::LeaseTimeToLiveRequest>(body).id as u64),
         Rpc::MemberAdd => {
             let pb::MemberAddRequest { peer_ur_ls, is_learner } = decode(body);
-            if let Some(id) = response.and_then(|response| fields::number(fields::bytes(response, &[ADDED_MEMBER_FIELD])?, 1)) {
+            if let Some(id) = response
+                .and_then(|response| fields::number(fields::bytes(response, &[ADDED_MEMBER_FIELD])?, 1))
+            {
                 json.id("member", id);
             }
             json.text("peer_urls", peer_ur_ls.join(",")).flag("learner", is_learner)

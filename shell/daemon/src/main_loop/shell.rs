@@ -77,7 +77,12 @@ pub struct Clients {
 }
 
 impl Clients {
-    pub fn new(rpc: rpc::Server, gateway: Option<Gateway>, traces: Option<Tracer>, audit: Option<Audit>) -> Clients {
+    pub fn new(
+        rpc: rpc::Server,
+        gateway: Option<Gateway>,
+        traces: Option<Tracer>,
+        audit: Option<Audit>,
+    ) -> Clients {
         Clients { rpc, events: Vec::new(), http: Vec::new(), web: Web::new(), gateway, traces, audit }
     }
 }

@@ -1,0 +1,145 @@
+//! The audit log of a real member.
+
+use std::{fs, process::Command};
+
+use serde_json::{Value, json};
+
+use crate::{Cluster, stoppable::exchange};
+
+/// Returns the lines of all audit files, oldest first, without their times.
+fn lines(cluster: &Cluster) -> Vec<Value> {
+    let mut paths: Vec<_> =
+        fs::read_dir(cluster.dir().join("audit")).unwrap().map(|entry| entry.unwrap().path()).collect();
+    paths.sort();
+    let text: String = paths.iter().map(|path| fs::read_to_string(path).unwrap()).collect();
+    assert!(
+        text.bytes().all(|byte| byte == b'\n' || (b' '..=b'~').contains(&byte)) && !text.contains("SECRET")
+    );
+    let parse = |line| {
+        let mut line: Value = serde_json::from_str(line).unwrap();
+        assert!(line.as_object_mut().unwrap().remove("time").unwrap().as_str().unwrap().ends_with('Z'));
+        line
+    };
+    text.lines().map(parse).collect()
+}
+
+fn stop(cluster: &mut Cluster) {
+    cluster.terminate(1);
+    cluster.await_exit(1);
+}
+
+fn post(cluster: &Cluster, path: &str, body: &Value) -> u16 {
+    exchange(cluster, 11, &format!("POST {path}\n{body}")).status
+}
+
+#[test]
+fn writes_logins_refusals_and_administration_have_a_line_each() {
+    let mut cluster =
+        Cluster::new(1, "--quorate-audit-log audit/log --quorate-audit-exclude /noise/, --bcrypt-cost 4");
+    for line in
+        ["user add root:SECRET", "user grant-role root root", "user add al\x1bice:SECRET", "auth enable"]
+    {
+        cluster.expect(&format!("{line} @1"), 0, "");
+    }
+    for (user, line, code) in [
+        ("root:SECRET", "put /a/1 SECRET", 0),
+        ("root:SECRET", "put /noise/1 SECRET", 0),
+        ("root:SECRET", "get /a/1", 0),
+        ("root:SECRET", "del / --prefix --prev-kv", 0),
+        ("al\x1bice:SECRET", "put /noise/2 SECRET", 1),
+        ("al\x1bice:SECRET", "get /a/1", 1),
+        ("al\x1bice:SECRET", "watch /a/1", 5),
+        ("root:WRONG-SECRET", "get /a/1", 2),
+    ] {
+        cluster.expect(&format!("{line} --user {user} @1"), code, "");
+    }
+    assert_eq!(post(&cluster, "/quorate/keep?cluster=1", &json!({})), 401);
+    assert_eq!(post(&cluster, "/v3/kv/put", &json!({"key": "/w=="})), 400);
+    stop(&mut cluster);
+
+    let all = lines(&cluster);
+    let (logins, others): (Vec<_>, Vec<_>) = all.iter().partition(|line| line["method"] == "Authenticate");
+    assert_eq!(
+        (logins.len(), &logins[7]["user"], &logins[7]["result"]),
+        (8, &json!("root"), &json!("InvalidArgument"))
+    );
+    let administration: Vec<_> = others.iter().take_while(|line| line["method"] != "Put").collect();
+    assert!(
+        administration.iter().any(|line| line["method"] == "UserAdd" && line["target_user"] == "al\x1bice")
+    );
+    assert_eq!(administration.last().unwrap()["method"], "AuthEnable");
+    let denied = |method, op, key| {
+        json!({"user": "al\x1bice", "address": "", "method": method, "keys": [{"op": op, "key": key}],
+            "result": "PermissionDenied", "error": "etcdserver: permission denied"})
+    };
+    let expected = [
+        json!({"user": "root", "address": "", "method": "Put", "keys": [{"op": "put", "key": "/a/1"}], "result": "OK", "revision": 2}),
+        json!({"user": "root", "address": "", "method": "DeleteRange", "result": "OK", "revision": 4,
+            "keys": [{"op": "delete", "key": "/", "range_end": "0", "deleted": 2}]}),
+        denied("Put", "put", "/noise/2"),
+        denied("Range", "get", "/a/1"),
+        denied("Watch", "watch", "/a/1"),
+        json!({"user": "", "address": "", "method": "POST /quorate/keep", "query": "cluster=1", "result": "HTTP 401"}),
+        json!({"user": "", "address": "", "method": "Put", "keys": [{"op": "put", "key_base64": "/w=="}],
+            "result": "InvalidArgument", "error": "etcdserver: user name is empty"}),
+    ];
+    assert_eq!(others[administration.len()..], expected.each_ref());
+}
+
+/// Puts long keys, each in a transaction of its own with 100 more, so that a line has 400 kB.
+fn write_much(cluster: &Cluster, count: usize) {
+    let operation = |n: usize| json!({"request_put": {"key": format!("{n:04}{}", "a2tr".repeat(1333))}});
+    let txn = json!({"success": (0..100).map(operation).collect::<Vec<_>>()});
+    (0..count).for_each(|_| assert_eq!(post(cluster, "/v3/kv/txn", &txn), 200));
+}
+
+#[test]
+fn reads_are_an_option_and_the_file_rotates() {
+    let flags = r#"--quorate-audit-log audit/log.json --quorate-audit-reads --log-rotation-config-json {"maxsize":2}"#;
+    let mut cluster = Cluster::new(1, flags);
+    write_much(&cluster, 9);
+    cluster.expect("get wanted @1", 0, "");
+    stop(&mut cluster);
+    let all = lines(&cluster);
+    let revisions: Vec<_> = all
+        .iter()
+        .filter(|line| line["method"] == "Txn")
+        .map(|line| line["revision"].as_i64().unwrap())
+        .collect();
+    assert_eq!(revisions, Vec::from_iter(2..=10));
+    assert_eq!(all.last().unwrap()["keys"], json!([{"op": "get", "key": "wanted"}]));
+    assert!(fs::read_dir(cluster.dir().join("audit")).unwrap().count() > 1);
+}
+
+#[test]
+fn a_blocked_file_holds_up_no_write_and_each_line_is_written_or_counted() {
+    const WRITES: usize = 60;
+    let mut cluster = Cluster::stopped(1);
+    let pipe = cluster.dir().join("pipe");
+    assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
+    cluster.start(1, "--quorate-audit-log pipe");
+    cluster.until("endpoint health @1", 0, "is healthy");
+    write_much(&cluster, WRITES);
+    let metrics = exchange(&cluster, 11, "GET /metrics").body;
+    let dropped = metrics
+        .lines()
+        .find_map(|line| line.strip_prefix("quorate_audit_lines_dropped_total ")?.parse().ok());
+    let reader = std::thread::spawn(move || fs::read_to_string(pipe).unwrap());
+    stop(&mut cluster);
+    let text = reader.join().unwrap();
+    let last: Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
+    assert!(dropped > Some(0) && last["dropped"].as_u64() == dropped, "{dropped:?} {last}");
+    assert_eq!(text.matches("\"Txn\"").count() as u64 + dropped.unwrap(), WRITES as u64);
+}
+
+#[test]
+fn bad_settings_end_the_start() {
+    let cluster = Cluster::stopped(1);
+    for (flags, part) in [
+        ("--quorate-audit-reads", "need --quorate-audit-log"),
+        ("--quorate-audit-log .", "open --quorate-audit-log"),
+        ("--quorate-audit-log a --log-rotation-config-json {", "improperly formatted"),
+    ] {
+        assert!(cluster.fail_to_start(1, flags).contains(part), "{flags}");
+    }
+}

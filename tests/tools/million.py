@@ -1,0 +1,103 @@
+"""Measures `quorate ls` and `quorate usage` on a million keys, and on a tenth of that, for docs/performance.md.
+
+    million.py SERVER DIRECTORY
+"""
+
+import base64
+import http.client
+import json
+import multiprocessing
+import os
+import subprocess
+import sys
+import time
+
+from kit import Failure, Members
+
+VALUE = base64.b64encode(b"v" * 256).decode()
+# Each has a million keys. The first has a tenth of them before the others exist.
+SHAPES = {
+    "/nested/": lambda n: f"{n // 1000:04}/{n:07}",
+    "/flat/": lambda n: f"{n:07}",
+    "/wide/": lambda n: f"{n // 10:06}/{n:07}",
+}
+
+
+def post(connection, path, request):
+    connection.request("POST", f"/v3/{path}", json.dumps(request))
+    response = connection.getresponse()
+    body = response.read()
+    if response.status != 200:
+        raise Failure(body.decode())
+
+
+def fill(address, prefix, numbers):
+    connection = http.client.HTTPConnection(address)
+    for first in range(0, len(numbers), 125):
+        keys = (base64.b64encode((prefix + SHAPES[prefix](n)).encode()).decode() for n in numbers[first : first + 125])
+        post(connection, "kv/txn", {"success": [{"request_put": {"key": key, "value": VALUE}} for key in keys]})
+
+
+def probe(address, ends, worst):
+    """Notes the slowest of the reads that it makes one after another."""
+    connection = http.client.HTTPConnection(address)
+    while not ends.is_set():
+        begun = time.monotonic()
+        post(connection, "kv/range", {"key": "YQ=="})
+        worst.value = max(worst.value, time.monotonic() - begun)
+        time.sleep(0.001)
+
+
+def measure(address, *command):
+    """Returns the command's JSON, after it has printed the command's time and memory, and the worst latency beside it."""
+    ends, worst = multiprocessing.Event(), multiprocessing.Value("d", 0)
+    prober = multiprocessing.Process(target=probe, args=(address, ends, worst))
+    prober.start()
+    time.sleep(0.3)
+    worst.value, begun = 0, time.monotonic()
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        output = process.stdout.read()
+        _, status, resources = os.wait4(process.pid, 0)
+    seconds = time.monotonic() - begun
+    ends.set()
+    prober.join()
+    if status != 0:
+        raise Failure(f"{command} has failed")
+    print(f"{' '.join(command):44} {seconds:6.2f} s {resources.ru_maxrss / 1000:5.0f} MB; slowest other read {worst.value * 1000:5.1f} ms", flush=True)
+    return json.loads(output or "null")
+
+
+def listed_sums(prefix):
+    """Returns the keys and bytes of a full listing by etcdctl, whose output has each key and value on a line."""
+    command = ["etcdctl", "get", prefix, "--prefix", "--command-timeout=5m"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        lengths = [len(line) - 1 for line in process.stdout]
+    return len(lengths) // 2, sum(lengths)
+
+
+def main():
+    server, directory = sys.argv[1:]
+    if "KIT_DIR" not in os.environ:
+        os.execvp("kit", ["kit", "up", "--program", server, "--dir", f"{directory}/kit", "--flag", "--quota-backend-bytes=8000000000",
+                          "--", sys.executable, *sys.argv])
+    address, answers = Members().addresses[0], []
+    for numbers in (range(100_000), range(100_000, 1_000_000)):
+        fill(address, "/nested/", numbers)
+        print(f"== {numbers.stop} keys")
+        measure(address, "sleep", "2")
+        answers.append((numbers.stop, measure(address, "quorate", "usage", "/nested/", "-wjson")))
+        measure(address, "quorate", "usage", "/nested/", "-wjson", "--live-only")
+        measure(address, "quorate", "ls", "/nested/", "-wjson")
+    total = answers[-1][1]["total"]
+    if (total["keys"], total["live_bytes"]) != listed_sums("/nested/") or any(count != usage["total"]["keys"] for count, usage in answers):
+        raise Failure(f"the sums differ from a listing's: {total}")
+    for prefix in ("/flat/", "/wide/"):
+        fill(address, prefix, range(1_000_000))
+        print(f"== a million more in {prefix}")
+        measure(address, "quorate", "ls", prefix, "-wjson")
+        measure(address, "quorate", "usage", prefix, "-wjson")
+    print("usage equals a full listing's sums")
+
+
+if __name__ == "__main__":
+    main()

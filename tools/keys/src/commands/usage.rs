@@ -1,0 +1,147 @@
+//! `quorate usage`.
+
+use std::{ops::ControlFlow, path::Path};
+
+use cobra::{
+    complain,
+    exit::{self, Failure, Outcome, write_line, write_out},
+    flag::{Flag, Flags, Kind},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use follow::flags::{WORK_DIR, work_dir};
+use notation::si_size;
+use terminal::{Align, Columns, Palette, Progress, grouped, json, name};
+
+use super::setup::{bad_args, connect, progress};
+use crate::{
+    error::Error,
+    usage::{self, GROUPS_MAX, Question, Size, Source, Usage},
+};
+
+const SNAPSHOT: Flag = Flag::string("snapshot", "", "read this snapshot file, and no cluster");
+const LIVE_ONLY: Flag = Flag::bool("live-only", "list the keys, and leave out the history");
+const DEPTH: Flag =
+    Flag::int("depth", "the levels below PREFIX that name a row; by default 1, and 2 without a PREFIX");
+
+pub static COMMAND: Command<()> = Command {
+    usage: "usage [PREFIX] [options]",
+    short: "Shows what fills the database, by prefix",
+    long: "Sums the keys, their bytes and their history by prefix, largest first. A compaction removes the history.\n\
+           A Quorate member counts by itself. Go etcd sends a snapshot, which is kept in --work-dir meanwhile.\n\
+           Both need the role root; any other user sees only the live keys.\n",
+    example: "  quorate usage\n  quorate usage /registry/events/\n  quorate usage --snapshot etcd.db",
+    flags: &[
+        DEPTH,
+        Flag::new("limit", Kind::Int, "20", "the most rows to print, up to 1000"),
+        SNAPSHOT,
+        LIVE_ONLY,
+        WORK_DIR,
+    ],
+    action: Some(()),
+    positional: Positional::Any,
+    ..Command::NONE
+};
+
+/// # Errors
+/// The keys cannot be read.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    ctl::block_on(async {
+        let session = Session::open(&mut run)?;
+        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let question = question(&run.args, flags)?;
+        let usage = ask(&session, flags, question).await?;
+        if wants_json { write_line(&json(&usage)) } else { print(&usage, flags) }
+    })
+}
+
+fn question<'a>(args: &'a [Arg], flags: &Flags) -> Result<Question<'a>, Failure> {
+    if args.len() > 1 {
+        return Err(bad_args(format!("usage takes at most one prefix, not {}", args.len())));
+    }
+    if flags.changed(SNAPSHOT.name) && (flags.bool(LIVE_ONLY.name) || flags.changed(WORK_DIR.name)) {
+        return Err(bad_args("--snapshot has no use for --live-only and --work-dir"));
+    }
+    let prefix = args.first().map_or(&[][..], Vec::as_slice);
+    let usual_depth = if matches!(prefix, b"" | b"/") { 2 } else { 1 };
+    let depth = if flags.changed(DEPTH.name) { flags.int(DEPTH.name) } else { usual_depth };
+    match (usize::try_from(depth), usize::try_from(flags.int("limit"))) {
+        (Ok(depth @ 1..), Ok(limit @ 1..=GROUPS_MAX)) => Ok(Question { prefix, depth, limit }),
+        (Ok(1..), _) => Err(bad_args(format!("--limit must be from 1 to {GROUPS_MAX}"))),
+        _ => Err(bad_args("--depth must be at least 1")),
+    }
+}
+
+async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result<Usage, Failure> {
+    let mut shown = Progress::bytes("reading the database", 0);
+    let mut on_bytes = move |done, total| {
+        shown.set(done, total);
+        ControlFlow::Continue(())
+    };
+    if flags.changed(SNAPSHOT.name) {
+        return Ok(usage::of_snapshot(Path::new(flags.string(SNAPSHOT.name)), question, &mut on_bytes)?);
+    }
+    let cluster = connect(session, flags).await?;
+    if !flags.bool(LIVE_ONLY.name) {
+        match usage::of_cluster(&cluster, question, &work_dir(flags)?, &mut on_bytes).await {
+            Ok(None) => {}
+            Ok(Some(usage)) => return Ok(usage),
+            Err(error @ Error::Scratch(_)) => {
+                return Err(Failure::new(exit::ERROR, format!("{error}; --live-only needs no copy")));
+            }
+            Err(error) => return Err(error.into()),
+        }
+    }
+    usage::of_listing(&cluster, question, &mut progress("listing", || false)).await.map_err(|error| {
+        match error {
+            error if error.is_denied() => Failure::new(
+                exit::ERROR,
+                format!("{error}; give a prefix of which this user may read all keys"),
+            ),
+            error => error.into(),
+        }
+    })
+}
+
+fn print(usage: &Usage, flags: &Flags) -> Outcome {
+    let row = |size: Size, label: String| {
+        let unknown = || "-".to_owned();
+        let (history, versions) = (
+            size.history_bytes.map_or_else(unknown, si_size),
+            size.history_versions.map_or_else(unknown, grouped),
+        );
+        [grouped(size.keys), si_size(size.live_bytes), history, versions, label]
+    };
+    let mut rows: Vec<_> = usage.groups.iter().map(|group| row(group.size, name(&group.name))).collect();
+    let others = usage.groups.iter().fold(usage.total, |rest, group| without(rest, group.size));
+    if others.keys > 0 || others.history_versions > Some(0) {
+        rows.push(row(others, "(all others)".into()));
+    }
+    rows.push(row(usage.total, format!("(total at revision {})", usage.revision)));
+    let [keys, live, history, versions] =
+        ["KEYS", "LIVE", "HISTORY", "OLD VERSIONS"].map(|text| (text, Align::Right));
+    write_out(
+        Columns { headings: [keys, live, history, versions, ("PREFIX", Align::Left)], rows }
+            .draw(Palette::of_stdout())
+            .as_bytes(),
+    )?;
+    if !usage.exact {
+        complain!("There are too many groups to track, so a row may be too small. The total is exact.");
+    }
+    if usage.source == Source::Listing && !flags.bool(LIVE_ONLY.name) {
+        complain!("Only the role root sees the history.");
+    }
+    Ok(())
+}
+
+fn without(all: Size, part: Size) -> Size {
+    let less = |all: Option<u64>, part: Option<u64>| Some(all?.saturating_sub(part?));
+    Size {
+        keys: all.keys.saturating_sub(part.keys),
+        live_bytes: all.live_bytes.saturating_sub(part.live_bytes),
+        history_versions: less(all.history_versions, part.history_versions),
+        history_bytes: less(all.history_bytes, part.history_bytes),
+    }
+}

@@ -1,0 +1,139 @@
+//! Keys, live bytes and history by prefix.
+//!
+//! A Quorate member tallies its own database. From Go etcd it takes a snapshot, because a watch of a long history costs Go
+//! quadratic time. Both need the role root. Without it the keys are listed, and the history is unknown.
+
+mod file;
+mod member;
+
+use std::path::Path;
+
+use mvcc::{Largest, Sums, Tally};
+use serde::Serialize;
+use terminal::Raw;
+
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    pages::{PAGE_KEYS_MAX, Pages},
+    progress::{OnProgress, report},
+    window::Span,
+};
+pub use file::of_snapshot;
+use member::Answer;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Question<'a> {
+    pub prefix: &'a [u8],
+    /// The levels below the prefix that name a group.
+    pub depth: usize,
+    /// The most groups in the result; at most [`GROUPS_MAX`].
+    pub limit: usize,
+}
+
+/// A member reports no more.
+pub const GROUPS_MAX: usize = 1000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Source {
+    Member,
+    Snapshot,
+    /// It has no history.
+    Listing,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Usage {
+    pub prefix: Raw,
+    pub revision: i64,
+    pub source: Source,
+    /// Largest first.
+    pub groups: Vec<Group>,
+    pub total: Size,
+    /// False if there were too many groups to track: some may be missing, or too small. The total is exact all the same.
+    pub exact: bool,
+}
+
+/// A folder, or a single key.
+#[derive(Clone, Debug, Serialize)]
+pub struct Group {
+    pub name: Raw,
+    #[serde(flatten)]
+    pub size: Size,
+}
+
+/// Bytes are those of keys and values.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Size {
+    pub keys: u64,
+    pub live_bytes: u64,
+    pub history_versions: Option<u64>,
+    pub history_bytes: Option<u64>,
+}
+
+impl Question<'_> {
+    fn tally(self) -> Tally {
+        Tally::new(self.prefix, self.depth, Tally::USUAL_BYTES)
+    }
+
+    fn answer(self, revision: i64, source: Source, largest: Largest) -> Usage {
+        let known = |number| Some(number).filter(|_| source != Source::Listing);
+        let size = |sums: Sums| Size {
+            keys: sums.keys,
+            live_bytes: sums.live_bytes,
+            history_versions: known(sums.history_versions),
+            history_bytes: known(sums.history_bytes),
+        };
+        let groups = largest
+            .groups
+            .into_iter()
+            .map(|(name, sums)| Group { name: Raw(name), size: size(sums) })
+            .collect();
+        Usage {
+            prefix: Raw(self.prefix.into()),
+            revision,
+            source,
+            groups,
+            total: size(largest.total),
+            exact: largest.is_exact,
+        }
+    }
+}
+
+/// Asks a cluster. A snapshot goes to `work_dir`, and is read in one go, which blocks. The progress is in bytes. Returns
+/// `None` if the user is not root; [`of_listing`] then still works.
+pub async fn of_cluster(
+    cluster: &Cluster,
+    question: Question<'_>,
+    work_dir: &Path,
+    on_progress: OnProgress<'_>,
+) -> Result<Option<Usage>, Error> {
+    match member::ask(cluster, question, on_progress).await? {
+        Answer::Usage(usage) => Ok(Some(usage)),
+        Answer::Refused => Ok(None),
+        Answer::Unknown => match file::download(cluster, work_dir, on_progress).await {
+            Err(error) if error.is_denied() => Ok(None),
+            copy => of_snapshot(&copy?.path(), question, on_progress).map(Some),
+        },
+    }
+}
+
+/// Reads all keys of the prefix. The progress is in keys.
+pub async fn of_listing(
+    cluster: &Cluster,
+    question: Question<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Usage, Error> {
+    let (mut pages, mut tally, mut done) =
+        (Pages::with_values(cluster, Span::prefix(question.prefix), 0), question.tally(), 0);
+    loop {
+        let page = pages.next(PAGE_KEYS_MAX).await?;
+        if page.is_empty() {
+            return Ok(question.answer(pages.revision, Source::Listing, tally.finish(question.limit)));
+        }
+        page.iter().for_each(|row| tally.add(&row.key, Sums::of(row.key.len() + row.value.len(), true)));
+        done += page.len() as u64;
+        report(on_progress, done, pages.total.unwrap_or(0))?;
+    }
+}

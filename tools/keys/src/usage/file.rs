@@ -1,0 +1,97 @@
+//! Tallies a snapshot file, and fetches one.
+
+use std::{
+    collections::HashMap,
+    hash::{BuildHasher as _, RandomState},
+    path::Path,
+    time::Duration,
+};
+
+use backend::{Bucket, ReadTx, row_key::RowKey};
+use client::{CallOptions, ServerStream, method};
+use disk::RealDisk;
+use follow::Scratch;
+use mvcc::{KeyValueRef, Sums};
+use proto::etcdserverpb::SnapshotRequest;
+use tokio::time::timeout;
+
+use super::{Question, Source, Usage};
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    progress::{OnProgress, report},
+};
+
+/// Each page is read once in a pass, so a cache would not help.
+const CACHE_BYTES: usize = 1 << 20;
+/// The longest wait for a further piece of a snapshot.
+const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The progress is reported after this many rows.
+const REPORT_ROWS: u64 = 1024;
+
+/// Reads a snapshot, or the database of a stopped member. It blocks, and needs up to 50 bytes of memory for each key. The
+/// progress is in bytes.
+pub fn of_snapshot(path: &Path, question: Question<'_>, on_progress: OnProgress<'_>) -> Result<Usage, Error> {
+    let unreadable = |source| Error::Snapshot { path: path.into(), source };
+    let database = bolt::Store::read(&RealDisk, path, CACHE_BYTES).map_err(unreadable)?;
+    let (mut tally, mut revision, mut read_bytes) = (question.tally(), 1, 0);
+    // The number of each key's newest row, by a 64-bit hash of the key.
+    let (mut newest, hasher) = (HashMap::new(), RandomState::new());
+    for is_first_pass in [true, false] {
+        let (mut rows, mut number) = (Rows::new(&database).map_err(unreadable)?, 0);
+        while let Some((at, row)) = rows.next().map_err(unreadable)? {
+            let KeyValueRef { key, value, .. } = KeyValueRef::decode(&row).map_err(unreadable)?;
+            (revision, number, read_bytes) =
+                (revision.max(at.main), number + 1, read_bytes + row.len() as u64);
+            if number % REPORT_ROWS == 0 {
+                report(on_progress, read_bytes / 2, database.size_in_use())?;
+            }
+            match hasher.hash_one(key) {
+                _ if !tally.covers(key) => {}
+                hash if !is_first_pass => {
+                    tally.add(key, Sums::of(key.len() + value.len(), newest.get(&hash) == Some(&number)))
+                }
+                hash if at.tombstone => _ = newest.remove(&hash),
+                hash => _ = newest.insert(hash, number),
+            }
+        }
+    }
+    Ok(question.answer(revision, Source::Snapshot, tally.finish(question.limit)))
+}
+
+struct Rows(bolt::Cursor);
+
+impl Rows {
+    fn new(database: &ReadTx) -> Result<Rows, backend::Error> {
+        let mut cursor = database.cursor(Bucket::Key.name())?;
+        cursor.seek(&[])?;
+        Ok(Rows(cursor))
+    }
+
+    fn next(&mut self) -> Result<Option<(RowKey, bytes::Bytes)>, backend::Error> {
+        let Some((key, row)) = self.0.next()? else { return Ok(None) };
+        Ok(Some((RowKey::read(&key)?, row)))
+    }
+}
+
+pub async fn download(
+    cluster: &Cluster,
+    work_dir: &Path,
+    on_progress: OnProgress<'_>,
+) -> Result<Scratch, Error> {
+    let open =
+        ServerStream::open(&cluster.client, &method::SNAPSHOT, CallOptions::default(), SnapshotRequest {});
+    let mut stream = timeout(cluster.timeout, open).await.unwrap_or(Err(client::Error::DeadlineExceeded))?;
+    let (mut copy, mut done) = (Scratch::new(work_dir)?, 0);
+    while let Some(piece) =
+        timeout(PIECE_TIMEOUT, stream.next()).await.unwrap_or(Err(client::Error::DeadlineExceeded))?
+    {
+        if done == 0 {
+            copy.limit_space(piece.remaining_bytes)?;
+        }
+        copy.append(&piece.blob)?;
+        done += piece.blob.len() as u64;
+        report(on_progress, done, done + piece.remaining_bytes)?;
+    }
+    Ok(copy)
+}

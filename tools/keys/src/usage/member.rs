@@ -1,0 +1,102 @@
+//! Has a Quorate member tally its database, through `/quorate/usage`.
+
+use std::time::Duration;
+
+use client::metrics;
+use mvcc::{Largest, Sums};
+use notation::{quote, unquote};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde::Deserialize;
+use tokio::time::sleep;
+
+use super::{Question, Source, Usage};
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    progress::{OnProgress, report},
+};
+
+/// The pause between two polls doubles within these bounds, so that a small database is done at once.
+const POLL_PAUSE_MIN: Duration = Duration::from_millis(2);
+const POLL_PAUSE_MAX: Duration = Duration::from_millis(100);
+/// A walk is begun this often, with this pause, while the member is busy with others or compacts.
+const ATTEMPTS: usize = 30;
+const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
+
+pub enum Answer {
+    Usage(Usage),
+    /// The user is not root.
+    Refused,
+    /// No endpoint has the route.
+    Unknown,
+}
+
+#[derive(Deserialize)]
+struct Running {
+    walk: String,
+    read_bytes: u64,
+    bytes_in_use: u64,
+}
+
+#[derive(Deserialize)]
+struct Done {
+    revision: i64,
+    groups: Vec<(String, Sums)>,
+    total: Sums,
+    exact: bool,
+}
+
+pub async fn ask(
+    cluster: &Cluster,
+    question: Question<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Answer, Error> {
+    for endpoint in cluster.client.endpoints() {
+        match ask_one(cluster, endpoint, question, on_progress).await? {
+            Answer::Unknown => {}
+            answer => return Ok(answer),
+        }
+    }
+    Ok(Answer::Unknown)
+}
+
+async fn ask_one(
+    cluster: &Cluster,
+    endpoint: &str,
+    question: Question<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Answer, Error> {
+    let (Question { depth, limit, .. }, literal) = (question, quote(question.prefix));
+    let first =
+        format!("prefix={}&depth={depth}&limit={limit}", utf8_percent_encode(&literal, NON_ALPHANUMERIC));
+    let (mut query, mut pause, mut attempts) = (first.clone(), POLL_PAUSE_MIN, 1);
+    loop {
+        let path = format!("/quorate/usage?{query}");
+        let Ok(page) = metrics::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await else {
+            return Ok(Answer::Unknown);
+        };
+        match (page.status, serde_json::from_str(&page.body), serde_json::from_str(&page.body)) {
+            (200, Ok(Done { revision, groups, total, exact }), _) => {
+                let groups =
+                    groups.into_iter().filter_map(|(name, sums)| Some((unquote(name.as_bytes())?, sums)));
+                let largest = Largest { groups: groups.collect(), total, is_exact: exact };
+                return Ok(Answer::Usage(question.answer(revision, Source::Member, largest)));
+            }
+            (202, _, Ok(Running { walk, read_bytes, bytes_in_use })) => {
+                report(on_progress, read_bytes, bytes_in_use)?;
+                sleep(pause).await;
+                query = format!("walk={}", utf8_percent_encode(&walk, NON_ALPHANUMERIC));
+                pause = (pause * 2).min(POLL_PAUSE_MAX);
+            }
+            (401 | 403, ..) => return Ok(Answer::Refused),
+            (409 | 410 | 429, ..) if attempts == ATTEMPTS => {
+                return Err(Error::Busy(page.body.trim().into()));
+            }
+            (409 | 410 | 429, ..) => {
+                sleep(ATTEMPT_PAUSE).await;
+                (query, attempts) = (first.clone(), attempts + 1);
+            }
+            _ => return Ok(Answer::Unknown),
+        }
+    }
+}

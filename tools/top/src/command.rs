@@ -1,0 +1,86 @@
+//! The command line of `quorate top`.
+
+use std::time::Duration;
+
+use cobra::{
+    exit::{self, Failure, Outcome, write_line, write_out},
+    flag::{Flag, Kind},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use terminal::{Palette, json, line, name};
+
+use crate::{load::Load, survey::survey, text::draw};
+
+/// Moves to the top of the screen, and erases it.
+const CLEAR: &str = "\x1b[H\x1b[2J";
+const INTERVAL_MIN: Duration = Duration::from_millis(100);
+
+pub static COMMAND: Command<()> = Command {
+    usage: "top [options]",
+    short: "Shows who loads the cluster, live",
+    long: "Shows the calls and bytes a second by client, prefix and method, and the slowest recent calls. The rates are\n\
+           those of the last 5 to 10 s. On a terminal it repeats until Ctrl-C; otherwise it prints once.\n\
+           It needs Quorate members, and with authentication the role root.\n",
+    example: "  quorate top\n  quorate top -w json --count 0 --interval 10s",
+    flags: &[
+        Flag::int("count", "print this many times; 0 for no end"),
+        Flag::new("interval", Kind::Duration, "2s", "the time between two prints"),
+        Flag::new("limit", Kind::Uint, "8", "the most rows in each table"),
+    ],
+    action: Some(()),
+    positional: Positional::Exactly(0),
+    ..Command::NONE
+};
+
+/// # Errors
+/// No member shows its counters at the start.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    ctl::block_on(async {
+        let session = Session::open(&mut run)?;
+        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let is_live = terminal::is_capable() && !wants_json;
+        let count = if flags.changed("count") { flags.int("count") } else { i64::from(!is_live) };
+        let (interval, limit) = (flags.duration("interval").to_std(), flags.uint("limit") as usize);
+        if count < 0 || interval < INTERVAL_MIN || limit == 0 {
+            let rule = "--count must be at least 0, --limit at least 1, and --interval at least 100ms";
+            return Err(Failure::new(exit::BAD_ARGS, rule));
+        }
+        let (client, timeout) = (session.client().await?, flags.duration("command-timeout").to_std());
+        for round in 1.. {
+            let mut load = survey(&client, timeout).await;
+            load.cut(limit);
+            if round == 1 && load.members.is_empty() {
+                return Err(failure(&load));
+            }
+            if wants_json {
+                write_line(&json(&load))?;
+            } else {
+                let start = if is_live && count != 1 {
+                    CLEAR
+                } else if round > 1 {
+                    "\n"
+                } else {
+                    ""
+                };
+                write_out(format!("{start}{}", draw(&load, Palette::of_stdout())).as_bytes())?;
+            }
+            if round == count {
+                break;
+            }
+            tokio::time::sleep(interval).await;
+        }
+        Ok(())
+    })
+}
+
+fn failure(load: &Load) -> Failure {
+    let reasons: Vec<_> = load
+        .unseen
+        .iter()
+        .map(|unseen| format!("{}: {}", name(&unseen.member), line(&unseen.reason)))
+        .collect();
+    Failure::new(exit::ERROR, reasons.join("\n"))
+}

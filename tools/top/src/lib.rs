@@ -1,0 +1,12 @@
+//! `quorate top`: the calls and bytes a second of a cluster, by client, prefix and method.
+//!
+//! Each member counts what it receives (`core/api/src/activity.rs`). [`survey()`] fetches these reports, and [`Load`] sums them.
+
+mod command;
+mod load;
+mod survey;
+mod text;
+
+pub use command::{COMMAND, run};
+pub use load::Load;
+pub use survey::survey;

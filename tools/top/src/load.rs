@@ -1,0 +1,169 @@
+//! The sum of the members' reports, as rates.
+
+use std::{cmp::Reverse, collections::BTreeMap};
+
+use api::activity::{ClientName, Counts, Report, Row};
+use serde::Serialize;
+use terminal::Raw;
+
+/// Its texts come from members and their clients, and are not escaped.
+#[derive(Clone, Debug, Serialize)]
+pub struct Load {
+    /// The members whose calls are counted.
+    pub members: Vec<String>,
+    pub unseen: Vec<Unseen>,
+    /// The longest time over which a member has counted.
+    pub seconds: f64,
+    pub total: Rates,
+    /// Heaviest first. A last row without a name sums all others.
+    pub clients: Vec<Named<ClientName>>,
+    pub prefixes: Vec<Named<Raw>>,
+    pub methods: Vec<Named<String>>,
+    pub watchers: usize,
+    pub watch_streams: usize,
+    pub leases: usize,
+    pub slowest: Vec<SlowCall>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Unseen {
+    /// A member's name, or an endpoint.
+    pub member: String,
+    pub reason: String,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Named<N> {
+    pub name: Option<N>,
+    #[serde(flatten)]
+    pub rates: Rates,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize)]
+pub struct Rates {
+    pub calls_per_second: f64,
+    pub bytes_in_per_second: f64,
+    pub bytes_out_per_second: f64,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct SlowCall {
+    pub took_ms: u64,
+    pub age_ms: u64,
+    pub member: String,
+    pub method: String,
+    pub client: ClientName,
+    /// The start of the call's first key.
+    pub key: Raw,
+}
+
+impl Rates {
+    fn add(&mut self, counts: Counts, report: &Report) {
+        let rate = |count: u64| count as f64 * 1000.0 / report.span_ms.max(1000) as f64;
+        self.calls_per_second += rate(counts.calls);
+        self.bytes_in_per_second += rate(counts.bytes_in);
+        self.bytes_out_per_second += rate(counts.bytes_out);
+    }
+
+    fn load(&self) -> u64 {
+        let (calls, bytes) = (self.calls_per_second, self.bytes_in_per_second + self.bytes_out_per_second);
+        (calls * Counts::BYTES_PER_CALL as f64 + bytes) as u64
+    }
+}
+
+impl Load {
+    /// Each report comes with its member's name.
+    pub(crate) fn sum(reports: Vec<(String, Report)>, unseen: Vec<Unseen>) -> Load {
+        let (all, mut total, mut slowest) =
+            (|| reports.iter().map(|(_, report)| report), Rates::default(), Vec::new());
+        for (member, report) in &reports {
+            report.methods.iter().for_each(|row| total.add(row.counts, report));
+            slowest.extend(report.slowest.iter().cloned().map(|slow| SlowCall {
+                took_ms: slow.took_ms,
+                age_ms: slow.age_ms,
+                member: member.clone(),
+                key: raw(&slow.key),
+                method: slow.method,
+                client: slow.client,
+            }));
+        }
+        slowest.sort_by_key(|slow| Reverse(slow.took_ms));
+        Load {
+            members: reports.iter().map(|(member, _)| member.clone()).collect(),
+            unseen,
+            seconds: all().map(|report| report.span_ms).max().unwrap_or(0) as f64 / 1000.0,
+            total,
+            clients: merge(all(), |report| &report.clients, ClientName::clone),
+            prefixes: merge(all(), |report| &report.prefixes, |literal| raw(literal)),
+            methods: merge(all(), |report| &report.methods, String::clone),
+            watchers: all().map(|report| report.watchers).sum(),
+            watch_streams: all().map(|report| report.watch_streams).sum(),
+            // Every member has all leases.
+            leases: all().map(|report| report.leases).max().unwrap_or(0),
+            slowest,
+        }
+    }
+
+    /// Keeps `limit` rows of each table, and adds the rest to its last row.
+    pub fn cut(&mut self, limit: usize) {
+        cut(&mut self.clients, limit);
+        cut(&mut self.prefixes, limit);
+        cut(&mut self.methods, limit);
+        self.slowest.truncate(limit);
+    }
+}
+
+fn raw(literal: &str) -> Raw {
+    Raw(notation::unquote(literal.as_bytes()).unwrap_or_default())
+}
+
+fn merge<'a, F: 'a, N: Ord>(
+    reports: impl Iterator<Item = &'a Report>,
+    table: impl Fn(&'a Report) -> &'a Vec<Row<F>>,
+    convert: impl Fn(&F) -> N,
+) -> Vec<Named<N>> {
+    let mut sums = BTreeMap::<Option<N>, Rates>::new();
+    for report in reports {
+        for row in table(report) {
+            sums.entry(row.name.as_ref().map(&convert)).or_default().add(row.counts, report);
+        }
+    }
+    let mut rows: Vec<_> = sums.into_iter().map(|(name, rates)| Named { name, rates }).collect();
+    rows.sort_by_key(|row| (row.name.is_none(), Reverse(row.rates.load())));
+    rows
+}
+
+fn cut<N>(rows: &mut Vec<Named<N>>, limit: usize) {
+    let others = rows.drain(limit.min(rows.len())..).map(|row| row.rates).reduce(|sum, rates| Rates {
+        calls_per_second: sum.calls_per_second + rates.calls_per_second,
+        bytes_in_per_second: sum.bytes_in_per_second + rates.bytes_in_per_second,
+        bytes_out_per_second: sum.bytes_out_per_second + rates.bytes_out_per_second,
+    });
+    rows.extend(others.map(|rates| Named { name: None, rates }));
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn members_with_different_spans_add_up() {
+        let row = |name: &str, calls| Row {
+            name: Some(name.to_owned()),
+            counts: Counts { calls, ..Counts::default() },
+        };
+        let report = |span_ms, methods| {
+            ("m".to_owned(), Report { span_ms, methods, watchers: 2, leases: 3, ..Report::default() })
+        };
+        let reports = vec![
+            report(5000, vec![row("Put", 50), row("Txn", 5)]),
+            report(10_000, vec![row("Range", 20), row("Put", 10)]),
+        ];
+        let mut load = Load::sum(reports, Vec::new());
+        load.cut(1);
+        let rows: Vec<_> =
+            load.methods.iter().map(|row| (row.name.as_deref(), row.rates.calls_per_second)).collect();
+        assert_eq!(rows, [(Some("Put"), 11.0), (None, 3.0)]);
+        assert_eq!((load.total.calls_per_second, load.watchers, load.leases), (14.0, 4, 3));
+    }
+}
