@@ -112,6 +112,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.instance }} uses over 80 % of its file descriptors.
+      - alert: EtcdAuditLinesDropped
+        expr: increase(quorate_audit_lines_dropped_total{job="etcd"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The audit log of {{ $labels.instance }} lacks lines, because its file is slow or cannot be written.
       - alert: EtcdCertificateExpiresSoon
         expr: quorate_certificate_days_left{job="etcd"} < 30
         labels: {severity: warning}

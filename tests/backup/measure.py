@@ -2,9 +2,8 @@
 
     measure.py DIRECTORY STEP...
 
-    alone    the latency under the load of 5,000 nodes, without a backup
-    steady   the same with a writer that has stored its base before the load begins
-    base     the same with a writer that begins under load
+    latency  pairs of runs under the load of 5,000 nodes, with and without a writer that has stored its base before
+    base     the latency with a writer that begins under load
     large    the writer's cost when random values have made the database ten times as large
     restore  the speed of a restore of small puts
 
@@ -14,6 +13,7 @@ The PATH must have bench, etcd, etcdctl and quorate of a release build.
 import os
 import re
 import shutil
+import statistics
 import subprocess
 import sys
 import time
@@ -24,7 +24,8 @@ from kit import until
 from load import ADDRESS, Bench
 
 METRICS = "127.0.0.1:21399"
-SECONDS = 60
+SECONDS = 40
+PAIRS = 5
 FILLER_MB = 4500
 
 dir, steps = Path(sys.argv[1]), sys.argv[2:]
@@ -54,6 +55,11 @@ def start_writer(bench):
     writers.append(subprocess.Popen(command, stderr=subprocess.DEVNULL))
 
 
+def stop_writers():
+    while writers:
+        writers.pop().kill()
+
+
 def watch(seconds):
     """Prints the cost of the base, and then that of the log."""
     pid, begun = writers[-1].pid, time.monotonic()
@@ -68,26 +74,34 @@ def watch(seconds):
     print(f"log: {cores:.3f} cores, at most {max(ages):.1f} s behind, {hourly / 1e6:.0f} MB an hour; peak {int(peak) * 1024 / 1e6:.0f} MB")
 
 
-def print_latency(bench):
-    print("".join(line for line in bench.report().splitlines(keepends=True) if re.search("(update|get) p99|peak database", line)), end="")
+def percentiles(bench):
+    found = {name: float(ms) for name, ms in re.findall(r"(lease update|get) p99 ms +(\S+)", bench.report())}
+    print(f"99th percentiles in ms: {found}", flush=True)
+    return found
 
 
-def alone():
-    print_latency(load())
-
-
-def steady():
+def steady(has_writer):
     bench = load()
-    start_writer(bench)
-    bench.prepared()
-    watch(SECONDS - 10)
-    print_latency(bench)
+    if has_writer:
+        start_writer(bench)
+        bench.prepared()
+        watch(SECONDS - 10)
+    found = percentiles(bench)
+    stop_writers()
+    return found
+
+
+def latency():
+    pairs = [{has_writer: steady(has_writer) for has_writer in (number % 2 == 0, number % 2 == 1)} for number in range(PAIRS)]
+    for name in pairs[0][True]:
+        ratios = sorted(pair[True][name] / pair[False][name] for pair in pairs)
+        print(f"{name}, with a writer and without: {statistics.median(ratios):.2f} times ({ratios[0]:.2f} to {ratios[-1]:.2f})")
 
 
 def base():
     bench = load().prepared()
     start_writer(bench)
-    print_latency(bench)
+    percentiles(bench)
 
 
 def large():
@@ -115,7 +129,6 @@ recipient, writers = subprocess.check_output(["quorate", "backup", "keygen", "--
 for step in steps:
     print(f"== {step}", flush=True)
     try:
-        {"alone": alone, "steady": steady, "base": base, "large": large, "restore": restore}[step]()
+        {"latency": latency, "base": base, "large": large, "restore": restore}[step]()
     finally:
-        while writers:
-            writers.pop().kill()
+        stop_writers()

@@ -77,7 +77,7 @@ impl Target {
 
     fn write(&mut self, text: &[u8]) -> io::Result<()> {
         match self {
-            Target::File(file) => file.write(text),
+            Target::File(file) => file.write_any(text),
             Target::Other(path, open) => {
                 let mut file = open.take().map_or_else(|| OpenOptions::new().append(true).open(path), Ok)?;
                 file.write_all(text).map(|()| *open = Some(file))

@@ -54,6 +54,12 @@ impl RotatedFile {
         if length > max {
             return Err(io::Error::other(format!("write length {length} exceeds maximum file size {max}")));
         }
+        self.write_any(line)
+    }
+
+    /// Lines that exceed the maximum size get a file of their own.
+    pub fn write_any(&mut self, line: &[u8]) -> io::Result<()> {
+        let (length, max) = (line.len() as u64, self.rotation.bytes_max);
         let (mut file, size) = match self.current.take() {
             Some((file, size)) if size + length <= max => (file, size),
             Some(_) => (self.rotate()?, 0),

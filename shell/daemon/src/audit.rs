@@ -109,6 +109,15 @@ impl Audit {
         self.lines.end_turn();
     }
 
+    /// Writes the lines of the calls that the member leaves unanswered.
+    pub fn stop(mut self, server: &Server) {
+        let status = Status { code: code::UNAVAILABLE, message: "etcdserver: server stopped".into() };
+        for open in mem::take(&mut self.calls).into_values() {
+            self.end(open, &Outcome::Failure(&status), server);
+        }
+        self.lines.end_turn();
+    }
+
     fn open(&mut self, id: CallId, request: Request, bytes: usize, metadata: &Metadata, server: &Server) {
         let (identity, charge) =
             (server.api().identity(metadata), self.budget.charge(size_of::<Open>() + bytes));
@@ -123,7 +132,7 @@ impl Audit {
                     if let Some(request) = waiting.front().filter(is_answer).cloned() {
                         waiting.pop_front();
                         charge.set(charge.bytes() - size_of::<Bytes>() - request.len());
-                        let caller = Caller { user: server.api().name(identity), address: *address };
+                        let caller = caller(identity, *address, server);
                         self.lines.watcher(
                             &caller,
                             request,
@@ -145,7 +154,7 @@ impl Audit {
     }
 
     fn end(&mut self, mut open: Open, outcome: &Outcome<'_>, server: &Server) {
-        let caller = Caller { user: server.api().name(&mut open.identity), address: open.address };
+        let caller = caller(&mut open.identity, open.address, server);
         match open.request {
             Request::Call(rpc, body) => self.lines.call(&caller, rpc, &body, outcome),
             Request::Stream(rpc, _) if outcome.is_refusal() => {
@@ -155,6 +164,11 @@ impl Audit {
             Request::Route(route, query) => self.lines.route(&caller, route, &query, outcome),
         }
     }
+}
+
+fn caller(identity: &mut Identity, address: Option<SocketAddr>, server: &Server) -> Caller {
+    let user = server.api().name(identity);
+    Caller { may_write: user.is_some() || !server.member().state().auth().is_enabled(), user, address }
 }
 
 fn keep(body: &Bytes) -> Bytes {

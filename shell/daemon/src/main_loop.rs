@@ -39,7 +39,7 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartEr
         let exit = server.turn(&mut shell).unwrap_or_else(|error| damage::stop(error));
         shell.end_turn();
         if let Some(exit) = exit {
-            shell.close(exit, server.outbox());
+            shell.close(exit, &mut server);
             return Ok(());
         }
     }

@@ -251,6 +251,19 @@ tests:
             exp_annotations: {summary: "The keys of a differ from those of 2 of its peers. See docs/recovery.md."}
       - {eval_time: 2m, alertname: EtcdMembersDiffer, exp_alerts: []}
 
+  - name: the audit log drops lines for a minute
+    interval: 1m
+    input_series:
+      - {series: 'quorate_audit_lines_dropped_total{job="etcd", instance="a"}', values: 0x4 70x20}
+    alert_rule_test:
+      - {eval_time: 4m, alertname: EtcdAuditLinesDropped, exp_alerts: []}
+      - eval_time: 5m
+        alertname: EtcdAuditLinesDropped
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "The audit log of a lacks lines, because its file is slow or cannot be written."}
+      - {eval_time: 16m, alertname: EtcdAuditLinesDropped, exp_alerts: []}
+
   - name: a cluster has a rival until an operator keeps one
     interval: 1m
     input_series:

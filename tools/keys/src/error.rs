@@ -22,8 +22,8 @@ pub enum Error {
     Snapshot { path: std::path::PathBuf, source: backend::Error },
     #[error(transparent)]
     Scratch(#[from] follow::Error),
-    #[error("{}", line(.0))]
-    Busy(String),
+    #[error("the member has stopped counting: {}", line(.0))]
+    Walk(String),
     #[error("interrupted")]
     Interrupted,
 }

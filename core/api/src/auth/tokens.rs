@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 use state::auth::{Caller, Event};
 use std::{
     cmp::Reverse,
-    collections::{BTreeSet, BinaryHeap, binary_heap::PeekMut},
+    collections::{BTreeMap, BinaryHeap, binary_heap::PeekMut},
     sync::{
         Arc, Weak,
         atomic::{AtomicU64, Ordering::Relaxed},
@@ -37,9 +37,15 @@ pub enum Kind {
 #[derive(Debug)]
 pub struct Login {
     /// Points into [`Tokens::users`], so a logout invalidates all tokens of a user without visiting them.
-    user: Weak<str>,
+    user: Weak<LoggedIn>,
     /// When the token expires. Each use of the token postpones this.
     until_ms: AtomicU64,
+}
+
+/// A user that has logged in. Only [`Tokens::users`] may keep one, since its tokens are valid for as long as it exists.
+#[derive(Debug)]
+struct LoggedIn {
+    name: Arc<str>,
 }
 
 impl Login {
@@ -66,7 +72,7 @@ pub struct Tokens {
     /// One item for each simple token, with a time at or before its expiry.
     expiries: BinaryHeap<Reverse<(u64, Arc<str>)>>,
     /// The users that have logged in since their last logout.
-    users: BTreeSet<Arc<str>>,
+    users: BTreeMap<Arc<str>, Arc<LoggedIn>>,
     /// `None` unless tokens are signed.
     pub(crate) signed: Option<SignedTokens>,
 }
@@ -94,10 +100,12 @@ impl Tokens {
         match (event, &self.kind) {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
                 let (token, until_ms) = (Arc::<str>::from(token), now_ms + ttl_ms);
-                let user = self.users.get(user.as_str()).cloned().unwrap_or_else(|| user.into());
-                let login = Login { user: Arc::downgrade(&user), until_ms: until_ms.into() };
+                let user = self
+                    .users
+                    .entry(user.into())
+                    .or_insert_with_key(|name| Arc::new(LoggedIn { name: name.clone() }));
+                let login = Login { user: Arc::downgrade(user), until_ms: until_ms.into() };
                 self.logins.insert(token.clone(), Arc::new(login));
-                self.users.insert(user);
                 self.expiries.push(Reverse((until_ms, token)));
                 self.remove_expired(EXAMINED_PER_LOGIN, now_ms);
             }
@@ -124,7 +132,7 @@ impl Tokens {
     pub fn user_name(&self, token: &str) -> Option<Arc<str>> {
         match &self.signed {
             Some(signed) => signed.cached(token).map(|claims| claims.caller.name.as_str().into()),
-            None => self.logins.get(token)?.user.upgrade(),
+            None => Some(self.logins.get(token)?.user.upgrade()?.name.clone()),
         }
     }
 
@@ -141,7 +149,7 @@ impl Tokens {
     pub fn holder(&self, session: &Session, revision: u64, now_ms: u64) -> Option<Caller> {
         match (session, &self.kind) {
             (Session::Simple(login), Kind::Simple { ttl_ms }) if now_ms <= login.until_ms() => {
-                let name = String::from(&*login.user.upgrade()?);
+                let name = String::from(&*login.user.upgrade()?.name);
                 login.until_ms.store(now_ms + ttl_ms, Relaxed);
                 Some(Caller { name, revision })
             }
@@ -223,6 +231,17 @@ mod tests {
         assert!(name(&mut tokens, "a.1", 190).is_some(), "using the session extends the token");
         assert!(tokens.holder(&alice, 6, 290).is_some(), "using the token extends the session");
         assert_eq!(tokens.holder(&alice, 6, 391), None);
+    }
+
+    #[test]
+    fn a_name_that_is_kept_keeps_no_token_alive() {
+        for end in [Event::LoggedOut { user: "alice".into() }, Event::Disabled] {
+            let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
+            log_in(&mut tokens, "alice", "a.1", 0);
+            let kept = tokens.user_name("a.1");
+            tokens.observe(end, 0);
+            assert_eq!((name(&mut tokens, "a.1", 0), kept.as_deref()), (None, Some("alice")));
+        }
     }
 
     #[test]

@@ -3,17 +3,18 @@
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use std::io::Write as _;
 
-/// A longer text is cut, and gets a field with its length.
-const TEXT_BYTES_MAX: usize = 4096;
-
 /// Names must need no escaping.
 #[derive(Default)]
-pub struct Json(pub Vec<u8>);
+pub struct Json {
+    pub bytes: Vec<u8>,
+    /// A longer text is cut, and gets a field with its length.
+    pub text_bytes_max: usize,
+}
 
 impl Json {
     #[inline]
     pub fn raw(&mut self, text: &str) -> &mut Json {
-        self.0.extend_from_slice(text.as_bytes());
+        self.bytes.extend_from_slice(text.as_bytes());
         self
     }
 
@@ -30,7 +31,7 @@ impl Json {
     }
 
     pub fn number(&mut self, name: &str, number: i64) -> &mut Json {
-        serde_json::to_writer(&mut self.name(name).0, &number).expect("a vector grows");
+        serde_json::to_writer(&mut self.name(name).bytes, &number).expect("a vector grows");
         self
     }
 
@@ -40,23 +41,23 @@ impl Json {
 
     /// An ID in hex, as etcdctl shows it.
     pub fn id(&mut self, name: &str, id: u64) -> &mut Json {
-        write!(self.name(name).0, "\"{id:x}\"").expect("a vector grows");
+        write!(self.name(name).bytes, "\"{id:x}\"").expect("a vector grows");
         self
     }
 
     /// A field with a client's bytes. If they are not UTF-8, it is `NAME_base64` instead.
     pub fn text(&mut self, name: &str, whole: impl AsRef<[u8]>) -> &mut Json {
         let whole = whole.as_ref();
-        let bytes = &whole[..whole.len().min(TEXT_BYTES_MAX)];
+        let bytes = &whole[..whole.len().min(self.text_bytes_max)];
         if bytes.iter().fold(true, |all, byte| all & is_plain(*byte)) {
-            self.name(name).raw("\"").0.extend_from_slice(bytes);
+            self.name(name).raw("\"").bytes.extend_from_slice(bytes);
             self.raw("\"");
         } else if let Ok(text) = str::from_utf8(bytes) {
             self.name(name).raw("\"");
             for unit in text.encode_utf16() {
                 match u8::try_from(unit) {
-                    Ok(byte) if is_plain(byte) => self.0.push(byte),
-                    _ => write!(self.0, "\\u{unit:04x}").expect("a vector grows"),
+                    Ok(byte) if is_plain(byte) => self.bytes.push(byte),
+                    _ => write!(self.bytes, "\\u{unit:04x}").expect("a vector grows"),
                 }
             }
             self.raw("\"");
@@ -81,12 +82,12 @@ mod tests {
 
     #[test]
     fn any_bytes_make_printable_json() {
-        let (mut json, odd) = (Json::default(), "\"\\\n\x1b\u{9b}ö😀");
+        let (mut json, odd) = (Json { bytes: Vec::new(), text_bytes_max: 99 }, "\"\\\n\x1b\u{9b}ö😀");
         json.raw("{\"a\":0").text("odd", odd).text("raw", b"\xff").text("long", [b'k'; 9999]).raw("}");
-        assert!(json.0.iter().all(|byte| (b' '..=b'~').contains(byte)));
-        let long = "k".repeat(TEXT_BYTES_MAX);
+        assert!(json.bytes.iter().all(|byte| (b' '..=b'~').contains(byte)));
+        let long = "k".repeat(99);
         let expected =
             serde_json::json!({"a": 0, "odd": odd, "raw_base64": "/w==", "long": long, "long_bytes": 9999});
-        assert_eq!(serde_json::from_slice::<serde_json::Value>(&json.0).unwrap(), expected);
+        assert_eq!(serde_json::from_slice::<serde_json::Value>(&json.bytes).unwrap(), expected);
     }
 }

@@ -40,6 +40,10 @@ impl Touch {
         Touch { deleted, ..Touch::new("delete", request.key, request.range_end) }
     }
 
+    pub fn is_write(&self) -> bool {
+        matches!(self.op, "put" | "delete")
+    }
+
     /// True if all its keys begin with `prefix`, which is UTF-8 and not empty.
     pub fn is_within(&self, prefix: &[u8]) -> bool {
         let is_end = |end: &[u8]| match (end.split_last(), prefix.split_last()) {

@@ -17,8 +17,14 @@ use server::Route;
 use state::auth::Refusal;
 use std::{mem, net::SocketAddr, sync::Arc};
 
-/// The line of a failed call names this many keys at most, since anyone can send one.
-const FAILED_KEYS_MAX: usize = 128;
+/// The limits of a line, in keys and in bytes of each text. A call that has succeeded lists all its keys.
+const WHOLE: (usize, usize) = (usize::MAX, 4096);
+/// For a call that may have been applied.
+const UNCERTAIN: (usize, usize) = (10_000, 4096);
+/// For a call without an effect. Anyone can make such calls, which must not push other lines out of the files.
+const BRIEF: (usize, usize) = (8, 256);
+/// Room for this many keys is kept between lines.
+const KEYS_KEPT: usize = 256;
 /// The formatted addresses that are kept, by port. Formatting one costs as much as the rest of a line.
 const ADDRESSES: usize = 1024;
 const REFUSALS: [Refusal; 4] =
@@ -29,6 +35,8 @@ const REVISION_FIELD: u32 = 3;
 pub struct Caller {
     pub user: Option<Arc<str>>,
     pub address: Option<SocketAddr>,
+    /// False for an unknown caller while authentication is enabled.
+    pub may_write: bool,
 }
 
 pub enum Outcome<'a> {
@@ -44,6 +52,16 @@ impl Outcome<'_> {
             Outcome::Response(_) => false,
             Outcome::Failure(status) => REFUSALS.iter().any(|refusal| refusal.status().1 == status.message),
             Outcome::Http(status) => [401, 403].contains(status),
+        }
+    }
+
+    fn limits(&self, caller: &Caller) -> (usize, usize) {
+        const LEAVE_OPEN: [u8; 4] =
+            [code::CANCELLED, code::UNKNOWN, code::DEADLINE_EXCEEDED, code::UNAVAILABLE];
+        match self {
+            Outcome::Response(_) => WHOLE,
+            Outcome::Failure(status) if caller.may_write && LEAVE_OPEN.contains(&status.code) => UNCERTAIN,
+            _ => BRIEF,
         }
     }
 }
@@ -88,10 +106,10 @@ impl Lines {
     }
 
     pub fn end_turn(&mut self) {
+        self.touched.shrink_to(KEYS_KEPT);
         if self.count > 0 {
             self.start.clear();
-            self.touched.shrink_to(FAILED_KEYS_MAX);
-            logging::audit::write(mem::take(&mut self.json.0), mem::take(&mut self.count));
+            logging::audit::write(mem::take(&mut self.json.bytes), mem::take(&mut self.count));
         }
     }
 
@@ -107,8 +125,12 @@ impl Lines {
         }
         // A login names its user itself.
         let user = (rpc == Rpc::Authenticate).then(|| decode::<pb::AuthenticateRequest>(body).name);
-        self.begin(user.as_deref().or(caller.user.as_deref()), caller.address, rpc.name());
-        self.write_keys(if response.is_some() { usize::MAX } else { FAILED_KEYS_MAX });
+        self.begin(
+            user.as_deref().or(caller.user.as_deref()),
+            caller.address,
+            rpc.name(),
+            outcome.limits(caller),
+        );
         arguments(rpc, body, response, &mut self.json);
         self.finish(outcome, rpc != Rpc::RangeStream);
     }
@@ -127,8 +149,12 @@ impl Lines {
         if refusal.is_none() && (!self.has_reads || self.is_excluded()) {
             return self.touched.clear();
         }
-        self.begin(caller.user.as_deref(), caller.address, Rpc::Watch.name());
-        self.write_keys(1);
+        self.begin(
+            caller.user.as_deref(),
+            caller.address,
+            Rpc::Watch.name(),
+            if response.canceled { BRIEF } else { WHOLE },
+        );
         let (code, message) = refusal.unwrap_or((code::UNKNOWN, &response.cancel_reason));
         let failure = Status { code, message: message.into() };
         self.finish(
@@ -139,7 +165,12 @@ impl Lines {
 
     pub fn route(&mut self, caller: &Caller, route: &Route, query: &str, outcome: &Outcome<'_>) {
         if route.method != "GET" || self.has_reads || outcome.is_refusal() {
-            self.begin(caller.user.as_deref(), caller.address, &format!("{} {}", route.method, route.path));
+            self.begin(
+                caller.user.as_deref(),
+                caller.address,
+                &format!("{} {}", route.method, route.path),
+                BRIEF,
+            );
             self.json.text("query", query);
             self.finish(outcome, false);
         }
@@ -151,7 +182,15 @@ impl Lines {
         !self.touched.is_empty() && self.touched.iter().all(is_within)
     }
 
-    fn begin(&mut self, user: Option<&str>, address: Option<SocketAddr>, method: &str) {
+    /// Writes a line up to its keys.
+    fn begin(
+        &mut self,
+        user: Option<&str>,
+        address: Option<SocketAddr>,
+        method: &str,
+        (keys_max, text_bytes_max): (usize, usize),
+    ) {
+        self.json.text_bytes_max = text_bytes_max;
         if self.start.is_empty() {
             self.start = format!("{{\"time\":\"{:.3}\"", Timestamp::now());
         }
@@ -163,10 +202,14 @@ impl Lines {
             &kept.get_or_insert_with(|| (address, canonical().to_string())).1
         });
         self.json.word("address", address).word("method", method);
+        self.write_keys(keys_max);
     }
 
     fn write_keys(&mut self, count_max: usize) {
         let count = self.touched.len();
+        if count > count_max {
+            self.touched.sort_by_key(|touch| !touch.is_write());
+        }
         for (at, touch) in self.touched.drain(..).take(count_max).enumerate() {
             touch.write(self.json.raw(if at == 0 { ",\"keys\":[" } else { "," }));
         }
@@ -273,5 +316,41 @@ fn accounts<'a>(rpc: Rpc, body: &Bytes, json: &'a mut Json) -> &'a mut Json {
             json.text("role", role).text("key", key).text("range_end", range_end)
         }
         _ => json,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{Message as _, etcdserverpb::request_op::Request};
+
+    #[test]
+    fn a_cancelled_write_keeps_its_keys_and_a_stranger_gets_a_short_line() {
+        let rotation = logging::Rotation::parse("{}").unwrap();
+        let settings =
+            config::Audit { path: "".into(), rotation, has_reads: false, excluded_prefixes: Vec::new() };
+        let delete = Request::RequestDeleteRange(pb::DeleteRangeRequest {
+            key: "victim".into(),
+            ..Default::default()
+        });
+        let compare = vec![pb::Compare { key: vec![1; 4000].into(), ..Default::default() }; 128];
+        let txn = pb::TxnRequest {
+            compare,
+            success: vec![pb::RequestOp { request: Some(delete) }],
+            failure: Vec::new(),
+        };
+        for (may_write, keys, bytes_max) in [(true, 129, usize::MAX), (false, 8, 16_000)] {
+            let (mut lines, caller) =
+                (Lines::new(&settings), Caller { user: None, address: None, may_write });
+            let cancelled = Status { code: code::CANCELLED, message: String::new() };
+            lines.call(&caller, Rpc::Txn, &txn.encode_to_vec().into(), &Outcome::Failure(&cancelled));
+            let line: serde_json::Value = serde_json::from_slice(&lines.json.bytes).unwrap();
+            let listed = line["keys"].as_array().unwrap();
+            assert!(
+                listed.len() == keys
+                    && listed.iter().any(|key| key["key"] == "victim")
+                    && lines.json.bytes.len() < bytes_max
+            );
+        }
     }
 }

@@ -127,7 +127,11 @@ impl Shell {
 
     /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd
     /// does. Otherwise [`Exit::Rejoin`] and [`Exit::Restart`] restart the program.
-    pub fn close(mut self, exit: Exit, outbox: &mut Outbox) {
+    pub fn close(mut self, exit: Exit, server: &mut Server) {
+        if let Some(audit) = self.clients.audit.take() {
+            audit.stop(server);
+        }
+        let outbox = server.outbox();
         if exit == Exit::Cloned {
             clone_marker::write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
             fault::die(&clone_marker::reason(&self.config));

@@ -72,8 +72,10 @@ async fn ask_one(
     let (mut query, mut pause, mut attempts) = (first.clone(), POLL_PAUSE_MIN, 1);
     loop {
         let path = format!("/quorate/usage?{query}");
-        let Ok(page) = metrics::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await else {
-            return Ok(Answer::Unknown);
+        let has_begun = query != first || attempts > 1;
+        let page = match metrics::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await {
+            Err(_) if !has_begun => return Ok(Answer::Unknown),
+            page => page?,
         };
         match (page.status, serde_json::from_str(&page.body), serde_json::from_str(&page.body)) {
             (200, Ok(Done { revision, groups, total, exact }), _) => {
@@ -88,14 +90,12 @@ async fn ask_one(
                 query = format!("walk={}", utf8_percent_encode(&walk, NON_ALPHANUMERIC));
                 pause = (pause * 2).min(POLL_PAUSE_MAX);
             }
-            (401 | 403, ..) => return Ok(Answer::Refused),
-            (409 | 410 | 429, ..) if attempts == ATTEMPTS => {
-                return Err(Error::Busy(page.body.trim().into()));
-            }
-            (409 | 410 | 429, ..) => {
+            (409 | 410 | 429, ..) if attempts < ATTEMPTS => {
                 sleep(ATTEMPT_PAUSE).await;
                 (query, attempts) = (first.clone(), attempts + 1);
             }
+            _ if has_begun => return Err(Error::Walk(page.body.trim().into())),
+            (401 | 403, ..) => return Ok(Answer::Refused),
             _ => return Ok(Answer::Unknown),
         }
     }
