@@ -109,7 +109,7 @@ impl Writer {
 
     /// Ships what is committed now, and nothing after it. Go on stepping until [`Writer::is_idle`].
     pub fn stop(&mut self) {
-        for unfinished in self.shippers.extract_if(.., |shipper| !shipper.is_whole()) {
+        for unfinished in self.shippers.extract_if(.., |shipper| !shipper.may_be_whole()) {
             discard(&self.cx, unfinished);
         }
         if !self.shippers.is_empty() {

@@ -139,6 +139,11 @@ impl Shipper {
         self.tip.is_some() && self.extras.is_base_stored()
     }
 
+    /// True if the store may already show the chain as whole, since the last part of its base is on its way.
+    pub fn may_be_whole(&self) -> bool {
+        self.extras.parts_left() <= 1
+    }
+
     pub fn has_advanced(&self) -> bool {
         self.tip.is_some_and(|tip| tip.stretch().last.index > self.first_index)
     }

@@ -62,6 +62,10 @@ impl Extras {
         self.base.is_none()
     }
 
+    pub fn parts_left(&self) -> u32 {
+        self.base.as_ref().map_or(0, |parts| parts.count - parts.stored)
+    }
+
     pub fn base_bytes(&self) -> u64 {
         self.base_bytes
     }
