@@ -2,7 +2,12 @@
 //!
 //! A value is untrusted input. Decoding never panics, and its time and memory are linear in the value's size.
 
+mod cbor;
+mod forms;
+mod protobuf;
 mod secret;
+mod table;
+mod wire;
 mod yaml;
 
 use serde_json::Value;
@@ -74,9 +79,14 @@ pub fn decode(value: &[u8], secrets: Secrets) -> Option<Stored> {
     if value.len() > VALUE_BYTES_MAX {
         return None;
     }
-    let mut json: Value = serde_json::from_slice(value).ok()?;
+    let mut json = match value.strip_prefix(b"k8s\0") {
+        Some(envelope) => protobuf::decode(envelope)?,
+        None => cbor::decode(value).or_else(|| serde_json::from_slice(value).ok())?,
+    };
     let fields = json.as_object_mut()?;
-    let is_secret = (fields.get("apiVersion")?.as_str()?, fields.get("kind")?.as_str()?) == ("v1", "Secret");
+    let (api_version, kind) = (fields.get("apiVersion")?.as_str()?, fields.get("kind")?.as_str()?);
+    // Only the core group has no name before its version.
+    let is_secret = kind == "Secret" && !api_version.contains('/');
     let has_hidden_values = is_secret && secrets == Secrets::Hide && secret::hide(fields);
     Some(Stored::Object(Object { json, has_hidden_values }))
 }

@@ -1,0 +1,3 @@
+module quorate.dev/kube/generate
+
+go 1.26.0
