@@ -1,0 +1,113 @@
+"""undo.py SERVER DIRECTORY: `quorate undo` brings back ConfigMaps that were deleted through a real kube-apiserver."""
+
+import json
+import signal
+import subprocess
+import sys
+from datetime import datetime, timezone
+from pathlib import Path
+
+from apiserver import ApiServer, running
+from kit import PATIENCE, Failure, until
+
+COUNT = 500
+NAMESPACE = "shop"
+PREFIX = f"/registry/configmaps/{NAMESPACE}/"
+URL = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
+
+
+def quorate(*words: str, code: int = 0) -> str:
+    """Returns both outputs."""
+    done = subprocess.run(["quorate", *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
+    require(done.returncode == code, f"quorate {' '.join(words)}: exit code {done.returncode}: {done.stdout}{done.stderr}")
+    return done.stdout + done.stderr
+
+
+def require(holds: bool, otherwise: object) -> None:
+    if not holds:
+        raise Failure(str(otherwise))
+
+
+def listed(api: ApiServer) -> dict[str, tuple[str, dict]]:
+    """Returns the UID and the data of each ConfigMap."""
+    items = json.loads(api.kubectl("get", "configmaps", "-n", NAMESPACE, "-o", "json"))["items"]
+    return {item["metadata"]["name"]: (item["metadata"]["uid"], item["data"]) for item in items}
+
+
+def create(api: ApiServer) -> None:
+    api.kubectl("create", "namespace", NAMESPACE)
+    items = [{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": f"map-{n:03}"}, "data": {"colour": f"shade-{n}"}}
+             for n in range(COUNT)]
+    api.kubectl("create", "-n", NAMESPACE, "--validate=false", "-f", "-", stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+
+
+def delete(api: ApiServer) -> None:
+    api.kubectl("delete", "--raw", URL)
+    require(listed(api) == {}, "ConfigMaps are left")
+
+
+def revision() -> int:
+    return json.loads(quorate("ls", PREFIX, "--limit=1", "-w", "json"))["revision"]
+
+
+def undo(api: ApiServer, expected: dict, *flags: str) -> None:
+    plan = quorate("undo", PREFIX, "--diff", *flags)
+    require(f"Restore {COUNT} keys" in plan and "+   colour: shade-0\n" in plan and "Warning" not in plan, plan)
+    require(listed(api) == {}, "the plan has written")
+    report = json.loads(quorate("undo", PREFIX, "--apply", "-w", "json", *flags))
+    require(report["applied"]["written"] == COUNT, report)
+    require(listed(api) == expected, "kubectl lists other ConfigMaps than before")
+    # This list comes from the API server's cache, which only its watch can have filled.
+    until("the cache has the ConfigMaps", lambda: len(json.loads(api.kubectl("get", "--raw", f"{URL}?resourceVersion=0"))["items"]) == COUNT)
+    require("nothing to write" in quorate("undo", PREFIX, *flags), "a second run would write")
+
+
+def from_history(api: ApiServer) -> None:
+    expected, before = listed(api), revision()
+    require(len(expected) == COUNT, f"{len(expected)} ConfigMaps were created")
+    require(f"{COUNT}  {PREFIX}\n" in quorate("ls", "/registry/configmaps"), "ls does not count the ConfigMaps")
+    delete(api)
+    changes = json.loads(quorate("history", f"{PREFIX}map-007", "-w", "json"))["changes"]
+    require([change["kind"] for change in changes] == ["created", "deleted"], changes)
+    undo(api, expected, f"--to-revision={before}")
+
+
+def from_backup(api: ApiServer, store: Path) -> None:
+    writer = subprocess.Popen(["quorate", "backup", "run", f"--data-dir={api.members.directory}/m1", f"--to={store}", "--write-only"])
+    try:
+        listing = ["quorate", "backup", "list", f"--from={store}"]
+        until("a chain", lambda: "restorable" in subprocess.run(listing, capture_output=True, text=True, check=False).stdout)
+        # This change is only in the backup's log. It also shows that the API server can update a restored object.
+        api.kubectl("patch", "configmap", "map-007", "-n", NAMESPACE, "-p", '{"data": {"colour": "red"}}')
+        history = quorate("history", f"{PREFIX}map-007")
+        require("-   colour: shade-7\n    +   colour: red\n" in history, history)
+        expected, before = listed(api), revision()
+        moment = until("the backup has the change", lambda: moment_with(store, before))
+        delete(api)
+    finally:
+        writer.send_signal(signal.SIGTERM)
+        writer.wait(PATIENCE)
+    compaction = revision()
+    api.members.ctl("compaction", str(compaction), "--physical")
+    require("--from" in quorate("undo", PREFIX, f"--to-revision={before}", code=1), "the error does not point to a backup")
+    require(f"before revision {compaction} has been compacted" in quorate("history", f"{PREFIX}map-007"), "history names no compaction")
+    undo(api, expected, f"--from={store}", f"--to-time={moment}")
+
+
+def moment_with(store: Path, wanted: int) -> str | None:
+    """Returns the present time, if the backup already has the revision."""
+    plan = subprocess.run(["quorate", "undo", PREFIX, f"--from={store}", f"--to-revision={wanted}"], capture_output=True, timeout=PATIENCE, check=False)
+    return datetime.now(timezone.utc).isoformat() if plan.returncode == 0 else None
+
+
+def main() -> None:
+    server, directory = sys.argv[1:]
+    with running(server, directory) as api:
+        create(api)
+        from_history(api)
+        from_backup(api, Path(directory, "store"))
+    print(f"{COUNT} ConfigMaps came back from the history, and from a backup after a compaction")
+
+
+if __name__ == "__main__":
+    main()
