@@ -18,8 +18,9 @@ URL = f"/api/v1/namespaces/{NAMESPACE}/configmaps"
 
 def quorate(*words: str, code: int = 0) -> str:
     """Returns both outputs."""
-    done = subprocess.run(["quorate", *words], capture_output=True, text=True, timeout=PATIENCE, check=False)
-    require(done.returncode == code, f"quorate {' '.join(words)}: exit code {done.returncode}: {done.stdout}{done.stderr}")
+    command = ["quorate", *words]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    require(done.returncode == code, f"{' '.join(command)}: exit code {done.returncode}: {done.stdout}{done.stderr}")
     return done.stdout + done.stderr
 
 

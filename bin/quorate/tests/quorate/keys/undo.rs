@@ -120,6 +120,7 @@ fn a_backup_has_what_a_compaction_has_removed() {
     fixture.fill(["/a/1 one", "/a/2 two", "/b other"].map(String::from).into_iter());
     fixture.ctl("del --prefix /");
     fixture.ctl("compaction 3 --physical");
+    wait::until(|| list().contains("1 to 3").then_some(()).ok_or("not stored")).expect("the writes");
     writer.signal(Signal::SIGTERM).expect("it runs");
     assert!(writer.wait().expect("it exits").success());
 
