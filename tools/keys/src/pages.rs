@@ -5,7 +5,7 @@ use proto::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 use crate::{
     cluster::Cluster,
     error::{Error, is_too_large},
-    window::{Span, Windows},
+    window::{Page, Span, Windows},
 };
 
 /// The keys in the first page, whose size in bytes cannot be estimated yet.
@@ -59,8 +59,13 @@ impl<'a> Pages<'a> {
             // The first window is the whole span.
             self.total.get_or_insert(page.count as u64);
             let ends = page.kvs.first().zip(page.kvs.last());
-            let keys = ends.map(|(first, last)| (&first.key[..], &last.key[..]));
-            self.windows.advance(keys, page.count as u64, page.more);
+            let ends = ends.map(|(first, last)| (&first.key[..], &last.key[..]));
+            self.windows.advance(&Page {
+                ends,
+                count: page.count as u64,
+                limit: limit as u64,
+                has_more: page.more,
+            });
             if !page.kvs.is_empty() {
                 let bytes: usize = page.kvs.iter().map(|row| row.key.len() + row.value.len()).sum();
                 self.fitting = (PAGE_BYTES * page.kvs.len() / bytes.max(1)).clamp(1, self.fitting * 4);

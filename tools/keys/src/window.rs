@@ -7,12 +7,10 @@
 
 use client::prefix_range_end;
 
-/// A window with more keys is narrowed. Counting this many takes about as long as a round trip.
-const KEYS_MAX: u64 = 16_384;
-/// After a window with fewer keys, the next one is wider.
-const KEYS_MIN: u64 = KEYS_MAX / 8;
-/// An empty window is widened by this many bits, and each further one by twice as many as the last.
-const GAP_BITS: usize = 4;
+/// A window is narrowed if it has more keys than this, plus [`PAGES_MAX`] pages. Counting them takes about a round trip.
+const KEYS_MAX: u64 = 3000;
+/// Counting this many keys costs a member about as much as sending one.
+const PAGES_MAX: u64 = 8;
 
 /// The keys from `start` to just before `end`. `None` is the end of the key space.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,13 +47,25 @@ fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
+/// The response for a window.
+pub struct Page<'a> {
+    /// The first and the last key that it has.
+    pub ends: Option<(&'a [u8], &'a [u8])>,
+    /// The number of keys in the window.
+    pub count: u64,
+    pub limit: u64,
+    pub has_more: bool,
+}
+
 #[derive(Debug)]
 pub struct Windows {
     /// The part of the span that has not been read; `None` at its end.
     rest: Option<Span>,
     /// The end of a window is its start plus one in this bit, counted from the left. 0 selects the whole rest.
     bits: usize,
-    gap_bits: usize,
+    /// The number of empty windows since the last key, and `bits` before them.
+    empty_windows: u32,
+    bits_before_gap: usize,
     /// The last key that was read.
     last: Option<Vec<u8>>,
 }
@@ -63,7 +73,7 @@ pub struct Windows {
 impl Windows {
     pub fn new(span: Span) -> Windows {
         let rest = span.ends_after(&span.start).then_some(span);
-        Windows { rest, bits: 0, gap_bits: GAP_BITS, last: None }
+        Windows { rest, bits: 0, empty_windows: 0, bits_before_gap: 0, last: None }
     }
 
     /// The range to read next, or `None` at the end of the span.
@@ -74,24 +84,33 @@ impl Windows {
         Some(Span { start: rest.start.clone(), end })
     }
 
-    /// Takes the response for [`Windows::current`]: its first and last key, its count, and whether the limit cut it.
-    pub fn advance(&mut self, keys: Option<(&[u8], &[u8])>, count: u64, has_more: bool) {
+    /// Takes the response for [`Windows::current`].
+    pub fn advance(&mut self, page: &Page<'_>) {
         let Some(window) = self.current() else { return };
-        self.bits = self.bits.min(window.start.len() * 8);
-        let Some((first, last)) = keys else {
-            (self.bits, self.gap_bits) = (self.bits.saturating_sub(self.gap_bits), self.gap_bits * 2);
+        let Some((first, last)) = page.ends else {
+            // Each width is tried twice: for the rest of this prefix, and for the next prefix. The steps then double.
+            if self.empty_windows % 2 == 0 {
+                let bytes = 1_usize << (self.empty_windows / 2).saturating_sub(1).min(24);
+                self.bits = self.bits.div_ceil(8).min(window.start.len()).saturating_sub(bytes) * 8;
+            }
+            self.empty_windows += 1;
             return self.move_to(window.end);
         };
-        if count > KEYS_MAX {
+        self.bits = self.bits.min(window.start.len() * 8);
+        let keys_max = KEYS_MAX + PAGES_MAX * page.limit;
+        if page.count > keys_max {
             // The keys of one step differ in this byte, so a window that is 16 wide there holds several steps.
             let previous = self.last.as_deref().unwrap_or(first);
             let shared_bytes = previous.iter().zip(last).take_while(|(a, b)| a == b).count();
-            self.bits = (self.bits + 1 + (count / KEYS_MAX).ilog2() as usize).max(shared_bytes * 8 + 4);
-        } else if count < KEYS_MIN && !has_more {
+            let narrower = self.bits + 1 + (page.count / keys_max).ilog2() as usize;
+            // After a carry in a number, the width before the gap fits again. A much narrower one would find only gaps.
+            let resumed = self.bits_before_gap.min(shared_bytes * 8 + 16);
+            self.bits = narrower.max(shared_bytes * 8 + 4).max(resumed);
+        } else if page.count < page.limit {
             self.bits = self.bits.saturating_sub(2);
         }
-        (self.gap_bits, self.last) = (GAP_BITS, Some(last.to_vec()));
-        self.move_to(if has_more { Some(successor(last)) } else { window.end });
+        (self.empty_windows, self.bits_before_gap, self.last) = (0, self.bits, Some(last.to_vec()));
+        self.move_to(if page.has_more { Some(successor(last)) } else { window.end });
     }
 
     /// Continues after the end of `span`, unless that is already behind.
@@ -131,7 +150,12 @@ mod tests {
             assert_eq!(start, next, "{window:?}");
             next = end.min(start + limit);
             let page = (start < next).then(|| (&keys[start][..], &keys[next - 1][..]));
-            windows.advance(page, (end - start) as u64, next < end);
+            windows.advance(&Page {
+                ends: page,
+                count: (end - start) as u64,
+                limit: limit as u64,
+                has_more: next < end,
+            });
             if let Some((_, last)) = page.filter(|_| skips) {
                 let folder = Span::prefix(&last[..=5 + last[5..].iter().position(|c| *c == b'/').unwrap()]);
                 next = index(&folder.range_end());
@@ -174,8 +198,8 @@ mod tests {
             let random = sorted(400_000, |n| format!("/top/{:016x}/{n}", scattered(n % folders)).into());
             for (requests, counted) in [walk(&decimal, 16, true), walk(&random, 16, true)] {
                 let folders = folders as usize;
-                assert!(requests < folders * 2 + 100, "{folders}: {requests}");
-                assert!(counted < 400_000 * 6 + folders * 16_384, "{folders}: {counted}");
+                assert!(requests < folders * 2 + 200, "{folders}: {requests}");
+                assert!(counted < 400_000 * 6 + folders * 8000, "{folders}: {counted}");
             }
         }
     }
