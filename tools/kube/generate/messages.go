@@ -46,7 +46,7 @@ func readRelease(version string) map[name]*message {
 	r := release{download(version), map[name]*message{}}
 	for _, p := range r.apiPackages() {
 		for _, d := range p.types {
-			if embeds(d, "metav1.TypeMeta") && embeds(d, "metav1.ObjectMeta") {
+			if embeds(d, "TypeMeta") && embeds(d, "ObjectMeta") {
 				r.add(d)
 			}
 		}
@@ -57,7 +57,7 @@ func readRelease(version string) map[name]*message {
 func embeds(d declaration, wanted string) bool {
 	definition, ok := d.definition.(*ast.StructType)
 	return ok && slices.ContainsFunc(definition.Fields.List, func(f *ast.Field) bool {
-		return types.ExprString(f.Type) == wanted
+		return len(f.Names) == 0 && strings.HasSuffix(types.ExprString(f.Type), "."+wanted)
 	})
 }
 

@@ -7,6 +7,8 @@ mod forms;
 mod protobuf;
 mod secret;
 mod table;
+#[cfg(test)]
+mod tests;
 mod wire;
 mod yaml;
 

@@ -1,0 +1,160 @@
+"""Compares `quorate show` with kubectl, for every object that a kube-apiserver with all its APIs stores.
+
+  objects.py SERVER DIRECTORY
+"""
+
+import base64
+import json
+import string
+import subprocess
+import sys
+from pathlib import Path
+
+import apiserver
+import yaml
+from kit import PATIENCE, Failure, until
+
+# The API server computes the first on each request, and stores the second as core events.
+NOT_STORED = {"componentstatuses", "events.events.k8s.io"}
+# No API serves the keys with these prefixes.
+NOT_SERVED = ("/registry/ranges/", "/registry/peerserverleases/")
+ENCRYPTED = "/registry/a.example/diaries/default/a"
+# YAML can misread each of these as a value and as a key.
+STRINGS = [
+    "", "yes", "No", "~", "null", "1e3", "0x10", "0o7", "010", "1_000", "1:30", ".5", "-.inf", "2024-02-29", "=", "<<", "-", "- a", "---",
+    "a: b", "a #b", "a:", " a", "a ", "'", '"', "\\", "*a", "? a", "10.0.0.1", "größe", "a\nb", "a\n", "a\n\n", "\n", "\n a\n", " a\nb",
+    "a \nb", "a\n\tb", "a\r\n", "\x1b[2J", "\x00", "\x9b", "\u202e", "\u2028", "\ufeff", "\U000e0001", "k" * 2000,
+]
+
+
+def output(*command, stdin=b""):
+    done = subprocess.run(command, input=stdin, capture_output=True, timeout=PATIENCE, check=False)
+    if done.returncode != 0:
+        raise Failure(f"{command}: {done.stderr.decode()}")
+    return done.stdout
+
+
+def flags(directory, has_cbor):
+    provider = {"aescbc": {"keys": [{"name": "first-key", "secret": base64.b64encode(bytes(32)).decode()}]}}
+    Path(directory, "encryption.json").write_text(json.dumps({
+        "apiVersion": "apiserver.config.k8s.io/v1", "kind": "EncryptionConfiguration",
+        "resources": [{"resources": ["diaries.a.example"], "providers": [provider]}]}))
+    return ["--runtime-config=api/all=true", f"--feature-gates=AllAlpha=true,AllBeta=true,CBORServingAndStorage={has_cbor}",
+            f"--encryption-provider-config={Path(directory, 'encryption.json').resolve()}"]
+
+
+def fixtures(api):
+    key, pod = f"{api.directory}/pod.key", f"{api.directory}/pod.uid"
+    output("openssl", "genpkey", "-algorithm", "ed25519", "-out", key)
+    Path(pod).write_text("uid")
+    binary = {
+        "REQUEST": output("openssl", "req", "-new", "-key", key, "-subj", "/CN=a"),
+        "PUBLIC_KEY": output("openssl", "pkey", "-in", key, "-pubout", "-outform", "DER"),
+        "PROOF": output("openssl", "pkeyutl", "-sign", "-rawin", "-inkey", key, "-in", pod),
+    }
+    authority = output("openssl", "req", "-x509", "-key", key, "-subj", "/CN=a").decode()
+    values = {name: base64.b64encode(value).decode() for name, value in binary.items()}
+    template = string.Template(Path(__file__).with_suffix(".yaml").read_text())
+    return yaml.safe_load(template.substitute(values, POD="uid", AUTHORITY=json.dumps(authority)))
+
+
+def apply(api, objects, *options):
+    api.kubectl("apply", "--validate=false", "-f-", *options, stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
+
+
+def create_custom(api, plural, kind, name):
+    deep = {"text": "a\nb", "k" * 2000: [1, "a"]}
+    for _ in range(45):
+        deep = {"a": deep}
+    spec = {"strings": {text: [text, {"a": text}] for text in STRINGS}, "deep": deep, "others": [0, -1, 2**62, 1.5, 0.1, 1e30, 1e-9, True, [], {}, [[1]]]}
+    body = {"apiVersion": "a.example/v1", "kind": kind, "metadata": {"name": name}, "spec": spec}
+    api.put(f"/apis/a.example/v1/namespaces/default/{plural}", "POST", body)
+
+
+def create(api):
+    objects = fixtures(api)
+    diaries = json.loads(json.dumps(objects[-1]).replace("books", "diaries").replace("Book", "Diary"))
+    texts = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "texts"}, "data": dict(enumerate(STRINGS))}
+    apply(api, [*objects, diaries, texts])
+    apply(api, [one for one in objects if "status" in one], "--server-side", "--force-conflicts", "--subresource=status")
+    api.kubectl("delete", "configmap", "a", "--wait=false")
+    create_custom(api, "books", "Book", "json")
+    create_custom(api, "diaries", "Diary", "a")
+
+
+def show(key, *options):
+    text = output("quorate", "show", key, *options).decode()
+    if not text.replace("\n", "").isprintable():
+        raise Failure(f"{key} is shown with unprintable characters")
+    return text
+
+
+def differences(ours, theirs, path=""):
+    if isinstance(ours, dict) and isinstance(theirs, dict):
+        return [one for name in {*ours, *theirs} for one in differences(ours.get(name, ...), theirs.get(name, ...), f"{path}.{name}")]
+    if isinstance(ours, list) and isinstance(theirs, list) and len(ours) == len(theirs):
+        return [one for index, pair in enumerate(zip(ours, theirs)) for one in differences(*pair, f"{path}[{index}]")]
+    return [] if ours == theirs and type(ours) is type(theirs) else [f"{path}: {ours!r:.200} instead of {theirs!r:.200}"]
+
+
+def served(api, resources):
+    """Returns all objects by their UIDs, and fails if a resource has none."""
+    # kubectl makes its YAML from this JSON, but fails to on a control character in STRINGS.
+    listed = api.kubectl("get", ",".join(resources), "--all-namespaces", "--show-managed-fields", "-o", "json")
+    objects = json.loads(listed)["items"]
+    kinds = {(one["apiVersion"], one["kind"]) for one in objects}
+    if len(kinds) != len(resources):
+        raise Failure(f"objects.yaml needs an object of each of {resources}, but has only {sorted(kinds)}")
+    return {one["metadata"]["uid"]: one for one in objects}
+
+
+def compare(api):
+    resources = sorted(set(api.kubectl("api-resources", "--verbs=list", "-o", "name").split()) - NOT_STORED)
+    theirs, found, count = served(api, resources), [], 0
+    keys = api.members.ctl("get", "/registry/", "--prefix", "--keys-only").stdout.split()
+    for key in keys:
+        if key == ENCRYPTED:
+            continue
+        ours = yaml.load(show(key, "--show-secrets"), yaml.CSafeLoader)
+        if key.startswith(NOT_SERVED):
+            continue
+        # The API server renews its own objects, so each is read again at the revision that kubectl saw.
+        other = theirs.pop(ours["metadata"]["uid"], None)
+        if other is None:
+            raise Failure(f"kubectl does not list {key}")
+        revision = other["metadata"]["resourceVersion"]
+        if ours["metadata"]["resourceVersion"] != revision:
+            ours = yaml.load(show(key, "--show-secrets", f"--rev={revision}"), yaml.CSafeLoader)
+        found += [f"{key} {one}" for one in differences(ours, other)]
+        count += 1
+    found += [f"no key has the {one['kind']} {one['metadata']['name']}" for one in theirs.values() if one["kind"] != "Diary"]
+    if found:
+        raise Failure("\n".join(found))
+    return f"{count} objects of {len(resources)} resources read as with kubectl"
+
+
+def check_formats():
+    for name, start in [("json", b"{"), ("cbor", b"\xd9\xd9\xf7")]:
+        if not output("etcdctl", "get", f"/registry/a.example/books/default/{name}", "--print-value-only").startswith(start):
+            raise Failure(f"no custom resource is stored as {name}")
+    text = show(ENCRYPTED, "--show-secrets")
+    if not all(word in text.lower() for word in ["encrypted", "aescbc", "first-key"]):
+        raise Failure(f"the encrypted object is shown as {text}")
+    text = show("/registry/secrets/default/a")
+    if "swordfish" in text or base64.b64encode(b"swordfish").decode() in text or "password: (hidden, 9 bytes)" not in text:
+        raise Failure(f"the Secret is shown as {text}")
+
+
+def main():
+    server, directory = sys.argv[1:]
+    with apiserver.running(server, directory, flags(directory, has_cbor=False)) as api:
+        create(api)
+        api.restart(flags(directory, has_cbor=True))
+        create_custom(api, "books", "Book", "cbor")
+        until("the custom resources are discovered", lambda: "books" in api.kubectl("api-resources", "-o", "name"))
+        check_formats()
+        print(compare(api))
+
+
+if __name__ == "__main__":
+    main()
