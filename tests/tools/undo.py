@@ -74,7 +74,7 @@ def from_history(api: ApiServer) -> None:
 
 
 def from_backup(api: ApiServer, store: Path) -> None:
-    writer = subprocess.Popen(["quorate", "backup", "run", f"--data-dir={api.members.directory}/m1", f"--to={store}", "--write-only"])
+    writer = subprocess.Popen(["quorate", "backup", "run", f"--data-dir={api.members.directory}/m0", f"--to={store}", "--write-only"])
     try:
         listing = ["quorate", "backup", "list", f"--from={store}"]
         until("a chain", lambda: "restorable" in subprocess.run(listing, capture_output=True, text=True, check=False).stdout)
