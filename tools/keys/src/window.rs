@@ -89,7 +89,7 @@ impl Windows {
         let Some(window) = self.current() else { return };
         let Some((first, last)) = page.ends else {
             // Each width is tried twice: for the rest of this prefix, and for the next prefix. The steps then double.
-            if self.empty_windows % 2 == 0 {
+            if self.empty_windows.is_multiple_of(2) {
                 let bytes = 1_usize << (self.empty_windows / 2).saturating_sub(1).min(24);
                 self.bits = self.bits.div_ceil(8).min(window.start.len()).saturating_sub(bytes) * 8;
             }
