@@ -6,6 +6,7 @@ mod backup;
 mod cloned;
 mod cluster;
 mod load;
+mod keys;
 mod quota;
 mod recover;
 mod repair;
