@@ -8,6 +8,7 @@ import json
 import string
 import subprocess
 import sys
+import time
 from pathlib import Path
 
 import apiserver
@@ -55,7 +56,8 @@ def fixtures(api):
     authority = output("openssl", "req", "-x509", "-key", key, "-subj", "/CN=a").decode()
     values = {name: base64.b64encode(value).decode() for name, value in binary.items()}
     template = string.Template(Path(__file__).with_suffix(".yaml").read_text())
-    return yaml.safe_load(template.substitute(values, POD="uid", AUTHORITY=json.dumps(authority)))
+    now = time.strftime("%Y-%m-%dT%H:%M:%S.000000Z", time.gmtime())
+    return yaml.safe_load(template.substitute(values, NOW=now, POD="uid", AUTHORITY=json.dumps(authority)))
 
 
 def apply(api, objects, *options):
@@ -108,10 +110,35 @@ def served(api, resources):
     return {one["metadata"]["uid"]: one for one in objects}
 
 
+def served_as(api, one, api_version):
+    group, version = api_version.split("/")
+    metadata = one["metadata"]
+    return json.loads(api.kubectl("get", f"{one['kind']}.{version}.{group}", metadata["name"], "--namespace", metadata.get("namespace", "default"),
+                                  "--show-managed-fields", "-o", "json"))
+
+
+def change_as_on_reading(stored):
+    """Makes the changes that the API server makes when it reads an object. There are no others."""
+    kind, spec = stored["kind"], stored.get("spec")
+    if kind == "Job":
+        stored["metadata"].setdefault("labels", spec["template"]["metadata"]["labels"])
+    elif kind == "PersistentVolumeClaim":
+        stored["status"].setdefault("phase", "Pending")
+    elif kind == "StatefulSet":
+        for claim in spec["volumeClaimTemplates"]:
+            claim.update(apiVersion="v1", kind="PersistentVolumeClaim")
+    elif stored["apiVersion"] == "apiextensions.k8s.io/v1beta1":
+        # The API server stores this version, but does not serve it.
+        stored["apiVersion"] = "apiextensions.k8s.io/v1"
+        spec["versions"][0]["schema"] = spec.pop("validation")
+        del spec["version"], spec["preserveUnknownFields"]
+
+
 def compare(api):
     resources = sorted(set(api.kubectl("api-resources", "--verbs=list", "-o", "name").split()) - NOT_STORED)
+    listing = json.loads(api.members.ctl("get", "/registry/", "--prefix", "--keys-only", "-w", "json").stdout)
+    keys = [base64.b64decode(one["key"]).decode() for one in listing["kvs"]]
     theirs, found, count = served(api, resources), [], 0
-    keys = api.members.ctl("get", "/registry/", "--prefix", "--keys-only").stdout.split()
     for key in keys:
         if key == ENCRYPTED:
             continue
@@ -125,9 +152,14 @@ def compare(api):
         revision = other["metadata"]["resourceVersion"]
         if ours["metadata"]["resourceVersion"] != revision:
             ours = yaml.load(show(key, "--show-secrets", f"--rev={revision}"), yaml.CSafeLoader)
+        change_as_on_reading(ours)
+        if ours["apiVersion"] != other["apiVersion"]:
+            other = served_as(api, other, ours["apiVersion"])
         found += [f"{key} {one}" for one in differences(ours, other)]
         count += 1
-    found += [f"no key has the {one['kind']} {one['metadata']['name']}" for one in theirs.values() if one["kind"] != "Diary"]
+    for one in theirs.values():
+        if one["kind"] != "Diary" and int(one["metadata"]["resourceVersion"]) <= listing["header"]["revision"]:
+            found.append(f"no key has the {one['kind']} {one['metadata']['name']}")
     if found:
         raise Failure("\n".join(found))
     return f"{count} objects of {len(resources)} resources read as with kubectl"

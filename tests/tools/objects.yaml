@@ -86,7 +86,7 @@
   spec: {signerName: a.example/a, podName: a, podUID: $POD, serviceAccountName: default, serviceAccountUID: a, nodeName: a, nodeUID: a,
          pkixPublicKey: $PUBLIC_KEY, proofOfPossession: $PROOF}
 - {apiVersion: coordination.k8s.io/v1, kind: Lease, metadata: {name: a}, spec: {holderIdentity: "", renewTime: "2024-02-29T01:02:03.000450Z"}}
-- {apiVersion: coordination.k8s.io/v1beta1, kind: LeaseCandidate, metadata: {name: a}, spec: {leaseName: a, binaryVersion: 1.2.3, strategy: a.example/a}}
+- {apiVersion: coordination.k8s.io/v1beta1, kind: LeaseCandidate, metadata: {name: a}, spec: {leaseName: a, binaryVersion: 1.2.3, strategy: a.example/a, renewTime: "$NOW"}}
 - {apiVersion: discovery.k8s.io/v1, kind: EndpointSlice, metadata: {name: a}, addressType: IPv4, endpoints: [{addresses: [10.1.0.1], conditions: {ready: false}}]}
 - {apiVersion: networking.k8s.io/v1, kind: IngressClass, metadata: {name: a}, spec: {controller: a.example/a, parameters: {kind: A, name: a}}}
 - apiVersion: networking.k8s.io/v1
