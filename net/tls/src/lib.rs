@@ -22,7 +22,7 @@ mod x509;
 pub use acceptor::Acceptor;
 pub use connector::{Connector, server_name};
 pub use error_text::{error_text, with_go_error_text};
-pub use expiry::{ExpiryMonitor, Warning};
+pub use expiry::{ExpiryMonitor, Warning, validity};
 pub use keys::{private_key_der, public_key_bytes};
 pub use origin::Origin;
 pub use self_signed::self_signed;

@@ -26,7 +26,7 @@ pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
 pub use invalid::Invalid;
 pub use security::{Security, TlsConfig};
-pub use source::configure;
+pub use source::{Inspection, configure, inspect};
 pub use summary::log_summary;
 pub use unusable::Unusable;
 

@@ -33,14 +33,46 @@ pub fn configure(
     given: Flags,
     variables: &environment::Variables,
 ) -> Result<Result<Config, Invalid>, environment::Shadowed> {
+    match file_path(&given, variables) {
+        Some(path) => Ok(from_file(&path, &given)),
+        None => from_command_line(given, variables),
+    }
+}
+
+/// Another process's settings, which can be read and ask for no removed feature.
+#[derive(Debug)]
+pub struct Inspection {
+    /// One warning for each setting of etcd 3.4 to 3.6 that has a successor, or no effect.
+    pub former: Vec<String>,
+    pub config: Result<Config, Invalid>,
+}
+
+/// Reads another process's settings as [`configure`] does, but opens no log output. `locate` turns that process's path
+/// of a configuration file into one of this process.
+pub fn inspect(
+    mut flags: Flags,
+    variables: &environment::Variables,
+    locate: impl Fn(&str) -> String,
+) -> Result<Inspection, Invalid> {
+    if let Some(path) = file_path(&flags, variables) {
+        flags = file::parse(&read(&locate(&path)).map_err(Invalid::Flag)?)?;
+    } else {
+        let shadowed = |_| Invalid::Flag("a setting is given both as a flag and as a variable".into());
+        environment::apply(&mut flags, variables).map_err(shadowed)?.map_err(Invalid::Flag)?;
+        clear_conflicting_defaults(&mut flags);
+    }
+    raise_raft_timeouts(&mut flags);
+    let former = former::translate(&mut flags).map_err(Invalid::Flag)?;
+    let config = validate::logging_settings(&flags).and_then(|logging| Config::new(flags, logging));
+    Ok(Inspection { former, config })
+}
+
+fn file_path(given: &Flags, variables: &environment::Variables) -> Option<String> {
     let variable = table::find("config-file").variable();
     let from_variable = || variables.iter().find(|(key, _)| *key == variable).map(|(_, path)| path.clone());
     let path =
         Some(given.text("config-file").to_string()).filter(|path| !path.is_empty()).or_else(from_variable);
-    match path.filter(|path| !path.is_empty()) {
-        Some(path) => Ok(from_file(&path, &given)),
-        None => from_command_line(given, variables),
-    }
+    path.filter(|path| !path.is_empty())
 }
 
 /// Builds the configuration from a file. The command-line flags (`given`) are ignored, except for the two raft
@@ -90,17 +122,7 @@ fn from_command_line(
         return Ok(Err(Invalid::Flag(error)));
     }
     raise_raft_timeouts(&mut flags);
-    // Clear defaults that would conflict with the given flags.
-    if flags.is_given("listen-client-urls") && !flags.is_given("advertise-client-urls") {
-        flags.clear("advertise-client-urls");
-    }
-    let discovery = !flags.text("discovery").is_empty()
-        || !flags.text("discovery-srv").is_empty()
-        || !flags.text("discovery-srv-name").is_empty()
-        || !flags.texts("discovery-endpoints").is_empty();
-    if discovery && !flags.is_given("initial-cluster") {
-        flags.clear("initial-cluster");
-    }
+    clear_conflicting_defaults(&mut flags);
     let warnings = match former::translate(&mut flags) {
         Ok(warnings) => warnings,
         Err(error) => return Ok(Err(Invalid::Flag(error))),
@@ -113,6 +135,20 @@ fn from_command_line(
     let outcome = Config::new(flags, logging);
     warn_deprecated(&deprecated, &warnings);
     Ok(outcome)
+}
+
+/// Clears the defaults that would conflict with the given flags.
+fn clear_conflicting_defaults(flags: &mut Flags) {
+    if flags.is_given("listen-client-urls") && !flags.is_given("advertise-client-urls") {
+        flags.clear("advertise-client-urls");
+    }
+    let discovery = !flags.text("discovery").is_empty()
+        || !flags.text("discovery-srv").is_empty()
+        || !flags.text("discovery-srv-name").is_empty()
+        || !flags.texts("discovery-endpoints").is_empty();
+    if discovery && !flags.is_given("initial-cluster") {
+        flags.clear("initial-cluster");
+    }
 }
 
 fn raise_raft_timeouts(flags: &mut Flags) {

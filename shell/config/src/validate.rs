@@ -59,7 +59,7 @@ fn warn_default_name(flags: &Flags) {
     }
 }
 
-fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
+pub(super) fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
     match flags.text("logger") {
         "zap" => {}
         other => return refuse(format!("unknown logger option {}", quote(other))),
