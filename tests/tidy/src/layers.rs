@@ -178,8 +178,19 @@ const LAYERS: &[Layer] = &[
     layer("backup", "tools/backup", &["follow", "ctl", "cobra", "terminal", "proto", "notation"]),
     layer("trial", "tools/trial", &["follow", "ctl", "cobra"]),
     layer("kube", "tools/kube", &[]),
-    layer("keys", "tools/keys", &["kube", "backup", "follow", "ctl", "client", "cobra", "terminal", "state", "mvcc", "proto", "notation"]),
-    layer("doctor", "tools/doctor", &["backup", "follow", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation"]),
+    layer(
+        "keys",
+        "tools/keys",
+        &[
+            "kube", "backup", "follow", "ctl", "client", "cobra", "terminal", "state", "mvcc", "proto",
+            "notation",
+        ],
+    ),
+    layer(
+        "doctor",
+        "tools/doctor",
+        &["backup", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation"],
+    ),
     layer(
         "toolbox",
         "tools/toolbox",

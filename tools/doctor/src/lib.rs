@@ -1,1 +1,35 @@
-//! `quorate doctor`.
+//! `quorate doctor`: finds what is wrong with a cluster of Quorate or Go etcd, and says how to fix it.
+//!
+//! [`collect`] asks all members at once, and returns a [`Survey`] of plain facts. [`diagnose`] and [`plan_migration`]
+//! are pure functions from a survey to a [`Report`]. [`check_host`] checks one member's settings on its own host.
+//!
+//! Invariants:
+//! - No request changes the cluster's data, and only the login needs a leader.
+//! - A fact that is missing never causes a finding. It is listed as [`Unchecked`].
+//! - A report holds a server's text as it arrived, except in commands. Escape it before you show it.
+
+mod arguments;
+mod checks;
+mod collect;
+mod command;
+mod metrics;
+mod migrate;
+mod print;
+mod report;
+mod settings;
+mod shell;
+pub mod survey;
+
+#[cfg(test)]
+mod examples;
+
+pub use arguments::Arguments;
+pub use checks::diagnose;
+pub use collect::{LoginRefused, Options, collect};
+pub use command::{COMMAND, run};
+pub use metrics::{Histogram, Metrics};
+pub use migrate::plan_migration;
+pub use report::{Finding, MemberRow, Migration, Report, Severity, Stage, Step, Unchecked};
+pub use settings::{Process, ProcessError, check_host};
+pub use shell::Shell;
+pub use survey::Survey;

@@ -4,6 +4,7 @@ mod auto;
 mod backup;
 mod cloned;
 mod cluster;
+mod doctor;
 mod quota;
 mod recover;
 mod repair;

@@ -1,0 +1,456 @@
+"""Stages troubles on real clusters. `quorate doctor` must name each one first, and its printed fix must cure it.
+
+    troubles.py SERVER DIRECTORY
+
+QUORATE_TROUBLES selects cases by their names, separated by commas. Each case leaves its commands in DIRECTORY/NAME/log.
+"""
+
+import contextlib
+import json
+import os
+import re
+import shutil
+import signal
+import socket
+import sys
+import threading
+import time
+import traceback
+import urllib.request
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from kit import until
+from patient import PASSWORD, Cluster, Member
+
+ORACLE = Path(os.environ["oracle"])
+# The cases mostly wait, so this many run at a time.
+AT_ONCE = 4
+QUOTA = 4_000_000
+VALUE = "v" * 100_000
+
+
+def leader(cluster: Cluster) -> Member:
+    def find() -> list[Member]:
+        members = json.loads(cluster.doctor("-w=json").text)["members"]
+        return [cluster[member["name"]] for member in members if member["role"] == "leader"]
+    return until("a leader", find)[0]
+
+
+def fill(cluster: Cluster, size: int, key: Callable[[int], str]) -> None:
+    """Writes until the database file has `size` bytes, or the cluster refuses."""
+    for count in range(1000):
+        if not cluster.try_ctl("put", key(count), text=VALUE):
+            return
+        # A snapshot waits until the file has the value.
+        if (count + 8) * len(VALUE) > size and size < QUOTA:
+            cluster.ctl("snapshot", "save", "filled.db")
+            if (cluster.directory / "filled.db").stat().st_size >= size:
+                return
+
+
+def enable_users(cluster: Cluster) -> None:
+    cluster.ctl("user", "add", f"root:{PASSWORD}")
+    cluster.ctl("user", "add", f"guest:{PASSWORD}")
+    cluster.ctl("auth", "enable")
+    cluster.connection = [f"--user=root:{PASSWORD}"]
+
+
+def add_learner(cluster: Cluster) -> Member:
+    learner = Member(cluster, len(cluster.members) + 1)
+    until("the learner is added",
+          lambda: cluster.try_ctl("member", "add", learner.name, "--learner", f"--peer-urls={learner.peer_url}"))
+    return learner
+
+
+def member_down(cluster: Cluster) -> None:
+    cluster.start(3)
+    cluster["m3"].kill()
+    assert "2 of 3 voters run" in cluster.cure("member-down", 2).text
+
+
+def member_frozen(cluster: Cluster) -> None:
+    cluster.start(3)
+    os.kill(cluster["m2"].pid(), signal.SIGSTOP)
+    assert cluster.cure("member-down", 2).seconds < 6
+
+
+def quorum_lost(cluster: Cluster) -> None:
+    cluster.start(3)
+    cluster["m2"].kill()
+    cluster["m3"].kill()
+    assert "missing: m2, m3" in cluster.cure("quorum-lost", 2).text
+
+
+def quorum_lost_with_users(cluster: Cluster) -> None:
+    cluster.start(3, "bcrypt-cost=4")
+    enable_users(cluster)
+    cluster["m2"].kill()
+    cluster["m3"].kill()
+    # Go etcd 3.7 gives no member list without a login, so the members cannot be named.
+    found = cluster.await_finding("no-leader" if cluster.is_go else "quorum-lost", 2)
+    assert "not checked: login" in found.text
+    cluster.launch("m2", "m3")
+    cluster.await_health()
+
+
+def full_of_history(cluster: Cluster) -> None:
+    cluster.start(3, f"quota-backend-bytes={QUOTA}", "bcrypt-cost=4")
+    fill(cluster, QUOTA, lambda _: "key")
+    cluster.cure("alarm-nospace", 2)
+    cluster.ctl("put", "key", "value")
+
+
+def full_of_keys(cluster: Cluster) -> None:
+    cluster.start(1, f"quota-backend-bytes={QUOTA}")
+    fill(cluster, QUOTA, lambda count: f"key{count}")
+    cluster.cure("alarm-nospace", 2)
+    cluster.ctl("put", "key", "value")
+
+
+def nearly_full(cluster: Cluster) -> None:
+    cluster.start(1, f"quota-backend-bytes={QUOTA}", "bcrypt-cost=4")
+    fill(cluster, QUOTA * 81 // 100, lambda _: "key")
+    enable_users(cluster)
+    assert "--user root" in cluster.cure("quota-near", 1).text
+
+
+def unequal_quotas(cluster: Cluster) -> None:
+    cluster.plan(3)[1].set(f"quota-backend-bytes={QUOTA}")
+    cluster.launch()
+    fill(cluster, QUOTA, lambda count: f"key{count}")
+    cluster.cure("unequal-quotas", 2)
+    cluster.ctl("put", "key", "value")
+
+
+def no_compaction(cluster: Cluster) -> None:
+    cluster.start(1, f"quota-backend-bytes={QUOTA}")
+    fill(cluster, QUOTA * 3 // 10, lambda _: "key")
+    cluster.cure("no-compaction", 1)
+    assert cluster["m1"].flags["auto-compaction-retention"] == "1h"
+
+
+def learner_never_started(cluster: Cluster) -> None:
+    cluster.start(1)
+    add_learner(cluster)
+    cluster.cure("learner-down", 1)
+
+
+def learner_not_promoted(cluster: Cluster) -> None:
+    cluster.start(2)
+    learner = cluster.members["m3"] = add_learner(cluster)
+    learner.set(f"initial-cluster={cluster.initial()}", "initial-cluster-state=existing")
+    cluster.launch("m3")
+    cluster.cure("learner-waiting", 1)
+
+
+def mixed_versions(cluster: Cluster) -> None:
+    def install(note: str) -> None:
+        if found := re.fullmatch(r"Install etcd 3\.7 on (.*)\.", note):
+            for name in found[1].split(", "):
+                cluster[name].program = cluster.program
+
+    for member in cluster.plan(3)[1:]:
+        if cluster.is_go:
+            member.program = ORACLE / "last-release/etcd"
+        else:
+            member.set("quorate-cluster-version-max=3.6")
+    cluster.launch()
+    cluster.cure("mixed-versions", 1, install)
+
+
+def false_corruption_alarm(cluster: Cluster) -> None:
+    cluster.start(3)
+    member = json.loads(cluster.ctl("member", "list", "-w=json"))["members"][0]["ID"]
+    alarm = json.dumps({"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": str(member)})
+    urllib.request.urlopen(f"{cluster['m1'].url}/v3/maintenance/alarm", alarm.encode(), timeout=10).close()
+    cluster.cure("alarm-corrupt", 2)
+    cluster.ctl("put", "key", "value")
+
+
+def different_data(cluster: Cluster) -> None:
+    for value in ["right", "wrong"]:
+        cluster.start(1)
+        cluster.ctl("put", "key", value)
+        cluster.ctl("snapshot", "save", f"{value}.db")
+        cluster["m1"].kill()
+        shutil.rmtree(cluster["m1"].data)
+    members = cluster.plan(3, *([] if cluster.is_go else ["quorate-hash-check-interval=0"]))
+    for member, value in zip(members, ["right", "right", "wrong"]):
+        cluster.must([str(ORACLE / "etcdutl"), "snapshot", "restore", f"{value}.db", f"--name={member.name}",
+                      f"--data-dir={member.data}", f"--initial-cluster={cluster.initial()}",
+                      f"--initial-advertise-peer-urls={member.peer_url}"])
+    cluster.launch()
+    stop, replace, _ = cluster.await_finding("hash-mismatch", 2).steps("critical hash-mismatch")
+    odd = cluster[re.match(r"Stop (m\d)", stop)[1]]
+    odd.kill()
+    shutil.rmtree(odd.data)
+    output = cluster.directory / "replace.log"
+    replacing = cluster.spawn(replace[2:], output)
+    until("the settings are printed", lambda: "existing" in output.read_text())
+    odd.set("initial-cluster-state=existing")
+    odd.restart()
+    assert replacing.wait(60) == 0
+    cluster.await_health()
+    assert cluster.must(["etcdctl", *cluster.flags("m3"), "get", "key", "--print-value-only"]) == "right\n"
+
+
+def issue(cluster: Cluster, path: Path, days: int, bits: int = 0) -> None:
+    """Writes a certificate for all members. The CA and the key are made only once."""
+    key = ["-newkey", f"rsa:{bits}"] if bits else ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
+    request = ["openssl", "req", "-x509", "-nodes"]
+    if not (cluster.directory / "ca.crt").exists():
+        cluster.must([*request, "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-keyout", "ca.key",
+                      "-out", "ca.crt", "-subj", "/CN=ca", "-days", "400"])
+    key_file = str(path.with_suffix(".key"))
+    key = ["-key", key_file] if Path(key_file).exists() else [*key, "-keyout", key_file]
+    names = ",".join(["IP:127.0.0.1", *(f"IP:{member.host}" for member in cluster.members.values())])
+    cluster.must([*request, *key, "-CA", "ca.crt", "-CAkey", "ca.key", "-out", str(path), "-subj", "/CN=member",
+                  "-days", str(days), "-addext", f"subjectAltName={names}", "-addext", "basicConstraints=CA:FALSE"])
+
+
+def plan_tls(cluster: Cluster, size: int) -> None:
+    cluster.scheme = "https"
+    good, ca = cluster.directory / "good one.crt", cluster.directory / "ca.crt"
+    files = [f"cert-file={good}", f"key-file={good.with_suffix('.key')}", f"trusted-ca-file={ca}"]
+    cluster.plan(size, *files, *(f"peer-{flag}" for flag in files))
+    issue(cluster, good, 100)
+    cluster.connection = [f"--cacert={ca}", f"--cert={good}", f"--key={good.with_suffix('.key')}"]
+
+
+def certificate_expires(cluster: Cluster) -> None:
+    plan_tls(cluster, 3)
+    old = cluster.directory / "old.crt"
+    issue(cluster, old, 3)
+    cluster["m2"].set(f"peer-cert-file={old}", f"peer-key-file={old.with_suffix('.key')}")
+    # A port that demands certificates is not open.
+    cluster["m1"].set(f"listen-client-urls={cluster['m1'].url},https://0.0.0.0:{3000 + cluster.number}")
+    cluster.launch()
+    cluster.cure("certificate-expiry", 2, lambda note: issue(cluster, Path(re.match(r"Overwrite (\S+)", note)[1]), 100))
+    add_learner(cluster)
+    cluster.cure("learner-down", 1)
+
+
+def open_port(cluster: Cluster) -> None:
+    member = cluster.plan(1, "bcrypt-cost=4")[0]
+    member.set(f"listen-client-urls={member.url},http://0.0.0.0:{3000 + cluster.number}")
+    cluster.launch()
+    cluster.cure("open-client-port", 1)
+    assert not cluster.try_ctl("get", "key")
+
+
+def leader_pauses(cluster: Cluster) -> None:
+    cluster.start(3, "heartbeat-interval=50", "election-timeout=500")
+
+    def pause() -> bool:
+        pid = leader(cluster).pid()
+        os.kill(pid, signal.SIGSTOP)
+        time.sleep(1.5)
+        os.kill(pid, signal.SIGCONT)
+        return "leader-changes" in cluster.doctor().findings()
+
+    until("the leader has changed often", pause)
+    cluster.cure("leader-changes", 1)
+
+
+def backup_stops(cluster: Cluster) -> None:
+    cluster.start(1)
+    flag = f"--backup={cluster.directory / 'the store'}"
+    (cluster.directory / "the store").mkdir()
+    for finding, code, wait in [("backup-missing", 2, 0), ("backup-old", 1, 55)]:
+        time.sleep(wait)
+        command = cluster.await_finding(finding, code, flag, pause=3).steps(rf"\w+ {finding}")[-1]
+        writer = cluster.spawn(command[2:], cluster.directory / f"{finding}.log")
+        cluster.await_health(flag)
+        os.killpg(writer.pid, signal.SIGKILL)
+
+
+def disk_fills(cluster: Cluster) -> None:
+    member = cluster.plan(1)[0]
+    member.data.mkdir()
+    cluster.must(["mount", "-t", "tmpfs", "-o", "size=160m,mode=700", "tmpfs", str(member.data)])
+    try:
+        cluster.launch()
+        time.sleep(1)
+        cluster.must(["fallocate", "-l", str(shutil.disk_usage(member.data).free - 4_000_000), f"{member.data}/filler"])
+        cluster.cure("disk-full", 2, lambda note: Path(re.search(r"system of (\S+)\. ", note)[1], "filler").unlink())
+    finally:
+        cluster.must(["umount", "--lazy", str(member.data)])
+
+
+def delay(listener: socket.socket, target: tuple[str, int]) -> None:
+    """Relays connections, and delays each piece by 0.15 s."""
+    def relay(source: socket.socket, sink: socket.socket) -> None:
+        with contextlib.suppress(OSError), sink:
+            while data := source.recv(1 << 20):
+                time.sleep(0.15)
+                sink.sendall(data)
+            sink.shutdown(socket.SHUT_RDWR)
+
+    while True:
+        near = listener.accept()[0]
+        try:
+            far = socket.create_connection(target)
+        except OSError:
+            near.close()
+            continue
+        for ends in [(near, far), (far, near)]:
+            threading.Thread(target=relay, args=ends, daemon=True).start()
+
+
+def slow_network(cluster: Cluster) -> None:
+    for member in cluster.plan(3, "heartbeat-interval=25", "election-timeout=2000"):
+        member.set(f"listen-peer-urls=http://{member.host}:2381")
+        listener = socket.create_server((member.host, 2380))
+        threading.Thread(target=delay, args=(listener, (member.host, 2381)), daemon=True).start()
+    cluster.launch()
+    cluster.cure("slow-peer", 1, pause=5)
+
+
+def slow_disk(cluster: Cluster) -> None:
+    cluster.start(3)
+    slow = leader(cluster)
+    cluster.spawn(f"exec strace -f -o /dev/null -e trace=fdatasync -e inject=fdatasync:delay_enter=80000 -p {slow.pid()}",
+                  cluster.directory / "strace.log")
+
+    def write() -> bool:
+        for _ in range(10):
+            cluster.ctl("put", "key", "value")
+            time.sleep(0.1)
+        return "slow-sync" in cluster.doctor().findings()
+
+    until("the syncs are slow", write)
+    # The restart ends the tracing, as if the member had got a faster disk.
+    assert f"% of {slow.name}'s log syncs" in cluster.cure("slow-sync", 1).text
+
+
+def healthy(cluster: Cluster) -> None:
+    """Nothing is found within 2 s, just after the start and under load, and the doctor adds no entry to the log."""
+    older = [ORACLE / release / "etcd" for release in ["3.4", "3.5", "last-release"]]
+    for program in [*(older if cluster.is_go else []), cluster.program]:
+        for member in cluster.plan(3):
+            member.program = program
+        cluster.launch()
+        results = [cluster.doctor()]
+        load = cluster.spawn(f"yes {VALUE[:1000]} | xargs -P 2 -n 1 etcdctl {' '.join(cluster.flags())} put key",
+                             cluster.directory / "load.log")
+        results += [cluster.doctor() for _ in range(3)]
+        os.killpg(load.pid, signal.SIGKILL)
+        cluster.ctl("compaction", str(json.loads(cluster.ctl("put", "a", "b", "-w=json"))["header"]["revision"]))
+        time.sleep(1)
+        before = cluster.ctl("endpoint", "status", "-w=json")
+        results.append(cluster.doctor())
+        after = cluster.ctl("endpoint", "status", "-w=json")
+        assert len({json.loads(it)[0]["Status"]["raftIndex"] for it in (before, after)}) == 1
+        for result in results:
+            gaps = re.findall(r"^not checked: (\w+)", result.text, re.MULTILINE)
+            assert (result.code, gaps) == (0, ["disk"] if cluster.is_go else []) and result.seconds < 2, result
+        print(f"{program}: healthy after at most {max(result.seconds for result in results):.2f} s", flush=True)
+        for member in cluster.members.values():
+            member.kill()
+            shutil.rmtree(member.data)
+
+
+def partial_view(cluster: Cluster) -> None:
+    """An unreachable client URL and a user without the role root are gaps, and no findings."""
+    cluster.plan(3, "bcrypt-cost=4")[2].set(f"advertise-client-urls=http://{cluster['m3'].host}:9")
+    cluster.launch()
+    enable_users(cluster)
+    cluster.connection = [f"--user=guest:{PASSWORD}"]
+    found = cluster.doctor()
+    assert found.code == 0 and "its peers are connected to it" in found.text, found
+    assert "not checked: hashes (m1, m2): this needs the role root" in found.text, found
+    cluster.connection = []
+    found = cluster.doctor()
+    assert found.code == 0 and "this needs a login (--user)" in found.text, found
+    refused = cluster.run(["quorate", "doctor", *cluster.flags(), "--user=root:wrong"])
+    assert refused.returncode == 2 and "cannot log in" in refused.stderr, refused
+
+
+def migration(cluster: Cluster) -> None:
+    """Follows --migrate from Go etcd 3.5 to the end."""
+    def read(note: str) -> None:
+        if found := re.match(r"On the host of (m\d), install Quorate.* variable (\w+)=([\d.]+)\.$", note):
+            cluster[found[1]].program = shutil.which("etcd")
+            cluster[found[1]].variables[found[2]] = found[3]
+        elif found := re.search(r"remove the variable (\w+)=\S+ from (m\d)", note):
+            del cluster[found[2]].variables[found[1]]
+
+    def on_host(member: Member) -> str:
+        return cluster.run(["quorate", "doctor", "--migrate", f"--pid={member.pid()}"]).stdout
+
+    plan_tls(cluster, 3)
+    for member in cluster.members.values():
+        member.program = ORACLE / "3.5/etcd"
+        member.set("experimental-initial-corrupt-check=true")
+    weak, usual = cluster.directory / "weak.crt", dict(cluster["m3"].flags)
+    issue(cluster, weak, 100, bits=1024)
+    cluster["m2"].set("enable-v2=true")
+    cluster["m3"].set(f"peer-cert-file={weak}", f"peer-key-file={weak.with_suffix('.key')}")
+    cluster["m1"].variables["ETCD_ENABLE_V2"] = "true"
+    cluster.launch()
+    cluster.ctl("put", "key", "kept")
+    found = cluster.doctor("--migrate")
+    assert found.findings() == ["migrate-certificate", "migrate-setting"] and "migration: fix" in found.text, found
+    assert "critical migrate-setting" in on_host(cluster["m1"]) and "critical migrate-certificate" in on_host(cluster["m3"])
+    del cluster["m2"].flags["enable-v2"]
+    cluster["m1"].variables, cluster["m3"].flags = {}, usual
+    for member in cluster.members.values():
+        member.restart()
+        assert "Quorate accepts these settings" in on_host(member)
+    last, story = leader(cluster).name, []
+    while len(story) < 7:
+        found = until("a next step", lambda: "migration: fix" not in (it := cluster.doctor("--migrate")).text and it)
+        story.append((re.findall(r"(m\d) is next", found.text), found.findings()))
+        cluster.follow(found.steps("migration:"), read)
+    assert story[2][0] == [last] and story[6][0] == [], story
+    assert [findings for _, findings in story] == [[]] * 5 + [["migrate-way-back"], []], story
+    assert cluster.ctl("get", "key", "--print-value-only") == "kept\n"
+    assert {member["program"] for member in json.loads(cluster.doctor("-w=json").text)["members"]} == {"quorate"}
+    cluster.await_health()
+
+
+# The longest come first.
+TROUBLES = [backup_stops, slow_network, leader_pauses, different_data, member_frozen, member_down, quorum_lost,
+            quorum_lost_with_users, full_of_history, full_of_keys, nearly_full, unequal_quotas, no_compaction,
+            learner_never_started, learner_not_promoted, mixed_versions, false_corruption_alarm, certificate_expires,
+            open_port, disk_fills, slow_disk]
+CASES = [healthy, migration, *TROUBLES, partial_view]
+
+
+def attempt(case: Callable[[Cluster], None]) -> str:
+    """Returns `ok`, `skipped` or `FAILED`."""
+    begun, cluster = time.monotonic(), Cluster(sys.argv[1], Path(sys.argv[2], case.__name__), CASES.index(case) + 1)
+    outcome = "ok"
+    try:
+        # Go etcd does not report its disk.
+        if case is disk_fills and cluster.is_go or case is slow_disk and not shutil.which("strace"):
+            outcome = "skipped"
+        else:
+            case(cluster)
+    except Exception:  # noqa: BLE001
+        traceback.print_exc()
+        outcome = "FAILED"
+    finally:
+        cluster.close()
+    print(f"{outcome:8}{case.__name__:24}{time.monotonic() - begun:4.0f} s", flush=True)
+    return outcome
+
+
+def main() -> None:
+    names = os.environ.get("QUORATE_TROUBLES")
+    cases = [{case.__name__: case for case in CASES}[name] for name in names.split(",")] if names else CASES
+    # The case that measures time runs alone.
+    outcomes = {healthy: attempt(healthy)} if healthy in cases else {}
+    others = [case for case in cases if case is not healthy]
+    with ThreadPoolExecutor(AT_ONCE) as pool:
+        outcomes.update(zip(others, pool.map(attempt, others)))
+    cured = sum(outcomes.get(case) == "ok" for case in TROUBLES)
+    rest = [f"{case.__name__} {outcome}" for case, outcome in outcomes.items() if case not in TROUBLES or outcome != "ok"]
+    print("; ".join([f"{cured} troubles named and cured", *rest]))
+    sys.exit("FAILED" in outcomes.values())
+
+
+if __name__ == "__main__":
+    main()

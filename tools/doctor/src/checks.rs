@@ -1,0 +1,84 @@
+//! Turns a survey into findings. The thresholds follow `docs/monitoring/alerts.yaml` where it has one.
+
+mod age;
+mod data;
+mod quorum;
+pub mod security;
+mod space;
+mod speed;
+
+use crate::{report::Report, shell::Shell, survey::Survey};
+
+type Check = fn(&Survey, &Shell, &mut Report);
+
+/// A cause comes before its symptoms, and findings of one severity keep this order.
+const CHECKS: [Check; 18] = [
+    security::certificates,
+    quorum::endpoints,
+    space::disks,
+    quorum::margin,
+    quorum::participation,
+    data::hashes,
+    data::corruption,
+    space::unequal_quotas,
+    space::quota,
+    space::compaction,
+    speed::syncs,
+    speed::round_trips,
+    speed::lag,
+    speed::leader_changes,
+    quorum::learners,
+    data::versions,
+    security::ports,
+    age::backup,
+];
+
+/// Runs all checks.
+#[must_use]
+pub fn diagnose(survey: &Survey, shell: &Shell) -> Report {
+    let mut report = Report::of(survey);
+    gaps(survey, &mut report);
+    CHECKS.iter().for_each(|check| check(survey, shell, &mut report));
+    report
+}
+
+/// Lists the missing facts that several checks need.
+fn gaps(survey: &Survey, report: &mut Report) {
+    if survey.answering().next().is_none() {
+        return;
+    }
+    if let Some(reason) = &survey.login_error {
+        report.skip("login", None, reason);
+    }
+    if let Some(reason) = &survey.list_error {
+        report.skip("member-list", None, format!("{reason}; only the given endpoints were asked"));
+    }
+    for (member, answer) in survey.answering() {
+        if let Err(reason) = &answer.last.status {
+            report.skip(
+                "status",
+                Some(member),
+                format!("{reason}; the metrics stand in, but before 3.6 they lack the alarms"),
+            );
+        }
+        if let Err(reason) = &answer.last.metrics {
+            report.skip(
+                "metrics",
+                Some(member),
+                format!("{reason}; latency, changes of leader, compaction and disks need them"),
+            );
+        } else if let Err(reason) = &answer.last.variables {
+            report.skip("flags", Some(member), reason);
+        }
+    }
+}
+
+/// Formats seconds in the largest unit that gives at least 2.
+fn span(seconds: f64) -> String {
+    let units = [(86_400.0, "days"), (3600.0, "hours"), (60.0, "minutes")];
+    let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2.0 * length).unwrap_or((1.0, "s"));
+    format!("{:.0} {unit}", seconds / length)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,255 @@
+//! Checks who takes part in the cluster: the margin of the quorum, cut-off members and learners.
+
+use notation::hex;
+use terminal::argument;
+
+use crate::{
+    report::{Finding, Report, Severity, Step, labels},
+    shell::Shell,
+    survey::{Member, Survey},
+};
+
+fn silence(member: &Member) -> &str {
+    let unknown = if member.name.is_empty() {
+        "it has never started"
+    } else {
+        "its client URL leads elsewhere from this host"
+    };
+    member.silence.as_ref().map_or(unknown, |silence| &silence.reason)
+}
+
+fn is_hanging(member: &Member) -> bool {
+    member.silence.as_ref().is_some_and(|silence| silence.is_hanging)
+}
+
+/// The step of a repair, as a peer reports it.
+fn repair_step<'a>(survey: &'a Survey, member: &Member) -> Option<&'a str> {
+    let mut steps = survey
+        .members
+        .iter()
+        .filter_map(Member::metrics)
+        .flat_map(|it| it.raised("quorate_member_repairing"));
+    steps.find(|step| step.id("member_id") == Some(member.id)).map(|step| step.label("step"))
+}
+
+fn revive(member: &Member) -> Step {
+    if is_hanging(member) {
+        Step::restart([member], Vec::new())
+    } else {
+        Step::Start { member: member.label() }
+    }
+}
+
+/// The command that gives a member's place to an empty successor at the same address.
+pub fn replacement(survey: &Survey, shell: &Shell, member: &Member) -> String {
+    let own = member.answer.as_ref().map(|answer| answer.endpoint.as_str());
+    let others: Vec<&str> =
+        survey.endpoints().into_iter().filter(|endpoint| Some(*endpoint) != own).collect();
+    let words = format!(
+        "quorate member replace {} --peer-urls {}",
+        hex(member.id),
+        argument(member.peer_urls.join(","))
+    );
+    shell.line(&words, &others, &[])
+}
+
+pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
+    if survey.answering().next().is_none() {
+        let all = || survey.silent.iter().chain(&survey.members);
+        let reasons: Vec<String> = all().map(|it| format!("{}: {}", it.label(), silence(it))).collect();
+        let advice = if all().any(is_hanging) {
+            "A member that starts without a quorum accepts connections but does not answer: start the other members."
+        } else {
+            "Check --endpoints and the TLS flags. If the members are down, start them in any order."
+        };
+        let message = format!("no member answers ({})", reasons.join("; "));
+        return report.add(
+            Finding::new("no-answer", Severity::Critical, message).about(all()).fix([Step::note(advice)]),
+        );
+    }
+    for endpoint in &survey.silent {
+        report.skip("endpoint", Some(endpoint), silence(endpoint));
+    }
+    for (endpoint, id) in &survey.foreign {
+        let message = format!("{endpoint} belongs to the cluster {}, not to this one", hex(*id));
+        let advice = "Take it out of the clients' endpoints. If it should be a member, move its data aside and add it (docs/members.md).";
+        report.add(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]));
+    }
+    let rivals =
+        survey.answering().filter_map(|(_, it)| it.last.metric("quorate_rival_clusters")).fold(0.0, f64::max);
+    if rivals > 0.0 {
+        let finding =
+            Finding::new("rival-cluster", Severity::Critical, "another cluster continues the same data");
+        let advice = "Choose the one to keep (docs/auto.md, \"The lost members return\").";
+        report.add(finding.figure(rivals, "clusters").fix([Step::note(advice)]));
+    }
+}
+
+pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
+    if survey.answering().next().is_none() {
+        return;
+    }
+    let voters: Vec<&Member> = survey.members.iter().filter(|member| !member.is_learner).collect();
+    let is_down =
+        |member: &&Member| survey.is_running(member) == Some(false) && repair_step(survey, member).is_none();
+    let down: Vec<&Member> = voters.iter().copied().filter(is_down).collect();
+    let (running, needed) = (voters.len() - down.len(), voters.len() / 2 + 1);
+    let spare = running as f64 - needed as f64;
+    if !survey.has_leader() {
+        return report.add(no_leader(survey, shell, &down, voters.len()));
+    }
+    for member in &down {
+        let outlook = if spare > 0.0 {
+            format!("{spare} more may fail")
+        } else {
+            "one more failure stops the cluster".into()
+        };
+        let message = format!(
+            "{} is down ({}); {running} of {} voters run, and {outlook}",
+            member.label(),
+            silence(member),
+            voters.len()
+        );
+        let otherwise = if member.name.is_empty() {
+            let remove =
+                shell.line(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints(), &[]);
+            format!("If it was added by mistake: {remove}")
+        } else {
+            format!(
+                "If its data is lost, never start it empty, but replace it: {}",
+                replacement(survey, shell, member)
+            )
+        };
+        let finding =
+            Finding::new("member-down", Severity::critical_if(spare <= 0.0), message).about([*member]);
+        let note = member.note.as_ref().map(|note| Step::note(format!("The cluster's note on it: {note}")));
+        report.add(finding.figure(spare, "voters").fix([revive(member), Step::note(otherwise)]).fix(note));
+    }
+    let has_learner = voters.len() < survey.members.len();
+    if voters.len().is_multiple_of(2) && down.is_empty() && !has_learner && survey.list_error.is_none() {
+        let message = format!(
+            "{} voters survive {spare} failures, no more than {} would",
+            voters.len(),
+            voters.len() - 1
+        );
+        let advice =
+            Step::note("Add a member as a learner, and promote it (docs/members.md, \"Add a member\").");
+        report.add(
+            Finding::new("even-voters", Severity::Warning, message).figure(spare, "voters").fix([advice]),
+        );
+    }
+}
+
+fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) -> Finding {
+    let (running, needed) = (voters - down.len(), voters / 2 + 1);
+    if running >= needed {
+        let message =
+            format!("{} answered, and had no leader", labels(survey.answering().map(|it| it.0)).join(", "));
+        let advice = "Start the members that are down. If all run, check the network and the certificates of the peer ports.";
+        return Finding::new("no-leader", Severity::Critical, message).fix([Step::note(advice)]);
+    }
+    let missing = labels(down.iter().copied()).join(", ");
+    let message = format!(
+        "no leader: {running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}"
+    );
+    let recover = shell.line("quorate cluster recover --dry-run", &survey.endpoints(), &[]);
+    let advice = format!(
+        "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good: {recover}"
+    );
+    let finding = Finding::new("quorum-lost", Severity::Critical, message).about(down.iter().copied());
+    finding
+        .figure(running as f64 - needed as f64, "voters")
+        .fix(down.iter().map(|it| revive(it)))
+        .fix([Step::note(advice)])
+}
+
+/// Finds the members that run, but do not serve.
+pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
+    let voters = survey.members.iter().filter(|member| !member.is_learner);
+    let takes_part =
+        |it: &&Member| it.reading().map_or(survey.is_running(it) != Some(false), |it| it.has_leader());
+    let has_margin = voters.clone().filter(takes_part).count() > voters.count() / 2 + 1;
+    for member in &survey.members {
+        let name = member.label();
+        let finding = match (&member.answer, repair_step(survey, member)) {
+            (_, Some(step)) => {
+                let advice = "Leave it running, keep the others up, and check its disk (docs/recovery.md, \"A disk is damaged\").";
+                Finding::new(
+                    "member-repairing",
+                    Severity::Warning,
+                    format!("{name} repairs damaged data, at the step {step}"),
+                )
+                .fix([Step::note(advice)])
+            }
+            (Some(it), _) if survey.has_leader() && !it.first.has_leader() && !it.last.has_leader() => {
+                let advice = format!(
+                    "Check the network and the certificates between the members; its peer URL is {}.",
+                    member.peer_urls.join(",")
+                );
+                let severity = Severity::critical_if(!has_margin && !member.is_learner);
+                Finding::new(
+                    "member-cut-off",
+                    severity,
+                    format!("{name} runs, but does not hear from the leader"),
+                )
+                .fix([Step::note(advice)])
+            }
+            (None, _) if survey.is_running(member) != Some(false) && is_hanging(member) => {
+                let advice = Step::note(
+                    "It may be starting or defragmenting: read its log. If this lasts, restart it.",
+                );
+                Finding::new(
+                    "member-hangs",
+                    Severity::Warning,
+                    format!("{name} accepts connections, but does not answer"),
+                )
+                .fix([advice, revive(member)])
+            }
+            (None, _) if survey.is_running(member) != Some(false) => {
+                let is_connected = survey.is_running(member).is_some();
+                let outlook = if is_connected { "its peers are connected to it" } else { "it may be down" };
+                report.skip("member", Some(member), format!("{}; {outlook}", silence(member)));
+                continue;
+            }
+            _ => continue,
+        };
+        report.add(finding.about([member]));
+    }
+}
+
+pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let committed = survey.leader().and_then(|leader| leader.answer.as_ref()?.first.committed());
+    // A note says that a replacement is under way, which promotes the learner by itself.
+    for learner in
+        survey.members.iter().filter(|it| it.is_learner && it.note.is_none() && survey.has_leader())
+    {
+        let name = learner.label();
+        let command =
+            |verb| shell.run(&format!("etcdctl member {verb} {}", hex(learner.id)), &survey.endpoints());
+        let backlog = match learner.reading() {
+            Some(reading) => committed
+                .zip(reading.applied())
+                .map(|(committed, applied)| (committed - applied).max(0) as u64),
+            None => super::speed::backlog(survey, learner),
+        };
+        let finding = if survey.is_running(learner) == Some(false) {
+            let message = format!(
+                "the learner {name} does not run ({}), and keeps others from joining",
+                silence(learner)
+            );
+            Finding::new("learner-down", Severity::Warning, message)
+                .fix([Step::note("Start it if you still need it. Otherwise:"), command("remove")])
+        } else if backlog == Some(0) {
+            Finding::new(
+                "learner-waiting",
+                Severity::Warning,
+                format!("the learner {name} has caught up, but has no vote"),
+            )
+            .figure(0.0, "entries")
+            .fix([command("promote")])
+        } else {
+            continue;
+        };
+        report.add(finding.about([learner]));
+    }
+}

@@ -1,0 +1,165 @@
+//! Checks the dates of certificates, and finds ports that anybody may use.
+
+use std::net::IpAddr;
+
+use client::endpoint::{Address, Endpoint};
+
+use crate::{
+    report::{Finding, Report, Severity, Step},
+    shell::Shell,
+    survey::{Member, Survey},
+};
+
+const DAY_SECONDS: i64 = 86_400;
+/// A certificate with fewer days left is a warning, and critical.
+const DAYS_LEFT: [i64; 2] = [30, 7];
+
+/// Returns a finding if a certificate, which `subject` names, has too few whole days left.
+pub fn expiry(subject: &str, days: i64) -> Option<Finding> {
+    let message = if days < 0 {
+        format!("{subject} has expired")
+    } else {
+        format!("{subject} expires within {} days", days + 1)
+    };
+    let finding = Finding::new("certificate-expiry", Severity::critical_if(days < DAYS_LEFT[1]), message);
+    (days < DAYS_LEFT[0]).then(|| finding.figure(days as f64, "days"))
+}
+
+fn renewal(files: &str) -> Step {
+    Step::note(format!(
+        "Overwrite {files} with a renewed certificate. New connections use it without a restart (docs/tls.md)."
+    ))
+}
+
+pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
+    for member in survey.members.iter().chain(&survey.silent) {
+        let name = member.label();
+        let files: Vec<_> =
+            member.metrics().into_iter().flat_map(|it| it.samples("quorate_certificate_days_left")).collect();
+        let mut findings = Vec::new();
+        for file in &files {
+            let path = terminal::name(file.label("file"));
+            findings.extend(
+                expiry(&format!("{name}'s certificate {path}"), file.value as i64)
+                    .map(|it| it.fix([renewal(&path)])),
+            );
+        }
+        for handshake in &member.handshakes {
+            let subject = format!("{name}'s certificate at {}", handshake.url);
+            let flag = if handshake.is_peer { "peer-cert-file" } else { "cert-file" };
+            let file = member.flag(flag).map_or_else(|| format!("the file of its --{flag}"), terminal::name);
+            match &handshake.outcome {
+                Ok(it) if *it.validity.start() > survey.now => {
+                    let finding = Finding::new(
+                        "certificate-early",
+                        Severity::Critical,
+                        format!("{subject} is not valid yet"),
+                    );
+                    let advice = Step::note("Set the clocks of this host and of the one that issued it.");
+                    findings.push(
+                        finding.figure((it.validity.start() - survey.now) as f64, "seconds").fix([advice]),
+                    );
+                }
+                // A member's own figures cover its ports, and name the files.
+                _ if !files.is_empty() => {}
+                Ok(it) => {
+                    let days = (it.validity.end() - survey.now).div_euclid(DAY_SECONDS);
+                    findings.extend(expiry(&subject, days).map(|it| it.fix([renewal(&file)])));
+                }
+                Err(error) if member.answer.is_some() => {
+                    report.skip("certificates", Some(member), format!("{}: {error}", handshake.url))
+                }
+                Err(_) => {}
+            }
+        }
+        if member.answer.is_some() && files.is_empty() && !member.handshakes.is_empty() {
+            report.skip(
+                "certificates",
+                Some(member),
+                "a handshake shows no CA file; `quorate doctor --migrate --pid PID` reads it on the host",
+            );
+        }
+        findings.into_iter().for_each(|finding| report.add(finding.about([member])));
+    }
+    if let Some((file, days)) = &survey.own_certificate
+        && let Some(finding) = expiry(&format!("your certificate {}", terminal::name(file)), *days)
+    {
+        report.add(finding.fix([renewal("it")]));
+    }
+}
+
+fn is_local(url: &str) -> bool {
+    let endpoint = Endpoint::parse(url);
+    let host = endpoint.host();
+    matches!(endpoint.address, Address::Unix(_))
+        || host == "localhost"
+        || host.parse().is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
+}
+
+/// Returns the URLs that other hosts can use without a certificate. The command line says where the member listens;
+/// without it, the advertised URLs stand in.
+fn open_urls<'a>(member: &'a Member, is_peer: bool, report: &mut Report) -> Vec<&'a str> {
+    let (flag, advertised) = if is_peer {
+        ("listen-peer-urls", &member.peer_urls)
+    } else {
+        ("listen-client-urls", &member.client_urls)
+    };
+    let mut urls: Vec<&str> = match member.flag(flag) {
+        Some(urls) => urls.split(',').collect(),
+        None => advertised.iter().map(String::as_str).collect(),
+    };
+    urls.extend(
+        member
+            .flag("listen-client-http-urls")
+            .filter(|it| !is_peer && !it.is_empty())
+            .into_iter()
+            .flat_map(|it| it.split(',')),
+    );
+    let mut handshakes = member.handshakes.iter().filter(|handshake| handshake.is_peer == is_peer);
+    let demands = handshakes.find_map(|it| it.outcome.as_ref().ok()).map(|it| it.demands_certificate);
+    urls.retain(|url| !is_local(url));
+    if let Some(url) = urls.iter().find(|url| url.starts_with("https:") && demands.is_none()) {
+        report.skip("ports", Some(member), format!("no handshake shows whether {url} demands a certificate"));
+    }
+    urls.retain(|url| !url.starts_with("https:") || demands == Some(false));
+    urls
+}
+
+pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
+    for is_peer in [false, true].into_iter().filter(|is_peer| *is_peer || survey.needs_user != Some(true)) {
+        let all = survey.answering().map(|(member, _)| (member, open_urls(member, is_peer, report)));
+        let open: Vec<(&Member, Vec<&str>)> = all.filter(|(_, urls)| !urls.is_empty()).collect();
+        let list: Vec<String> =
+            open.iter().map(|(member, urls)| format!("{} ({})", urls.join(","), member.label())).collect();
+        let list = list.join(", ");
+        let finding = if open.is_empty() {
+            continue;
+        } else if is_peer {
+            let advice = "Give the peer ports https:// URLs, --peer-cert-file, --peer-key-file and --peer-trusted-ca-file (docs/tls.md).";
+            Finding::new(
+                "open-peer-port",
+                Severity::Warning,
+                format!("any host that reaches {list} can act as a member"),
+            )
+            .fix([Step::note(advice)])
+        } else if survey.needs_user.is_none() {
+            report.skip("ports", None, "no member has said whether it needs a login");
+            continue;
+        } else {
+            let advice = Step::note(
+                "Demand client certificates (docs/tls.md), or give each client a user (docs/users.md) and then:",
+            );
+            let commands = ["etcdctl user add root", "etcdctl auth enable"]
+                .map(|words| shell.run(words, &survey.endpoints()));
+            Finding::new(
+                "open-client-port",
+                Severity::Warning,
+                format!("anybody who reaches {list} can read and change all keys"),
+            )
+            .fix([advice])
+            .fix(commands)
+        };
+        report
+            .add(finding.about(open.iter().map(|(member, _)| *member)).figure(open.len() as f64, "members"));
+    }
+}

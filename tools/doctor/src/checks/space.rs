@@ -1,0 +1,252 @@
+//! Checks the room for data: the disks, the quota and the compaction.
+
+use notation::si_size;
+use terminal::{argument, grouped};
+
+use super::span;
+use crate::{
+    report::{Finding, Report, Severity, Step},
+    shell::Shell,
+    survey::{Answer, Member, Reading, Survey},
+};
+
+/// The shares of the quota from which a database file is a warning, and critical. The members log at the same shares.
+const QUOTA_SHARES: [f64; 2] = [0.8, 0.9];
+/// The free shares of a disk from which it is a warning, and critical.
+const DISK_SHARES: [f64; 2] = [0.1, 0.05];
+/// A disk is never a finding with room for this much log, and for twice the quota: the database, and its copy.
+const LOG_BYTES: f64 = 1e9;
+/// Growth is a warning if it reaches the quota within this many seconds.
+const FORECAST_SECONDS: f64 = 3600.0;
+/// Below this share of the quota, growth is no warning: any burst of writes would be one.
+const FORECAST_SHARE_MIN: f64 = 0.5;
+/// Compaction counts as missing after this many seconds without one, which allows for a daily job.
+const COMPACTION_SECONDS_MAX: f64 = 25.0 * 3600.0;
+/// History is a warning from this many old versions, or if the database uses this share of its quota.
+const HISTORY_MIN: (f64, f64) = (10_000.0, 0.25);
+
+fn size(bytes: i64) -> String {
+    si_size(bytes.unsigned_abs())
+}
+
+pub fn disks(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        let Ok(metrics) = &answer.last.metrics else { continue };
+        let disks = metrics.raised("quorate_disk_size_bytes").filter_map(|total| {
+            let free = metrics
+                .samples("quorate_disk_free_bytes")
+                .find(|free| free.label("disk") == total.label("disk"))?;
+            Some((total.label("disk"), free.value, free.value / total.value))
+        });
+        let Some((disk, free, share)) = disks.min_by(|a, b| a.2.total_cmp(&b.2)) else {
+            report.skip(
+                "disk",
+                Some(member),
+                "the member does not report its free space; run df on its host",
+            );
+            continue;
+        };
+        let is_ample =
+            answer.last.quota_bytes().is_some_and(|quota| quota > 0 && free > 2.0 * quota as f64 + LOG_BYTES);
+        if share > DISK_SHARES[0] || is_ample {
+            continue;
+        }
+        let directory = member.flag("wal-dir").filter(|_| disk == "wal").or(member.flag("data-dir"));
+        let place = directory.map_or_else(|| "its data".into(), argument);
+        let message = format!(
+            "the disk of {}'s {disk} has {} free ({:.1} %)",
+            member.label(),
+            size(free as i64),
+            share * 100.0
+        );
+        let advice = format!(
+            "On its host, free or add space on the file system of {place}. Delete nothing under member/."
+        );
+        let finding = Finding::new("disk-full", Severity::critical_if(share <= DISK_SHARES[1]), message);
+        report.add(finding.about([member]).figure(free, "bytes").fix([Step::note(advice)]));
+    }
+}
+
+/// The members that answer, with their quota. No quota is the highest.
+fn quotas(survey: &Survey) -> impl Iterator<Item = (&Member, i64)> {
+    let quota =
+        |answer: &Answer| answer.last.quota_bytes().map(|bytes| if bytes < 0 { i64::MAX } else { bytes });
+    survey.answering().filter_map(move |(member, answer)| Some((member, quota(answer)?)))
+}
+
+fn quota_flag(bytes: i64) -> Vec<String> {
+    vec![format!("--quota-backend-bytes={}", if bytes == i64::MAX { -1 } else { bytes })]
+}
+
+pub fn unequal_quotas(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let bytes = || quotas(survey).map(|(_, bytes)| bytes);
+    let (Some(lowest), Some(highest)) = (bytes().min(), bytes().max()) else { return };
+    if lowest == highest {
+        return;
+    }
+    let low = || quotas(survey).filter(|(_, bytes)| *bytes < highest);
+    let is_above = |member: &Member, quota: i64| {
+        member.reading().and_then(Reading::file_bytes).unwrap_or(0) as f64 >= QUOTA_SHARES[1] * quota as f64
+    };
+    let alarms = survey.alarms("NOSPACE");
+    let is_cause = low().any(|(member, quota)| {
+        (alarms.contains(&member.id) || is_above(member, quota)) && !is_above(member, highest)
+    });
+    let list: Vec<String> =
+        low().map(|(member, bytes)| format!("{} on {}", size(bytes), member.label())).collect();
+    let others = if highest == i64::MAX { "none".into() } else { size(highest) };
+    let message =
+        format!("the quota is {}, but {others} on the others; the lowest stops all writes", list.join(", "));
+    let disarm =
+        (is_cause && !alarms.is_empty()).then(|| shell.run("etcdctl alarm disarm", &survey.endpoints()));
+    let finding =
+        Finding::new("unequal-quotas", Severity::critical_if(is_cause), message).about(low().map(|it| it.0));
+    report.add(
+        finding
+            .figure(lowest as f64, "bytes")
+            .fix([Step::restart(low().map(|it| it.0), quota_flag(highest))])
+            .fix(disarm),
+    );
+}
+
+/// Seconds until the file reaches the quota, by the member's own estimate or else by the growth between the readings.
+fn full_in(answer: &Answer, quota: i64) -> Option<f64> {
+    let (before, now) = (answer.first.file_bytes()?, answer.last.file_bytes()?);
+    let measured = (now > before)
+        .then(|| (quota - now).max(0) as f64 * answer.interval.as_secs_f64() / (now - before) as f64);
+    answer.last.metric("quorate_db_full_in_seconds").filter(|seconds| *seconds >= 0.0).or(measured)
+}
+
+pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let files = quotas(survey).filter_map(|(member, quota)| {
+        let answer = member.answer.as_ref()?;
+        Some((member, answer, quota, answer.last.file_bytes()? as f64 / quota as f64))
+    });
+    let Some((member, answer, quota, share)) = files.max_by(|a, b| a.3.total_cmp(&b.3)) else { return };
+    let (file, used) = (answer.last.file_bytes().unwrap_or(0), answer.last.used_bytes().unwrap_or(0));
+    let limit = if quota == i64::MAX {
+        "no quota".into()
+    } else {
+        format!("{:.0} % of its quota of {}", share * 100.0, size(quota))
+    };
+    let mut message =
+        format!("the database of {} has {} ({} in use), {limit}", member.label(), size(file), size(used));
+    let (is_raised, seconds) = (!survey.alarms("NOSPACE").is_empty(), full_in(answer, quota));
+    if let Some(seconds) = seconds.filter(|_| !is_raised) {
+        message += &format!("; at its present growth it is full in {}", span(seconds));
+    }
+    let finding = match seconds {
+        _ if is_raised => {
+            let message = format!("the alarm NOSPACE is raised, so the cluster refuses writes; {message}");
+            Finding::new("alarm-nospace", Severity::Critical, message).figure(share * 100.0, "percent")
+        }
+        _ if share >= QUOTA_SHARES[0] => {
+            Finding::new("quota-near", Severity::critical_if(share >= QUOTA_SHARES[1]), message)
+                .figure(share * 100.0, "percent")
+        }
+        Some(seconds) if seconds < FORECAST_SECONDS && share >= FORECAST_SHARE_MIN => {
+            Finding::new("quota-soon", Severity::Warning, message).figure(seconds, "seconds")
+        }
+        _ => return,
+    };
+    let disarm = is_raised.then(|| shell.run("etcdctl alarm disarm", &survey.endpoints()));
+    let usage = format!(
+        "To see which keys take the space: {}",
+        shell.line("quorate usage", &survey.endpoints(), &[])
+    );
+    let steps = if is_raised && share < FORECAST_SHARE_MIN {
+        Vec::new()
+    } else {
+        make_room(survey, shell, &answer.last, quota)
+    };
+    report.add(finding.about([member]).fix(steps).fix(disarm).fix([Step::note(usage)]));
+}
+
+/// The least number of versions that a compaction would discard, if each revision wrote one key.
+fn old_versions(reading: &Reading) -> Option<f64> {
+    let compacted = reading.metric("etcd_debugging_mvcc_compact_revision")?;
+    Some(reading.revision()? as f64 - compacted.max(1.0) - reading.metric("etcd_debugging_mvcc_keys_total")?)
+}
+
+fn compact(survey: &Survey, shell: &Shell) -> [Step; 2] {
+    let served = survey.answering().filter(|(member, answer)| !member.is_learner && answer.last.has_leader());
+    let revision = served.filter_map(|(_, answer)| answer.last.revision()).max().unwrap_or(0);
+    let warning =
+        Step::note("A compaction discards the history, which `quorate undo` and watchers that lag need.");
+    [warning, shell.run_long(&format!("etcdctl compaction --physical {revision}"), &survey.endpoints())]
+}
+
+/// Frees the file's unused pages if that suffices, else discards history if there may be some, else raises the quota.
+fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> Vec<Step> {
+    let defragment = shell.run_long("etcdctl defrag", &survey.endpoints());
+    let used = reading.used_bytes().unwrap_or(0);
+    let compacted = reading.metric("etcd_debugging_mvcc_compact_revision").filter(|revision| *revision > 0.0);
+    let has_history = match compacted {
+        Some(revision) => reading.revision().is_some_and(|now| now as f64 > revision),
+        None => old_versions(reading).is_none_or(|count| count > 0.0),
+    };
+    let larger = quota.max(used).saturating_mul(2);
+    if (used as f64) < FORECAST_SHARE_MIN * quota as f64 {
+        vec![defragment]
+    } else if has_history {
+        let otherwise = format!(
+            "If that frees too little, delete keys, or restart all members with {}.",
+            quota_flag(larger)[0]
+        );
+        compact(survey, shell).into_iter().chain([defragment, Step::note(otherwise)]).collect()
+    } else {
+        let low = quotas(survey).filter(|(_, bytes)| *bytes < larger).map(|(member, _)| member);
+        vec![
+            Step::note("A compaction would free little. Delete keys, or raise the quota:"),
+            Step::restart(low, quota_flag(larger)),
+        ]
+    }
+}
+
+pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let Some(leader) = survey.leader() else { return };
+    let (Some(reading), Some(uptime)) = (leader.reading(), leader.uptime(survey.now)) else { return };
+    let (Some(old), Some(keys)) = (old_versions(reading), reading.metric("etcd_debugging_mvcc_keys_total"))
+    else {
+        return;
+    };
+    let is_automatic = leader
+        .flag("auto-compaction-retention")
+        .is_some_and(|value| value.contains(|c| ('1'..='9').contains(&c)));
+    let is_never = reading.metric("etcd_debugging_mvcc_compact_revision") <= Some(0.0);
+    // etcd 3.4 only counts its compactions.
+    let idle = match reading.metric("etcd_debugging_mvcc_db_compaction_last") {
+        Some(last) => uptime.min(survey.now as f64 - last),
+        None if reading.metric("etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count")
+            == Some(0.0) =>
+        {
+            uptime
+        }
+        None => 0.0,
+    };
+    let is_large = reading
+        .used_bytes()
+        .zip(reading.quota_bytes())
+        .is_some_and(|(used, quota)| quota > 0 && used as f64 >= HISTORY_MIN.1 * quota as f64);
+    let is_missing =
+        if idle > COMPACTION_SECONDS_MAX { is_large || old >= HISTORY_MIN.0 } else { is_never && is_large };
+    if is_automatic || !is_missing || old <= keys {
+        return;
+    }
+    let when = if is_never {
+        "has never been compacted".into()
+    } else {
+        format!("was not compacted for {}", span(idle))
+    };
+    let message = format!(
+        "the history {when}, and holds at least {} old versions beside {} keys",
+        grouped(old as u64),
+        grouped(keys as u64)
+    );
+    let restart = Step::restart(
+        &survey.members,
+        vec!["--auto-compaction-mode=periodic".into(), "--auto-compaction-retention=1h".into()],
+    );
+    let finding = Finding::new("no-compaction", Severity::Warning, message).figure(old, "versions");
+    report.add(finding.fix(compact(survey, shell)).fix([restart]));
+}

@@ -1,0 +1,307 @@
+//! The checks, on surveys that are built by hand.
+
+use terminal::Palette;
+
+use super::*;
+use crate::{
+    examples::*,
+    report::Severity::{self, Critical, Warning},
+    survey::{Backup, Handshake, Presented},
+};
+
+const ONLY_2: &str = "etcd_network_active_peers{Remote=\"2\"} 1\netcd_network_active_peers{Remote=\"3\"} 0";
+const NOSPACE: &str = "memberID:2  alarm:NOSPACE";
+
+/// Compares the findings, and returns the report's text.
+#[track_caller]
+fn expect(survey: &Survey, findings: &[(&str, Severity)]) -> String {
+    let report = diagnose(survey, &Shell::default());
+    let text = crate::print::text(&report, Palette::default());
+    let found: Vec<_> = report.findings.iter().map(|finding| (finding.id, finding.severity)).collect();
+    assert_eq!(found, findings, "{text}");
+    text
+}
+
+#[track_caller]
+fn has(text: &str, part: &str) {
+    assert!(text.contains(part), "{part}\n{text}");
+}
+
+/// A histogram with `fast` samples up to 1 ms, and `slow` ones between `floor` and twice that.
+fn histogram(name: &str, labels: &str, floor: f64, [fast, slow]: [u32; 2]) -> String {
+    let buckets = [(0.001, fast), (floor, fast), (floor * 2.0, fast + slow), (f64::INFINITY, fast + slow)];
+    buckets.map(|(bound, count)| format!("{name}_bucket{{{labels}le=\"{bound}\"}} {count}\n")).concat()
+}
+
+#[test]
+fn only_an_even_size_is_a_finding() {
+    [1, 3, 5].into_iter().for_each(|size| _ = expect(&cluster(size), &[]));
+    expect(&cluster(2), &[("even-voters", Warning)]);
+    expect(&Survey::default(), &[("no-answer", Critical)]);
+}
+
+#[test]
+fn a_silent_member_is_down_only_if_its_peers_agree() {
+    let mut survey = cluster(3);
+    silence(&mut survey, 3);
+    has(&expect(&survey, &[]), "not checked: member (m3): refused; its peers are connected to it");
+    survey.members[2].silence.as_mut().unwrap().is_hanging = true;
+    expect(&survey, &[("member-hangs", Warning)]);
+    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    has(&expect(&survey, &[("member-down", Critical)]), "Restart m3.");
+    set_metrics(
+        &mut survey,
+        &[1, 2],
+        &format!("{ONLY_2}\nquorate_member_repairing{{member_id=\"3\",step=\"x\"}} 1"),
+    );
+    expect(&survey, &[("member-repairing", Warning)]);
+
+    let mut survey = cluster(5);
+    silence(&mut survey, 3);
+    set_metrics(&mut survey, &[1, 2, 4, 5], ONLY_2);
+    has(&expect(&survey, &[("member-down", Warning)]), "1 more may fail");
+}
+
+#[test]
+fn a_missing_leader_is_explained() {
+    let mut survey = cluster(3);
+    set_status(&mut survey, &[3], |status| status.leader = 0);
+    expect(&survey, &[("member-cut-off", Critical)]);
+    set_status(&mut survey, &[1, 2], |status| status.leader = 0);
+    expect(&survey, &[("no-leader", Critical)]);
+    [2, 3].into_iter().for_each(|id| silence(&mut survey, id));
+    set_metrics(&mut survey, &[1], "etcd_network_active_peers{Remote=\"2\"} 0");
+    has(
+        &expect(&survey, &[("quorum-lost", Critical)]),
+        "cluster recover --dry-run --endpoints localhost:1\n",
+    );
+}
+
+#[test]
+fn an_election_that_ends_between_the_readings_is_no_finding() {
+    let mut survey = cluster(3);
+    (1..=3).for_each(|id| answer(&mut survey, id).first.status.as_mut().unwrap().leader = 0);
+    expect(&survey, &[]);
+}
+
+#[test]
+fn the_odd_hash_comes_before_its_alarm() {
+    let mut survey = cluster(3);
+    set_status(&mut survey, &[1, 2, 3], |status| status.errors = vec!["memberID:1 alarm:CORRUPT ".into()]);
+    has(&expect(&survey, &[("alarm-corrupt", Critical)]), "same hash now\n    $ etcdctl alarm disarm");
+    answer(&mut survey, 3).hash.as_mut().unwrap().value = 6;
+    let both = [("hash-mismatch", Critical), ("alarm-corrupt", Critical)];
+    has(
+        &expect(&survey, &both),
+        "member replace 3 --peer-urls http://localhost:23 --endpoints localhost:1,localhost:2\n",
+    );
+    answer(&mut survey, 2).hash.as_mut().unwrap().value = 7;
+    has(&expect(&survey, &both), "No majority agrees");
+}
+
+#[test]
+fn hashes_of_other_revisions_are_not_compared() {
+    let mut survey = cluster(3);
+    let hash = answer(&mut survey, 1).hash.as_mut().unwrap();
+    (hash.value, hash.compact_revision) = (6, 50);
+    has(&expect(&survey, &[]), "not checked: hashes (m1)");
+    (1..=3).for_each(|id| answer(&mut survey, id).hash = Err("too large".into()));
+    set_metrics(&mut survey, &[2], "quorate_hash_mismatch_peers 2");
+    expect(&survey, &[("hash-mismatch", Critical)]);
+}
+
+#[test]
+fn the_remedy_for_a_full_database_depends_on_its_content() {
+    let mut survey = cluster(1);
+    set_status(&mut survey, &[1], |status| (status.db_size, status.errors) = (999_000, vec![NOSPACE.into()]));
+    let alarm = [("alarm-nospace", Critical)];
+    has(&expect(&survey, &alarm), "1.0 MB\n    $ etcdctl defrag");
+    set_status(&mut survey, &[1], |status| status.db_size_in_use = 990_000);
+    has(
+        &expect(&survey, &alarm),
+        "Restart m1 with --quota-backend-bytes=2000000\n    $ etcdctl alarm disarm",
+    );
+    set_metrics(&mut survey, &[1], "etcd_debugging_mvcc_keys_total 1");
+    has(&expect(&survey, &[alarm[0], ("no-compaction", Warning)]), "$ etcdctl compaction --physical 100 ");
+}
+
+#[test]
+fn growth_is_a_finding_only_in_the_upper_half() {
+    let mut survey = cluster(1);
+    let grow = |survey: &mut Survey, bytes| {
+        set_status(survey, &[1], |status| status.db_size = bytes);
+        answer(survey, 1).first.status.as_mut().unwrap().db_size -= 1000;
+    };
+    grow(&mut survey, 400_000);
+    expect(&survey, &[]);
+    grow(&mut survey, 700_000);
+    has(&expect(&survey, &[("quota-soon", Warning)]), "full in 5 minutes");
+    set_metrics(&mut survey, &[1], "quorate_db_full_in_seconds 36000");
+    expect(&survey, &[]);
+    grow(&mut survey, 850_000);
+    has(&expect(&survey, &[("quota-near", Warning)]), "full in 10 hours");
+}
+
+#[test]
+fn a_low_quota_comes_before_its_alarm() {
+    let mut survey = cluster(3);
+    set_status(&mut survey, &[2], |status| status.db_size_quota = 2000);
+    set_status(&mut survey, &[1, 2, 3], |status| status.db_size_in_use = 0);
+    has(&expect(&survey, &[("unequal-quotas", Warning)]), "Restart m2 with --quota-backend-bytes=1000000\n");
+    set_status(&mut survey, &[1, 2, 3], |status| status.errors = vec![NOSPACE.into()]);
+    expect(&survey, &[("unequal-quotas", Critical), ("alarm-nospace", Critical)]);
+}
+
+#[test]
+fn history_may_grow_for_a_day() {
+    let mut survey = cluster(1);
+    set_status(&mut survey, &[1], |status| status.header.as_mut().unwrap().revision = 50_000);
+    expect(&survey, &[]);
+    let compacted =
+        |last: i64| format!("process_start_time_seconds 1\netcd_debugging_mvcc_db_compaction_last {last}");
+    set_metrics(&mut survey, &[1], &compacted(NOW - 80_000));
+    expect(&survey, &[]);
+    set_metrics(&mut survey, &[1], &compacted(0));
+    expect(&survey, &[("no-compaction", Warning)]);
+    set_flags(&mut survey, &[1], "--auto-compaction-retention=720h");
+    expect(&survey, &[]);
+}
+
+#[test]
+fn a_disk_is_full_by_its_share_and_its_bytes() {
+    for (free, size, findings) in
+        [(4e6, 1e8, &[("disk-full", Critical)][..]), (9e6, 1e8, &[("disk-full", Warning)]), (4e10, 1e12, &[])]
+    {
+        let mut survey = cluster(1);
+        let lines = format!(
+            "quorate_disk_free_bytes{{disk=\"wal\"}} {free}\nquorate_disk_size_bytes{{disk=\"wal\"}} {size}"
+        );
+        set_metrics(&mut survey, &[1], &lines);
+        assert!(!expect(&survey, findings).contains("not checked"));
+    }
+}
+
+#[test]
+fn a_few_slow_samples_are_no_finding() {
+    let mut survey = cluster(3);
+    let syncs = |counts| histogram("etcd_disk_wal_fsync_duration_seconds", "", 0.512, counts);
+    for counts in [[0, 9], [5000, 20]] {
+        set_metrics(&mut survey, &[1], &syncs(counts));
+        expect(&survey, &[]);
+    }
+    // The samples between the readings count by themselves.
+    answer(&mut survey, 1).first.metrics = Ok(crate::Metrics::parse(&syncs([4990, 5])));
+    has(&expect(&survey, &[("slow-sync", Warning)]), "$ etcdctl move-leader 2 --endpoints localhost:1\n");
+
+    let trips = |counts| histogram("etcd_network_peer_round_trip_time_seconds", "To=\"2\",", 0.1024, counts);
+    set_metrics(&mut survey, &[1], &trips([0, 2]));
+    expect(&survey, &[]);
+    set_metrics(&mut survey, &[1], &trips([1, 5]));
+    has(
+        &expect(&survey, &[("slow-peer", Warning)]),
+        "m2, m3, m1 one at a time with --heartbeat-interval=250 --election-timeout=2500",
+    );
+    set_flags(&mut survey, &[1], "--heartbeat-interval 250");
+    expect(&survey, &[]);
+}
+
+#[test]
+fn lag_is_measured_against_the_earlier_reading() {
+    let mut survey = cluster(3);
+    answer(&mut survey, 1).last.status.as_mut().unwrap().raft_index += 50_000;
+    expect(&survey, &[]);
+    set_status(&mut survey, &[2], |status| status.raft_applied_index -= 2000);
+    has(&expect(&survey, &[("lag", Warning)]), "m2 is 2,000 entries behind, and applies none");
+    silence(&mut survey, 2);
+    change(&mut survey, &[1], |reading| reading.variables.as_mut().unwrap().backlogs = vec![(2, 6000)]);
+    has(&expect(&survey, &[("lag", Warning)]), "m2 is 6,000 entries behind\n");
+}
+
+#[test]
+fn changes_of_leader_are_weighed_against_the_uptime() {
+    let mut survey = cluster(3);
+    for (lines, findings) in
+        [("4", &[][..]), ("5", &[("leader-changes", Warning)]), ("50\nprocess_start_time_seconds 1", &[])]
+    {
+        set_metrics(&mut survey, &[2], &format!("etcd_server_leader_changes_seen_total {lines}"));
+        expect(&survey, findings);
+    }
+}
+
+#[test]
+fn a_learner_is_left_alone_while_it_catches_up_or_is_managed() {
+    let mut survey = cluster(3);
+    survey.members[2].is_learner = true;
+    has(
+        &expect(&survey, &[("learner-waiting", Warning)]),
+        "member promote 3 --endpoints localhost:1,localhost:2\n",
+    );
+    set_status(&mut survey, &[3], |status| status.raft_applied_index -= 10);
+    expect(&survey, &[]);
+    silence(&mut survey, 3);
+    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    expect(&survey, &[("learner-down", Warning)]);
+    survey.members[2].note = Some("replaces m4".into());
+    expect(&survey, &[]);
+}
+
+fn handshake(days: i64, demands_certificate: bool) -> Vec<Handshake> {
+    let outcome = Ok(Presented { validity: 0..=NOW + days * 86_400, demands_certificate });
+    vec![Handshake { url: "https://h:1".into(), is_peer: false, outcome }]
+}
+
+#[test]
+fn an_expired_certificate_comes_before_the_silence_that_it_causes() {
+    let mut survey = cluster(1);
+    survey.members[0].handshakes = handshake(20, true);
+    expect(&survey, &[("certificate-expiry", Warning)]);
+    survey.members[0].handshakes = handshake(-1, true);
+    silence(&mut survey, 1);
+    expect(&survey, &[("certificate-expiry", Critical), ("no-answer", Critical)]);
+}
+
+#[test]
+fn a_port_is_open_if_nothing_guards_it() {
+    for (urls, demands_certificate, needs_user, is_open) in [
+        ("http://127.0.0.2:1,http://[::1]:1,unix://a:1,http://localhost:1", false, false, false),
+        ("http://0.0.0.0:1", false, true, false),
+        ("https://10.0.0.1:1", true, false, false),
+        ("https://10.0.0.1:1", false, false, true),
+        ("https://10.0.0.1:1,http://[::]:2", true, false, true),
+    ] {
+        let mut survey = Survey { needs_user: Some(needs_user), ..cluster(1) };
+        survey.members[0].handshakes = handshake(99, demands_certificate);
+        set_flags(&mut survey, &[1], &format!("--listen-client-urls {urls}"));
+        expect(&survey, &[("open-client-port", Warning)][..is_open.into()]);
+    }
+    let mut survey = Survey { needs_user: Some(true), ..cluster(1) };
+    survey.members[0].peer_urls = vec!["http://host:2380".into()];
+    expect(&survey, &[("open-peer-port", Warning)]);
+}
+
+#[test]
+fn a_backup_ages() {
+    let (old, lost) = ([("backup-old", Warning)], [("backup-old", Critical)]);
+    for (age, findings) in
+        [(Some(12), &[][..]), (Some(90), &old), (Some(9000), &lost), (None, &[("backup-missing", Critical)])]
+    {
+        let newest = age.map(|age| jiff::Timestamp::from_second(NOW - age).unwrap());
+        let freshness = Ok(backup::Freshness { newest, ..Default::default() });
+        let backup = Some(Backup { url: "/b".into(), uses_instance_credentials: false, freshness });
+        expect(&Survey { backup, ..cluster(1) }, findings);
+    }
+}
+
+#[test]
+fn a_server_cannot_steer_the_terminal_or_the_shell() {
+    let mut survey = cluster(3);
+    silence(&mut survey, 3);
+    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    let member = &mut survey.members[2];
+    (member.name, member.note) =
+        (format!("\x1b[2J\n{}", "x".repeat(1 << 20)), Some("\x1b]0;\n    $ reboot".into()));
+    member.peer_urls = vec!["http://a;reboot".into()];
+    let text = expect(&survey, &[("member-down", Critical)]);
+    assert!(text.len() < 2000 && !text.contains('\x1b') && !text.contains("\n    $"), "{text}");
+    has(&text, "--peer-urls 'http://a;reboot'");
+}

@@ -1,0 +1,263 @@
+//! Takes a [`Survey`].
+//!
+//! The work has three rounds: the member list, a first reading of every member, and a second reading with the hashes.
+//! Within a round all members are asked at once, and a round waits for a third of the timeout at most. So a member that
+//! hangs takes no time from the others.
+
+mod handshake;
+mod probe;
+
+use std::time::Duration;
+
+use client::{CallOptions, Client, Code, Config, Login, endpoint::Endpoint, method};
+use futures_util::future::{join_all, select_ok};
+use proto::etcdserverpb as pb;
+use tokio::time::Instant;
+
+use crate::survey::{Answer, Member, Reading, Silence, Survey};
+use probe::{Listing, Probe};
+
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    /// The longest wait for the members, without the login and without `observe`.
+    pub timeout: Duration,
+    /// The time between the two readings.
+    pub observe: Duration,
+    /// A database with more bytes in use is not hashed, because Go etcd cannot commit while it hashes.
+    pub hash_bytes_max: u64,
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("cannot log in: {0}")]
+pub struct LoginRefused(client::Error);
+
+/// The first reading at one endpoint.
+struct Visit {
+    probe: Probe,
+    at: Instant,
+    reading: Result<Reading, Silence>,
+}
+
+/// Asks the endpoints of `config`, and the members that their member list names. It takes a configuration and no client,
+/// because a client with a password cannot be built without a leader.
+///
+/// # Errors
+/// A member has refused the password. Every other failure is a fact in the survey.
+pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginRefused> {
+    let mut config = Config { logger: ctl::SILENT_LOGGER, disable_retries: true, ..config.clone() };
+    let mut survey = Survey::default();
+    log_in(&mut config, &mut survey).await?;
+    let round = || CallOptions::with_timeout(options.timeout / 3);
+    let given = Probe::all(&config, &config.endpoints).await;
+    let (given_visits, (listing, advertised_visits)) = tokio::join!(visit(&given, round()), async {
+        let listing = list(&given, round()).await;
+        let is_given = |url: &&String| given.iter().any(|probe| is_same_port(&probe.endpoint, url));
+        let urls = listing.iter().flat_map(|listing| &listing.members).flat_map(|member| &member.client_urls);
+        let urls: Vec<String> = urls.filter(|url| !is_given(url)).cloned().collect();
+        (listing, visit(&Probe::all(&config, &urls).await, round()).await)
+    });
+    match listing {
+        Ok(listing) => (survey.cluster_id, survey.members) = (Some(listing.cluster_id), listing.members),
+        Err(reason) => survey.list_error = Some(reason),
+    }
+    let mut answered = Vec::new();
+    let visits = given_visits.into_iter().map(|visit| (visit, true));
+    for (visit, is_given) in visits.chain(advertised_visits.into_iter().map(|visit| (visit, false))) {
+        answered.extend(place(&mut survey, visit, is_given));
+    }
+    survey.members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
+    complete(&mut survey, &answered, &config, options).await;
+    survey.now = jiff::Timestamp::now().as_second();
+    survey.own_certificate = handshake::own_certificate(&config, survey.now);
+    Ok(survey)
+}
+
+/// Exchanges the password for one token, which all members accept. Without an answer, the survey goes on without a user.
+async fn log_in(config: &mut Config, survey: &mut Survey) -> Result<(), LoginRefused> {
+    let Login::Password { user: name, password } = config.login.clone() else { return Ok(()) };
+    config.login = Login::Anonymous;
+    let call = if config.dial_timeout.is_zero() {
+        CallOptions::default()
+    } else {
+        CallOptions::with_timeout(config.dial_timeout)
+    };
+    let client = Client::connect(config.clone()).await.map_err(LoginRefused)?;
+    // A learner refuses a login at once, and so does a member without a leader. The next attempt goes to the next endpoint.
+    for _ in &config.endpoints {
+        let request = pb::AuthenticateRequest { name: name.clone(), password: password.clone() };
+        match client.call(&method::AUTHENTICATE, CallOptions { require_leader: true, ..call }, request).await
+        {
+            Ok(response) => (config.login, survey.needs_user) = (Login::Token(response.token), Some(true)),
+            Err(error) if error.is("etcdserver: authentication is not enabled") => {
+                survey.needs_user = Some(false)
+            }
+            Err(error) if error.code() == Some(Code::InvalidArgument) => return Err(LoginRefused(error)),
+            Err(error) => {
+                survey.login_error = Some(error.to_string());
+                continue;
+            }
+        }
+        survey.login_error = None;
+        break;
+    }
+    Ok(())
+}
+
+fn is_same_port(a: &str, b: &str) -> bool {
+    Endpoint::parse(a).address == Endpoint::parse(b).address
+}
+
+/// Returns the first list from a member with a leader, or else any. A member without a leader may have an old one.
+async fn list(probes: &[Probe], call: CallOptions) -> Result<Listing, String> {
+    if probes.is_empty() {
+        return Err("no endpoint is usable".into());
+    }
+    let ask = |require_leader| {
+        select_ok(
+            probes.iter().map(move |probe| Box::pin(probe.list(CallOptions { require_leader, ..call }))),
+        )
+    };
+    let mut any = std::pin::pin!(futures_util::future::maybe_done(ask(false)));
+    let current = tokio::select! {
+        current = ask(true) => current,
+        never = async { any.as_mut().await; std::future::pending().await } => never,
+    };
+    if let Ok((listing, _)) = current {
+        return Ok(listing);
+    }
+    any.as_mut().await;
+    any.take_output().expect("the future is done").map(|(listing, _)| listing)
+}
+
+async fn visit(probes: &[Probe], call: CallOptions) -> Vec<Visit> {
+    let one = async |probe: &Probe| {
+        let reading = probe.read(call).await;
+        Visit { probe: probe.clone(), at: Instant::now(), reading }
+    };
+    join_all(probes.iter().map(one)).await
+}
+
+/// Records a visit at the member that it has reached. Returns the probe and the time if this is that member's answer.
+fn place(
+    survey: &mut Survey,
+    Visit { probe, at, reading }: Visit,
+    is_given: bool,
+) -> Option<(Probe, Instant)> {
+    let endpoint = probe.endpoint.clone();
+    let advertises = |member: &&mut Member| member.client_urls.iter().any(|url| is_same_port(url, &endpoint));
+    let reading = match reading {
+        Ok(reading) => reading,
+        Err(silence) => {
+            let mut owners = survey.members.iter_mut().filter(advertises).peekable();
+            if owners.peek().is_none() {
+                let (name, client_urls) = (endpoint.clone(), vec![endpoint.clone()]);
+                survey.silent.push(Member { name, client_urls, silence: Some(silence), ..Member::default() });
+            } else {
+                owners
+                    .filter(|owner| owner.answer.is_none())
+                    .for_each(|owner| owner.silence = Some(silence.clone()));
+            }
+            return None;
+        }
+    };
+    if let Some(cluster_id) = reading.header().map(|header| header.cluster_id)
+        && *survey.cluster_id.get_or_insert(cluster_id) != cluster_id
+    {
+        survey.foreign.extend(is_given.then_some((endpoint, cluster_id)));
+        return None;
+    }
+    let id = reading.id()?;
+    if is_given && survey.members.iter().all(|member| member.id != id) {
+        let name = reading.variables.as_ref().ok().and_then(|variables| variables.arguments.value("name"));
+        let (name, is_learner) = (name.unwrap_or(&endpoint).to_owned(), reading.is_learner());
+        survey.members.push(Member { id, name, is_learner, ..Member::default() });
+    }
+    // A member may serve gRPC and HTTP on different ports, and the port with the status comes first.
+    let member = survey.members.iter_mut().find(|member| member.id == id)?;
+    if member.reading().is_some_and(|known| known.status.is_ok() || reading.status.is_err()) {
+        return None;
+    }
+    let (first, hash) = (reading.clone(), Err("no other member answers".to_owned()));
+    member.answer = Some(Answer { endpoint, first, last: reading, interval: Duration::ZERO, hash });
+    member.silence = None;
+    Some((probe, at))
+}
+
+/// Adds the second readings, the hashes, the handshakes, the notes, and whether a call needs a user.
+async fn complete(survey: &mut Survey, answered: &[(Probe, Instant)], config: &Config, options: Options) {
+    let round = || CallOptions::with_timeout(options.timeout / 3);
+    let (known, call) = (&*survey, round());
+    let reread = async |(probe, at): &(Probe, Instant)| {
+        tokio::time::sleep(options.observe).await;
+        (probe.read(round()).await, at.elapsed())
+    };
+    let led = known.answering().find(|(_, answer)| answer.last.has_leader()).or(known.answering().next());
+    let witness =
+        led.and_then(|(_, answer)| answered.iter().find(|(probe, _)| probe.endpoint == answer.endpoint));
+    let (readings, hashes, handshakes, needs_user, notes) = tokio::join!(
+        join_all(answered.iter().map(reread)),
+        hash_all(known, answered, options, call),
+        join_all(
+            known.members.iter().chain(&known.silent).map(|member| handshake::all(member, config, call))
+        ),
+        async {
+            if known.needs_user.is_some() {
+                known.needs_user
+            } else {
+                witness?.0.needs_user(config, call).await
+            }
+        },
+        async { witness?.0.notes(call).await },
+    );
+    survey.needs_user = needs_user;
+    for (member, handshakes) in survey.members.iter_mut().chain(&mut survey.silent).zip(handshakes) {
+        member.handshakes = handshakes;
+        member.note =
+            notes.iter().flatten().find(|note| note.id == Some(member.id)).map(|note| note.note.clone());
+        let Some(answer) = &mut member.answer else { continue };
+        let Some(at) = answered.iter().position(|(probe, _)| probe.endpoint == answer.endpoint) else {
+            continue;
+        };
+        if let (Ok(reading), interval) = &readings[at]
+            && reading.id() == Some(member.id)
+        {
+            (answer.last, answer.interval) = (reading.clone(), *interval);
+        }
+        if let Some(hash) = hashes.get(at) {
+            answer.hash = hash.clone();
+        }
+    }
+}
+
+/// Hashes all members at a revision that all have. A difference counts only if a second attempt shows it too.
+async fn hash_all(
+    survey: &Survey,
+    answered: &[(Probe, Instant)],
+    options: Options,
+    call: CallOptions,
+) -> Vec<Result<crate::survey::Hash, String>> {
+    let readings = || survey.answering().map(|(_, answer)| &answer.first);
+    let bytes = readings().filter_map(Reading::used_bytes).max().unwrap_or(0).unsigned_abs();
+    if readings().count() < 2 {
+        return Vec::new();
+    } else if bytes > options.hash_bytes_max {
+        let size = notation::si_size(bytes);
+        let reason =
+            format!("reading {size} would slow the members down; --hash-bytes-max {} allows it", bytes * 2);
+        return vec![Err(reason); answered.len()];
+    }
+    // A member that is far behind must not pull the revision below the others' compaction.
+    let compacted =
+        readings().filter_map(|it| it.metric("etcd_debugging_mvcc_compact_revision")).fold(0.0, f64::max);
+    let revision =
+        readings().filter_map(Reading::revision).filter(|at| *at >= compacted as i64).min().unwrap_or(0);
+    let attempt = || join_all(answered.iter().map(|(probe, _)| probe.hash(revision, call)));
+    let hashes = attempt().await;
+    let mut values = hashes.iter().flatten();
+    let first = values.next();
+    if values.all(|hash| Some(hash) == first) {
+        return hashes;
+    }
+    let again = attempt().await;
+    again.into_iter().zip(hashes).map(|(second, first)| second.or(first)).collect()
+}

@@ -1,0 +1,160 @@
+//! The command line of `quorate doctor`.
+
+use std::time::Duration;
+
+use backup::{Source, flags::INSTANCE};
+use cobra::{
+    exit::{self, Failure, Outcome, write_line, write_out},
+    flag::{Flag, Flags, Kind},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use terminal::{Palette, Progress};
+
+use crate::{
+    checks::diagnose,
+    collect::{Options, collect},
+    migrate::plan_migration,
+    print,
+    report::Report,
+    settings::{Process, check_host},
+    shell::Shell,
+    survey::Backup,
+};
+
+pub static COMMAND: Command<()> = Command {
+    usage: "doctor [options] [-- MEMBER'S FLAGS]",
+    short: "Finds what is wrong with a cluster, and prints how to fix it",
+    long: "Asks all members, and prints each finding with its figure and its fix, the worst first. It changes nothing,\n\
+           and also works without a leader, and with Go etcd 3.4 or newer. With authentication, the hashes need the role root.\n\
+           The exit code is 0 without a finding, 1 with warnings, and 2 with a critical finding or without an answer.\n",
+    example: "  quorate doctor --backup s3://backups/etcd\n  quorate doctor --migrate\n  quorate doctor --migrate --pid $(pidof etcd)\n  \
+              quorate doctor --migrate -- --config-file /etc/etcd.yaml",
+    flags: &[
+        Flag::string("backup", "", "also check the age of this backup: a directory, or s3://BUCKET/PREFIX"),
+        INSTANCE,
+        Flag::bool(
+            "migrate",
+            "check the Go members' settings, and print the next step of a migration to Quorate",
+        ),
+        Flag::new(
+            "pid",
+            Kind::Uint,
+            "0",
+            "with --migrate: check only the settings and key files of this process",
+        ),
+        Flag::new(
+            "observe",
+            Kind::Duration,
+            "500ms",
+            "time between the two readings that show growth, lag and slow syncs",
+        ),
+        Flag::new(
+            "hash-bytes-max",
+            Kind::Uint,
+            "100000000",
+            "compare the hashes only of databases up to this size",
+        ),
+    ],
+    action: Some(()),
+    positional: Positional::Any,
+    ..Command::NONE
+};
+
+/// # Errors
+/// The command line or the password is wrong, or there is a finding.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    validate(&run)?;
+    ctl::block_on(async {
+        let session = Session::open(&mut run)?;
+        let wants_json = session.wants_json()?;
+        let report = match process(&run)? {
+            Some(process) => check_host(&process, jiff::Timestamp::now().as_second()),
+            None => with_progress(examine(&session, &run.flags)).await?,
+        };
+        if wants_json {
+            write_line(&terminal::json(&report))
+        } else {
+            write_out(print::text(&report, Palette::of_stdout()).as_bytes())
+        }?;
+        report.worst().map_or(Ok(()), |severity| Err(Failure::silent(severity as i32)))
+    })
+}
+
+fn validate(Invocation { flags, args, .. }: &Invocation<()>) -> Outcome {
+    let is_local = flags.changed("pid") || !args.is_empty();
+    let mistakes = [
+        (is_local && !flags.bool("migrate"), "--pid and a member's flags need --migrate"),
+        (flags.changed("pid") && !args.is_empty(), "give --pid or a member's flags, not both"),
+        (
+            is_local && ["backup", "observe", "hash-bytes-max"].iter().any(|name| flags.changed(name)),
+            "--backup, --observe and --hash-bytes-max need a cluster, and this checks only one member's settings",
+        ),
+        (flags.bool(INSTANCE.name) && !flags.changed("backup"), "--instance-credentials needs --backup"),
+        (flags.duration("observe").0 <= 0, "--observe must be positive"),
+    ];
+    mistakes
+        .iter()
+        .find(|(is_made, _)| *is_made)
+        .map_or(Ok(()), |(_, text)| Err(Failure::new(exit::BAD_ARGS, text)))
+}
+
+fn variables() -> impl Iterator<Item = (String, String)> {
+    std::env::vars_os().map(|(name, value)| (name.to_string_lossy().into(), value.to_string_lossy().into()))
+}
+
+/// Returns the member on this host that the command line names, if any.
+fn process(run: &Invocation<()>) -> Result<Option<Process>, Failure> {
+    if run.flags.changed("pid") {
+        return Process::read(run.flags.uint("pid")).map(Some).map_err(exit::with(exit::BAD_ARGS));
+    }
+    // The flags may follow the program's name.
+    let has_program = run.args.first().is_some_and(|word| !word.starts_with(b"-"));
+    let arguments =
+        run.args.iter().skip(has_program.into()).map(|word| String::from_utf8_lossy(word).into()).collect();
+    Ok((!run.args.is_empty()).then(|| Process { arguments, variables: variables().collect(), folder: None }))
+}
+
+async fn with_progress<T>(work: impl Future<Output = T>) -> T {
+    let mut progress = Progress::count("Asking the members, seconds", 0);
+    let mut work = std::pin::pin!(work);
+    loop {
+        match tokio::time::timeout(Duration::from_secs(1), &mut work).await {
+            Ok(outcome) => return outcome,
+            Err(_) => progress.add(1),
+        }
+    }
+}
+
+async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
+    let (url, timeout) = (flags.string("backup"), flags.duration("command-timeout").to_std());
+    if timeout.is_zero() {
+        return Err(Failure::new(exit::BAD_ARGS, "--command-timeout must be positive"));
+    }
+    let source = flags.changed("backup").then(|| Source::open(url, flags)).transpose()?;
+    let options = Options {
+        timeout,
+        observe: flags.duration("observe").to_std(),
+        hash_bytes_max: flags.uint("hash-bytes-max"),
+    };
+    let refused = |error: crate::collect::LoginRefused| {
+        Failure::new(exit::BAD_CONNECTION, terminal::line(error.to_string()))
+    };
+    let mut survey = collect(&session.config, options).await.map_err(refused)?;
+    if let Some(source) = source {
+        let cluster_id = survey.cluster_id.unwrap_or(0);
+        let reading = tokio::task::spawn_blocking(move || {
+            source.freshness(cluster_id).map_err(|error| error.to_string())
+        });
+        let freshness = match tokio::time::timeout(timeout, reading).await {
+            Ok(done) => done.unwrap_or_else(|error| Err(error.to_string())),
+            Err(_) => Err("the store does not answer within --command-timeout".into()),
+        };
+        survey.backup =
+            Some(Backup { url: url.into(), uses_instance_credentials: flags.bool(INSTANCE.name), freshness });
+    }
+    let shell = Shell::new(flags, variables().map(|(name, _)| name).collect());
+    Ok(if flags.bool("migrate") { plan_migration(&survey, &shell) } else { diagnose(&survey, &shell) })
+}

@@ -1,0 +1,132 @@
+//! Reads Prometheus' text format.
+
+use std::collections::BTreeMap;
+
+/// The samples of one `/metrics` page, by the metric's name.
+#[derive(Clone, Debug, Default)]
+pub struct Metrics(BTreeMap<String, Vec<Sample>>);
+
+#[derive(Clone, Debug)]
+pub struct Sample {
+    labels: Vec<(String, String)>,
+    pub value: f64,
+}
+
+impl Sample {
+    /// Empty if the sample lacks the label.
+    pub fn label(&self, name: &str) -> &str {
+        self.labels.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value)
+    }
+
+    /// Reads a label that holds a member's ID.
+    pub fn id(&self, name: &str) -> Option<u64> {
+        u64::from_str_radix(self.label(name), 16).ok()
+    }
+}
+
+impl Metrics {
+    /// Skips the lines that it cannot read.
+    #[must_use]
+    pub fn parse(page: &str) -> Metrics {
+        let mut metrics = Metrics::default();
+        for (name, sample) in page.lines().filter(|line| !line.starts_with('#')).filter_map(parse_line) {
+            metrics.0.entry(name.to_owned()).or_default().push(sample);
+        }
+        metrics
+    }
+
+    pub fn samples(&self, name: &str) -> impl Iterator<Item = &Sample> + use<'_> {
+        self.0.get(name).into_iter().flatten()
+    }
+
+    /// Returns the samples above zero, which is how a metric lists things.
+    pub fn raised(&self, name: &str) -> impl Iterator<Item = &Sample> + use<'_> {
+        self.samples(name).filter(|sample| sample.value > 0.0)
+    }
+
+    #[must_use]
+    pub fn value(&self, name: &str) -> Option<f64> {
+        self.samples(name).next().map(|sample| sample.value)
+    }
+
+    /// Reads the histogram whose buckets `is_wanted` selects.
+    pub fn histogram(&self, name: &str, is_wanted: impl Fn(&Sample) -> bool) -> Histogram {
+        let buckets = self.samples(&format!("{name}_bucket")).filter(|sample| is_wanted(sample));
+        Histogram(
+            buckets.filter_map(|sample| Some((sample.label("le").parse().ok()?, sample.value))).collect(),
+        )
+    }
+}
+
+fn parse_line(line: &str) -> Option<(&str, Sample)> {
+    let (name, mut rest) = line.split_at(line.find(['{', ' '])?);
+    let mut labels = Vec::new();
+    while let Some((key, quoted)) = rest.strip_prefix(['{', ',']).and_then(|rest| rest.split_once("=\"")) {
+        let (mut value, mut chars) = (String::new(), quoted.chars());
+        loop {
+            match chars.next()? {
+                '"' => break,
+                '\\' => value.push(chars.next().map(|c| if c == 'n' { '\n' } else { c })?),
+                c => value.push(c),
+            }
+        }
+        labels.push((key.to_owned(), value));
+        rest = chars.as_str();
+    }
+    let value: f64 = rest.trim_start_matches('}').split_whitespace().next()?.parse().ok()?;
+    value.is_finite().then_some((name, Sample { labels, value }))
+}
+
+/// Each bucket's upper bound in seconds, and the number of samples up to it. The bounds ascend.
+#[derive(Clone, Debug, Default)]
+pub struct Histogram(Vec<(f64, f64)>);
+
+impl Histogram {
+    #[must_use]
+    pub fn count(&self) -> f64 {
+        self.0.last().map_or(0.0, |(_, count)| *count)
+    }
+
+    /// Counts the samples that are certainly longer than `seconds`.
+    #[must_use]
+    pub fn count_above(&self, seconds: f64) -> f64 {
+        self.0.iter().find(|(bound, _)| *bound >= seconds).map_or(0.0, |(_, count)| self.count() - count)
+    }
+
+    /// Returns the highest bound that more than half of the samples exceed, or 0.
+    #[must_use]
+    pub fn median_floor(&self) -> f64 {
+        self.0.iter().rfind(|(_, count)| count * 2.0 < self.count()).map_or(0.0, |(bound, _)| *bound)
+    }
+
+    /// Returns the samples that `earlier` lacks.
+    #[must_use]
+    pub fn since(&self, earlier: &Histogram) -> Histogram {
+        Histogram(
+            self.0.iter().zip(&earlier.0).map(|((bound, now), (_, then))| (*bound, now - then)).collect(),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_may_hold_any_character() {
+        let metrics = Metrics::parse(
+            "# HELP a\na 2e+03\nb{file=\"x\\\"} 9,y=\\\\\\n\",id=\"1f\"} -1\nc{x=\"cut\nd NaN\n",
+        );
+        let sample = metrics.samples("b").next().unwrap();
+        assert_eq!((sample.label("file"), sample.id("id"), sample.value), ("x\"} 9,y=\\\n", Some(31), -1.0));
+        assert_eq!(["a", "c", "d"].map(|name| metrics.value(name)), [Some(2000.0), None, None]);
+    }
+
+    #[test]
+    fn a_histogram_claims_only_what_its_buckets_prove() {
+        let page = "h_bucket{le=\"0.1\"} 2\nh_bucket{le=\"0.2\"} 3\nh_bucket{le=\"0.4\"} 9\nh_bucket{le=\"+Inf\"} 10";
+        let histogram = Metrics::parse(page).histogram("h", |_| true);
+        assert_eq!([0.1, 0.15, 0.4, 5.0].map(|seconds| histogram.count_above(seconds)), [8.0, 7.0, 1.0, 0.0]);
+        assert_eq!((histogram.median_floor(), histogram.since(&histogram).count()), (0.2, 0.0));
+    }
+}

@@ -1,0 +1,202 @@
+//! Finds the next step of a migration from Go etcd, as `docs/upgrade.md` describes it.
+
+use notation::hex;
+
+use crate::{
+    arguments::Arguments,
+    checks::diagnose,
+    report::{Finding, Migration, Report, Severity, Stage, Step, labels},
+    settings::{check_command_line, unsupported_tls},
+    shell::Shell,
+    survey::{HandshakeError, Member, Release, Survey},
+};
+
+/// The releases of Go etcd whose data Quorate takes over. Quorate itself reports the last.
+const RELEASES: [Release; 2] = [Release(3, 4), Release(3, 7)];
+/// These warnings mean that the cluster cannot spare a member now.
+const BLOCKERS: [&str; 5] = ["member-down", "member-hangs", "member-cut-off", "member-repairing", "lag"];
+
+/// Runs all checks, checks the Go members' settings, and adds the next step.
+#[must_use]
+pub fn plan_migration(survey: &Survey, shell: &Shell) -> Report {
+    let mut report = diagnose(survey, shell);
+    // Versions differ during a migration, and its steps end that.
+    report.findings.retain(|finding| finding.id != "mixed-versions");
+    let mut remaining: Vec<(&Member, Vec<Step>)> = Vec::new();
+    for member in
+        survey.members.iter().chain(&survey.silent).filter(|member| member.is_quorate() != Some(true))
+    {
+        check_from_outside(member, &mut report);
+        if member.is_quorate() == Some(false) {
+            remaining.push((member, check_command_line(member, &mut report)));
+        }
+    }
+    // Learners come first, and the leader last.
+    remaining.sort_by_key(|(member, _)| (!member.is_learner, member.is_leader()));
+    let migration = match (obstacle(survey, &report), remaining.first()) {
+        (Some(summary), _) => Migration { stage: Stage::Blocked, member: None, summary, next: Vec::new() },
+        (None, Some((member, notes))) => {
+            let mut migration = replace(survey, shell, member, remaining.len(), &mut report);
+            migration.next.extend(notes.iter().cloned());
+            migration
+        }
+        (None, None) => finish(survey, shell, &mut report),
+    };
+    Report { migration: Some(migration), ..report }
+}
+
+fn check_from_outside(member: &Member, report: &mut Report) {
+    for handshake in &member.handshakes {
+        if let Err(HandshakeError::Unsupported(error)) = &handshake.outcome {
+            let finding = unsupported_tls(&handshake.url, error).about([member]);
+            // This also explains why the member does not answer.
+            report.findings.insert(0, finding);
+        }
+    }
+    if let Some(release) = member.release().filter(|release| !(RELEASES[0]..=RELEASES[1]).contains(release)) {
+        let advice = Step::note(format!(
+            "Bring the cluster to a release from {} to {} first.",
+            RELEASES[0], RELEASES[1]
+        ));
+        let message = format!("{} runs etcd {release}, which Quorate cannot replace", member.label());
+        report
+            .add(Finding::new("migrate-release", Severity::Critical, message).about([member]).fix([advice]));
+    }
+}
+
+fn obstacle(survey: &Survey, report: &Report) -> Option<String> {
+    let blocks =
+        |finding: &&Finding| finding.severity == Severity::Critical || BLOCKERS.contains(&finding.id);
+    let unknown = labels(
+        survey.members.iter().filter(|member| member.is_quorate().is_none() || member.release().is_none()),
+    );
+    if let Some(finding) = report.findings.iter().find(blocks) {
+        Some(format!("fix {} first", finding.id))
+    } else if let Some(reason) = &survey.list_error {
+        Some(format!("the member list is missing: {reason}"))
+    } else if !unknown.is_empty() {
+        Some(format!(
+            "no metrics show which program runs on {}; give their URLs in --endpoints",
+            unknown.join(", ")
+        ))
+    } else {
+        None
+    }
+}
+
+/// The cluster version. Just after a start, the members report none or 3.0, and then the lowest release stands in.
+fn cluster_release(survey: &Survey) -> Release {
+    let reported = survey.answering().filter_map(|(_, answer)| answer.last.cluster_release()).max();
+    let lowest = survey.members.iter().filter_map(Member::release).min();
+    reported.filter(|release| *release >= RELEASES[0]).or(lowest).unwrap_or(RELEASES[1])
+}
+
+/// The setting that holds the cluster version down. Go etcd ignores the variable, but would refuse the flag.
+fn cap(member: &Member, release: Release) -> String {
+    if member.arguments().is_some_and(Arguments::names_file) {
+        format!("the line quorate-cluster-version-max: \"{release}\" in its configuration file")
+    } else {
+        format!("the variable ETCD_QUORATE_CLUSTER_VERSION_MAX={release}")
+    }
+}
+
+/// True if only `member` keeps the cluster version from rising.
+fn is_last_at(survey: &Survey, member: &Member, release: Release) -> bool {
+    release < RELEASES[1]
+        && survey.members.iter().all(|other| other.id == member.id || other.release() > Some(release))
+}
+
+fn way_back(member: &Member, release: Release, step: &str) -> Finding {
+    let message = format!(
+        "{} is the last member at {release}: {step}, the cluster version rises, and Go etcd {release} refuses the data",
+        member.label()
+    );
+    Finding::new("migrate-way-back", Severity::Warning, message).about([member])
+}
+
+fn snapshot(survey: &Survey, shell: &Shell, file: &str) -> Step {
+    let endpoints = survey.endpoints();
+    shell.run(&format!("etcdctl snapshot save {file}"), &endpoints[..endpoints.len().min(1)])
+}
+
+fn hand_over(survey: &Survey, shell: &Shell, member: &Member) -> Option<Step> {
+    let successor = survey
+        .members
+        .iter()
+        .find(|it| it.id != member.id && !it.is_learner && it.is_quorate() == Some(true))?;
+    let endpoint = &member.answer.as_ref().filter(|_| member.is_leader())?.endpoint;
+    Some(shell.run(&format!("etcdctl move-leader {}", hex(successor.id)), &[endpoint]))
+}
+
+fn replace(
+    survey: &Survey,
+    shell: &Shell,
+    member: &Member,
+    remaining: usize,
+    report: &mut Report,
+) -> Migration {
+    let (name, release, total) = (member.label(), cluster_release(survey), survey.members.len());
+    if is_last_at(survey, member, release) {
+        let advice = Step::note(format!("To keep the way back open, give it {}.", cap(member, release)));
+        report.add(
+            way_back(member, release, "if Quorate starts on it with no limit on its version").fix([advice]),
+        );
+    }
+    let mut next = Vec::new();
+    if remaining == total {
+        next.extend([
+            Step::note("Keep a snapshot, Go's programs and each member's settings:"),
+            snapshot(survey, shell, "before-quorate.db"),
+        ]);
+    }
+    if survey.members.iter().filter(|member| !member.is_learner).count() < 3 && !member.is_learner {
+        next.push(Step::note("With fewer than three voters, the cluster pauses during the restart."));
+    }
+    next.extend(hand_over(survey, shell, member));
+    let extra =
+        if release < RELEASES[1] { format!(", and add {}", cap(member, release)) } else { String::new() };
+    next.push(Step::note(format!(
+        "On the host of {name}, install Quorate in place of Go etcd. Keep its data and settings{extra}."
+    )));
+    next.push(Step::restart([member], Vec::new()));
+    let summary = format!(
+        "{} of {total} members run Quorate, and the cluster version is {release}; {name} is next",
+        total - remaining
+    );
+    Migration { stage: Stage::Replace, member: Some(name), summary, next }
+}
+
+fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
+    let capped = survey.members.iter().filter(|member| member.release() < Some(RELEASES[1]));
+    let Some(member) = capped.min_by_key(|member| member.is_leader()) else {
+        let summary = format!("all members run Quorate, at version {}", RELEASES[1]);
+        let next = vec![
+            Step::note("If you have no snapshot from after the migration:"),
+            snapshot(survey, shell, "after-quorate.db"),
+        ];
+        return Migration { stage: Stage::Done, member: None, summary, next };
+    };
+    let (name, release) = (member.label(), cluster_release(survey));
+    if is_last_at(survey, member, release) {
+        let advice = Step::note(
+            "Take the next step only if you no longer need the rollback. Afterwards, only a downgrade leads back.",
+        );
+        report.add(way_back(member, release, "when it restarts without its limit").fix([advice]));
+    }
+    let setting = match member.flag("quorate-cluster-version-max") {
+        Some(_) => "the flag --quorate-cluster-version-max".into(),
+        None => cap(member, member.release().unwrap_or(release)),
+    };
+    let advice = Step::note(format!("When you no longer need the rollback, remove {setting} from {name}."));
+    let summary =
+        format!("all members run Quorate, and Go etcd {release} can still take over; {name} is next");
+    Migration {
+        stage: Stage::Finish,
+        member: Some(name),
+        summary,
+        next: vec![advice, Step::restart([member], Vec::new())],
+    }
+}
+
+#[cfg(test)]
+mod tests;

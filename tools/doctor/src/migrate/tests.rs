@@ -1,0 +1,75 @@
+//! The steps of a migration, on surveys that are built by hand.
+
+use super::*;
+use crate::examples::*;
+
+fn at(version: &str) -> Survey {
+    let mut survey = cluster(3);
+    set_status(&mut survey, &[1, 2, 3], |status| status.version = version.into());
+    survey
+}
+
+fn install(survey: &mut Survey, id: usize, version: &str) {
+    set_metrics(survey, &[id], "etcd_server_go_version{server_go_version=\"none (Quorate 1)\"} 1");
+    set_status(survey, &[id], |status| status.version = version.into());
+}
+
+/// Compares the stage, the next member and the findings. Returns the steps.
+#[track_caller]
+fn expect(survey: &Survey, stage: Stage, member: Option<&str>, findings: &[&str]) -> String {
+    let report = plan_migration(survey, &Shell::default());
+    let migration = report.migration.unwrap();
+    let found: Vec<_> = report.findings.iter().map(|finding| finding.id).collect();
+    assert_eq!((migration.stage, migration.member.as_deref(), &found[..]), (stage, member, findings));
+    format!("{:?}", migration.next)
+}
+
+#[test]
+fn followers_go_first_and_the_last_limit_warns() {
+    let mut survey = at("3.5.16");
+    for (id, part) in [(2, "snapshot save"), (3, "VERSION_MAX=3.5"), (1, "move-leader 2")] {
+        assert!(expect(&survey, Stage::Replace, Some(&format!("m{id}")), &[]).contains(part), "{part}");
+        install(&mut survey, id, "3.5.0");
+    }
+    for (id, findings) in [(2, &[][..]), (3, &[]), (1, &["migrate-way-back"])] {
+        expect(&survey, Stage::Finish, Some(&format!("m{id}")), findings);
+        install(&mut survey, id, "3.7.5");
+    }
+    expect(&survey, Stage::Done, None, &[]);
+}
+
+#[test]
+fn the_last_go_member_warns_if_no_other_holds_the_version_down() {
+    for (version, findings) in [("3.4.23", &["migrate-way-back"][..]), ("3.7.5", &[])] {
+        let mut survey = at(version);
+        [2, 3].into_iter().for_each(|id| install(&mut survey, id, "3.7.5"));
+        let steps = expect(&survey, Stage::Replace, Some("m1"), findings);
+        assert_eq!(steps.contains("VERSION_MAX"), !findings.is_empty());
+    }
+}
+
+#[test]
+fn flags_pass_through_the_parser_of_the_server() {
+    let mut survey = at("3.5.16");
+    // A variable may give the advertised URL that these flags lack.
+    set_flags(
+        &mut survey,
+        &[2],
+        "--experimental-initial-corrupt-check --listen-client-urls http://127.0.0.1:1",
+    );
+    assert!(expect(&survey, Stage::Replace, Some("m2"), &[]).contains("InitialCorruptCheck"));
+    set_flags(&mut survey, &[2], "--enable-v2 --config-file /missing");
+    assert!(expect(&survey, Stage::Replace, Some("m2"), &[]).contains("in its configuration file"));
+    for flags in ["--enable-v2", "--unheard-of"] {
+        set_flags(&mut survey, &[3], flags);
+        expect(&survey, Stage::Blocked, None, &["migrate-setting"]);
+    }
+}
+
+#[test]
+fn an_unknown_member_or_release_blocks() {
+    expect(&at("3.3.27"), Stage::Blocked, None, &["migrate-release"; 3]);
+    let mut survey = at("3.5.16");
+    silence(&mut survey, 3);
+    expect(&survey, Stage::Blocked, None, &[]);
+}

@@ -1,0 +1,59 @@
+//! Writes a report as text. Every line that may hold a server's words is escaped here.
+
+use terminal::{Colour, Palette, line};
+
+use crate::report::{Report, Severity, Step};
+
+fn step(step: &Step, palette: Palette) -> String {
+    let text = match step {
+        Step::Run { command } => return format!("    $ {}\n", palette.paint(Colour::Bold, &line(command))),
+        Step::Start { member } => format!("Start {member} on its host, with its usual settings."),
+        Step::Restart { members, flags } => {
+            let pace = if members.len() > 1 { " one at a time" } else { "" };
+            let end = if flags.is_empty() { ".".into() } else { format!(" with {}", flags.join(" ")) };
+            format!("Restart {}{pace}{end}", members.join(", "))
+        }
+        Step::Note { text } => text.clone(),
+    };
+    format!("    {}\n", line(text))
+}
+
+fn counted(count: usize, noun: &str) -> String {
+    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+}
+
+pub fn text(report: &Report, palette: Palette) -> String {
+    let mut out = String::new();
+    for finding in &report.findings {
+        let severity = match finding.severity {
+            Severity::Critical => palette.paint(Colour::Red, "critical"),
+            Severity::Warning => palette.paint(Colour::Yellow, "warning"),
+        };
+        out += &format!("{severity} {}: {}\n", finding.id, line(&finding.message));
+        out.extend(finding.fix.iter().map(|it| step(it, palette)));
+        out.push('\n');
+    }
+    for gap in &report.unchecked {
+        let whose =
+            if gap.members.is_empty() { String::new() } else { format!(" ({})", gap.members.join(", ")) };
+        out +=
+            &palette.paint(Colour::Dim, &line(format!("not checked: {}{whose}: {}", gap.check, gap.reason)));
+        out.push('\n');
+    }
+    out += &match report.findings.len() {
+        0 => palette.paint(Colour::Green, "No findings."),
+        count => counted(count, "finding") + ".",
+    };
+    if !report.members.is_empty() {
+        let answered = report.members.iter().filter(|member| member.endpoint.is_some()).count();
+        out += &format!(" {answered} of {} answered", counted(report.members.len(), "member"));
+        let leader = report.members.iter().find(|member| member.role == "leader");
+        out += &leader.map_or(".".into(), |leader| format!("; {} leads.", terminal::name(&leader.name)));
+    }
+    out.push('\n');
+    if let Some(migration) = &report.migration {
+        out += &format!("\n{} {}\n", palette.paint(Colour::Bold, "migration:"), line(&migration.summary));
+        out.extend(migration.next.iter().map(|it| step(it, palette)));
+    }
+    out
+}
