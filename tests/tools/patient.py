@@ -55,7 +55,9 @@ class Member:
 
     def pid(self) -> int:
         tasks = Path(f"/proc/{self.running.process.pid}/task").glob("*/children")
-        return int("".join(task.read_text() for task in tasks))
+        children = "".join(task.read_text() for task in tasks).split()
+        # The kit has a second child.
+        return next(int(pid) for pid in children if Path(f"/proc/{pid}/cmdline").read_text().startswith(f"{self.program}\0"))
 
     def kill(self) -> None:
         if self.running:

@@ -51,7 +51,11 @@ fn gaps(survey: &Survey, report: &mut Report) {
         report.skip("login", None, reason);
     }
     if let Some(reason) = &survey.list_error {
-        report.skip("member-list", None, format!("{reason}; only the given endpoints were asked"));
+        report.skip(
+            "member-list",
+            None,
+            format!("{reason}; only the given endpoints were asked, and other members count as voters"),
+        );
     }
     for (member, answer) in survey.answering() {
         if let Err(reason) = &answer.last.status {

@@ -65,6 +65,9 @@ pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginR
     for (visit, is_given) in visits.chain(advertised_visits.into_iter().map(|visit| (visit, false))) {
         answered.extend(place(&mut survey, visit, is_given));
     }
+    if survey.list_error.is_some() {
+        add_known_peers(&mut survey);
+    }
     survey.members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
     complete(&mut survey, &answered, &config, options).await;
     survey.now = jiff::Timestamp::now().as_second();
@@ -93,7 +96,7 @@ async fn log_in(config: &mut Config, survey: &mut Survey) -> Result<(), LoginRef
             }
             Err(error) if error.code() == Some(Code::InvalidArgument) => return Err(LoginRefused(error)),
             Err(error) => {
-                survey.login_error = Some(error.to_string());
+                survey.login_error = Some(format!("{error}; a login needs a leader"));
                 continue;
             }
         }
@@ -181,6 +184,21 @@ fn place(
     member.answer = Some(Answer { endpoint, first, last: reading, interval: Duration::ZERO, hash });
     member.silence = None;
     Some((probe, at))
+}
+
+/// Adds the members of which the metrics give only the ID, as they do since 3.6.
+fn add_known_peers(survey: &mut Survey) {
+    let Some(metrics) = survey.leader().into_iter().chain(&survey.members).find_map(Member::metrics) else {
+        return;
+    };
+    let ids: Vec<u64> =
+        metrics.raised("etcd_network_known_peers").filter_map(|peer| peer.id("Remote")).collect();
+    for id in ids {
+        if survey.members.iter().all(|member| member.id != id) {
+            let silence = Some(Silence { reason: "its client URL is unknown".into(), is_hanging: false });
+            survey.members.push(Member { id, name: notation::hex(id), silence, ..Member::default() });
+        }
+    }
 }
 
 /// Adds the second readings, the hashes, the handshakes, the notes, and whether a call needs a user.

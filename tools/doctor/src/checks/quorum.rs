@@ -58,7 +58,8 @@ pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
         let all = || survey.silent.iter().chain(&survey.members);
         let reasons: Vec<String> = all().map(|it| format!("{}: {}", it.label(), silence(it))).collect();
         let advice = if all().any(is_hanging) {
-            "A member that starts without a quorum accepts connections but does not answer: start the other members."
+            "A member that starts without a quorum accepts connections but does not answer: start the other members. \
+             If a host is only slow, raise --command-timeout."
         } else {
             "Check --endpoints and the TLS flags. If the members are down, start them in any order."
         };
@@ -95,7 +96,8 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
     let down: Vec<&Member> = voters.iter().copied().filter(is_down).collect();
     let (running, needed) = (voters.len() - down.len(), voters.len() / 2 + 1);
     let spare = running as f64 - needed as f64;
-    if !survey.has_leader() {
+    // A leader that has lost its majority steps down only after an election timeout.
+    if !survey.has_leader() || running < needed {
         return report.add(no_leader(survey, shell, &down, voters.len()));
     }
     for member in &down {
@@ -114,6 +116,8 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
             let remove =
                 shell.line(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints(), &[]);
             format!("If it was added by mistake: {remove}")
+        } else if member.peer_urls.is_empty() {
+            "If its data is lost, never start it empty, but replace it (docs/members.md).".into()
         } else {
             format!(
                 "If its data is lost, never start it empty, but replace it: {}",
@@ -149,9 +153,8 @@ fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) ->
         return Finding::new("no-leader", Severity::Critical, message).fix([Step::note(advice)]);
     }
     let missing = labels(down.iter().copied()).join(", ");
-    let message = format!(
-        "no leader: {running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}"
-    );
+    let message =
+        format!("{running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}");
     let recover = shell.line("quorate cluster recover --dry-run", &survey.endpoints(), &[]);
     let advice = format!(
         "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good: {recover}"

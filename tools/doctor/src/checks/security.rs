@@ -1,4 +1,4 @@
-//! Checks the dates of certificates, and finds ports that anybody may use.
+//! Checks the dates of certificates, and finds ports without authentication.
 
 use std::net::IpAddr;
 
@@ -154,7 +154,7 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
             Finding::new(
                 "open-client-port",
                 Severity::Warning,
-                format!("anybody who reaches {list} can read and change all keys"),
+                format!("any host that reaches {list} can read and change all keys"),
             )
             .fix([advice])
             .fix(commands)

@@ -149,6 +149,9 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
         }
         _ => return,
     };
+    if report.findings.iter().any(|it| it.id == "unequal-quotas" && it.severity == Severity::Critical) {
+        return report.add(finding.about([member]).fix([Step::note("Equal quotas end this.")]));
+    }
     let disarm = is_raised.then(|| shell.run("etcdctl alarm disarm", &survey.endpoints()));
     let usage = format!(
         "To see which keys take the space: {}",

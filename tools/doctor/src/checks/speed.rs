@@ -84,19 +84,25 @@ fn timeouts(survey: &Survey, election_ms: f64) -> Step {
     Step::restart(&survey.members, flags)
 }
 
+/// The milliseconds that most round trips exceed, or 0 with too few. `None` without the metrics of `from`.
+fn round_trip_floor(from: &Member, to: &Member) -> Option<f64> {
+    let trips = from
+        .metrics()?
+        .histogram("etcd_network_peer_round_trip_time_seconds", |it| it.id("To") == Some(to.id));
+    Some(if trips.count() >= ROUND_TRIPS_MIN { trips.median_floor() * 1000.0 } else { 0.0 })
+}
+
 pub fn round_trips(survey: &Survey, _: &Shell, report: &mut Report) {
     let pairs = survey.members.iter().flat_map(|from| survey.members.iter().map(move |to| (from, to)));
     let slow = pairs.filter(|(_, to)| survey.is_running(to) == Some(true)).filter_map(|(from, to)| {
-        let trips = from
-            .metrics()?
-            .histogram("etcd_network_peer_round_trip_time_seconds", |it| it.id("To") == Some(to.id));
-        let (floor, heartbeat) =
-            (trips.median_floor() * 1000.0, milliseconds(from, "heartbeat-interval", 100.0));
-        (trips.count() >= ROUND_TRIPS_MIN && floor >= heartbeat).then_some((from, to, floor, heartbeat))
+        // The samples are smoothed, so one pause of a peer raises many. A slow network shows in both directions.
+        let floor = round_trip_floor(from, to)?.min(round_trip_floor(to, from).unwrap_or(f64::INFINITY));
+        let heartbeat = milliseconds(from, "heartbeat-interval", 100.0);
+        (floor >= heartbeat).then_some((from, to, floor, heartbeat))
     });
     let Some((from, to, floor, heartbeat)) = slow.max_by(|a, b| a.2.total_cmp(&b.2)) else { return };
     let message = format!(
-        "most round trips from {} to {} take over {floor:.0} ms, and its command line gives a heartbeat interval of {heartbeat} ms",
+        "most round trips between {} and {} take over {floor:.0} ms, and the heartbeat interval appears to be {heartbeat} ms",
         from.label(),
         to.label()
     );

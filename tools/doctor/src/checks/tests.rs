@@ -193,15 +193,18 @@ fn a_few_slow_samples_are_no_finding() {
     answer(&mut survey, 1).first.metrics = Ok(crate::Metrics::parse(&syncs([4990, 5])));
     has(&expect(&survey, &[("slow-sync", Warning)]), "$ etcdctl move-leader 2 --endpoints localhost:1\n");
 
-    let trips = |counts| histogram("etcd_network_peer_round_trip_time_seconds", "To=\"2\",", 0.1024, counts);
-    set_metrics(&mut survey, &[1], &trips([0, 2]));
+    let trips = |to: u64, counts| {
+        histogram("etcd_network_peer_round_trip_time_seconds", &format!("To=\"{to}\","), 0.1024, counts)
+    };
+    set_metrics(&mut survey, &[2], &trips(1, [0, 9]));
+    set_metrics(&mut survey, &[1], &trips(2, [0, 2]));
     expect(&survey, &[]);
-    set_metrics(&mut survey, &[1], &trips([1, 5]));
+    set_metrics(&mut survey, &[1], &trips(2, [1, 5]));
     has(
         &expect(&survey, &[("slow-peer", Warning)]),
         "m2, m3, m1 one at a time with --heartbeat-interval=250 --election-timeout=2500",
     );
-    set_flags(&mut survey, &[1], "--heartbeat-interval 250");
+    set_flags(&mut survey, &[1, 2], "--heartbeat-interval 250");
     expect(&survey, &[]);
 }
 

@@ -199,14 +199,14 @@ impl Probe {
                 Err(error) if call.require_leader => return Err(error),
                 Err(error) => error,
             };
-        let page: LogPage = self.json("/quorate/log", call).await.map_err(|_| error.clone())?;
+        let page: LogPage = self.json("/quorate/log", call).await.map_err(|_| error)?;
         let member = |it: LogPeer| Member {
             id: it.id,
             name: it.name,
             peer_urls: it.peer_urls,
             is_learner: !it.is_voter,
             silence: Some(Silence {
-                reason: format!("its client URL is unknown: {error}"),
+                reason: "its client URL is unknown without a login".into(),
                 is_hanging: false,
             }),
             ..Member::default()
