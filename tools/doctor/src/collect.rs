@@ -14,7 +14,7 @@ use futures_util::future::{join_all, select_ok};
 use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 
-use crate::survey::{Answer, Member, Reading, Silence, Survey};
+use crate::survey::{Answer, Hash, Member, Reading, Silence, Survey};
 use probe::{Listing, Probe};
 
 #[derive(Clone, Copy, Debug)]
@@ -47,14 +47,29 @@ pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginR
     let mut config = Config { logger: ctl::SILENT_LOGGER, disable_retries: true, ..config.clone() };
     let mut survey = Survey::default();
     log_in(&mut config, &mut survey).await?;
+    let before = survey.clone();
+    let mut answered = discover(&mut survey, &config, options).await;
+    // If all time out, this process may have been the slow one, and the other rounds have nothing to do.
+    if answered.is_empty() && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging) {
+        survey = before;
+        answered = discover(&mut survey, &config, options).await;
+    }
+    complete(&mut survey, &answered, &config, options).await;
+    survey.now = jiff::Timestamp::now().as_second();
+    survey.own_certificate = handshake::own_certificate(&config, survey.now);
+    Ok(survey)
+}
+
+/// Adds the member list and the first readings. Returns each answer's probe and time.
+async fn discover(survey: &mut Survey, config: &Config, options: Options) -> Vec<(Probe, Instant)> {
     let round = || CallOptions::with_timeout(options.timeout / 3);
-    let given = Probe::all(&config, &config.endpoints).await;
+    let given = Probe::all(config, &config.endpoints).await;
     let (given_visits, (listing, advertised_visits)) = tokio::join!(visit(&given, round()), async {
         let listing = list(&given, round()).await;
         let is_given = |url: &&String| given.iter().any(|probe| is_same_port(&probe.endpoint, url));
         let urls = listing.iter().flat_map(|listing| &listing.members).flat_map(|member| &member.client_urls);
         let urls: Vec<String> = urls.filter(|url| !is_given(url)).cloned().collect();
-        (listing, visit(&Probe::all(&config, &urls).await, round()).await)
+        (listing, visit(&Probe::all(config, &urls).await, round()).await)
     });
     match listing {
         Ok(listing) => (survey.cluster_id, survey.members) = (Some(listing.cluster_id), listing.members),
@@ -63,16 +78,13 @@ pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginR
     let mut answered = Vec::new();
     let visits = given_visits.into_iter().map(|visit| (visit, true));
     for (visit, is_given) in visits.chain(advertised_visits.into_iter().map(|visit| (visit, false))) {
-        answered.extend(place(&mut survey, visit, is_given));
+        answered.extend(place(survey, visit, is_given));
     }
     if survey.list_error.is_some() {
-        add_known_peers(&mut survey);
+        add_known_peers(survey);
     }
     survey.members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
-    complete(&mut survey, &answered, &config, options).await;
-    survey.now = jiff::Timestamp::now().as_second();
-    survey.own_certificate = handshake::own_certificate(&config, survey.now);
-    Ok(survey)
+    answered
 }
 
 /// Exchanges the password for one token, which all members accept. Without an answer, the survey goes on without a user.
@@ -253,15 +265,17 @@ async fn hash_all(
     answered: &[(Probe, Instant)],
     options: Options,
     call: CallOptions,
-) -> Vec<Result<crate::survey::Hash, String>> {
+) -> Vec<Result<Hash, String>> {
     let readings = || survey.answering().map(|(_, answer)| &answer.first);
     let bytes = readings().filter_map(Reading::used_bytes).max().unwrap_or(0).unsigned_abs();
     if readings().count() < 2 {
         return Vec::new();
     } else if bytes > options.hash_bytes_max {
         let size = notation::si_size(bytes);
-        let reason =
-            format!("reading {size} would slow the members down; --hash-bytes-max {} allows it", bytes * 2);
+        let reason = format!(
+            "reading {size} would slow the members down; --hash-bytes-max {} allows it",
+            bytes.saturating_mul(2)
+        );
         return vec![Err(reason); answered.len()];
     }
     // A member that is far behind must not pull the revision below the others' compaction.

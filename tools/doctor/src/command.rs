@@ -15,7 +15,7 @@ use terminal::{Palette, Progress};
 
 use crate::{
     checks::diagnose,
-    collect::{Options, collect},
+    collect::{LoginRefused, Options, collect},
     migrate::plan_migration,
     print,
     report::Report,
@@ -139,9 +139,7 @@ async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
         observe: flags.duration("observe").to_std(),
         hash_bytes_max: flags.uint("hash-bytes-max"),
     };
-    let refused = |error: crate::collect::LoginRefused| {
-        Failure::new(exit::BAD_CONNECTION, terminal::line(error.to_string()))
-    };
+    let refused = |error: LoginRefused| Failure::new(exit::BAD_CONNECTION, terminal::line(error.to_string()));
     let mut survey = collect(&session.config, options).await.map_err(refused)?;
     if let Some(source) = source {
         let cluster_id = survey.cluster_id.unwrap_or(0);

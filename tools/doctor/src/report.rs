@@ -141,11 +141,17 @@ impl Finding {
 
 impl Report {
     pub(crate) fn of(survey: &Survey) -> Report {
+        let followed = survey
+            .answering()
+            .filter_map(|(_, it)| it.last.status.as_ref().ok())
+            .map(|it| it.leader)
+            .find(|id| *id != 0);
+        let leader = survey.leader().map(|leader| leader.id).or(followed);
         let row = |member: &Member| MemberRow {
             id: notation::hex(member.id),
             name: member.name.clone(),
-            role: match survey.leader() {
-                Some(leader) if leader.id == member.id => "leader",
+            role: match leader {
+                Some(id) if id == member.id => "leader",
                 _ if member.is_learner => "learner",
                 _ => "voter",
             },

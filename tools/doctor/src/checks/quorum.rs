@@ -221,7 +221,8 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
 }
 
 pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
-    let committed = survey.leader().and_then(|leader| leader.answer.as_ref()?.first.committed());
+    let committed =
+        survey.answering().filter(|(it, _)| !it.is_learner).filter_map(|(_, it)| it.first.committed()).max();
     // A note says that a replacement is under way, which promotes the learner by itself.
     for learner in
         survey.members.iter().filter(|it| it.is_learner && it.note.is_none() && survey.has_leader())
@@ -236,10 +237,7 @@ pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
             None => super::speed::backlog(survey, learner),
         };
         let finding = if survey.is_running(learner) == Some(false) {
-            let message = format!(
-                "the learner {name} does not run ({}), and keeps others from joining",
-                silence(learner)
-            );
+            let message = format!("the learner {name} does not run ({})", silence(learner));
             Finding::new("learner-down", Severity::Warning, message)
                 .fix([Step::note("Start it if you still need it. Otherwise:"), command("remove")])
         } else if backlog == Some(0) {

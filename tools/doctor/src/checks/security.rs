@@ -16,13 +16,16 @@ const DAYS_LEFT: [i64; 2] = [30, 7];
 
 /// Returns a finding if a certificate, which `subject` names, has too few whole days left.
 pub fn expiry(subject: &str, days: i64) -> Option<Finding> {
+    if days >= DAYS_LEFT[0] {
+        return None;
+    }
     let message = if days < 0 {
         format!("{subject} has expired")
     } else {
-        format!("{subject} expires within {} days", days + 1)
+        format!("{subject} expires within {} day{}", days + 1, if days == 0 { "" } else { "s" })
     };
     let finding = Finding::new("certificate-expiry", Severity::critical_if(days < DAYS_LEFT[1]), message);
-    (days < DAYS_LEFT[0]).then(|| finding.figure(days as f64, "days"))
+    Some(finding.figure(days as f64, "days"))
 }
 
 fn renewal(files: &str) -> Step {

@@ -207,7 +207,8 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
 }
 
 pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
-    let Some(leader) = survey.leader() else { return };
+    // The leader compacts. If it does not answer, a follower has the same history.
+    let Some(leader) = survey.leader().or(survey.answering().next().map(|it| it.0)) else { return };
     let (Some(reading), Some(uptime)) = (leader.reading(), leader.uptime(survey.now)) else { return };
     let (Some(old), Some(keys)) = (old_versions(reading), reading.metric("etcd_debugging_mvcc_keys_total"))
     else {
@@ -241,11 +242,7 @@ pub fn compaction(survey: &Survey, shell: &Shell, report: &mut Report) {
     } else {
         format!("was not compacted for {}", span(idle))
     };
-    let message = format!(
-        "the history {when}, and holds at least {} old versions beside {} keys",
-        grouped(old as u64),
-        grouped(keys as u64)
-    );
+    let message = format!("the history {when}, and holds at least {} old versions", grouped(old as u64));
     let restart = Step::restart(
         &survey.members,
         vec!["--auto-compaction-mode=periodic".into(), "--auto-compaction-retention=1h".into()],

@@ -78,6 +78,14 @@ fn a_missing_leader_is_explained() {
 }
 
 #[test]
+fn a_leader_without_a_majority_has_lost_the_quorum() {
+    let mut survey = cluster(3);
+    [2, 3].into_iter().for_each(|id| silence(&mut survey, id));
+    set_metrics(&mut survey, &[1], "etcd_network_active_peers{Remote=\"2\"} 0");
+    expect(&survey, &[("quorum-lost", Critical)]);
+}
+
+#[test]
 fn an_election_that_ends_between_the_readings_is_no_finding() {
     let mut survey = cluster(3);
     (1..=3).for_each(|id| answer(&mut survey, id).first.status.as_mut().unwrap().leader = 0);

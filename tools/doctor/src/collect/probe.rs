@@ -68,11 +68,18 @@ struct Progress {
     matched: u64,
 }
 
+/// Before 3.6, some calls give this error another prefix and code.
+fn is_denied(error: &Error) -> bool {
+    error.to_string().ends_with(": permission denied") && error.code().is_some()
+}
+
 fn reason(error: Error) -> String {
     match error {
         Error::DeadlineExceeded => "no answer in time".into(),
         error if error.is(USER_EMPTY) => "this needs a login (--user)".into(),
-        error if error.is("etcdserver: permission denied") => "this needs the role root".into(),
+        error if is_denied(&error) => "this needs the role root".into(),
+        // rustls puts words of its own before the cause of a failed verification.
+        Error::Plain(text) => text.find("tls: failed to").map_or(&text[..], |at| &text[at..]).into(),
         error => error.to_string(),
     }
 }
@@ -230,7 +237,7 @@ impl Probe {
         };
         match Client::connect(config).await.ok()?.call(&method::RANGE, call, request).await {
             Ok(_) => Some(false),
-            Err(error) => (error.is(USER_EMPTY) || error.is("etcdserver: permission denied")).then_some(true),
+            Err(error) => (error.is(USER_EMPTY) || is_denied(&error)).then_some(true),
         }
     }
 
