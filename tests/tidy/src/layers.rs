@@ -183,14 +183,14 @@ const LAYERS: &[Layer] = &[
         "keys",
         "tools/keys",
         &[
-            "kube", "backup", "follow", "ctl", "client", "cobra", "terminal", "state", "mvcc", "backend",
-            "bolt", "disk", "proto", "notation",
+            "kube", "backup", "follow", "ctl", "client", "cobra", "terminal", "mvcc", "backend", "bolt",
+            "disk", "proto", "notation",
         ],
     ),
     layer(
         "doctor",
         "tools/doctor",
-        &["backup", "follow", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation"],
+        &["backup", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation"],
     ),
     layer(
         "toolbox",
