@@ -27,7 +27,7 @@ pub use arguments::Arguments;
 pub use checks::diagnose;
 pub use collect::{LoginRefused, Options, collect};
 pub use command::{COMMAND, run};
-pub use metrics::{Histogram, Metrics};
+pub use metrics::{Histogram, Metrics, Sample};
 pub use migrate::plan_migration;
 pub use report::{Finding, MemberRow, Migration, Report, Severity, Stage, Step, Unchecked};
 pub use settings::{Process, ProcessError, check_host};

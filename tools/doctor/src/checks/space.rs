@@ -179,7 +179,7 @@ fn compact(survey: &Survey, shell: &Shell) -> [Step; 2] {
     [warning, shell.run_long(&format!("etcdctl compaction --physical {revision}"), &survey.endpoints())]
 }
 
-/// Frees the file's unused pages if that suffices, else discards history if there may be some, else raises the quota.
+/// Defragments a file that is half free, else discards history if there may be some, else raises the quota.
 fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> Vec<Step> {
     let defragment = shell.run_long("etcdctl defrag", &survey.endpoints());
     let used = reading.used_bytes().unwrap_or(0);
@@ -189,7 +189,7 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
         None => old_versions(reading).is_none_or(|count| count > 0.0),
     };
     let larger = quota.max(used).saturating_mul(2);
-    if (used as f64) < FORECAST_SHARE_MIN * quota as f64 {
+    if used < reading.file_bytes().unwrap_or(0) / 2 {
         vec![defragment]
     } else if has_history {
         let otherwise = format!(
