@@ -10,14 +10,13 @@ use crate::{
 pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
     let groups = survey.hash_groups();
     let compared = || groups.iter().flat_map(|(_, members)| members);
-    for (member, answer) in survey.answering().filter(|_| survey.members.len() > 1) {
+    let voters = survey.members.iter().filter(|member| !member.is_learner).count();
+    // A learner refuses the call.
+    for (member, answer) in survey.answering().filter(|(member, _)| voters > 1 && !member.is_learner) {
         if compared().count() < 2 || compared().all(|other| other.id != member.id) {
             let reason =
                 answer.hash.as_ref().err().map_or("no other hash covers the same revisions", String::as_str);
-            // A learner refuses the call.
-            if !member.is_learner {
-                report.skip("hashes", Some(member), reason);
-            }
+            report.skip("hashes", Some(member), reason);
         }
     }
     let [(hash, agreeing), others @ ..] = &groups[..] else {
@@ -38,7 +37,6 @@ pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
     );
     let finding =
         Finding::new("hash-mismatch", Severity::Critical, message).figure(groups.len() as f64, "hashes");
-    let voters = survey.members.iter().filter(|member| !member.is_learner).count();
     if agreeing.len() <= voters / 2 {
         let advice = "No majority agrees. Compare again with all members up, or restore a backup (docs/recovery.md, \"All data is lost\").";
         return report.add(finding.about(compared().copied()).fix([Step::note(advice)]));
