@@ -26,7 +26,7 @@ skip() {
     exit 3
 }
 if [ "$(id -u)" != 0 ] || ! unshare --net --pid --fork true; then skip "root and namespaces"; fi
-packages=(iproute2 openssl python3 python3-yaml)
+packages=(iproute2 openssl python3 python3-yaml strace)
 if ! dpkg -s "${packages[@]}" >/dev/null 2>&1; then
     { apt-get -q update && apt-get -q install -y "${packages[@]}"; } >/dev/null || skip "Debian's ${packages[*]}"
 fi

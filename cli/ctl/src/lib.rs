@@ -9,6 +9,7 @@
 //! The tools of `quorate` connect as etcdctl does: they inherit the flags [`GLOBAL`], open a [`Session`], and run
 //! under [`block_on`].
 
+mod advertised;
 mod cli;
 mod command;
 mod discovery;
@@ -20,6 +21,7 @@ mod prompt;
 mod scan;
 mod session;
 
+pub use advertised::check_advertised;
 pub use cli::table::{GLOBAL, membership::quorate};
 pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};

@@ -2,6 +2,7 @@
 
 mod age;
 mod data;
+mod order;
 mod quorum;
 pub mod security;
 mod space;
@@ -39,6 +40,7 @@ pub fn diagnose(survey: &Survey, shell: &Shell) -> Report {
     let mut report = Report::of(survey);
     gaps(survey, &mut report);
     CHECKS.iter().for_each(|check| check(survey, shell, &mut report));
+    order::hold_back(&mut report);
     report
 }
 

@@ -38,6 +38,12 @@ struct Visit {
     reading: Result<Reading, Silence>,
 }
 
+impl Visit {
+    fn cluster_id(&self) -> Option<u64> {
+        Some(self.reading.as_ref().ok()?.header()?.cluster_id)
+    }
+}
+
 /// Asks the endpoints of `config`, and the members that their member list names. It takes a configuration and no client,
 /// because a client with a password cannot be built without a leader.
 ///
@@ -64,16 +70,33 @@ pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginR
 async fn discover(survey: &mut Survey, config: &Config, options: Options) -> Vec<(Probe, Instant)> {
     let round = || CallOptions::with_timeout(options.timeout / 3);
     let given = Probe::all(config, &config.endpoints).await;
-    let (given_visits, (listing, advertised_visits)) = tokio::join!(visit(&given, round()), async {
-        let listing = list(&given, round()).await;
+    let follow = async |asked: &[Probe]| {
+        let listing = list(asked, round()).await;
         let is_given = |url: &&String| given.iter().any(|probe| is_same_port(&probe.endpoint, url));
         let urls = listing.iter().flat_map(|listing| &listing.members).flat_map(|member| &member.client_urls);
-        let urls: Vec<String> = urls.filter(|url| !is_given(url)).cloned().collect();
+        let is_safe = |url: &&String| ctl::check_advertised(config, url).is_ok();
+        let urls: Vec<String> = urls.filter(|url| !is_given(url)).filter(is_safe).cloned().collect();
         (listing, visit(&Probe::all(config, &urls).await, round()).await)
-    });
+    };
+    let (given_visits, (mut listing, mut advertised_visits)) =
+        tokio::join!(visit(&given, round()), follow(&given));
+    // The cluster is that of most given endpoints, or else of the first, whichever has been faster with its list.
+    let at = |id| given_visits.iter().filter(move |visit| visit.cluster_id() == id);
+    survey.cluster_id =
+        given_visits.iter().rev().filter_map(Visit::cluster_id).max_by_key(|id| at(Some(*id)).count());
+    if listing.as_ref().is_ok_and(|listing| survey.cluster_id.is_some_and(|id| id != listing.cluster_id)) {
+        let own: Vec<Probe> = at(survey.cluster_id).map(|visit| visit.probe.clone()).collect();
+        (listing, advertised_visits) = follow(&own).await;
+    }
     match listing {
         Ok(listing) => (survey.cluster_id, survey.members) = (Some(listing.cluster_id), listing.members),
         Err(reason) => survey.list_error = Some(reason),
+    }
+    for member in &mut survey.members {
+        let refusal = member.client_urls.iter().find_map(|url| ctl::check_advertised(config, url).err());
+        member.silence = refusal
+            .map(|reason| Silence { reason: reason.into(), is_hanging: false })
+            .or(member.silence.take());
     }
     let mut answered = Vec::new();
     let visits = given_visits.into_iter().map(|visit| (visit, true));

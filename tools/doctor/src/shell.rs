@@ -64,12 +64,22 @@ impl Shell {
     }
 
     pub(crate) fn run(&self, words: &str, endpoints: &[&str]) -> Step {
-        Step::Run { command: self.line(words, endpoints, &[]) }
+        self.step(words, endpoints, &[])
     }
 
     /// For a command that reads or writes the whole database.
     pub(crate) fn run_long(&self, words: &str, endpoints: &[&str]) -> Step {
-        Step::Run { command: self.line(words, endpoints, &[("command-timeout", "10m")]) }
+        self.step(words, endpoints, &[("command-timeout", "10m")])
+    }
+
+    /// Without endpoints, a command would act on whichever cluster is at the default address.
+    fn step(&self, words: &str, endpoints: &[&str], options: &[(&str, &str)]) -> Step {
+        let command = self.line(words, endpoints, options);
+        if endpoints.is_empty() {
+            Step::note(format!("With a voter of this cluster in --endpoints: {command}"))
+        } else {
+            Step::Run { command }
+        }
     }
 }
 

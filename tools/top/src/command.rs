@@ -50,7 +50,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         }
         let (client, timeout) = (session.client().await?, flags.duration("command-timeout").to_std());
         for round in 1.. {
-            let mut load = survey(&client, timeout).await;
+            let mut load = survey(&client, &session.config, timeout).await;
             load.cut(limit);
             if round == 1 && load.members.is_empty() {
                 return Err(failure(&load));

@@ -5,14 +5,14 @@
 use std::time::Duration;
 
 use api::activity::Report;
-use client::{CallOptions, Client, method, metrics};
+use client::{CallOptions, Client, Config, method, metrics};
 use futures_util::future::join_all;
 use proto::etcdserverpb::{Member, MemberListRequest};
 
 use crate::load::{Load, Unseen};
 
-/// `timeout` limits each of three rounds of requests.
-pub async fn survey(client: &Client, timeout: Duration) -> Load {
+/// `client` was made from `config`. `timeout` limits each of three rounds of requests.
+pub async fn survey(client: &Client, config: &Config, timeout: Duration) -> Load {
     let call = || CallOptions::with_timeout(timeout);
     // This call also renews a token that has expired. Without its answer, only the endpoints are asked.
     let listed = client.call(&method::MEMBER_LIST, call(), MemberListRequest { linearizable: false }).await;
@@ -28,7 +28,7 @@ pub async fn survey(client: &Client, timeout: Duration) -> Load {
     }
     let missing: Vec<&Member> =
         members.iter().filter(|member| reports.iter().all(|report| report.member_id != member.id)).collect();
-    let answers = join_all(missing.iter().map(|member| fetch_member(client, member, call()))).await;
+    let answers = join_all(missing.iter().map(|member| fetch_member(client, config, member, call()))).await;
     // The members explain more than the endpoints, unless none has answered.
     if !members.is_empty() && (!reports.is_empty() || answers.iter().any(Result::is_ok)) {
         unseen.clear();
@@ -51,10 +51,19 @@ fn label(members: &[Member], id: u64) -> String {
     named.map_or_else(|| notation::hex(id), |member| member.name.clone())
 }
 
-async fn fetch_member(client: &Client, member: &Member, call: CallOptions) -> Result<Report, String> {
+async fn fetch_member(
+    client: &Client,
+    config: &Config,
+    member: &Member,
+    call: CallOptions,
+) -> Result<Report, String> {
     let mut reason = "it has not started".to_owned();
     for url in &member.client_ur_ls {
-        match fetch(client, url, call).await {
+        let answer = async {
+            ctl::check_advertised(config, url)?;
+            fetch(client, url, call).await
+        };
+        match answer.await {
             Ok(report) if report.member_id == member.id => return Ok(report),
             Ok(_) => reason = format!("{url} leads to another member; add this one to --endpoints"),
             Err(error) => reason = error,

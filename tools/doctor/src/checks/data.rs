@@ -44,22 +44,19 @@ pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
     let odd = || others.iter().flat_map(|(_, members)| members).copied();
     let endpoints: Vec<&str> =
         agreeing.iter().filter_map(|it| Some(it.answer.as_ref()?.endpoint.as_str())).collect();
-    let steps = odd().flat_map(|member| {
-        let stop = Step::note(format!(
+    let stop = |member: &Member| {
+        Step::note(format!(
             "Stop {}, move its data directory aside, and check its disk and memory.",
             member.label()
-        ));
-        let disarm =
-            (!survey.alarms("CORRUPT").is_empty()).then(|| shell.run("etcdctl alarm disarm", &endpoints));
-        let replace = Step::Run { command: replacement(survey, shell, member) };
-        [
-            Some(stop),
-            disarm,
-            Some(replace),
-            Some(Step::note("Meanwhile start it with the settings that this command prints.")),
-        ]
-    });
-    report.add(finding.about(odd()).fix(steps.flatten()));
+        ))
+    };
+    let disarm =
+        (!survey.alarms("CORRUPT").is_empty()).then(|| shell.run("etcdctl alarm disarm", &endpoints));
+    let replace = |member| {
+        let start = Step::note("Meanwhile start it with the settings that this command prints.");
+        [Step::Run { command: replacement(shell, member, &endpoints) }, start]
+    };
+    report.add(finding.about(odd()).fix(odd().map(stop)).fix(disarm).fix(odd().flat_map(replace)));
 }
 
 fn hash_command(survey: &Survey, shell: &Shell) -> Step {

@@ -4,6 +4,7 @@ use notation::hex;
 use terminal::argument;
 
 use crate::{
+    metrics::Metrics,
     report::{Finding, Report, Severity, Step, labels},
     shell::Shell,
     survey::{Member, Survey},
@@ -40,17 +41,14 @@ fn revive(member: &Member) -> Step {
     }
 }
 
-/// The command that gives a member's place to an empty successor at the same address.
-pub fn replacement(survey: &Survey, shell: &Shell, member: &Member) -> String {
-    let own = member.answer.as_ref().map(|answer| answer.endpoint.as_str());
-    let others: Vec<&str> =
-        survey.endpoints().into_iter().filter(|endpoint| Some(*endpoint) != own).collect();
+/// The command that gives a member's place to an empty successor at the same address. It is sent to `others`.
+pub fn replacement(shell: &Shell, member: &Member, others: &[&str]) -> String {
     let words = format!(
         "quorate member replace {} --peer-urls {}",
         hex(member.id),
         argument(member.peer_urls.join(","))
     );
-    shell.line(&words, &others, &[])
+    shell.line(&words, others, &[])
 }
 
 pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
@@ -121,7 +119,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
         } else {
             format!(
                 "If its data is lost, never start it empty, but replace it: {}",
-                replacement(survey, shell, member)
+                replacement(shell, member, &survey.endpoints())
             )
         };
         let finding =
@@ -220,6 +218,15 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
     }
 }
 
+/// In an idle cluster, a learner that is cut off has no backlog either. Its promotion could cost the quorum.
+fn follows(survey: &Survey, learner: &Member) -> bool {
+    let is_connected = |metrics: &Metrics| {
+        metrics.raised("etcd_network_active_peers").any(|peer| peer.id("Remote") == Some(learner.id))
+    };
+    learner.reading().map_or(!is_hanging(learner), |reading| reading.has_leader())
+        && survey.leader().and_then(Member::metrics).is_none_or(is_connected)
+}
+
 pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
     let committed =
         survey.answering().filter(|(it, _)| !it.is_learner).filter_map(|(_, it)| it.first.committed()).max();
@@ -240,7 +247,7 @@ pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
             let message = format!("the learner {name} does not run ({})", silence(learner));
             Finding::new("learner-down", Severity::Warning, message)
                 .fix([Step::note("Start it if you still need it. Otherwise:"), command("remove")])
-        } else if backlog == Some(0) {
+        } else if backlog == Some(0) && follows(survey, learner) {
             Finding::new(
                 "learner-waiting",
                 Severity::Warning,

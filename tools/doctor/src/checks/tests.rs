@@ -316,3 +316,53 @@ fn a_server_cannot_steer_the_terminal_or_the_shell() {
     assert!(text.len() < 2000 && !text.contains('\x1b') && !text.contains("\n    $"), "{text}");
     has(&text, "--peer-urls 'http://a;reboot'");
 }
+
+#[test]
+fn a_learner_that_is_cut_off_is_not_promoted() {
+    let mut survey = cluster(2);
+    survey.members[1].is_learner = true;
+    set_status(&mut survey, &[2], |status| status.leader = 0);
+    expect(&survey, &[("member-cut-off", Warning)]);
+}
+
+#[test]
+fn no_voter_is_restarted_while_another_is_down() {
+    let mut survey = cluster(3);
+    silence(&mut survey, 3);
+    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    set_status(&mut survey, &[1], |status| status.db_size_quota /= 2);
+    let text = expect(&survey, &[("member-down", Critical), ("unequal-quotas", Warning)]);
+    assert!(text.contains("Fix member-down first") && !text.contains("--quota-backend-bytes"), "{text}");
+}
+
+#[test]
+fn no_alarm_is_disarmed_before_all_odd_members_are_stopped() {
+    let mut survey = cluster(5);
+    set_status(&mut survey, &[1], |status| {
+        status.errors = vec![NOSPACE.into(), "memberID:4  alarm:CORRUPT".into()]
+    });
+    [4, 5].into_iter().for_each(|id| answer(&mut survey, id).hash.as_mut().unwrap().value = id as u32 * 9);
+    let text = expect(
+        &survey,
+        &[("hash-mismatch", Critical), ("alarm-corrupt", Critical), ("alarm-nospace", Critical)],
+    );
+    assert!(
+        text.matches("alarm disarm").count() == 1 && text.find("alarm disarm") > text.rfind("Stop m"),
+        "{text}"
+    );
+    assert_eq!(text.matches("--endpoints localhost:1,localhost:2,localhost:3\n").count(), 3, "{text}");
+}
+
+#[test]
+fn no_command_falls_back_on_the_default_endpoint() {
+    let mut survey = cluster(2);
+    survey.members[1].is_learner = true;
+    silence(&mut survey, 1);
+    set_status(&mut survey, &[2], |status| status.errors = vec![NOSPACE.into()]);
+    let text = expect(&survey, &[("alarm-nospace", Critical)]);
+    assert!(
+        text.contains("With a voter of this cluster in --endpoints: etcdctl alarm disarm")
+            && !text.contains("$ "),
+        "{text}"
+    );
+}

@@ -83,7 +83,10 @@ impl<'a> Comparison<'a> {
         self.compared += 1;
         // In one history, a key that was last written before the past revision is the same in both states.
         let is_old = present.as_ref().is_some_and(|row| row.mod_revision <= self.undo.past.revision());
-        self.has_diverged |= is_old && past != present;
+        // Likewise, a key that was created before it existed then.
+        let created = |row: &Option<KeyValue>| row.as_ref().map(|row| row.create_revision);
+        let existed = created(&present).is_some_and(|revision| revision <= self.undo.past.revision());
+        self.has_diverged |= is_old && past != present || existed && created(&past) != created(&present);
         let action = self.action(past.as_ref(), present.as_ref()).await?;
         Ok(ControlFlow::Continue(action.map(|action| Mismatch { action, past, present })))
     }

@@ -144,6 +144,11 @@ fn a_backup_has_what_a_compaction_has_removed() {
         other.expect("show /a/1", 0, "own");
         other.expect(&format!("{line} --allow-other-history"), 0, "Wrote 2 keys.");
     }
+    // Only its create revision shows that this key is of another history.
+    let other = Fixture::new("");
+    other.put("/a/3", "first");
+    other.put("/a/3", "second");
+    other.expect(&line, 1, "of another history");
 }
 
 #[test]
