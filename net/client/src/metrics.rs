@@ -59,7 +59,13 @@ pub async fn request(
 }
 
 fn unexpected(status_line: &str) -> io::Error {
-    io::Error::other(format!("unexpected response {status_line:?}"))
+    const SILENT: &str =
+        "the port gives no HTTP response; it may speak TLS, or the member has --listen-client-http-urls";
+    io::Error::other(if status_line.is_empty() {
+        SILENT.into()
+    } else {
+        format!("unexpected response {status_line:?}")
+    })
 }
 
 fn tls_for(client: &Client, endpoint: &Endpoint) -> Option<Tls> {
@@ -81,11 +87,11 @@ async fn scrape(client: &Client, endpoint: Endpoint) -> io::Result<Page> {
 
 /// Sends `head`, a request line and headers, to `address`: the endpoint itself or a proxy. Reads the whole response.
 async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: &str) -> io::Result<Page> {
-    let mut stream =
-        open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await?;
+    let opened = open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await;
+    let mut stream = opened.map_err(tls::with_go_error_text)?;
     // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
     let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
-    stream.write_all(request.as_bytes()).await?;
+    stream.write_all(request.as_bytes()).await.map_err(tls::with_go_error_text)?;
     stream.flush().await?;
     let mut response = String::new();
     stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::with_go_error_text)?;

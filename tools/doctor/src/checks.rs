@@ -13,7 +13,7 @@ use crate::{report::Report, shell::Shell, survey::Survey};
 type Check = fn(&Survey, &Shell, &mut Report);
 
 /// A cause comes before its symptoms, and findings of one severity keep this order.
-const CHECKS: [Check; 18] = [
+const CHECKS: [Check; 19] = [
     security::certificates,
     quorum::endpoints,
     space::disks,
@@ -31,6 +31,7 @@ const CHECKS: [Check; 18] = [
     quorum::learners,
     data::versions,
     security::ports,
+    security::audit,
     age::backup,
 ];
 

@@ -17,6 +17,8 @@ use tokio::time::Instant;
 use crate::survey::{Answer, Hash, Member, Reading, Silence, Survey};
 use probe::{Listing, Probe};
 
+const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
+
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// The longest wait for the members, without the login and without `observe`.
@@ -48,7 +50,7 @@ impl Visit {
 /// because a client with a password cannot be built without a leader.
 ///
 /// # Errors
-/// A member has refused the password. Every other failure is a fact in the survey.
+/// A member has refused the password, or all the token. Every other failure is a fact in the survey.
 pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginRefused> {
     let mut config = Config { logger: ctl::SILENT_LOGGER, disable_retries: true, ..config.clone() };
     let mut survey = Survey::default();
@@ -59,6 +61,12 @@ pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginR
     if answered.is_empty() && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging) {
         survey = before;
         answered = discover(&mut survey, &config, options).await;
+    }
+    let is_refused = |(_, answer): (&Member, &Answer)| {
+        answer.first.status.as_ref().is_err_and(|it| it.ends_with(INVALID_TOKEN))
+    };
+    if !answered.is_empty() && survey.answering().all(is_refused) {
+        return Err(LoginRefused(client::Error::etcd(Code::Unauthenticated, INVALID_TOKEN)));
     }
     complete(&mut survey, &answered, &config, options).await;
     survey.now = jiff::Timestamp::now().as_second();

@@ -5,13 +5,16 @@ use std::{
         Arc,
         atomic::{AtomicBool, Ordering},
     },
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use cobra::exit::{self, Failure, Outcome};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::Error;
+
+/// A signal this soon after the first is the same one: `timeout` sends it to its child, and then to the whole group.
+const ECHO: Duration = Duration::from_millis(300);
 
 /// Says whether the process was asked to stop.
 #[derive(Clone, Debug, Default)]
@@ -47,9 +50,16 @@ pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + S
             outcome = &mut outcome => return outcome.unwrap_or_else(panicked),
             () = signalled() => interrupt.0.store(true, Ordering::Relaxed),
         }
+        let raised = Instant::now();
+        let repeated = async {
+            signalled().await;
+            while raised.elapsed() < ECHO {
+                signalled().await;
+            }
+        };
         tokio::select! {
             outcome = outcome => return outcome.unwrap_or_else(panicked),
-            () = signalled() => {}
+            () = repeated => {}
             () = tokio::time::sleep(grace) => {}
         }
         Err(Failure::new(exit::INTERRUPTED, Error::Interrupted))

@@ -15,7 +15,7 @@ use terminal::Raw;
 use crate::{
     cluster::Cluster,
     error::Error,
-    pages::{PAGE_KEYS_MAX, Pages},
+    pages::{PAGE_KEYS_MAX, Pages, count},
     progress::{OnProgress, report},
     window::Span,
 };
@@ -102,7 +102,7 @@ impl Question<'_> {
 }
 
 /// Asks a cluster. A snapshot goes to `work_dir`, and is read in one go, which blocks. The progress is in bytes. Returns
-/// `None` if the user is not root; [`of_listing`] then still works.
+/// `None` if the user is not root, or sees other keys through a proxy; [`of_listing`] then still works.
 pub async fn of_cluster(
     cluster: &Cluster,
     question: Question<'_>,
@@ -114,7 +114,14 @@ pub async fn of_cluster(
         Answer::Refused => Ok(None),
         Answer::Unknown => match file::download(cluster, work_dir, on_progress).await {
             Err(error) if error.is_denied() => Ok(None),
-            copy => of_snapshot(&copy?.path(), question, on_progress).map(Some),
+            copy => {
+                let usage = of_snapshot(&copy?.path(), question, on_progress)?;
+                // A proxy passes on a snapshot of all keys, and not of its namespace.
+                match count(cluster, &Span::prefix(question.prefix), usage.revision).await {
+                    Ok(seen) if seen.keys != usage.total.keys => Ok(None),
+                    _ => Ok(Some(usage)),
+                }
+            }
         },
     }
 }

@@ -261,14 +261,15 @@ starting etcd server: local-member-id local-server-version cluster-id cluster-ve
 closed etcd server: name data-dir advertise-peer-urls advertise-client-urls
 ";
 
-/// Runs a member until it logs `message`, stops it, and returns each line's message and keys.
+/// Runs a member until it has logged `message` and published itself, stops it, and returns each line's message and keys.
 fn log_until(call: &mut Invocation, message: &str) -> Vec<String> {
     let mut member = call.start();
-    let mut lines = Vec::new();
+    let (mut lines, mut awaited) =
+        (Vec::new(), vec![message, "published local member to cluster through raft"]);
     while let Some(text) = member.log.next() {
         let text = text.expect("text");
         let (_, found, _) = line(&text);
-        if found == message {
+        if awaited.extract_if(.., |message| *message == found).count() > 0 && awaited.is_empty() {
             member.signal(SIGTERM);
         }
         lines.push(format!("{found}: {}", keys(&text)).trim_end().to_string());

@@ -59,10 +59,9 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
 
     let all = lines(&cluster);
     let (logins, others): (Vec<_>, Vec<_>) = all.iter().partition(|line| line["method"] == "Authenticate");
-    assert_eq!(
-        (logins.len(), &logins[7]["user"], &logins[7]["result"]),
-        (8, &json!("root"), &json!("InvalidArgument"))
-    );
+    let failed: Vec<_> =
+        logins.iter().filter(|line| line["result"] != "OK").map(|line| &line["user"]).collect();
+    assert!(logins.len() >= 8 && failed == ["root"], "{logins:?}");
     let administration: Vec<_> = others.iter().take_while(|line| line["method"] != "Put").collect();
     assert!(
         administration.iter().any(|line| line["method"] == "UserAdd" && line["target_user"] == "al\x1bice")

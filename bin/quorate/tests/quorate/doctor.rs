@@ -53,3 +53,23 @@ fn settings_are_checked_without_opening_their_log() {
     until(&cluster, "--migrate --pid 99999999", 128, "no process has the ID");
     until(&cluster, "-- --name m1", 128, "need --migrate");
 }
+
+#[test]
+fn the_first_endpoint_chooses_between_two_clusters() {
+    let mut cluster = Cluster::new(1, SMALL);
+    cluster.start(2, &format!("{SMALL} --initial-cluster m2=unix://localhost:22"));
+    cluster.until("endpoint health @2", 0, "is healthy");
+    for (line, foreign) in [("@1 @2", 2), ("@2 @1", 1)].repeat(3) {
+        let text = until(&cluster, line, 2, "other-cluster");
+        assert!(text.contains(&format!("other-cluster: unix://localhost:1{foreign} belongs")), "{text}");
+    }
+}
+
+#[test]
+fn a_bad_token_is_no_healthy_cluster() {
+    let cluster = Cluster::new(1, &format!("{SMALL} --bcrypt-cost 4"));
+    for line in ["user add root:x", "user grant-role root root", "auth enable"] {
+        cluster.expect(&format!("{line} @1"), 0, "");
+    }
+    until(&cluster, "@1 --auth-jwt-token bad", 2, "cannot log in: etcdserver: invalid auth token");
+}

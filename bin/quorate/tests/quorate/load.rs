@@ -72,9 +72,8 @@ fn the_member_a_snapshot_and_a_listing_agree() {
     quorate(&cluster, "usage --depth 0", 128, "--depth must be at least 1");
 
     enable_authentication(&cluster);
-    let own =
-        quorate(&cluster, "usage /app/a/ --user al\x1bice:x", 0, "Only the role root sees the history.");
-    assert!(own.contains("/app/a/1") && !own.contains("2J"), "{own}");
+    let own = quorate(&cluster, "usage /app/a --user al\x1bice:x", 0, "Only the role root sees the history");
+    assert!(own.contains("/app/a/1") && !own.contains("2J") && !own.contains("retrying"), "{own}");
     quorate(&cluster, "usage --user al\x1bice:x", 1, "permission denied; give a prefix");
     assert_eq!(parsed(&cluster, "usage --user root:x")["total"], member["total"]);
 }

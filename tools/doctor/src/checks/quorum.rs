@@ -59,7 +59,7 @@ pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
             "A member that starts without a quorum accepts connections but does not answer: start the other members. \
              If a host is only slow, raise --command-timeout."
         } else {
-            "Check --endpoints and the TLS flags. If the members are down, start them in any order."
+            "Check the TLS flags, and that --endpoints names members and no proxy. If the members are down, start them in any order."
         };
         let message = format!("no member answers ({})", reasons.join("; "));
         return report.add(

@@ -166,3 +166,21 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
             .add(finding.about(open.iter().map(|(member, _)| *member)).figure(open.len() as f64, "members"));
     }
 }
+
+pub fn audit(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        if let Some(lines) =
+            answer.last.metric("quorate_audit_lines_dropped_total").filter(|lines| *lines > 0.0)
+        {
+            let message = format!("the audit log of {} lacks {lines} lines since its start", member.label());
+            let advice =
+                Step::note("Make room on the disk of --quorate-audit-log, or move the file to a faster one.");
+            report.add(
+                Finding::new("audit-gaps", Severity::Warning, message)
+                    .about([member])
+                    .figure(lines, "lines")
+                    .fix([advice]),
+            );
+        }
+    }
+}

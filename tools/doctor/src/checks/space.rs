@@ -24,6 +24,8 @@ const FORECAST_SHARE_MIN: f64 = 0.5;
 const COMPACTION_SECONDS_MAX: f64 = 25.0 * 3600.0;
 /// History is a warning from this many old versions, or if the database uses this share of its quota.
 const HISTORY_MIN: (f64, f64) = (10_000.0, 0.25);
+/// A smaller share of the database is not worth the history that a compaction discards.
+const HISTORY_SHARE_MIN: f64 = 0.1;
 
 fn size(bytes: i64) -> String {
     si_size(bytes.unsigned_abs())
@@ -184,7 +186,13 @@ fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> V
     let defragment = shell.run_long("etcdctl defrag", &survey.endpoints());
     let used = reading.used_bytes().unwrap_or(0);
     let compacted = reading.metric("etcd_debugging_mvcc_compact_revision").filter(|revision| *revision > 0.0);
+    let part = |name: &str| {
+        let mut parts = reading.metrics.as_ref().ok()?.samples("quorate_db_part_bytes");
+        parts.find(|sample| sample.label("part") == name).map(|sample| sample.value)
+    };
     let has_history = match compacted {
+        // Quorate measures both parts of a file that is nearly full.
+        _ if part("data") > Some(0.0) => part("history") > Some(HISTORY_SHARE_MIN * used as f64),
         Some(revision) => reading.revision().is_some_and(|now| now as f64 > revision),
         None => old_versions(reading).is_none_or(|count| count > 0.0),
     };

@@ -366,3 +366,23 @@ fn no_command_falls_back_on_the_default_endpoint() {
         "{text}"
     );
 }
+
+#[test]
+fn a_history_that_frees_little_is_kept() {
+    let mut survey = cluster(1);
+    set_status(&mut survey, &[1], |status| (status.db_size, status.db_size_in_use) = (850_000, 850_000));
+    for (history, advice) in [(33, "A compaction would free little"), (400_000, "etcdctl compaction")] {
+        let parts = format!(
+            "quorate_db_part_bytes{{part=\"data\"}} 400000\nquorate_db_part_bytes{{part=\"history\"}} {history}"
+        );
+        set_metrics(&mut survey, &[1], &parts);
+        has(&expect(&survey, &[("quota-near", Warning)]), advice);
+    }
+}
+
+#[test]
+fn dropped_audit_lines_are_a_warning() {
+    let mut survey = cluster(3);
+    set_metrics(&mut survey, &[2], "quorate_audit_lines_dropped_total 29");
+    has(&expect(&survey, &[("audit-gaps", Warning)]), "m2 lacks 29 lines");
+}

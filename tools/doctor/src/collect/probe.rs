@@ -78,8 +78,6 @@ fn reason(error: Error) -> String {
         Error::DeadlineExceeded => "no answer in time".into(),
         error if error.is(USER_EMPTY) => "this needs a login (--user)".into(),
         error if is_denied(&error) => "this needs the role root".into(),
-        // rustls puts words of its own before the cause of a failed verification.
-        Error::Plain(text) => text.find("tls: failed to").map_or(&text[..], |at| &text[at..]).into(),
         error => error.to_string(),
     }
 }

@@ -72,6 +72,12 @@ fn draw(key: &[u8], history: &History, palette: Palette) -> String {
             let (key, dashes) = (key_argument(key), if key.starts_with(b"-") { "-- " } else { "" });
             let (key, before) = (key.as_deref().unwrap_or("KEY"), revision - 1);
             text += &format!("To bring it back: quorate undo --to-revision {before} --exact {dashes}{key}\n");
+            let last = history.changes.iter().rev().find_map(|change| change.version.as_ref());
+            if last.is_some_and(|version| version.lease.is_some()) {
+                text += &format!(
+                    "If its lease has ended, put it anew; \"quorate show --rev {before}\" has its value.\n"
+                );
+            }
         }
         Some(_) => {}
     }

@@ -31,6 +31,10 @@ pub struct Keyed<T> {
 
 pub async fn connect(session: &Session, flags: &Flags) -> Result<Cluster, Failure> {
     let mut config = session.config.clone();
+    // These commands expect some refusals, and explain the others.
+    if !flags.bool("debug") {
+        config.logger = ctl::SILENT_LOGGER;
+    }
     if config.max_recv_bytes == 0 {
         config.max_recv_bytes = RESPONSE_BYTES_MAX.max(config.max_send_bytes);
     }

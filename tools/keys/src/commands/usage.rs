@@ -94,14 +94,19 @@ async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result
             Err(error) => return Err(error.into()),
         }
     }
-    usage::of_listing(&cluster, question, &mut progress("listing", || false)).await.map_err(|error| {
-        match error {
-            error if error.is_denied() => Failure::new(
-                exit::ERROR,
-                format!("{error}; give a prefix of which this user may read all keys"),
-            ),
-            error => error.into(),
+    let list = async |prefix| {
+        usage::of_listing(&cluster, Question { prefix, ..question }, &mut progress("listing", || false)).await
+    };
+    let folder = [question.prefix, b"/"].concat();
+    let listed = match list(question.prefix).await {
+        Err(error) if error.is_denied() && !question.prefix.ends_with(b"/") => list(&folder).await,
+        listed => listed,
+    };
+    listed.map_err(|error| match error {
+        error if error.is_denied() => {
+            Failure::new(exit::ERROR, format!("{error}; give a prefix of which this user may read all keys"))
         }
+        error => error.into(),
     })
 }
 
@@ -131,7 +136,7 @@ fn print(usage: &Usage, flags: &Flags) -> Outcome {
         complain!("There are too many groups to track, so a row may be too small. The total is exact.");
     }
     if usage.source == Source::Listing && !flags.bool(LIVE_ONLY.name) {
-        complain!("Only the role root sees the history.");
+        complain!("Only the role root sees the history, and not in a proxy's namespace.");
     }
     Ok(())
 }
