@@ -3,7 +3,7 @@
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use std::io::Write as _;
 
-/// Names must need no escaping.
+/// Names must need no escaping. The short functions are inlined, so that a constant name is copied without a call.
 #[derive(Default)]
 pub struct Json {
     pub bytes: Vec<u8>,
@@ -12,20 +12,20 @@ pub struct Json {
 }
 
 impl Json {
-    #[inline]
+    #[inline(always)]
     pub fn raw(&mut self, text: &str) -> &mut Json {
         self.bytes.extend_from_slice(text.as_bytes());
         self
     }
 
     /// Begins a field that follows another.
-    #[inline]
+    #[inline(always)]
     pub fn name(&mut self, name: &str) -> &mut Json {
         self.raw(",\"").raw(name).raw("\":")
     }
 
     /// A field whose text needs no escaping.
-    #[inline]
+    #[inline(always)]
     pub fn word(&mut self, name: &str, word: &str) -> &mut Json {
         self.name(name).raw("\"").raw(word).raw("\"")
     }

@@ -86,6 +86,8 @@ pub struct Lines {
     /// The start of each line, with the turn's time. Empty before the first.
     start: String,
     addresses: Vec<Option<(SocketAddr, String)>>,
+    /// The name of each method, which [`Rpc::name`] would search for.
+    methods: Vec<&'static str>,
     /// The keys of the line that is being written.
     touched: Vec<Touch>,
     has_reads: bool,
@@ -99,6 +101,7 @@ impl Lines {
             count: 0,
             start: String::new(),
             addresses: vec![None; ADDRESSES],
+            methods: Rpc::ALL.iter().map(|rpc| rpc.name()).collect(),
             touched: Vec::new(),
             has_reads: settings.has_reads,
             excluded_prefixes: settings.excluded_prefixes.clone(),
@@ -128,7 +131,7 @@ impl Lines {
         self.begin(
             user.as_deref().or(caller.user.as_deref()),
             caller.address,
-            rpc.name(),
+            self.methods[rpc as usize],
             outcome.limits(caller),
         );
         arguments(rpc, body, response, &mut self.json);
