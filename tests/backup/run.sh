@@ -35,9 +35,10 @@ bin=$(tests/programs.sh)
 
 run_case() {
     local dir=$target/backup/$1 server=$oracle/etcd command begun=$SECONDS
+    export STORE_PORT=3900
     case $1 in
         trial-3.5) server=$oracle/3.5/etcd ;;
-        *-ours) server=$bin/etcd ;;
+        *-ours) server=$bin/etcd STORE_PORT=3910 ;;
     esac
     command=(python3 tests/backup/trial.py "$server" "$dir")
     [[ $1 = trial-* ]] || command=(kit up --members 3 --program "$server" --port 2379 --dir "$dir/members" --flag --bcrypt-cost=4

@@ -1,6 +1,7 @@
 """The stores of the drill: a directory, Garage and SeaweedFS. The servers use fixed ports, and need a network namespace."""
 
 import json
+import os
 import socket
 import subprocess
 
@@ -8,7 +9,8 @@ from kit import until
 
 KEY_ID = "GK" + "5a" * 12
 SECRET = "c3" * 32
-PORT = 3900
+# SeaweedFS also listens on sockets in /tmp that are named after its ports, so two cases need different ones.
+PORT = int(os.environ["STORE_PORT"])
 
 
 class Directory:
@@ -95,6 +97,7 @@ class Garage(Bucket):
 class SeaweedFs(Bucket):
     def command(self):
         addresses = ["-ip=127.0.0.1", "-ip.bind=127.0.0.1", f"-s3.port={PORT}", "-volume.preStopSeconds=0"]
+        addresses += [f"-{part}.port={PORT + offset}" for offset, part in enumerate(["master", "volume", "filer"], 1)]
         return ["weed", "server", "-dir=.", "-s3", "-s3.config=s3.json", "-master.volumeSizeLimitMB=100", "-volume.max=50", *addresses]
 
     def create(self):

@@ -126,7 +126,9 @@ def unequal_quotas(cluster: Cluster) -> None:
 
 def no_compaction(cluster: Cluster) -> None:
     cluster.start(1, f"quota-backend-bytes={QUOTA}")
-    fill(cluster, QUOTA * 38 // 100, lambda _: "key")
+    # The finding depends on the bytes in use, which the file's size does not tell.
+    for _ in range(QUOTA * 30 // 100 // len(VALUE)):
+        cluster.try_ctl("put", "key", text=VALUE)
     cluster.cure("no-compaction", 1)
     assert cluster["m1"].flags["auto-compaction-retention"] == "1h"
 
@@ -360,7 +362,8 @@ def healthy(cluster: Cluster) -> None:
         assert len({json.loads(it)[0]["Status"]["raftIndex"] for it in (before, after)}) == 1
         for result in results:
             gaps = re.findall(r"^not checked: (\w+)", result.text, re.MULTILINE)
-            assert (result.code, gaps) == (0, ["disk"] if cluster.is_go else []), result
+            # Quorate measures its disk a second after its start.
+            assert result.code == 0 and set(gaps) <= ({"disk"} if cluster.is_go or result is not results[-1] else set()), result
         # The load takes all CPUs, and one of the two other runs may meet a busy moment of the machine.
         assert min(results[0].seconds, results[-1].seconds) < 2, results
         print(f"{program}: healthy after at most {max(result.seconds for result in results):.2f} s", flush=True)
