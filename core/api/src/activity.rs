@@ -1,6 +1,6 @@
 //! Counts calls and bytes by client, prefix and method, and remembers the slowest calls, for `quorate top`.
 //!
-//! It sees only the network's events and the outbox, so no service knows of it. Counting a call costs a tenth of a cached
+//! It sees only the network's events and the outbox, so no service knows of it. Counting a call costs a third of a cached
 //! read. So in a busy turn only a random sample of the small messages is counted, each for those that were passed over.
 //! Large messages, and calls that may have a large response, always count for themselves.
 
