@@ -10,7 +10,7 @@ mod json;
 mod progress;
 
 pub use colour::{Colour, Palette, is_capable};
-pub use columns::{Align, Columns, grouped};
+pub use columns::{Align, Columns, counted, grouped};
 pub use escape::{argument, line, name};
 pub use json::{Raw, json};
 pub use progress::Progress;

@@ -193,11 +193,19 @@ const LAYERS: &[Layer] = &[
         &["backup", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation"],
     ),
     layer(
+        "console",
+        "tools/console",
+        &[
+            "doctor", "top", "keys", "kube", "backup", "follow", "ctl", "client", "cobra", "terminal",
+            "proto", "notation",
+        ],
+    ),
+    layer(
         "toolbox",
         "tools/toolbox",
         &[
-            "doctor", "top", "keys", "backup", "trial", "daemon", "config", "proxy", "ctl", "utl", "cobra",
-            "state",
+            "console", "doctor", "top", "keys", "backup", "trial", "daemon", "config", "proxy", "ctl", "utl",
+            "cobra", "state",
         ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),

@@ -17,6 +17,7 @@ mod commands;
 mod error;
 pub mod flags;
 mod format;
+mod inventory;
 mod location;
 pub mod moment;
 mod replay;
@@ -28,8 +29,9 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
-pub use catalog::Target;
+pub use catalog::{Span, Target};
 pub use commands::{COMMAND, run};
 pub use error::Error;
+pub use inventory::{ChainSummary, Freshness, Inventory};
 pub use replay::Replayed;
-pub use source::{Freshness, Source, target};
+pub use source::{Source, target};

@@ -1,17 +1,18 @@
-//! A backup as other tools read it: how current it is, and the state at one of its moments.
+//! A backup as other tools read it: what it can restore, and the state at one of its moments.
 
 use cobra::{
     exit::{self, Failure},
     flag::Flags,
 };
 use follow::{Interrupt, Scratch};
-use jiff::{Timestamp, Zoned};
+use jiff::Zoned;
 
 use crate::{
     archive::Archive,
     catalog::{Chain, Target, choose},
     error::Error,
     flags::{TO_REVISION, TO_TIME},
+    inventory::Inventory,
     location::{self, Location},
     moment,
     replay::{Replay, Replayed},
@@ -20,16 +21,6 @@ use crate::{
 /// Its functions block. Call them on a thread of [`follow::run_blocking`], or of another running Tokio runtime.
 pub struct Source {
     pub(crate) archive: Archive,
-}
-
-/// How current the chains of one cluster are.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Freshness {
-    /// The newest moment that can be restored.
-    pub newest: Option<Timestamp>,
-    pub verified: Option<Timestamp>,
-    /// True if the store has a chain of another cluster.
-    pub has_others: bool,
 }
 
 impl Source {
@@ -41,16 +32,8 @@ impl Source {
     }
 
     /// Reads only names, so it needs no key.
-    pub fn freshness(&self, cluster_id: u64) -> Result<Freshness, Error> {
-        let (own, others): (Vec<_>, Vec<_>) =
-            self.archive.chains()?.into_iter().partition(|name| name.cluster_id == cluster_id);
-        let mut found = Freshness { has_others: !others.is_empty(), ..Freshness::default() };
-        for name in own {
-            let chain = Chain::load(&self.archive, name)?;
-            found.newest = found.newest.max(chain.best_line().map(|line| line.last().until));
-            found.verified = found.verified.max(chain.verified());
-        }
-        Ok(found)
+    pub fn inventory(&self) -> Result<Inventory, Error> {
+        Inventory::of(&self.archive)
     }
 
     /// Rebuilds the state at `target` in `scratch`. `selector` is the value of [`crate::flags::CHAIN`].

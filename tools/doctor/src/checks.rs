@@ -9,6 +9,8 @@ mod space;
 mod speed;
 
 use crate::{report::Report, shell::Shell, survey::Survey};
+pub use quorum::repair_step;
+pub use speed::backlog;
 
 type Check = fn(&Survey, &Shell, &mut Report);
 
@@ -81,7 +83,8 @@ fn gaps(survey: &Survey, report: &mut Report) {
 }
 
 /// Formats seconds in the largest unit that gives at least 2.
-fn span(seconds: f64) -> String {
+#[must_use]
+pub fn span(seconds: f64) -> String {
     let units = [(86_400.0, "days"), (3600.0, "hours"), (60.0, "minutes")];
     let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2.0 * length).unwrap_or((1.0, "s"));
     format!("{:.0} {unit}", seconds / length)

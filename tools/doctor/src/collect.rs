@@ -1,10 +1,11 @@
-//! Takes a [`Survey`].
+//! The steps of taking a [`Survey`].
 //!
 //! The work has three rounds: the member list, a first reading of every member, and a second reading with the hashes.
 //! Within a round all members are asked at once, and a round waits for a third of the timeout at most. So a member that
 //! hangs takes no time from the others.
 
 mod handshake;
+mod observer;
 mod probe;
 
 use std::time::Duration;
@@ -15,9 +16,8 @@ use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 
 use crate::survey::{Answer, Hash, Member, Reading, Silence, Survey};
-use probe::{Listing, Probe};
-
-const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
+pub use observer::{Depth, Observer};
+use probe::{Listing, Note, Probe, Probes};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -46,48 +46,32 @@ impl Visit {
     }
 }
 
-/// Asks the endpoints of `config`, and the members that their member list names. It takes a configuration and no client,
-/// because a client with a password cannot be built without a leader.
-///
-/// # Errors
-/// A member has refused the password, or all the token. Every other failure is a fact in the survey.
-pub async fn collect(config: &Config, options: Options) -> Result<Survey, LoginRefused> {
-    let mut config = Config { logger: ctl::SILENT_LOGGER, disable_retries: true, ..config.clone() };
-    let mut survey = Survey::default();
-    log_in(&mut config, &mut survey).await?;
-    let before = survey.clone();
-    let mut answered = discover(&mut survey, &config, options).await;
-    // If all time out, this process may have been the slow one, and the other rounds have nothing to do.
-    if answered.is_empty() && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging) {
-        survey = before;
-        answered = discover(&mut survey, &config, options).await;
-    }
-    let is_refused = |(_, answer): (&Member, &Answer)| {
-        answer.first.status.as_ref().is_err_and(|it| it.ends_with(INVALID_TOKEN))
-    };
-    if !answered.is_empty() && survey.answering().all(is_refused) {
-        return Err(LoginRefused(client::Error::etcd(Code::Unauthenticated, INVALID_TOKEN)));
-    }
-    complete(&mut survey, &answered, &config, options).await;
-    survey.now = jiff::Timestamp::now().as_second();
-    survey.own_certificate = handshake::own_certificate(&config, survey.now);
-    Ok(survey)
-}
-
-/// Adds the member list and the first readings. Returns each answer's probe and time.
-async fn discover(survey: &mut Survey, config: &Config, options: Options) -> Vec<(Probe, Instant)> {
+/// Adds the member list and the first readings. Returns each answer's probe and time. `known` are the members of an
+/// earlier survey; they stand in if the given endpoints fail.
+async fn discover(
+    survey: &mut Survey,
+    probes: &Probes,
+    known: &[Member],
+    options: Options,
+) -> Vec<(Probe, Instant)> {
+    let config = &probes.config;
     let round = || CallOptions::with_timeout(options.timeout / 3);
-    let given = Probe::all(config, &config.endpoints).await;
+    let given = probes.to(&config.endpoints).await;
+    let asked = probes.to(&with_known(config, known)).await;
     let follow = async |asked: &[Probe]| {
-        let listing = list(asked, round()).await;
+        let listing = list(asked, round()).await.map(|listing| listing.with_urls_of(known));
         let is_given = |url: &&String| given.iter().any(|probe| is_same_port(&probe.endpoint, url));
-        let urls = listing.iter().flat_map(|listing| &listing.members).flat_map(|member| &member.client_urls);
+        let urls = listing
+            .as_ref()
+            .map_or(known, |listing| &listing.members)
+            .iter()
+            .flat_map(|member| &member.client_urls);
         let is_safe = |url: &&String| ctl::check_advertised(config, url).is_ok();
         let urls: Vec<String> = urls.filter(|url| !is_given(url)).filter(is_safe).cloned().collect();
-        (listing, visit(&Probe::all(config, &urls).await, round()).await)
+        (listing, visit(&probes.to(&urls).await, round()).await)
     };
     let (given_visits, (mut listing, mut advertised_visits)) =
-        tokio::join!(visit(&given, round()), follow(&given));
+        tokio::join!(visit(&given, round()), follow(&asked));
     // The cluster is that of most given endpoints, or else of the first, whichever has been faster with its list.
     let at = |id| given_visits.iter().filter(move |visit| visit.cluster_id() == id);
     survey.cluster_id =
@@ -98,7 +82,7 @@ async fn discover(survey: &mut Survey, config: &Config, options: Options) -> Vec
     }
     match listing {
         Ok(listing) => (survey.cluster_id, survey.members) = (Some(listing.cluster_id), listing.members),
-        Err(reason) => survey.list_error = Some(reason),
+        Err(reason) => (survey.list_error, survey.members) = (Some(reason), known.to_vec()),
     }
     for member in &mut survey.members {
         let refusal = member.client_urls.iter().find_map(|url| ctl::check_advertised(config, url).err());
@@ -116,6 +100,18 @@ async fn discover(survey: &mut Survey, config: &Config, options: Options) -> Vec
     }
     survey.members.sort_by(|a, b| (&a.name, a.id).cmp(&(&b.name, b.id)));
     answered
+}
+
+/// The given endpoints, and those that the known members advertise.
+fn with_known(config: &Config, known: &[Member]) -> Vec<String> {
+    let is_new = |url: &&String| config.endpoints.iter().all(|given| !is_same_port(given, url));
+    let urls = known.iter().flat_map(|member| &member.client_urls).filter(is_new);
+    config
+        .endpoints
+        .iter()
+        .chain(urls.filter(|url| ctl::check_advertised(config, url).is_ok()))
+        .cloned()
+        .collect()
 }
 
 /// Exchanges the password for one token, which all members accept. Without an answer, the survey goes on without a user.
@@ -244,6 +240,22 @@ fn add_known_peers(survey: &mut Survey) {
     }
 }
 
+/// Returns a member to ask about the whole cluster: one with a leader, if there is one.
+fn witness<'a>(survey: &Survey, answered: &'a [(Probe, Instant)]) -> Option<&'a Probe> {
+    let led =
+        survey.answering().find(|(_, answer)| answer.last.has_leader()).or(survey.answering().next())?;
+    answered.iter().map(|(probe, _)| probe).find(|probe| probe.endpoint == led.1.endpoint)
+}
+
+fn add_notes(survey: &mut Survey, notes: Vec<Note>) {
+    for Note { id, name, note } in notes {
+        match survey.members.iter_mut().find(|member| id == Some(member.id)) {
+            Some(member) => member.note = Some(note),
+            None => survey.newcomers.push((name, note)),
+        }
+    }
+}
+
 /// Adds the second readings, the hashes, the handshakes, the notes, and whether a call needs a user.
 async fn complete(survey: &mut Survey, answered: &[(Probe, Instant)], config: &Config, options: Options) {
     let round = || CallOptions::with_timeout(options.timeout / 3);
@@ -252,9 +264,7 @@ async fn complete(survey: &mut Survey, answered: &[(Probe, Instant)], config: &C
         tokio::time::sleep(options.observe).await;
         (probe.read(round()).await, at.elapsed())
     };
-    let led = known.answering().find(|(_, answer)| answer.last.has_leader()).or(known.answering().next());
-    let witness =
-        led.and_then(|(_, answer)| answered.iter().find(|(probe, _)| probe.endpoint == answer.endpoint));
+    let witness = witness(known, answered);
     let (readings, hashes, handshakes, needs_user, notes) = tokio::join!(
         join_all(answered.iter().map(reread)),
         hash_all(known, answered, options, call),
@@ -265,16 +275,15 @@ async fn complete(survey: &mut Survey, answered: &[(Probe, Instant)], config: &C
             if known.needs_user.is_some() {
                 known.needs_user
             } else {
-                witness?.0.needs_user(config, call).await
+                witness?.needs_user(config, call).await
             }
         },
-        async { witness?.0.notes(call).await },
+        async { witness?.notes(call).await },
     );
     survey.needs_user = needs_user;
+    add_notes(survey, notes.unwrap_or_default());
     for (member, handshakes) in survey.members.iter_mut().chain(&mut survey.silent).zip(handshakes) {
         member.handshakes = handshakes;
-        member.note =
-            notes.iter().flatten().find(|note| note.id == Some(member.id)).map(|note| note.note.clone());
         let Some(answer) = &mut member.answer else { continue };
         let Some(at) = answered.iter().position(|(probe, _)| probe.endpoint == answer.endpoint) else {
             continue;

@@ -15,7 +15,7 @@ use terminal::{Palette, Progress};
 
 use crate::{
     checks::diagnose,
-    collect::{LoginRefused, Options, collect},
+    collect::{Depth, LoginRefused, Observer, Options},
     migrate::plan_migration,
     print,
     report::Report,
@@ -140,11 +140,12 @@ async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
         hash_bytes_max: flags.uint("hash-bytes-max"),
     };
     let refused = |error: LoginRefused| Failure::new(exit::BAD_CONNECTION, terminal::line(error.to_string()));
-    let mut survey = collect(&session.config, options).await.map_err(refused)?;
+    let mut survey =
+        Observer::new(&session.config, options).survey(Depth::Thorough).await.map_err(refused)?;
     if let Some(source) = source {
         let cluster_id = survey.cluster_id.unwrap_or(0);
         let reading = tokio::task::spawn_blocking(move || {
-            source.freshness(cluster_id).map_err(|error| error.to_string())
+            source.inventory().map(|found| found.freshness(cluster_id)).map_err(|error| error.to_string())
         });
         let freshness = match tokio::time::timeout(timeout, reading).await {
             Ok(done) => done.unwrap_or_else(|error| Err(error.to_string())),
@@ -153,6 +154,6 @@ async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
         survey.backup =
             Some(Backup { url: url.into(), uses_instance_credentials: flags.bool(INSTANCE.name), freshness });
     }
-    let shell = Shell::new(flags, variables().map(|(name, _)| name).collect());
+    let shell = Shell::of_caller(flags);
     Ok(if flags.bool("migrate") { plan_migration(&survey, &shell) } else { diagnose(&survey, &shell) })
 }

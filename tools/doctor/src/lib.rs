@@ -1,6 +1,6 @@
 //! `quorate doctor`: finds what is wrong with a cluster of Quorate or Go etcd, and says how to fix it.
 //!
-//! [`collect`] asks all members at once, and returns a [`Survey`] of plain facts. [`diagnose`] and [`plan_migration`]
+//! An [`Observer`] asks all members at once, and returns a [`Survey`] of plain facts. [`diagnose`] and [`plan_migration`]
 //! are pure functions from a survey to a [`Report`]. [`check_host`] checks one member's settings on its own host.
 //!
 //! Invariants:
@@ -24,8 +24,8 @@ pub mod survey;
 mod examples;
 
 pub use arguments::Arguments;
-pub use checks::diagnose;
-pub use collect::{LoginRefused, Options, collect};
+pub use checks::{backlog, diagnose, repair_step, span};
+pub use collect::{Depth, LoginRefused, Observer, Options};
 pub use command::{COMMAND, run};
 pub use metrics::{Histogram, Metrics, Sample};
 pub use migrate::plan_migration;

@@ -49,12 +49,14 @@ impl Metrics {
         self.samples(name).next().map(|sample| sample.value)
     }
 
-    /// Reads the histogram whose buckets `is_wanted` selects.
+    /// Reads the sum of the histograms whose buckets `is_wanted` selects.
     pub fn histogram(&self, name: &str, is_wanted: impl Fn(&Sample) -> bool) -> Histogram {
         let buckets = self.samples(&format!("{name}_bucket")).filter(|sample| is_wanted(sample));
-        Histogram(
-            buckets.filter_map(|sample| Some((sample.label("le").parse().ok()?, sample.value))).collect(),
-        )
+        let mut buckets: Vec<(f64, f64)> =
+            buckets.filter_map(|sample| Some((sample.label("le").parse().ok()?, sample.value))).collect();
+        buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let sum = |equal: &[(f64, f64)]| (equal[0].0, equal.iter().map(|(_, count)| count).sum());
+        Histogram(buckets.chunk_by(|a, b| a.0 == b.0).map(sum).collect())
     }
 }
 
@@ -99,6 +101,14 @@ impl Histogram {
         self.0.iter().rfind(|(_, count)| count * 2.0 < self.count()).map_or(0.0, |(bound, _)| *bound)
     }
 
+    /// Returns the lowest bound that at least `share` of the samples do not exceed, or else the highest finite bound.
+    #[must_use]
+    pub fn quantile_ceiling(&self, share: f64) -> Option<f64> {
+        let mut finite = self.0.iter().filter(|(bound, _)| bound.is_finite() && self.count() > 0.0);
+        let found = finite.clone().find(|(_, count)| *count >= share * self.count());
+        Some(found.or(finite.next_back())?.0)
+    }
+
     /// Returns the samples that `earlier` lacks.
     #[must_use]
     pub fn since(&self, earlier: &Histogram) -> Histogram {
@@ -127,6 +137,14 @@ mod tests {
         let page = "h_bucket{le=\"0.1\"} 2\nh_bucket{le=\"0.2\"} 3\nh_bucket{le=\"0.4\"} 9\nh_bucket{le=\"+Inf\"} 10";
         let histogram = Metrics::parse(page).histogram("h", |_| true);
         assert_eq!([0.1, 0.15, 0.4, 5.0].map(|seconds| histogram.count_above(seconds)), [8.0, 7.0, 1.0, 0.0]);
+        assert_eq!(
+            [0.2, 0.5, 0.99].map(|share| histogram.quantile_ceiling(share)),
+            [0.1, 0.4, 0.4].map(Some)
+        );
+        assert_eq!(
+            Metrics::parse(&format!("{page}\n{page}")).histogram("h", |_| true).count_above(0.2),
+            14.0
+        );
         assert_eq!((histogram.median_floor(), histogram.since(&histogram).count()), (0.2, 0.0));
     }
 }

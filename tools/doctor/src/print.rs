@@ -1,25 +1,14 @@
 //! Writes a report as text. Every line that may hold a server's words is escaped here.
 
-use terminal::{Colour, Palette, line};
+use terminal::{Colour, Palette, counted, line};
 
 use crate::report::{Report, Severity, Step};
 
 fn step(step: &Step, palette: Palette) -> String {
-    let text = match step {
-        Step::Run { command } => return format!("    $ {}\n", palette.paint(Colour::Bold, &line(command))),
-        Step::Start { member } => format!("Start {member} on its host, with its usual settings."),
-        Step::Restart { members, flags } => {
-            let pace = if members.len() > 1 { " one at a time" } else { "" };
-            let end = if flags.is_empty() { ".".into() } else { format!(" with {}", flags.join(" ")) };
-            format!("Restart {}{pace}{end}", members.join(", "))
-        }
-        Step::Note { text } => text.clone(),
-    };
-    format!("    {}\n", line(text))
-}
-
-fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
+    match step {
+        Step::Run { command } => format!("    $ {}\n", palette.paint(Colour::Bold, &line(command))),
+        step => format!("    {}\n", line(step.text())),
+    }
 }
 
 pub fn text(report: &Report, palette: Palette) -> String {
@@ -42,11 +31,11 @@ pub fn text(report: &Report, palette: Palette) -> String {
     }
     out += &match report.findings.len() {
         0 => palette.paint(Colour::Green, "No findings."),
-        count => counted(count, "finding") + ".",
+        count => counted(count as u64, "finding") + ".",
     };
     if !report.members.is_empty() {
         let answered = report.members.iter().filter(|member| member.endpoint.is_some()).count();
-        out += &format!(" {answered} of {} answered", counted(report.members.len(), "member"));
+        out += &format!(" {answered} of {} answered", counted(report.members.len() as u64, "member"));
         let leader = report.members.iter().find(|member| member.role == "leader");
         out += &leader.map_or(".".into(), |leader| format!("; {} leads.", terminal::name(&leader.name)));
     }

@@ -107,6 +107,20 @@ pub(crate) fn labels<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<S
 }
 
 impl Step {
+    /// The command, or a sentence.
+    #[must_use]
+    pub fn text(&self) -> String {
+        match self {
+            Step::Run { command: text } | Step::Note { text } => text.clone(),
+            Step::Start { member } => format!("Start {member} on its host, with its usual settings."),
+            Step::Restart { members, flags } => {
+                let pace = if members.len() > 1 { " one at a time" } else { "" };
+                let end = if flags.is_empty() { ".".into() } else { format!(" with {}", flags.join(" ")) };
+                format!("Restart {}{pace}{end}", members.join(", "))
+            }
+        }
+    }
+
     pub(crate) fn note(text: impl Into<String>) -> Step {
         Step::Note { text: text.into() }
     }

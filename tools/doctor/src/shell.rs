@@ -21,6 +21,12 @@ fn variable(flag: &str) -> String {
 }
 
 impl Shell {
+    /// The shell that has started this process.
+    #[must_use]
+    pub fn of_caller(given: &Flags) -> Shell {
+        Shell::new(given, std::env::vars_os().map(|(name, _)| name.to_string_lossy().into()).collect())
+    }
+
     /// Takes the connection flags that no variable has set. A password or a token is never copied.
     #[must_use]
     pub fn new(given: &Flags, variables: BTreeSet<String>) -> Shell {
@@ -51,7 +57,8 @@ impl Shell {
     }
 
     /// `words` begins with the program, and is already quoted. `options` are further connection flags.
-    pub(crate) fn line(&self, words: &str, endpoints: &[&str], options: &[(&str, &str)]) -> String {
+    #[must_use]
+    pub fn line(&self, words: &str, endpoints: &[&str], options: &[(&str, &str)]) -> String {
         let (mut line, endpoints) = (words.to_owned(), endpoints.join(","));
         for (flag, value) in options.iter().chain(&[("endpoints", endpoints.as_str())]) {
             line = match variable(flag) {

@@ -25,11 +25,13 @@ pub struct Survey {
     pub silent: Vec<Member>,
     /// The given endpoints that answer for another cluster, with its ID.
     pub foreign: Vec<(String, u64)>,
+    /// The hosts of `auto` that are no members yet, each with its name and Quorate's note on it.
+    pub newcomers: Vec<(String, String)>,
     /// True if a call needs a user; `None` if that is unknown.
     pub needs_user: Option<bool>,
     /// The caller's own certificate file, and its whole days left.
     pub own_certificate: Option<(String, i64)>,
-    /// [`collect`](crate::collect) leaves this to its caller.
+    /// [`Observer`](crate::Observer) leaves this to its caller.
     pub backup: Option<Backup>,
 }
 
@@ -72,6 +74,13 @@ pub struct Reading {
     pub status: Result<pb::StatusResponse, String>,
     pub metrics: Result<Metrics, String>,
     pub variables: Result<Variables, String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Disk<'a> {
+    pub name: &'a str,
+    pub free_bytes: f64,
+    pub free_share: f64,
 }
 
 /// The content of `/debug/vars`.
@@ -208,6 +217,19 @@ impl Reading {
         self.figure(|status| status.db_size_in_use, "etcd_mvcc_db_total_size_in_use_in_bytes")
     }
 
+    /// Only Quorate reports its disks.
+    #[must_use]
+    pub fn fullest_disk(&self) -> Option<Disk<'_>> {
+        let metrics = self.metrics.as_ref().ok()?;
+        let disks = metrics.raised("quorate_disk_size_bytes").filter_map(|total| {
+            let name = total.label("disk");
+            let free_bytes =
+                metrics.samples("quorate_disk_free_bytes").find(|free| free.label("disk") == name)?.value;
+            Some(Disk { name, free_bytes, free_share: free_bytes / total.value })
+        });
+        disks.min_by(|a, b| a.free_share.total_cmp(&b.free_share))
+    }
+
     /// Negative if the member has no quota. Before 3.6, only the metrics have it.
     #[must_use]
     pub fn quota_bytes(&self) -> Option<i64> {
@@ -252,6 +274,13 @@ impl Reading {
 }
 
 impl Member {
+    /// Returns only the member's row of the member list.
+    pub(crate) fn as_listed(&self) -> Member {
+        let (name, client_urls, peer_urls) =
+            (self.name.clone(), self.client_urls.clone(), self.peer_urls.clone());
+        Member { id: self.id, name, client_urls, peer_urls, is_learner: self.is_learner, ..Member::default() }
+    }
+
     /// The name for messages: escaped, and the ID if there is none.
     #[must_use]
     pub fn label(&self) -> String {

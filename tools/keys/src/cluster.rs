@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{CallOptions, Client, method};
+use client::{CallOptions, Client, Config, method};
 use proto::{
     etcdserverpb::{
         LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, StatusResponse, TxnRequest,
@@ -15,21 +15,41 @@ use crate::error::Error;
 
 const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
+/// The default limit on a response, in bytes. A page of keys that exceeds it is read again in smaller pages.
+const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
 #[derive(Clone, Debug)]
 pub struct Cluster {
     pub client: Client,
     /// The time limit of each call.
     pub timeout: Duration,
+    /// True if a member may serve a read from its own state. That needs no leader, and may be out of date.
+    pub allows_stale_reads: bool,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Lease {
+    pub seconds_left: i64,
+    pub seconds_granted: i64,
 }
 
 impl Cluster {
+    /// # Errors
+    /// The configuration or the login is refused, or the login takes too long.
+    pub async fn connect(mut config: Config, timeout: Duration) -> Result<Cluster, client::Error> {
+        if config.max_recv_bytes == 0 {
+            config.max_recv_bytes = RESPONSE_BYTES_MAX.max(config.max_send_bytes);
+        }
+        Ok(Cluster { client: Client::connect(config).await?, timeout, allows_stale_reads: false })
+    }
+
     pub(crate) fn call(&self) -> CallOptions {
         CallOptions::with_timeout(self.timeout)
     }
 
     pub(crate) async fn range(&self, request: RangeRequest) -> Result<RangeResponse, Error> {
         let revision = request.revision;
+        let request = RangeRequest { serializable: self.allows_stale_reads, ..request };
         self.client.call(&method::RANGE, self.call(), request).await.map_err(|error| match error {
             error if error.is(COMPACTED) => Error::Compacted(revision),
             error if error.is(FUTURE) => Error::FutureRevision(revision),
@@ -52,10 +72,14 @@ impl Cluster {
         self.client.call(&method::TXN, self.call(), request).await
     }
 
-    /// Does not ask for the lease's keys, which the user may have no permission to read.
-    pub(crate) async fn has_lease(&self, id: i64) -> Result<bool, Error> {
+    /// Returns `None` if the lease has ended. Does not ask for its keys, which the user may have no permission to read.
+    ///
+    /// # Errors
+    /// The call fails; it needs a leader.
+    pub async fn lease(&self, id: i64) -> Result<Option<Lease>, Error> {
         let request = LeaseTimeToLiveRequest { id, keys: false };
-        Ok(self.client.call(&method::LEASE_TIME_TO_LIVE, self.call(), request).await?.ttl >= 0)
+        let found = self.client.call(&method::LEASE_TIME_TO_LIVE, self.call(), request).await?;
+        Ok((found.ttl >= 0).then_some(Lease { seconds_left: found.ttl, seconds_granted: found.granted_ttl }))
     }
 
     /// Returns `None` if the member does not respond, or refuses this user.

@@ -9,6 +9,8 @@ use crate::value::Value;
 
 /// The unchanged lines that are shown on each side of a change.
 const CONTEXT_LINES: usize = 3;
+/// Further lines of a value are compared as one, which bounds the memory.
+const LINES_MAX: usize = 50_000;
 /// After this time, the search settles for a difference that is correct, but not the shortest.
 const SEARCH_TIME: Duration = Duration::from_millis(200);
 
@@ -41,7 +43,8 @@ impl Serialize for Line {
 
 /// `None` stands for a key that does not exist.
 pub fn difference(old: Option<&Value>, new: Option<&Value>) -> Vec<Line> {
-    let [old, new] = [old, new].map(|value| value.map(Value::lines).unwrap_or_default());
+    let [old, new] =
+        [old, new].map(|value| value.map(|value| value.lines_up_to(LINES_MAX)).unwrap_or_default());
     let operations =
         capture_diff_slices_deadline(Algorithm::Myers, &old, &new, Some(Instant::now() + SEARCH_TIME));
     let mut lines = Vec::new();

@@ -54,30 +54,46 @@ pub enum ChangeKind {
     Deleted,
 }
 
+/// The part of a history to return: the newest changes up to a revision.
+#[derive(Clone, Copy, Debug)]
+pub struct Extent {
+    /// 0 selects the current revision.
+    pub until_revision: i64,
+    pub changes_max: usize,
+    /// Limits the sum of the values' sizes. The newest change is returned whatever its size.
+    pub bytes_max: usize,
+}
+
+impl Extent {
+    pub const ALL: Extent = Extent { until_revision: 0, changes_max: usize::MAX, bytes_max: usize::MAX };
+}
+
 /// The newest events of a key.
 #[derive(Default)]
 struct Newest {
     events: VecDeque<Event>,
+    /// The sum of the events' values.
+    bytes: usize,
     omitted: u64,
     /// The last version among the omitted events.
     before: Option<KeyValue>,
 }
 
-/// Returns the newest `limit` changes of `key`. The progress is in changes.
+/// Returns the changes of `key`. The member reads the history of all keys for that. The progress is in changes.
 ///
 /// # Errors
 /// A call fails.
 pub async fn history(
     cluster: &Cluster,
     key: &[u8],
-    limit: Option<usize>,
+    extent: Extent,
     secrets: Secrets,
     on_progress: OnProgress<'_>,
 ) -> Result<History, Error> {
     let (mut compact_revision, mut attempts) = (0, 0);
     loop {
         attempts += 1;
-        match attempt(cluster, key, compact_revision, limit.unwrap_or(usize::MAX), on_progress).await {
+        match attempt(cluster, key, compact_revision, extent, on_progress).await {
             // A range names the revision that it could not read. Only a watch finds the newer compaction.
             Err(Error::Compacted(found)) if attempts < ATTEMPTS_MAX => {
                 compact_revision = if found > compact_revision { found } else { 0 };
@@ -92,20 +108,63 @@ pub async fn history(
     }
 }
 
+/// Returns the changes of `key` since it was last created, with one read for each. That is fast however long the
+/// cluster's history is, and needs no leader. A key that does not exist has no changes.
+///
+/// # Errors
+/// A call fails.
+pub async fn versions(
+    cluster: &Cluster,
+    key: &[u8],
+    extent: Extent,
+    secrets: Secrets,
+) -> Result<History, Error> {
+    let (mut next, revision) = cluster.get(key, extent.until_revision).await?;
+    let (mut newest, mut compact_revision) = (Newest::default(), 0);
+    while let Some(row) = next.take() {
+        newest.bytes += row.value.len();
+        if newest.events.len() >= extent.changes_max
+            || !newest.events.is_empty() && newest.bytes > extent.bytes_max
+        {
+            (newest.omitted, newest.before) = (row.version.unsigned_abs(), Some(row));
+            break;
+        }
+        if row.version > 1 {
+            match cluster.get(key, row.mod_revision - 1).await {
+                Err(Error::Compacted(_)) => compact_revision = row.mod_revision,
+                found => next = found?.0,
+            }
+        }
+        newest.events.push_front(Event { kv: Some(row), ..Event::default() });
+    }
+    let omitted = newest.omitted;
+    Ok(History {
+        revision,
+        compact_revision,
+        omitted,
+        may_be_incomplete: false,
+        changes: newest.into_changes(secrets),
+    })
+}
+
+fn value_bytes(event: &Event) -> usize {
+    event.kv.as_ref().map_or(0, |row| row.value.len())
+}
+
 /// Reads the state at `compact_revision`, and the events after it. Also returns the current revision.
 async fn attempt(
     cluster: &Cluster,
     key: &[u8],
     compact_revision: i64,
-    limit: usize,
+    extent: Extent,
     on_progress: OnProgress<'_>,
 ) -> Result<(Newest, i64, End), Error> {
-    let (current, revision) = cluster.get(key, 0).await?;
+    let (current, revision) = cluster.get(key, extent.until_revision).await?;
     let mut newest = Newest::default();
     if compact_revision > 0
         && let (Some(row), _) = cluster.get(key, compact_revision).await?
     {
-        newest.push(Event { kv: Some(row), ..Event::default() }, limit);
+        newest.push(Event { kv: Some(row), ..Event::default() }, extent);
     }
     let (last_revision, end) = match current {
         Some(row) => (row.mod_revision, End::Event),
@@ -113,7 +172,7 @@ async fn attempt(
     };
     if last_revision > compact_revision {
         let take = |event| {
-            newest.push(event, limit);
+            newest.push(event, extent);
             report(on_progress, newest.omitted + newest.events.len() as u64, 0)
         };
         Events { key, first_revision: compact_revision + 1, last_revision, end }.read(cluster, take).await?;
@@ -122,12 +181,18 @@ async fn attempt(
 }
 
 impl Newest {
-    fn push(&mut self, event: Event, limit: usize) {
+    fn push(&mut self, mut event: Event, extent: Extent) {
+        if let Some(row) = &mut event.kv {
+            // A part of a response would keep the whole in memory.
+            (row.key, row.value) = (row.key.to_vec().into(), row.value.to_vec().into());
+        }
+        self.bytes += value_bytes(&event);
         self.events.push_back(event);
-        if self.events.len() > limit
+        while (self.events.len() > extent.changes_max
+            || self.events.len() > 1 && self.bytes > extent.bytes_max)
             && let Some(oldest) = self.events.pop_front()
         {
-            self.omitted += 1;
+            (self.omitted, self.bytes) = (self.omitted + 1, self.bytes - value_bytes(&oldest));
             if oldest.r#type() == EventType::Put {
                 self.before = oldest.kv;
             }

@@ -1,14 +1,16 @@
 //! `quorate ls`, `show`, `history`, `undo` and `usage`. They need only etcd's ordinary API, so the members may be Go etcd.
 //!
-//! Only [`commands`] prints. [`list()`], [`show()`], [`history()`], [`undo`] and [`usage`] return data that can be serialized.
+//! Only [`commands`] prints. [`list()`], [`show()`], [`history()`], [`edit`], [`undo`] and [`usage`] return data.
 //!
 //! Invariants:
 //! - A request names no key outside the key or prefix that the caller gave, so permission for that is enough.
-//! - A stored value reaches a result only as a [`Value`], which hides Secrets, or as a difference of two.
+//! - A stored value reaches a result only as a [`Value`], which hides Secrets, as a difference of two, or as bytes beside
+//!   a [`Value`] that hides nothing.
 
 mod cluster;
 pub mod commands;
 mod difference;
+pub mod edit;
 mod error;
 mod events;
 mod history;
@@ -21,12 +23,13 @@ pub mod usage;
 mod value;
 mod window;
 
-pub use cluster::Cluster;
+pub use cluster::{Cluster, Lease};
 pub use difference::Line;
 pub use error::Error;
-pub use history::{Change, ChangeKind, History, history};
+pub use history::{Change, ChangeKind, Extent, History, history, versions};
 pub use kube::Secrets;
-pub use list::{Entry, ListOptions, Listing, list};
+pub use list::{Entry, ListOptions, Listing, folder_of, list};
+pub use pages::count_keys;
 pub use progress::OnProgress;
-pub use show::{Version, show};
+pub use show::{Stored, Version, mod_revision, show, stored};
 pub use value::Value;

@@ -20,8 +20,12 @@ const KEYS_PER_ENTRY_MAX: usize = 64;
 pub struct ListOptions {
     /// The name of an entry, after which the listing begins.
     pub after: Option<Vec<u8>>,
+    /// A key or a folder's name, at which the listing begins.
+    pub from: Option<Vec<u8>>,
     /// The most entries to return.
     pub limit: Option<usize>,
+    /// The listing also ends with the entry at which the names reach this many bytes.
+    pub bytes_max: Option<usize>,
     /// 0 selects the current revision.
     pub revision: i64,
 }
@@ -61,7 +65,11 @@ pub async fn list(
         let folder = folder_of(after, &prefix).filter(|_| after.starts_with(&prefix));
         pages.skip(&folder.map_or_else(|| Span::key(after), Span::prefix));
     }
-    let limit = options.limit.unwrap_or(usize::MAX);
+    if let Some(from) = &options.from {
+        pages.skip(&Span { start: Vec::new(), end: Some(from.clone()) });
+    }
+    let (limit, mut bytes_left) =
+        (options.limit.unwrap_or(usize::MAX), options.bytes_max.unwrap_or(usize::MAX));
     let (mut entries, mut listed, mut page_keys) = (Vec::new(), 0, PAGE_KEYS_FIRST);
     let mut page = pages.next(page_keys).await?;
     let (revision, total) = (pages.revision, pages.total.unwrap_or(0));
@@ -71,7 +79,12 @@ pub async fn list(
         page_keys =
             if is_dense { page_keys * 4 } else { page_keys / 4 }.clamp(PAGE_KEYS_FIRST, PAGE_KEYS_MAX);
         found.truncate(limit - entries.len());
-        let is_full = entries.len() + found.len() == limit;
+        found.retain(|entry| {
+            let has_room = bytes_left > 0;
+            bytes_left = bytes_left.saturating_sub(entry.name.0.len());
+            has_room
+        });
+        let is_full = entries.len() + found.len() == limit || bytes_left == 0;
         // The last folder may continue after the page.
         let open = found.last_mut().filter(|entry| entry.is_folder);
         let open = open.map(|folder| (Span::prefix(&folder.name.0), folder));
@@ -124,8 +137,10 @@ fn group(page: &[KeyValue], prefix: &[u8]) -> Vec<Entry> {
     entries
 }
 
-/// A slash at the start of a key ends no folder, so that the top level shows `/registry/`, not `/`.
-fn folder_of<'a>(key: &'a [u8], prefix: &[u8]) -> Option<&'a [u8]> {
+/// Returns the folder just below `prefix` that holds `key`. A slash at the start of a key ends no folder, so that the
+/// top level shows `/registry/`, not `/`.
+#[must_use]
+pub fn folder_of<'a>(key: &'a [u8], prefix: &[u8]) -> Option<&'a [u8]> {
     let start = prefix.len().max(1);
     let length = key.get(start..)?.iter().position(|byte| *byte == SEPARATOR)?;
     Some(&key[..=start + length])

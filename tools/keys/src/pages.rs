@@ -100,6 +100,14 @@ pub async fn count(cluster: &Cluster, span: &Span, revision: i64) -> Result<Coun
     })
 }
 
+/// Counts the keys that begin with `prefix` at `revision`, or now if that is 0.
+///
+/// # Errors
+/// The call fails.
+pub async fn count_keys(cluster: &Cluster, prefix: &[u8], revision: i64) -> Result<u64, Error> {
+    Ok(count(cluster, &Span::prefix(prefix), revision).await?.keys)
+}
+
 fn request(span: &Span, revision: i64) -> RangeRequest {
     let (key, range_end) = (span.start.clone().into(), span.range_end().into());
     RangeRequest { key, range_end, revision, ..RangeRequest::default() }

@@ -6,8 +6,9 @@
 mod file;
 mod member;
 
-use std::path::Path;
+use std::path::PathBuf;
 
+use follow::Scratch;
 use mvcc::{Largest, Sums, Tally};
 use serde::Serialize;
 use terminal::Raw;
@@ -31,6 +32,8 @@ pub struct Question<'a> {
     pub limit: usize,
 }
 
+/// A group's name is cut this many bytes after the prefix, as in `core/mvcc/src/usage.rs`.
+pub const NAME_BYTES_MAX: usize = 512;
 /// A member reports no more.
 pub const GROUPS_MAX: usize = 1000;
 
@@ -72,6 +75,21 @@ pub struct Size {
     pub history_bytes: Option<u64>,
 }
 
+impl Usage {
+    /// The part of the total that no group has, if there is any.
+    #[must_use]
+    pub fn others(&self) -> Option<Size> {
+        let less = |all: Option<u64>, part: Option<u64>| Some(all?.saturating_sub(part?));
+        let others = self.groups.iter().fold(self.total, |all, Group { size: part, .. }| Size {
+            keys: all.keys.saturating_sub(part.keys),
+            live_bytes: all.live_bytes.saturating_sub(part.live_bytes),
+            history_versions: less(all.history_versions, part.history_versions),
+            history_bytes: less(all.history_bytes, part.history_bytes),
+        });
+        (others.keys > 0 || others.history_versions > Some(0)).then_some(others)
+    }
+}
+
 impl Question<'_> {
     fn tally(self) -> Tally {
         Tally::new(self.prefix, self.depth, Tally::USUAL_BYTES)
@@ -101,21 +119,47 @@ impl Question<'_> {
     }
 }
 
-/// Asks a cluster. A snapshot goes to `work_dir`, and is read in one go, which blocks. The progress is in bytes. Returns
+/// The place for a snapshot of Go etcd. Further questions read the same snapshot, until it is discarded.
+#[derive(Debug)]
+pub struct Download {
+    work_dir: PathBuf,
+    copy: Option<Scratch>,
+}
+
+impl Download {
+    #[must_use]
+    pub fn new(work_dir: PathBuf) -> Download {
+        Download { work_dir, copy: None }
+    }
+
+    pub fn discard(&mut self) {
+        self.copy = None;
+    }
+
+    async fn path(&mut self, cluster: &Cluster, on_progress: OnProgress<'_>) -> Result<PathBuf, Error> {
+        let copy = match self.copy.take() {
+            Some(copy) => copy,
+            None => file::download(cluster, &self.work_dir, on_progress).await?,
+        };
+        Ok(self.copy.insert(copy).path())
+    }
+}
+
+/// Asks a cluster. A snapshot goes to `download`, and is read in one go, which blocks. The progress is in bytes. Returns
 /// `None` if the user is not root, or sees other keys through a proxy; [`of_listing`] then still works.
 pub async fn of_cluster(
     cluster: &Cluster,
     question: Question<'_>,
-    work_dir: &Path,
+    download: &mut Download,
     on_progress: OnProgress<'_>,
 ) -> Result<Option<Usage>, Error> {
     match member::ask(cluster, question, on_progress).await? {
         Answer::Usage(usage) => Ok(Some(usage)),
         Answer::Refused => Ok(None),
-        Answer::Unknown => match file::download(cluster, work_dir, on_progress).await {
+        Answer::Unknown => match download.path(cluster, on_progress).await {
             Err(error) if error.is_denied() => Ok(None),
-            copy => {
-                let usage = of_snapshot(&copy?.path(), question, on_progress)?;
+            path => {
+                let usage = of_snapshot(&path?, question, on_progress)?;
                 // A proxy passes on a snapshot of all keys, and not of its namespace.
                 match count(cluster, &Span::prefix(question.prefix), usage.revision).await {
                     Ok(seen) if seen.keys != usage.total.keys => Ok(None),

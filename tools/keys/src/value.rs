@@ -69,6 +69,11 @@ impl Value {
     /// The value's lines, escaped for a terminal. A final newline adds no line.
     #[must_use]
     pub fn lines(&self) -> Vec<String> {
+        self.lines_up_to(usize::MAX)
+    }
+
+    /// If there are more lines, the last holds all the rest.
+    pub(crate) fn lines_up_to(&self, count: usize) -> Vec<String> {
         let bytes = match self {
             Value::Text { text } | Value::Kubernetes { yaml: text, .. } => text.as_bytes(),
             Value::Binary { bytes } => &bytes.0,
@@ -77,7 +82,7 @@ impl Value {
             }
             Value::Hidden => return vec!["(hidden)".to_owned()],
         };
-        let lines = bytes.split_inclusive(|byte| *byte == b'\n');
-        lines.map(|text| line(text.strip_suffix(b"\n").unwrap_or(text))).collect()
+        let lines = bytes.strip_suffix(b"\n").unwrap_or(bytes).splitn(count, |byte| *byte == b'\n');
+        lines.filter(|_| !bytes.is_empty()).map(line).collect()
     }
 }

@@ -15,6 +15,7 @@ mod yaml;
 use serde_json::Value;
 
 pub use secret::is_secret_key;
+pub use yaml::document as yaml;
 
 /// A longer value is not decoded. The API server refuses objects above 3 MiB, and decoding multiplies the size.
 const VALUE_BYTES_MAX: usize = 4 << 20;

@@ -17,7 +17,9 @@ const KEYWORDS: [&str; 16] = [
     "=",
 ];
 
-pub(crate) fn document(value: &Value) -> String {
+/// Writes any JSON as YAML.
+#[must_use]
+pub fn document(value: &Value) -> String {
     let mut out = String::new();
     block(&mut out, value, 0);
     out

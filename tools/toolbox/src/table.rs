@@ -23,6 +23,7 @@ pub fn tools() -> Vec<Tool> {
         Tool::standalone(&utl::quorate::DUMP_LOGS, utl::run),
         Tool::standalone(&utl::quorate::VERIFY, utl::run),
         Tool::client(&doctor::COMMAND, doctor::run),
+        Tool::client(&console::COMMAND, console::run),
     ];
     tools.extend(proxy::PROGRAM.root.children.iter().map(|proxy| Tool::standalone(proxy, |_, _| serve())));
     tools

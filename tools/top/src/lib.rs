@@ -8,5 +8,6 @@ mod survey;
 mod text;
 
 pub use command::{COMMAND, run};
-pub use load::Load;
+pub use load::{Load, Named, Rates};
 pub use survey::survey;
+pub use text::client as client_name;

@@ -75,7 +75,9 @@ fn cells(rates: Rates) -> [String; 3] {
     ]
 }
 
-fn client(client: &ClientName) -> String {
+/// Names a client, escaped.
+#[must_use]
+pub fn client(client: &ClientName) -> String {
     let address = client.address.map_or("(socket)".into(), |address| address.to_string());
     client.user.as_ref().map_or(address.clone(), |user| format!("{} at {address}", name(user)))
 }

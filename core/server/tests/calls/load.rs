@@ -90,6 +90,8 @@ fn walks_are_limited_and_end_without_their_client() {
     {
         assert_eq!(get(&mut cluster, "/quorate/usage", bad).0, 400, "{bad}");
     }
+    let long = format!("prefix=%22{}%22&depth=1&limit=1", "k".repeat(1025));
+    assert_eq!(get(&mut cluster, "/quorate/usage", &long).0, 400);
     let walks = [begin(&mut cluster, query), begin(&mut cluster, query)];
     assert_eq!(get(&mut cluster, "/quorate/usage", query).0, 429);
     cluster.turn_ms = 100;

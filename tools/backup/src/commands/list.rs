@@ -13,8 +13,9 @@ use notation::si_size;
 use serde::Serialize;
 
 use crate::{
-    catalog::{self, Chain, Flaw, Line, Span},
+    catalog::Span,
     flags::FROM,
+    inventory::{ChainSummary, Inventory},
     moment::show,
     source::Source,
 };
@@ -52,15 +53,12 @@ pub fn run(flags: &Flags) -> Outcome {
     if !matches!(format, Format::Simple | Format::Table | Format::Json) {
         return Err(format.unsupported());
     }
-    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
-    if let Some(later) = archive.later_format()? {
+    let Inventory { spans, gaps, chains, later_format } =
+        Source::open(flags.string(FROM.name), flags)?.inventory()?;
+    if let Some(later) = later_format {
         complain!("{later:?} has a later format, which only a newer quorate lists.");
     }
-    let chains = Chain::load_all(&archive)?;
-    let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
-    let spans = catalog::spans(lines.iter().flatten());
-    let gaps = gaps(&spans);
-    let rows: Vec<ChainRow> = chains.iter().zip(&lines).map(|(chain, lines)| row(chain, lines)).collect();
+    let rows: Vec<ChainRow> = chains.iter().map(row).collect();
     if format == Format::Json {
         let (spans, gaps) = (spans.iter().map(period).collect(), gaps.iter().map(period).collect());
         return write_line(
@@ -97,46 +95,15 @@ pub fn run(flags: &Flags) -> Outcome {
     write_out((times.draw() + &chains.draw() + &problems.concat()).as_bytes())
 }
 
-fn gaps(spans: &[Span]) -> Vec<Span> {
-    let (mut gaps, mut furthest) = (Vec::new(), None::<&Span>);
-    for span in spans {
-        if let Some(before) = furthest.filter(|before| before.until < span.from) {
-            let (first_revision, last_revision) = (before.last_revision, span.first_revision);
-            gaps.push(Span { from: before.until, until: span.from, first_revision, last_revision, ..*span });
-        }
-        furthest = furthest.filter(|before| before.until > span.until).or(Some(span));
-    }
-    gaps
-}
-
 fn period(span: &Span) -> Period {
     let Span { first_revision, last_revision, .. } = *span;
     Period { from: show(span.from), until: show(span.until), first_revision, last_revision }
 }
 
-fn row(chain: &Chain, lines: &[Line]) -> ChainRow {
-    let best = lines.iter().filter(|line| line.flaw.is_none()).max_by_key(|line| line.reach());
-    let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));
-    let (state, problem) = match flawed {
-        Some((_, Flaw::NoPart { was_whole: false, .. })) => ("unfinished", None),
-        Some((line, flaw)) => ("damaged", Some(line.describe(flaw))),
-        None => (if best.is_some() { "restorable" } else { "unfinished" }, None),
-    };
-    let period = best.map(|line| (line.first(), line.last())).map(|(first, last)| Period {
-        from: show(first.from),
-        until: show(last.until),
-        first_revision: first.revision,
-        last_revision: last.revision,
-    });
-    let stored_bytes = chain.objects().map(|object| object.stored_bytes).sum();
-    ChainRow {
-        name: chain.name.to_string(),
-        state,
-        period,
-        stored_bytes,
-        verified: chain.verified().map(show),
-        problem,
-    }
+fn row(chain: &ChainSummary) -> ChainRow {
+    let ChainSummary { name, state, stored_bytes, problem, .. } = chain.clone();
+    let (period, verified) = (chain.span.as_ref().map(period), chain.verified.map(show));
+    ChainRow { name, state, period, stored_bytes, verified, problem }
 }
 
 fn cells(row: &ChainRow) -> Vec<String> {

@@ -175,6 +175,12 @@ impl Host for Machine {
         self.started.elapsed()
     }
 
+    fn random(&self) -> u32 {
+        let mut random = [0; 4];
+        aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
+        u32::from_be_bytes(random)
+    }
+
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
         thread::spawn(work);
     }

@@ -33,6 +33,7 @@ type Upheaval = Box<dyn FnOnce(&mut Cluster) + Send>;
 pub struct Shared {
     pub cluster: Cluster,
     uptime: Duration,
+    rng: Rng,
     jobs: Vec<Work>,
     /// Happens while the next snapshot is being saved.
     pub during_snapshot: Option<Upheaval>,
@@ -58,6 +59,10 @@ impl Host for Seat {
 
     fn uptime(&self) -> Duration {
         self.shared.lock().unwrap().uptime
+    }
+
+    fn random(&self) -> u32 {
+        self.shared.lock().unwrap().rng.below(1 << 32) as u32
     }
 
     fn spawn(&self, work: Work) {
@@ -118,6 +123,7 @@ impl World {
         let shared = Shared {
             cluster: Cluster::new(rng.fork()),
             uptime: Duration::ZERO,
+            rng: Rng::new(!seed),
             jobs: Vec::new(),
             during_snapshot: None,
         };

@@ -16,12 +16,14 @@ use jiff::{SignedDuration, Timestamp};
 use super::reports::{Activity, Reports};
 use crate::{archive::Archive, format::name::Object, retention::Retention};
 
-/// The clocks, threads and processes of a machine.
+/// The clocks, random numbers, threads and processes of a machine.
 pub trait Host: Send + Sync {
     fn now(&self) -> Timestamp;
 
     /// A clock that never goes back.
     fn uptime(&self) -> Duration;
+
+    fn random(&self) -> u32;
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>);
 

@@ -77,7 +77,7 @@ struct Peer {
 struct Watched {
     chain: Chain,
     /// Each tip, and the time at which it becomes stale.
-    tips: HashMap<Digest, (Object, Duration)>,
+    tips: BTreeMap<Digest, (Object, Duration)>,
     /// Surveys since the last change.
     quiet: u32,
 }
@@ -147,7 +147,7 @@ impl Lookout {
                 Some(watched) => watched.quiet += 1,
                 None => {
                     let mut watched =
-                        Watched { chain: Chain::load(&cx.archive, *name)?, tips: HashMap::new(), quiet: 0 };
+                        Watched { chain: Chain::load(&cx.archive, *name)?, tips: BTreeMap::new(), quiet: 0 };
                     let age = |tip: &Object| cx.host.now().duration_since(tip.stretch().until);
                     watched.note_tips(now, |tip| age(tip).max(SignedDuration::ZERO).unsigned_abs());
                     self.chains.insert(*name, watched);

@@ -66,11 +66,8 @@ impl Shipper {
         tail: Tail,
         marks: &VecDeque<Mark>,
     ) -> Shipper {
-        let mut random = [0; 4];
-        aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
         let (cluster_id, writer) = (base.origin.cluster_id, base.origin.member_id);
-        let chain =
-            ChainName { started, cluster_id, key: cx.archive.keys.id(), random: u32::from_be_bytes(random) };
+        let chain = ChainName { started, cluster_id, key: cx.archive.keys.id(), random: cx.host.random() };
         let Base { time, revision, position: last, .. } = base;
         let root = Stretch { from: time, until: time, revision, last, writer, previous: Digest::NONE };
         let header = Header {

@@ -24,7 +24,8 @@ fn is_hanging(member: &Member) -> bool {
 }
 
 /// The step of a repair, as a peer reports it.
-fn repair_step<'a>(survey: &'a Survey, member: &Member) -> Option<&'a str> {
+#[must_use]
+pub fn repair_step<'a>(survey: &'a Survey, member: &Member) -> Option<&'a str> {
     let mut steps = survey
         .members
         .iter()

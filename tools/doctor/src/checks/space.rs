@@ -7,7 +7,7 @@ use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::Shell,
-    survey::{Answer, Member, Reading, Survey},
+    survey::{Answer, Disk, Member, Reading, Survey},
 };
 
 /// The shares of the quota from which a database file is a warning, and critical. The members log at the same shares.
@@ -33,14 +33,11 @@ fn size(bytes: i64) -> String {
 
 pub fn disks(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
-        let Ok(metrics) = &answer.last.metrics else { continue };
-        let disks = metrics.raised("quorate_disk_size_bytes").filter_map(|total| {
-            let free = metrics
-                .samples("quorate_disk_free_bytes")
-                .find(|free| free.label("disk") == total.label("disk"))?;
-            Some((total.label("disk"), free.value, free.value / total.value))
-        });
-        let Some((disk, free, share)) = disks.min_by(|a, b| a.2.total_cmp(&b.2)) else {
+        if answer.last.metrics.is_err() {
+            continue;
+        }
+        let Some(Disk { name: disk, free_bytes: free, free_share: share }) = answer.last.fullest_disk()
+        else {
             report.skip(
                 "disk",
                 Some(member),

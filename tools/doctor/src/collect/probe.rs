@@ -1,6 +1,6 @@
 //! The requests to one endpoint.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
 use client::{CallOptions, Client, Config, Error, Login, method, metrics, probe::is_listening};
 use proto::etcdserverpb as pb;
@@ -14,6 +14,9 @@ use crate::{
 
 /// How long a port that has not answered gets to accept one more connection: a round trip between continents.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
+/// A list that takes longer is worth a second connection, which shows whether the port is closed.
+const LIST_PATIENCE: Duration = Duration::from_millis(100);
+pub const NEEDS_LOGIN: &str = "this needs a login (--user)";
 const USER_EMPTY: &str = "etcdserver: user name is empty";
 
 #[derive(Clone)]
@@ -30,7 +33,9 @@ pub struct Listing {
 /// A row of `/quorate/members`.
 #[derive(Deserialize)]
 pub struct Note {
+    /// `None` for a host that waits to join.
     pub id: Option<u64>,
+    pub name: String,
     pub note: String,
 }
 
@@ -76,25 +81,67 @@ fn is_denied(error: &Error) -> bool {
 fn reason(error: Error) -> String {
     match error {
         Error::DeadlineExceeded => "no answer in time".into(),
-        error if error.is(USER_EMPTY) => "this needs a login (--user)".into(),
+        error if error.is(USER_EMPTY) => NEEDS_LOGIN.into(),
         error if is_denied(&error) => "this needs the role root".into(),
         error => error.to_string(),
     }
 }
 
-impl Probe {
+/// Keeps one probe for each endpoint, and so its connection.
+pub struct Probes {
+    pub config: Config,
+    open: RefCell<Vec<Probe>>,
+}
+
+impl Probes {
+    pub fn new(config: Config) -> Probes {
+        Probes { config, open: RefCell::default() }
+    }
+
     /// Returns one probe for each distinct endpoint. It opens no connection yet.
-    pub async fn all(config: &Config, endpoints: &[String]) -> Vec<Probe> {
+    pub async fn to(&self, endpoints: &[String]) -> Vec<Probe> {
         let mut probes: Vec<Probe> = Vec::new();
         for endpoint in endpoints {
-            if probes.iter().all(|probe| probe.endpoint != *endpoint)
-                && let Ok(client) =
-                    Client::connect(Config { endpoints: vec![endpoint.clone()], ..config.clone() }).await
+            if probes.iter().any(|probe| probe.endpoint == *endpoint) {
+                continue;
+            }
+            let open = self.open.borrow().iter().find(|probe| probe.endpoint == *endpoint).cloned();
+            if let Some(probe) = open {
+                probes.push(probe);
+            } else if let Ok(client) =
+                Client::connect(Config { endpoints: vec![endpoint.clone()], ..self.config.clone() }).await
             {
-                probes.push(Probe { endpoint: endpoint.clone(), client });
+                let probe = Probe { endpoint: endpoint.clone(), client };
+                self.open.borrow_mut().push(probe.clone());
+                probes.push(probe);
             }
         }
         probes
+    }
+
+    /// Closes all others. A client that has failed to connect would wait ever longer between its attempts.
+    pub fn keep_only(&mut self, probes: Vec<Probe>) {
+        self.open = probes.into();
+    }
+}
+
+impl Listing {
+    /// Takes the client URLs that this list lacks from an earlier one.
+    pub fn with_urls_of(mut self, known: &[Member]) -> Listing {
+        for member in self.members.iter_mut().filter(|member| member.client_urls.is_empty()) {
+            if let Some(known) =
+                known.iter().find(|known| known.id == member.id && !known.client_urls.is_empty())
+            {
+                (member.client_urls, member.silence) = (known.client_urls.clone(), None);
+            }
+        }
+        self
+    }
+}
+
+impl Probe {
+    pub async fn status(&self, call: CallOptions) -> Result<pb::StatusResponse, Error> {
+        self.client.call(&method::STATUS, call, pb::StatusRequest {}).await
     }
 
     async fn page(&self, path: &str, call: CallOptions) -> Result<metrics::Page, Error> {
@@ -132,9 +179,7 @@ impl Probe {
     pub async fn read(&self, call: CallOptions) -> Result<Reading, Silence> {
         let (failed, has_failed) = tokio::sync::oneshot::channel();
         let (status, page, variables) = tokio::join!(
-            self.unless_closed(self.client.call(&method::STATUS, call, pb::StatusRequest {}), async {
-                has_failed.await == Ok(true)
-            }),
+            self.unless_closed(self.status(call), async { has_failed.await == Ok(true) }),
             async {
                 let page = self.page("/metrics", call).await;
                 let _finished = failed.send(page.is_err());
@@ -184,26 +229,29 @@ impl Probe {
     pub async fn list(&self, call: CallOptions) -> Result<Listing, String> {
         let listed =
             self.client.call(&method::MEMBER_LIST, call, pb::MemberListRequest { linearizable: false });
-        let error =
-            match self.unless_closed(listed, async { self.page("/version", call).await.is_err() }).await {
-                Ok(response) => {
-                    let member = |it: pb::Member| Member {
-                        id: it.id,
-                        name: it.name,
-                        client_urls: it.client_ur_ls,
-                        peer_urls: it.peer_ur_ls,
-                        is_learner: it.is_learner,
-                        ..Member::default()
-                    };
-                    let cluster_id = response.header.map_or(0, |header| header.cluster_id);
-                    return Ok(Listing {
-                        cluster_id,
-                        members: response.members.into_iter().map(member).collect(),
-                    });
-                }
-                Err(error) if call.require_leader => return Err(error),
-                Err(error) => error,
-            };
+        let has_failed = async {
+            tokio::time::sleep(LIST_PATIENCE).await;
+            self.page("/version", call).await.is_err()
+        };
+        let error = match self.unless_closed(listed, has_failed).await {
+            Ok(response) => {
+                let member = |it: pb::Member| Member {
+                    id: it.id,
+                    name: it.name,
+                    client_urls: it.client_ur_ls,
+                    peer_urls: it.peer_ur_ls,
+                    is_learner: it.is_learner,
+                    ..Member::default()
+                };
+                let cluster_id = response.header.map_or(0, |header| header.cluster_id);
+                return Ok(Listing {
+                    cluster_id,
+                    members: response.members.into_iter().map(member).collect(),
+                });
+            }
+            Err(error) if call.require_leader => return Err(error),
+            Err(error) => error,
+        };
         let page: LogPage = self.json("/quorate/log", call).await.map_err(|_| error)?;
         let member = |it: LogPeer| Member {
             id: it.id,

@@ -9,13 +9,13 @@ use cobra::{
 };
 use ctl::Session;
 use notation::si_size;
-use terminal::{Colour, Palette, Raw, json, name};
+use terminal::{Colour, Palette, Raw, counted, json, name};
 
 use super::{
     setup::{HIDDEN_NOTE, Keyed, SHOW_SECRETS, connect, limit, progress, secrets},
-    text::{counted, draw_difference, key_argument},
+    text::{draw_difference, key_argument},
 };
-use crate::history::{Change, ChangeKind, History, history};
+use crate::history::{Change, ChangeKind, Extent, History, history};
 
 pub static COMMAND: Command<()> = Command {
     usage: "history KEY [options]",
@@ -38,10 +38,12 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
         let (key, flags) = (&run.args[0], &run.flags);
-        let (wants_json, limit) = (session.wants_json()?, limit(flags)?);
+        let wants_json = session.wants_json()?;
+        let extent = Extent { changes_max: limit(flags)?.unwrap_or(usize::MAX), ..Extent::ALL };
         let cluster = connect(&session, flags).await?;
         let history =
-            history(&cluster, key, limit, secrets(flags), &mut progress("reading changes", || false)).await?;
+            history(&cluster, key, extent, secrets(flags), &mut progress("reading changes", || false))
+                .await?;
         if wants_json {
             write_line(&json(&Keyed { key: Raw(key.clone()), result: history }))
         } else {

@@ -9,11 +9,11 @@ use cobra::{
     spec::{Command, Positional},
 };
 use ctl::Session;
-use terminal::{Align, Columns, Palette, grouped, json, name};
+use terminal::{Align, Columns, Palette, counted, grouped, json, name};
 
 use super::{
     setup::{REV, bad_args, connect, limit, not_negative, progress},
-    text::{counted, key_argument},
+    text::key_argument,
 };
 use crate::list::{Entry, ListOptions, Listing, list};
 
@@ -42,7 +42,12 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
         }
         let prefix = run.args.first().map_or(&[][..], Vec::as_slice);
         let revision = not_negative(flags, REV.name)?;
-        let options = ListOptions { after: after(flags, argv), limit: limit(flags)?, revision };
+        let options = ListOptions {
+            after: after(flags, argv),
+            limit: limit(flags)?,
+            revision,
+            ..ListOptions::default()
+        };
         let cluster = connect(&session, flags).await?;
         let listing = list(&cluster, prefix, &options, &mut progress("listing", || false)).await;
         let listing = listing.map_err(|error| match error {

@@ -2,7 +2,6 @@
 
 use std::ops::ControlFlow;
 
-use client::Client;
 use cobra::{
     exit::{self, Failure},
     flag::{Flag, Flags},
@@ -18,9 +17,6 @@ pub const SHOW_SECRETS: Flag = Flag::bool("show-secrets", "print the values of K
 pub const REV: Flag = Flag::int("rev", "read at this revision; by default, the current one");
 pub const HIDDEN_NOTE: &str = "The values of Secrets are hidden; --show-secrets prints them.";
 
-/// The default limit on a response, in bytes. A page of keys that exceeds it is read again in smaller pages.
-const RESPONSE_BYTES_MAX: usize = 64 << 20;
-
 /// Adds the key to a result in JSON.
 #[derive(Serialize)]
 pub struct Keyed<T> {
@@ -35,12 +31,8 @@ pub async fn connect(session: &Session, flags: &Flags) -> Result<Cluster, Failur
     if !flags.bool("debug") {
         config.logger = ctl::SILENT_LOGGER;
     }
-    if config.max_recv_bytes == 0 {
-        config.max_recv_bytes = RESPONSE_BYTES_MAX.max(config.max_send_bytes);
-    }
     let refused = |error: client::Error| Failure::new(exit::BAD_CONNECTION, line(error.to_string()));
-    let client = Client::connect(config).await.map_err(refused)?;
-    Ok(Cluster { client, timeout: flags.duration("command-timeout").to_std() })
+    Cluster::connect(config, flags.duration("command-timeout").to_std()).await.map_err(refused)
 }
 
 pub fn secrets(flags: &Flags) -> Secrets {

@@ -1,6 +1,6 @@
 //! The text that several commands print.
 
-use terminal::{Colour, Palette, argument, grouped};
+use terminal::{Colour, Palette, argument, counted};
 
 use crate::difference::Line;
 
@@ -33,11 +33,6 @@ pub fn draw_difference(lines: &[Line], palette: Palette) -> String {
         drawn += &format!("    … ({} more)\n", counted((lines.len() - LINES_MAX) as u64, "line"));
     }
     drawn
-}
-
-/// Formats `1 key` and `1,000 keys`.
-pub fn counted(count: u64, noun: &str) -> String {
-    format!("{} {noun}{}", grouped(count), if count == 1 { "" } else { "s" })
 }
 
 /// Quotes a key for a shell, if a command line can hold it.

@@ -3,13 +3,10 @@
 use backup::{Replayed, moment};
 use jiff::Timestamp;
 use serde::Serialize;
-use terminal::{Colour, Palette, grouped, name};
+use terminal::{Colour, Palette, counted, grouped, name};
 
-use super::{
-    setup::HIDDEN_NOTE,
-    text::{counted, draw_difference},
-};
-use crate::undo::{Action, Applied, Plan, Reason, Step};
+use super::{setup::HIDDEN_NOTE, text::draw_difference};
+use crate::undo::{Action, Applied, Plan, Step};
 
 #[derive(Serialize)]
 pub struct Report {
@@ -120,15 +117,7 @@ impl Report {
             text += &format!("Skipped {}:\n", counted(applied.skipped, "key"));
         }
         for skipped in &applied.skipped_keys {
-            let reason = match skipped.reason {
-                Reason::ChangedMeanwhile => "it has changed meanwhile",
-                Reason::LeaseEnded => "its lease has ended",
-                Reason::LeaseDenied => "this user may not write it with its lease",
-                Reason::TooLarge => {
-                    "its transaction exceeds --max-request-bytes, of the member or of this command"
-                }
-            };
-            text += &format!("  {}: {reason}\n", name(&skipped.key));
+            text += &format!("  {}: {}\n", name(&skipped.key), skipped.reason.text());
         }
         text + &draw_rest(applied.skipped, applied.skipped_keys.len())
     }

@@ -18,7 +18,7 @@ use terminal::{Align, Columns, Palette, Progress, grouped, json, name};
 use super::setup::{bad_args, connect, progress};
 use crate::{
     error::Error,
-    usage::{self, GROUPS_MAX, Question, Size, Source, Usage},
+    usage::{self, Download, GROUPS_MAX, Question, Size, Source, Usage},
 };
 
 const SNAPSHOT: Flag = Flag::string("snapshot", "", "read this snapshot file, and no cluster");
@@ -85,7 +85,8 @@ async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result
     }
     let cluster = connect(session, flags).await?;
     if !flags.bool(LIVE_ONLY.name) {
-        match usage::of_cluster(&cluster, question, &work_dir(flags)?, &mut on_bytes).await {
+        match usage::of_cluster(&cluster, question, &mut Download::new(work_dir(flags)?), &mut on_bytes).await
+        {
             Ok(None) => {}
             Ok(Some(usage)) => return Ok(usage),
             Err(error @ Error::Scratch(_)) => {
@@ -120,10 +121,7 @@ fn print(usage: &Usage, flags: &Flags) -> Outcome {
         [grouped(size.keys), si_size(size.live_bytes), history, versions, label]
     };
     let mut rows: Vec<_> = usage.groups.iter().map(|group| row(group.size, name(&group.name))).collect();
-    let others = usage.groups.iter().fold(usage.total, |rest, group| without(rest, group.size));
-    if others.keys > 0 || others.history_versions > Some(0) {
-        rows.push(row(others, "(all others)".into()));
-    }
+    rows.extend(usage.others().map(|others| row(others, "(all others)".into())));
     rows.push(row(usage.total, format!("(total at revision {})", usage.revision)));
     let [keys, live, history, versions] =
         ["KEYS", "LIVE", "HISTORY", "OLD VERSIONS"].map(|text| (text, Align::Right));
@@ -139,14 +137,4 @@ fn print(usage: &Usage, flags: &Flags) -> Outcome {
         complain!("Only the role root sees the history, and not in a proxy's namespace.");
     }
     Ok(())
-}
-
-fn without(all: Size, part: Size) -> Size {
-    let less = |all: Option<u64>, part: Option<u64>| Some(all?.saturating_sub(part?));
-    Size {
-        keys: all.keys.saturating_sub(part.keys),
-        live_bytes: all.live_bytes.saturating_sub(part.live_bytes),
-        history_versions: less(all.history_versions, part.history_versions),
-        history_bytes: less(all.history_bytes, part.history_bytes),
-    }
 }

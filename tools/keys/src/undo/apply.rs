@@ -63,6 +63,20 @@ pub enum Reason {
     TooLarge,
 }
 
+impl Reason {
+    #[must_use]
+    pub fn text(self) -> &'static str {
+        match self {
+            Reason::ChangedMeanwhile => "it has changed meanwhile",
+            Reason::LeaseEnded => "its lease has ended",
+            Reason::LeaseDenied => "this user may not write it with its lease",
+            Reason::TooLarge => {
+                "its transaction exceeds --max-request-bytes, of the member or of this command"
+            }
+        }
+    }
+}
+
 struct Writer<'a> {
     cluster: &'a Cluster,
     /// The limits of a transaction. They shrink when one is refused.

@@ -116,7 +116,7 @@ impl<'a> Comparison<'a> {
         if self.leases.len() == LEASES_MAX {
             self.leases.clear();
         }
-        let exists = self.cluster.has_lease(id).await?;
+        let exists = self.cluster.lease(id).await?.is_some();
         self.leases.insert(id, exists);
         Ok(exists)
     }

@@ -1,15 +1,12 @@
 //! One key's part of a transaction.
 
 use proto::{
-    etcdserverpb::{
-        Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp,
-        compare::{CompareResult, CompareTarget, TargetUnion},
-        request_op::Request,
-    },
+    etcdserverpb::{Compare, DeleteRangeRequest, PutRequest, RangeRequest, RequestOp, request_op::Request},
     mvccpb::KeyValue,
 };
 
 use super::comparison::Mismatch;
+use crate::edit::guard;
 
 pub struct Write {
     pub key: Vec<u8>,
@@ -44,13 +41,7 @@ impl Write {
     }
 
     pub fn guard(&self) -> Compare {
-        Compare {
-            result: CompareResult::Equal.into(),
-            target: CompareTarget::Mod.into(),
-            key: self.key.clone().into(),
-            target_union: Some(TargetUnion::ModRevision(self.mod_revision)),
-            ..Compare::default()
-        }
+        guard(&self.key, self.mod_revision)
     }
 
     pub fn operation(&self) -> RequestOp {

@@ -25,7 +25,7 @@ const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
 
 pub enum Answer {
     Usage(Usage),
-    /// The user is not root.
+    /// The user is not root, or the prefix is too long.
     Refused,
     /// No endpoint has the route.
     Unknown,
@@ -95,6 +95,7 @@ async fn ask_one(
                 (query, attempts) = (first.clone(), attempts + 1);
             }
             _ if has_begun => return Err(Error::Walk(page.body.trim().into())),
+            (400, ..) if page.body.starts_with("the prefix") => return Ok(Answer::Refused),
             (401 | 403, ..) => return Ok(Answer::Refused),
             _ => return Ok(Answer::Unknown),
         }

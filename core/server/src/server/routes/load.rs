@@ -12,6 +12,8 @@ use serde_json::json;
 
 /// Limits the groups in a response, which the main loop encodes.
 const GROUPS_MAX: usize = 1000;
+/// Limits the prefix, which each group of a response repeats.
+const PREFIX_BYTES_MAX: usize = 1024;
 
 pub(super) fn top(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(json(&server.api.activity(&server.member, server.now_ms)))
@@ -25,6 +27,9 @@ pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteRep
     let walk = value("walk").and_then(|id| u64::from_str_radix(&id, 16).ok());
     RouteReply::Now(match (walk, prefix, number("depth"), number("limit")) {
         (Some(id), None, None, None) => poll(server, id),
+        (None, Some(prefix), ..) if prefix.len() > PREFIX_BYTES_MAX => {
+            text_error(400, "the prefix has more than 1024 bytes")
+        }
         (None, Some(prefix), Some(depth), Some(limit @ ..=GROUPS_MAX)) => {
             let tally = Tally::new(&prefix, depth, Tally::USUAL_BYTES);
             match server.api.walks().begin(tally, limit, &mut server.member, server.now_ms) {

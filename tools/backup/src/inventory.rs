@@ -1,0 +1,96 @@
+//! What a store can restore: the spans of time, the gaps between them, and the chains.
+
+use jiff::Timestamp;
+
+use crate::{
+    archive::Archive,
+    catalog::{self, Chain, Flaw, Line, Span},
+    error::Error,
+};
+
+#[derive(Clone, Debug, Default)]
+pub struct Inventory {
+    /// Ordered by their start.
+    pub spans: Vec<Span>,
+    pub gaps: Vec<Span>,
+    /// The oldest comes first.
+    pub chains: Vec<ChainSummary>,
+    /// A chain that only a newer program can read.
+    pub later_format: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub struct ChainSummary {
+    pub name: String,
+    pub cluster_id: u64,
+    /// `restorable`, `unfinished` or `damaged`.
+    pub state: &'static str,
+    /// The part that can be restored.
+    pub span: Option<Span>,
+    pub stored_bytes: u64,
+    pub verified: Option<Timestamp>,
+    pub problem: Option<String>,
+}
+
+/// How current the chains of one cluster are.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Freshness {
+    /// The newest moment that can be restored.
+    pub newest: Option<Timestamp>,
+    pub verified: Option<Timestamp>,
+    /// True if the store has a chain of another cluster.
+    pub has_others: bool,
+}
+
+impl Inventory {
+    pub(crate) fn of(archive: &Archive) -> Result<Inventory, Error> {
+        let chains = Chain::load_all(archive)?;
+        let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
+        let spans = catalog::spans(lines.iter().flatten());
+        let chains = chains.iter().zip(&lines).map(|(chain, lines)| summary(chain, lines)).collect();
+        Ok(Inventory { gaps: gaps(&spans), spans, chains, later_format: archive.later_format()? })
+    }
+
+    #[must_use]
+    pub fn freshness(&self, cluster_id: u64) -> Freshness {
+        let own = || self.chains.iter().filter(|chain| chain.cluster_id == cluster_id);
+        Freshness {
+            newest: own().filter_map(|chain| Some(chain.span?.until)).max(),
+            verified: own().filter_map(|chain| chain.verified).max(),
+            has_others: own().count() < self.chains.len(),
+        }
+    }
+}
+
+fn gaps(spans: &[Span]) -> Vec<Span> {
+    let (mut gaps, mut furthest) = (Vec::new(), None::<&Span>);
+    for span in spans {
+        if let Some(before) = furthest.filter(|before| before.until < span.from) {
+            let (first_revision, last_revision) = (before.last_revision, span.first_revision);
+            gaps.push(Span { from: before.until, until: span.from, first_revision, last_revision, ..*span });
+        }
+        furthest = furthest.filter(|before| before.until > span.until).or(Some(span));
+    }
+    gaps
+}
+
+fn summary(chain: &Chain, lines: &[Line]) -> ChainSummary {
+    let best = lines.iter().filter(|line| line.flaw.is_none()).max_by_key(|line| line.reach());
+    let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));
+    let (state, problem) = match flawed {
+        Some((_, Flaw::NoPart { was_whole: false, .. })) => ("unfinished", None),
+        Some((line, flaw)) => ("damaged", Some(line.describe(flaw))),
+        None => (if best.is_some() { "restorable" } else { "unfinished" }, None),
+    };
+    let cluster_id = chain.name.cluster_id;
+    let span = best.map(|line| (line.first(), line.last())).map(|(first, last)| Span {
+        from: first.from,
+        until: last.until,
+        first_revision: first.revision,
+        last_revision: last.revision,
+        cluster_id,
+    });
+    let (name, stored_bytes) =
+        (chain.name.to_string(), chain.objects().map(|object| object.stored_bytes).sum());
+    ChainSummary { name, cluster_id, state, span, stored_bytes, verified: chain.verified(), problem }
+}

@@ -1,0 +1,100 @@
+//! The command line of `quorate console`.
+
+use std::{net::SocketAddr, rc::Rc};
+
+use backup::{Source, flags::INSTANCE};
+use cobra::{
+    complain,
+    exit::{self, Failure, Outcome, write_line},
+    flag::{Flag, Flags},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use doctor::Shell;
+use follow::flags::{WORK_DIR, work_dir};
+use notation::os_error;
+use tokio::{net::TcpListener, task::LocalSet};
+
+use crate::{
+    state::{Console, Settings, Store},
+    web::{self, Guard},
+};
+
+const LISTEN: Flag =
+    Flag::string("listen", "127.0.0.1:0", "the loopback address to listen on; the port 0 selects a free one");
+const WRITE: Flag = Flag::bool("write", "allow editing, creating and deleting keys, and undo");
+const BACKUP: Flag = Flag::string("backup", "", "also show this backup: a directory, or s3://BUCKET/PREFIX");
+
+pub static COMMAND: Command<()> = Command {
+    usage: "console [options]",
+    short: "Shows the cluster in a browser",
+    long: "Prints a URL, at which a browser on this machine sees the cluster's health, keys, usage and backups. The URL\n\
+           holds a secret, and lets its holder do what your credentials allow. Without --write, nothing can be changed.\n",
+    example: "  quorate console\n  quorate console --endpoints https://10.0.0.1:2379 --cacert ca.pem --user root --write",
+    flags: &[LISTEN, WRITE, BACKUP, INSTANCE, WORK_DIR],
+    action: Some(()),
+    positional: Positional::Exactly(0),
+    ..Command::NONE
+};
+
+/// Serves until the process is ended.
+///
+/// # Errors
+/// The command line is wrong, or the address is taken.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    ctl::block_on(LocalSet::new().run_until(async {
+        let session = Session::open(&mut run)?;
+        let (address, settings) = (address(&run.flags)?, settings(&session, &run.flags)?);
+        let unbound =
+            |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
+        let listener = TcpListener::bind(address).await.map_err(unbound)?;
+        let guard = Guard::new(listener.local_addr().map_err(unbound)?);
+        let ability = if settings.may_write { "can change keys" } else { "is read-only" };
+        complain!("The console {ability}. Open this URL, and keep it secret. Ctrl-C ends it.");
+        write_line(&guard.url())?;
+        web::serve(listener, Rc::new(guard), Console::start(settings)).await
+    }))
+}
+
+fn bad_args(message: impl std::fmt::Display) -> Failure {
+    Failure::new(exit::BAD_ARGS, message)
+}
+
+fn address(flags: &Flags) -> Result<SocketAddr, Failure> {
+    let text = flags.string(LISTEN.name);
+    match text.parse::<SocketAddr>() {
+        Ok(address) if address.ip().is_loopback() => Ok(address),
+        Ok(_) => Err(bad_args(
+            "--listen must be a loopback address; from another machine, forward the port with ssh -L",
+        )),
+        Err(_) => Err(bad_args(format!("--listen {text:?} is no address and port, such as 127.0.0.1:8080"))),
+    }
+}
+
+fn settings(session: &Session, flags: &Flags) -> Result<Settings, Failure> {
+    let timeout = flags.duration("command-timeout").to_std();
+    if let Some(name) = ["write-out", "hex"].into_iter().find(|name| flags.changed(name)) {
+        return Err(bad_args(format!("the console has no use for --{name}")));
+    } else if timeout.is_zero() {
+        return Err(bad_args("--command-timeout must be positive"));
+    } else if flags.bool(INSTANCE.name) && !flags.changed(BACKUP.name) {
+        return Err(bad_args("--instance-credentials needs --backup"));
+    }
+    let mut config = session.config.clone();
+    // The pages explain every failure.
+    if !flags.bool("debug") {
+        config.logger = ctl::SILENT_LOGGER;
+    }
+    let url = flags.string(BACKUP.name);
+    let source = flags.changed(BACKUP.name).then(|| Source::open(url, flags)).transpose()?;
+    Ok(Settings {
+        config,
+        timeout,
+        may_write: flags.bool(WRITE.name),
+        shell: Shell::of_caller(flags),
+        work_dir: work_dir(flags)?,
+        store: source.map(|source| Store::new(source, url, flags.bool(INSTANCE.name))),
+    })
+}

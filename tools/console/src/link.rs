@@ -1,0 +1,143 @@
+//! The parameters of URLs and forms, in both directions.
+//!
+//! A browser keeps only valid, printable text intact. So a key that is anything else, or that begins with a quote, travels
+//! as a Go string literal. A user can type that form too.
+
+use std::fmt::Display;
+
+use notation::{is_print, quote, unquote};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode, utf8_percent_encode};
+
+/// A longer key, in bytes, gets no link. As an escaped literal it takes up to six times as much, and a URL may have 64 kB.
+pub const KEY_BYTES_MAX: usize = 4096;
+
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'/').remove(b'-').remove(b'_').remove(b'.').remove(b':');
+
+pub fn key_text(key: &[u8]) -> String {
+    match str::from_utf8(key) {
+        Ok(text) if !text.starts_with('"') && text.chars().all(is_print) => text.into(),
+        _ => quote(key),
+    }
+}
+
+/// A query, or the body of a form.
+#[derive(Clone, Debug, Default)]
+pub struct Params(Vec<(String, String)>);
+
+impl Params {
+    /// More pairs than this are ignored. No form has half as many.
+    const PAIRS_MAX: usize = 32;
+
+    pub fn parse(encoded: &[u8]) -> Params {
+        let decode = |text: &[u8]| {
+            let text: Vec<u8> = text.iter().map(|byte| if *byte == b'+' { b' ' } else { *byte }).collect();
+            percent_decode(&text).decode_utf8_lossy().into_owned()
+        };
+        let pair = |pair: &[u8]| {
+            let at = pair.iter().position(|byte| *byte == b'=')?;
+            Some((decode(&pair[..at]), decode(&pair[at + 1..])))
+        };
+        Params(encoded.split(|byte| *byte == b'&').take(Params::PAIRS_MAX).filter_map(pair).collect())
+    }
+
+    /// Empty if the parameter is missing.
+    pub fn text(&self, name: &str) -> &str {
+        self.0.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value)
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        !self.text(name).is_empty()
+    }
+
+    pub fn key(&self, name: &str) -> Vec<u8> {
+        let text = self.text(name).as_bytes();
+        text.starts_with(b"\"").then(|| unquote(text)).flatten().unwrap_or_else(|| text.to_vec())
+    }
+
+    /// `None` if the parameter is missing, or no number from 0 up. The pages print numbers with commas, so they are allowed.
+    pub fn number(&self, name: &str) -> Option<i64> {
+        self.text(name).trim().replace(',', "").parse().ok().filter(|number| *number >= 0)
+    }
+
+    pub fn without(mut self, name: &str) -> Params {
+        self.0.retain(|(key, _)| key != name);
+        self
+    }
+}
+
+/// A URL relative to the secret. All pages and parts are on that one level.
+#[derive(Clone, Debug)]
+pub struct Link {
+    path: &'static str,
+    pairs: Vec<(&'static str, String)>,
+}
+
+impl Link {
+    pub fn to(path: &'static str) -> Link {
+        Link { path, pairs: Vec::new() }
+    }
+
+    /// Sets a parameter. An empty value removes it.
+    pub fn with(mut self, name: &'static str, value: impl Display) -> Link {
+        self.pairs.retain(|(key, _)| *key != name);
+        self.pairs.extend(Some((name, value.to_string())).filter(|(_, value)| !value.is_empty()));
+        self
+    }
+
+    pub fn key(self, name: &'static str, key: &[u8]) -> Link {
+        self.with(name, key_text(key))
+    }
+
+    /// The revision 0 stands for the current one, and is left out.
+    pub fn revision(self, name: &'static str, revision: i64) -> Link {
+        if revision == 0 { self.with(name, "") } else { self.with(name, revision) }
+    }
+
+    /// Copies the named parameters.
+    pub fn keeping(self, params: &Params, names: &[&'static str]) -> Link {
+        names.iter().fold(self, |link, name| link.with(name, params.text(name)))
+    }
+
+    pub fn pairs(&self) -> &[(&'static str, String)] {
+        &self.pairs
+    }
+}
+
+impl Display for Link {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.write_str(self.path)?;
+        for (index, (name, value)) in self.pairs.iter().enumerate() {
+            write!(
+                out,
+                "{}{name}={}",
+                if index == 0 { '?' } else { '&' },
+                utf8_percent_encode(value, ESCAPED)
+            )?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_key_survives_a_link() {
+        let all: Vec<u8> = (0..=255).collect();
+        for key in
+            [&b"/a/b"[..], b"a b+c&d=e#f%41", b"\"a\"", b"\"", b"\r\n", "größe\u{202e}".as_bytes(), &all]
+        {
+            let link = Link::to("keys").key("key", key).revision("rev", 0).to_string();
+            assert!(link.bytes().all(|byte| byte.is_ascii_graphic() && !b"\"'<>#".contains(&byte)), "{link}");
+            assert_eq!(Params::parse(&link.as_bytes()["keys?".len()..]).key("key"), key);
+        }
+    }
+
+    #[test]
+    fn forms_are_read_as_people_fill_them_in() {
+        let params = Params::parse(b"a=1%2C234+&b=-1&c=x&&search=%22/un+finished");
+        assert_eq!(["a", "b", "c", "d"].map(|name| params.number(name)), [Some(1234), None, None, None]);
+        assert_eq!(params.key("search"), b"\"/un finished");
+    }
+}

@@ -1,0 +1,186 @@
+//! Surveys the cluster in the background, for all pages together.
+//!
+//! A survey costs each member a `/metrics` page, so it is rare. In between, a `Status` call notices a death or an election.
+
+use std::{
+    cell::{Cell, Ref, RefCell},
+    collections::VecDeque,
+    rc::Rc,
+    time::Duration,
+};
+
+use client::Config;
+use doctor::{Depth, Observer, Options, Report, Shell, Survey, diagnose, survey::Member};
+use jiff::Timestamp;
+use tokio::time::{Instant, sleep};
+
+use super::{series::Series, store::Store};
+
+/// The pause between two `Status` calls.
+const PULSE: Duration = Duration::from_secs(1);
+/// Each member adds this much to the pause between surveys. Go etcd takes several times the CPU time for one.
+const PAUSE_PER_QUORATE: Duration = Duration::from_secs(1);
+const PAUSE_PER_GO: Duration = Duration::from_secs(3);
+/// The pause after a change, and while no member answers. An election takes about this long.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+/// The pause after a refused login. Each attempt costs a member a password hash.
+const PAUSE_REFUSED: Duration = Duration::from_secs(30);
+/// The time between the two readings of a thorough survey.
+const OBSERVE: Duration = Duration::from_millis(500);
+/// As the doctor's default: a larger database, in bytes, is not hashed.
+const HASH_BYTES_MAX: u64 = 100_000_000;
+const EVENTS_MAX: usize = 12;
+
+#[derive(Clone, Default)]
+pub enum Health {
+    #[default]
+    Unknown,
+    Refused(String),
+    Surveyed(Rc<Diagnosis>),
+}
+
+pub struct Diagnosis {
+    pub survey: Survey,
+    pub report: Report,
+}
+
+pub struct Monitor {
+    record: RefCell<Record>,
+    wants_thorough: Cell<bool>,
+}
+
+#[derive(Default)]
+pub struct Record {
+    /// Grows with each change of the record.
+    pub generation: i64,
+    pub health: Health,
+    pub series: Series,
+    /// The newest comes first. The texts are escaped.
+    pub events: VecDeque<(Timestamp, String)>,
+    pub last_thorough: Option<Timestamp>,
+}
+
+impl Health {
+    pub fn survey(&self) -> Option<&Survey> {
+        if let Health::Surveyed(diagnosis) = self { Some(&diagnosis.survey) } else { None }
+    }
+
+    /// False if no member answers, since a proxy's endpoint may still work.
+    pub fn lacks_leader(&self) -> bool {
+        self.survey().is_some_and(|survey| survey.answering().next().is_some() && !survey.has_leader())
+    }
+
+    /// Returns the members to use if all given endpoints are members that are down. A proxy is never replaced, because it
+    /// may have a namespace.
+    pub fn stand_ins(&self, given: &[String]) -> Option<Vec<String>> {
+        let survey = self.survey().filter(|survey| survey.silent.is_empty() && survey.foreign.is_empty())?;
+        let are_down = survey.answering().all(|(_, answer)| !given.contains(&answer.endpoint));
+        let others: Vec<String> = survey.endpoints().into_iter().map(str::to_owned).collect();
+        (are_down && !others.is_empty()).then_some(others)
+    }
+}
+
+impl Monitor {
+    pub fn new() -> Monitor {
+        Monitor { record: RefCell::default(), wants_thorough: Cell::new(true) }
+    }
+
+    pub fn record(&self) -> Ref<'_, Record> {
+        self.record.borrow()
+    }
+
+    pub fn health(&self) -> Health {
+        self.record().health.clone()
+    }
+
+    pub fn is_checking(&self) -> bool {
+        self.wants_thorough.get()
+    }
+
+    /// The hashes cost too much to compare unasked.
+    pub fn ask_for_thorough(&self) {
+        self.wants_thorough.set(true);
+        self.record.borrow_mut().generation += 1;
+    }
+
+    pub async fn run(&self, config: &Config, timeout: Duration, shell: &Shell, store: Option<&Store>) {
+        let mut observer =
+            Observer::new(config, Options { timeout, observe: OBSERVE, hash_bytes_max: HASH_BYTES_MAX });
+        let mut has_changed = false;
+        loop {
+            let was_blind = self.health().survey().is_none_or(|survey| survey.answering().next().is_none());
+            let depth = if self.wants_thorough.get() || was_blind { Depth::Thorough } else { Depth::Quick };
+            let pause = match observer.survey(depth).await {
+                Ok(mut survey) => {
+                    survey.backup = store.and_then(|store| store.facts(survey.cluster_id?));
+                    let (pause, report) = (pause(&survey), diagnose(&survey, shell));
+                    self.record.borrow_mut().add(Diagnosis { survey, report }, depth);
+                    if has_changed { PAUSE_MIN } else { pause }
+                }
+                Err(refusal) => {
+                    self.record.borrow_mut().health = Health::Refused(refusal.to_string());
+                    PAUSE_REFUSED
+                }
+            };
+            self.record.borrow_mut().generation += 1;
+            self.wants_thorough.set(self.wants_thorough.get() && depth == Depth::Quick);
+            let due = Instant::now() + pause;
+            has_changed = false;
+            while !has_changed && !self.wants_thorough.get() && Instant::now() < due {
+                sleep(PULSE).await;
+                has_changed = pause != PAUSE_REFUSED && observer.has_changed().await;
+            }
+        }
+    }
+}
+
+fn pause(survey: &Survey) -> Duration {
+    let share = |(member, _): (&Member, _)| {
+        if member.is_quorate() == Some(true) { PAUSE_PER_QUORATE } else { PAUSE_PER_GO }
+    };
+    survey.answering().map(share).sum::<Duration>().max(PAUSE_MIN)
+}
+
+impl Record {
+    fn add(&mut self, diagnosis: Diagnosis, depth: Depth) {
+        let now = Timestamp::now();
+        for text in self.health.survey().map(|before| events(before, &diagnosis.survey)).unwrap_or_default() {
+            self.events.push_front((now, text));
+        }
+        self.events.truncate(EVENTS_MAX);
+        self.series.add(now, &diagnosis.survey);
+        self.last_thorough = (depth == Depth::Thorough).then_some(now).or(self.last_thorough);
+        self.health = Health::Surveyed(Rc::new(diagnosis));
+    }
+}
+
+/// Describes what has happened between two surveys.
+fn events(before: &Survey, after: &Survey) -> Vec<String> {
+    let mut events = Vec::new();
+    let started = |member: &Member| member.reading()?.metric("process_start_time_seconds");
+    for member in after.members.iter().filter(|_| !before.members.is_empty()) {
+        let event = match before.members.iter().find(|old| old.id == member.id) {
+            None => "has joined",
+            Some(old) if old.answer.is_some() && member.answer.is_none() => "has stopped answering",
+            Some(old) if old.answer.is_none() && member.answer.is_some() => "answers",
+            Some(old) if started(old).zip(started(member)).is_some_and(|(old, new)| new > old + 1.0) => {
+                "has restarted"
+            }
+            Some(old) if old.is_learner && !member.is_learner => "has become a voter",
+            Some(_) => continue,
+        };
+        events.push(format!("{} {event}", member.label()));
+    }
+    let gone = before.members.iter().filter(|old| after.members.iter().all(|member| member.id != old.id));
+    events.extend(gone.filter(|_| after.list_error.is_none()).map(|old| format!("{} has left", old.label())));
+    match after.leader() {
+        Some(leader) if before.leader().is_none_or(|old| old.id != leader.id) => {
+            events.push(format!("{} has become the leader", leader.label()));
+        }
+        None if before.has_leader() && !after.has_leader() && after.answering().next().is_some() => {
+            events.push("The cluster has lost its leader".into());
+        }
+        _ => {}
+    }
+    events
+}

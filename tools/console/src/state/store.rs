@@ -1,0 +1,72 @@
+//! Lists the backup's store now and then.
+
+use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
+
+use backup::{Inventory, Source};
+use doctor::survey::Backup;
+use jiff::Timestamp;
+use tokio::{sync::Notify, task::spawn_blocking, time::timeout};
+
+/// The pause between listings. A week of backups takes over a hundred requests to list, and a cloud charges for each.
+const PAUSE: Duration = Duration::from_secs(60);
+/// A page that shows the backup accepts a listing of this many seconds, if the last took less than a second.
+const SHOWN_SECONDS_MAX: i64 = 5;
+
+pub struct Store {
+    source: Arc<Source>,
+    pub url: String,
+    pub uses_instance_credentials: bool,
+    listing: RefCell<Option<Rc<Listing>>>,
+    wanted: Notify,
+}
+
+pub struct Listing {
+    pub begun: Timestamp,
+    ended: Timestamp,
+    pub inventory: Result<Inventory, String>,
+}
+
+impl Store {
+    pub fn new(source: Source, url: &str, uses_instance_credentials: bool) -> Store {
+        let (source, url) = (Arc::new(source), url.to_owned());
+        Store { source, url, uses_instance_credentials, listing: RefCell::default(), wanted: Notify::new() }
+    }
+
+    pub async fn run(&self) {
+        loop {
+            let (source, begun) = (self.source.clone(), Timestamp::now());
+            let listed = spawn_blocking(move || source.inventory().map_err(|error| error.to_string())).await;
+            let inventory = listed.unwrap_or_else(|error| Err(error.to_string()));
+            self.listing.replace(Some(Rc::new(Listing { begun, ended: Timestamp::now(), inventory })));
+            let _either = timeout(PAUSE, self.wanted.notified()).await;
+        }
+    }
+
+    /// Returns the last listing, and asks for the next one early if that is cheap.
+    pub fn show(&self) -> Option<Rc<Listing>> {
+        let listing = self.listing.borrow().clone()?;
+        let is_cheap = listing.ended.duration_since(listing.begun).as_secs() == 0;
+        if is_cheap && Timestamp::now().duration_since(listing.ended).as_secs() >= SHOWN_SECONDS_MAX {
+            self.wanted.notify_waiters();
+        }
+        Some(listing)
+    }
+
+    /// The facts for the doctor. The backup counts as being as old as it was when it was listed.
+    pub fn facts(&self, cluster_id: u64) -> Option<Backup> {
+        let listing = self.listing.borrow().clone()?;
+        let freshness = listing.inventory.as_ref().map_err(String::clone).map(|inventory| {
+            let (found, since) =
+                (inventory.freshness(cluster_id), Timestamp::now().duration_since(listing.begun));
+            backup::Freshness {
+                newest: found.newest.and_then(|newest| newest.checked_add(since).ok()),
+                ..found
+            }
+        });
+        Some(Backup {
+            url: self.url.clone(),
+            uses_instance_credentials: self.uses_instance_credentials,
+            freshness,
+        })
+    }
+}

@@ -1,0 +1,56 @@
+//! Renders pages and parts.
+//!
+//! A trouble of the cluster is content, and has the status 200. Styles are classes, because the security policy forbids
+//! inline ones; sizes that come from data are attributes of SVG.
+
+pub mod backups;
+mod code;
+pub mod edit;
+pub mod frame;
+pub mod keys;
+pub mod overview;
+mod syntax;
+mod treemap;
+mod trouble;
+pub mod undo;
+pub mod usage;
+mod widgets;
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use http::StatusCode;
+use maud::Markup;
+
+use crate::link::Link;
+
+pub enum Reply {
+    Page(StatusCode, Markup),
+    Part(Part),
+    Redirect(Link),
+    /// The content type and the text.
+    Asset(&'static str, &'static str),
+    Download(Bytes),
+}
+
+/// The content of a region of a page.
+pub struct Part {
+    /// `None` leaves the region as it is.
+    pub markup: Option<Markup>,
+    /// The pause after which the script fetches this link into the same region.
+    pub next: Option<(Duration, Link)>,
+}
+
+impl Part {
+    const UNCHANGED: Part = Part { markup: None, next: None };
+
+    fn then(self, pause_ms: u64, link: Link) -> Part {
+        Part { next: Some((Duration::from_millis(pause_ms), link)), ..self }
+    }
+}
+
+impl From<Markup> for Part {
+    fn from(markup: Markup) -> Part {
+        Part { markup: Some(markup), next: None }
+    }
+}

@@ -1,0 +1,356 @@
+//! Edits, creates or deletes one key, in three steps: a form, a review of the difference, and the write.
+//!
+//! The forms carry the whole draft, with the mod revision that the user has seen. The console keeps nothing in between.
+
+use keys::{
+    Error, Secrets, Stored, Value,
+    edit::{Edit, Preview},
+};
+use maud::{Markup, html};
+use notation::si_size;
+use terminal::name;
+
+use super::{
+    Reply, code,
+    frame::{self, Tab},
+    keys::{secrets, to_folder, to_key},
+    trouble,
+    widgets::{Icon, Tone, empty, hidden_fields, notice, number},
+};
+use crate::{
+    link::{KEY_BYTES_MAX, Link, Params, key_text},
+    state::Console,
+};
+
+/// A larger value, in bytes, would not fit into a form. etcd's default limit is 1.5 MiB.
+const VALUE_BYTES_MAX: usize = 1536 << 10;
+
+/// The fields of the form.
+#[derive(Clone, Default)]
+struct Draft {
+    key: Vec<u8>,
+    /// 0 for a new key.
+    mod_revision: i64,
+    text: String,
+    is_hex: bool,
+    is_deletion: bool,
+    shows_secrets: bool,
+}
+
+impl Draft {
+    fn read(form: &Params) -> Draft {
+        Draft {
+            key: form.key("key"),
+            mod_revision: form.number("base").unwrap_or(0),
+            // A browser sends each line break as CR LF. A value with a CR of its own is edited in hexadecimal.
+            text: form.text("value").replace("\r\n", "\n"),
+            is_hex: form.text("format") == "hex",
+            is_deletion: form.has("delete"),
+            shows_secrets: form.has("secrets"),
+        }
+    }
+
+    /// A text area would alter control characters, so a value with any is written in hexadecimal.
+    fn holding(self, bytes: &[u8]) -> Draft {
+        match str::from_utf8(bytes)
+            .ok()
+            .filter(|text| text.chars().all(|c| !c.is_control() || "\n\t".contains(c)))
+        {
+            Some(text) => Draft { text: text.into(), ..self },
+            None => Draft {
+                text: bytes.chunks(16).map(code::hex).collect::<Vec<_>>().join("\n"),
+                is_hex: true,
+                ..self
+            },
+        }
+    }
+
+    /// All fields but the key, the value and the format.
+    fn context(&self) -> Link {
+        let flag = |is_set| if is_set { "yes" } else { "" };
+        Link::to("")
+            .with("base", self.mod_revision)
+            .with("delete", flag(self.is_deletion))
+            .with("secrets", flag(self.shows_secrets))
+    }
+
+    fn fields(&self) -> Markup {
+        hidden_fields(
+            &self
+                .context()
+                .key("key", &self.key)
+                .with("format", if self.is_hex { "hex" } else { "text" })
+                .with("value", &self.text),
+        )
+    }
+
+    fn edit(&self) -> Result<Edit, &'static str> {
+        let value = if self.is_hex {
+            from_hex(&self.text).ok_or("The value is not pairs of hexadecimal digits.")?
+        } else {
+            self.text.clone().into_bytes()
+        };
+        match self.key.len() {
+            0 => Err("The key must not be empty."),
+            length if length > KEY_BYTES_MAX => Err("The key is too long for the console."),
+            _ if value.len() > VALUE_BYTES_MAX => Err("The value is too large for the console."),
+            _ => Ok(Edit {
+                key: self.key.clone(),
+                mod_revision: self.mod_revision,
+                value: (!self.is_deletion).then(|| value.into()),
+            }),
+        }
+    }
+
+    fn verb(&self) -> &'static str {
+        match (self.is_deletion, self.mod_revision) {
+            (true, _) => "Delete",
+            (false, 0) => "Create",
+            (false, _) => "Change",
+        }
+    }
+
+    fn back(&self) -> Link {
+        let here = Params::default();
+        if self.mod_revision == 0 { to_folder(parent(&self.key), &here) } else { to_key(&self.key, &here) }
+    }
+}
+
+fn parent(key: &[u8]) -> &[u8] {
+    &key[..key.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1)]
+}
+
+fn from_hex(text: &str) -> Option<Vec<u8>> {
+    let digits: Vec<u8> = text
+        .chars()
+        .filter(|c| !c.is_whitespace())
+        .map(|c| Some(c.to_digit(16)? as u8))
+        .collect::<Option<_>>()?;
+    digits.len().is_multiple_of(2).then(|| digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+}
+
+fn sheet(console: &Console, title: &str, key: &[u8], content: Markup) -> Reply {
+    let heading = html! { h1 { (title) @if !key.is_empty() { " " span.key { (name(key)) } } } };
+    frame::page(
+        console,
+        Tab::Keys,
+        title,
+        html! { section.card.sheet { header.title { (heading) } (content) } },
+    )
+}
+
+/// Shows the form for `key`, for a new key that begins with `in`, or for a draft that has come back from its review.
+pub async fn form(console: &Console, params: &Params) -> Reply {
+    if params.has("format") {
+        return editor(console, &Draft::read(params), html! {});
+    } else if !params.has("key") {
+        return editor(console, &Draft { key: params.key("in"), ..Draft::default() }, html! {});
+    }
+    let draft = Draft { key: params.key("key"), shows_secrets: params.has("secrets"), ..Draft::default() };
+    let obstacle = match async {
+        keys::stored(&console.reader().await?.cluster, &draft.key, 0, secrets(params)).await
+    }
+    .await
+    {
+        Ok(stored) if stored.version.bytes > VALUE_BYTES_MAX => empty(
+            Icon::WARNING,
+            "The value is too large to edit here",
+            html! { "Download it, and put it with etcdctl." },
+        ),
+        Ok(Stored { bytes: Some(bytes), version, .. }) => {
+            let warning = html! {
+                @if matches!(version.value, Value::Kubernetes { .. } | Value::Encrypted { .. }) {
+                    (notice(Tone::Warning, "This belongs to Kubernetes.", html! { "Prefer kubectl: the API server does not check a write made here, and a wrong byte can break every list of this kind." }))
+                }
+            };
+            return editor(
+                console,
+                &Draft { mod_revision: version.mod_revision, ..draft }.holding(&bytes),
+                warning,
+            );
+        }
+        Ok(_) => {
+            let fields = hidden_fields(&Link::to("").key("key", &draft.key).with("secrets", "show"));
+            empty(
+                Icon::LOCK,
+                "This is a Secret",
+                html! { form method="post" action="edit" { (fields) button { "Show its values and edit" } } },
+            )
+        }
+        Err(error) => trouble::explain(console, &error),
+    };
+    sheet(console, "Edit", &draft.key, obstacle)
+}
+
+fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
+    let is_new = draft.mod_revision == 0;
+    let form = html! {
+        (remark)
+        form.editor method="post" action="review" {
+            (hidden_fields(&draft.context()))
+            @if is_new { label { "Key" input.key name="key" value=(key_text(&draft.key)) required autofocus autocomplete="off" spellcheck="false"; } }
+            @else { input type="hidden" name="key" value=(key_text(&draft.key)); }
+            // A parser drops the first line break of a text area.
+            label for="value" { "Value" }
+            textarea #value name="value" rows="16" spellcheck="false" autocomplete="off" autofocus[!is_new] { "\n" (draft.text) }
+            fieldset {
+                legend { "The value is written as" }
+                label { input type="radio" name="format" value="text" checked[!draft.is_hex]; " Text" }
+                label { input type="radio" name="format" value="hex" checked[draft.is_hex]; " Hexadecimal bytes" }
+            }
+            div.actions { button.primary { "Review the change" } a.button href=(draft.back()) { "Cancel" } }
+        }
+    };
+    sheet(console, if is_new { "New key" } else { "Edit" }, if is_new { b"" } else { &draft.key }, form)
+}
+
+async fn preview(console: &Console, draft: &Draft, edit: &Edit) -> Result<Preview, Error> {
+    edit.preview(
+        &console.reader().await?.cluster,
+        if draft.shows_secrets { Secrets::Show } else { Secrets::Hide },
+    )
+    .await
+}
+
+pub async fn review_deletion(console: &Console, params: &Params) -> Reply {
+    let draft = Draft { key: params.key("key"), is_deletion: true, ..Draft::default() };
+    let edit = Edit { key: draft.key.clone(), mod_revision: 0, value: None };
+    match preview(console, &draft, &edit).await {
+        Ok(preview) => {
+            confirmation(console, &Draft { mod_revision: preview.mod_revision, ..draft }, &edit, &preview)
+        }
+        Err(error) => sheet(console, "Delete", &draft.key, trouble::explain(console, &error)),
+    }
+}
+
+pub async fn review(console: &Console, form: &Params) -> Reply {
+    let draft = Draft::read(form);
+    let edit = match draft.edit() {
+        Ok(edit) => edit,
+        Err(mistake) => return editor(console, &draft, notice(Tone::Bad, mistake, html! {})),
+    };
+    match preview(console, &draft, &edit).await {
+        Ok(preview) if preview.mod_revision != draft.mod_revision => conflict(console, &draft, &preview),
+        Ok(preview) => confirmation(console, &draft, &edit, &preview),
+        Err(error) => failure(console, &draft, &error, "Nothing was written."),
+    }
+}
+
+fn difference(preview: &Preview) -> Markup {
+    html! {
+        @if preview.difference.is_empty() { p.muted { "No line that is shown differs." } } @else { (code::difference(&preview.difference)) }
+        @if preview.has_hidden_values { p.muted { "The values of Secrets are hidden." } }
+    }
+}
+
+fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview) -> Reply {
+    let back = html! {
+        @if !draft.is_deletion { button formaction="edit" { "Back to the editor" } }
+        a.button href=(draft.back()) { "Cancel" }
+    };
+    let content = html! {
+        @if preview.is_unchanged { (empty(Icon::CHECK, if draft.is_deletion { "This key does not exist" } else { "The key has this value already" }, html! {})) }
+        @else {
+            p.muted {
+                "Nothing is written yet. "
+                @if draft.mod_revision == 0 { "The write fails if somebody else creates the key first." }
+                @else { "The write fails if the key has changed since revision " (number(draft.mod_revision)) "." }
+                @if let Some(value) = &edit.value { " The new value has " (si_size(value.len() as u64)) "." }
+            }
+            (difference(preview))
+        }
+        form.actions method="post" action="write" {
+            (draft.fields())
+            @if !preview.is_unchanged { button.primary.danger[draft.is_deletion] { (draft.verb()) " the key" } }
+            (back)
+        }
+    };
+    sheet(console, draft.verb(), &draft.key, content)
+}
+
+/// Keeps the draft, and offers it for the key as it is now.
+fn conflict(console: &Console, draft: &Draft, preview: &Preview) -> Reply {
+    let title = match (draft.mod_revision, preview.mod_revision) {
+        (0, _) => "The key exists already.",
+        (_, 0) => "The key has been deleted meanwhile.",
+        _ => "The key has changed meanwhile.",
+    };
+    let rebased = Draft { mod_revision: preview.mod_revision, ..draft.clone() };
+    let content = html! {
+        (notice(Tone::Bad, title, html! { "Nothing was written." @if !preview.is_unchanged { " Your change would now do this:" } }))
+        @if !preview.is_unchanged { (difference(preview)) }
+        form.actions method="post" action="edit" {
+            (rebased.fields())
+            @if !draft.is_deletion { button { "Continue with my text" } }
+            a.button href=(to_key(&draft.key, &Params::default()).with("tab", "history")) { "See the key's history" }
+        }
+    };
+    sheet(console, draft.verb(), &draft.key, content)
+}
+
+fn failure(console: &Console, draft: &Draft, error: &Error, outcome: &str) -> Reply {
+    let content = html! {
+        (notice(Tone::Bad, outcome, html! {}))
+        (trouble::explain(console, error))
+        form.actions method="post" action="edit" {
+            (draft.fields())
+            @if !draft.is_deletion { button { "Back to the editor" } }
+            a.button href=(to_key(&draft.key, &Params::default())) { "See the key" }
+        }
+    };
+    sheet(console, draft.verb(), &draft.key, content)
+}
+
+pub async fn write(console: &Console, form: &Params) -> Reply {
+    let draft = Draft::read(form);
+    let Ok(edit) = draft.edit() else { return review(console, form).await };
+    let cluster = match console.cluster().await {
+        Ok(cluster) if !cluster.allows_stale_reads => cluster,
+        Ok(_) => {
+            return failure(console, &draft, &client::Error::DeadlineExceeded.into(), "Nothing was written.");
+        }
+        Err(error) => return failure(console, &draft, &error, "Nothing was written."),
+    };
+    match edit.apply(&cluster).await {
+        Ok(Some(_)) => Reply::Redirect(to_key(&draft.key, &Params::default())),
+        Ok(None) => match preview(console, &draft, &edit).await {
+            Ok(preview) => conflict(console, &draft, &preview),
+            Err(error) => {
+                failure(console, &draft, &error, "The key has changed meanwhile. Nothing was written.")
+            }
+        },
+        Err(error) if trouble::is_passing(&error) => {
+            failure(console, &draft, &error, "The write may or may not have taken effect.")
+        }
+        Err(error) => failure(console, &draft, &error, "Nothing was written."),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+
+    use super::*;
+
+    #[test]
+    fn a_value_survives_the_form() {
+        for (value, is_hex) in [
+            (&b"\n\ta b+\n"[..], false),
+            ("ö".as_bytes(), false),
+            (b"", false),
+            (b"a\r\nb", true),
+            (&[0, 0xff].repeat(20), true),
+        ] {
+            let draft = Draft::default().holding(value);
+            let (format, sent) =
+                (if draft.is_hex { "hex" } else { "text" }, draft.text.replace('\n', "\r\n"));
+            let form = format!(
+                "key=k&base=7&format={format}&value={}",
+                utf8_percent_encode(&sent, NON_ALPHANUMERIC)
+            );
+            let edit = Draft::read(&Params::parse(form.as_bytes())).edit().unwrap();
+            assert_eq!((draft.is_hex, edit.mod_revision, edit.value.as_deref()), (is_hex, 7, Some(value)));
+        }
+        assert_eq!(["0", "0g", "+1"].map(from_hex), [None, None, None]);
+    }
+}

@@ -1,0 +1,108 @@
+//! A selected folder, and its changes as they happen.
+
+use keys::{ChangeKind, Error};
+use maud::{Markup, html};
+use notation::si_size;
+use terminal::counted;
+
+use super::{CONTEXT, revision, to_folder, to_key};
+use crate::{
+    link::{Link, Params},
+    state::{
+        Console,
+        feed::{Feed, Item, Phase},
+    },
+    views::{
+        Part, trouble,
+        widgets::{Icon, breadcrumbs, change_badge, clock, empty, key_link, loading, number, region},
+    },
+};
+
+pub fn part_link(params: &Params) -> Link {
+    Link::to("folder.part").keeping(params, &["prefix"]).keeping(params, &CONTEXT)
+}
+
+fn changes_link(params: &Params) -> Link {
+    Link::to("changes.part").keeping(params, &["prefix", "search"])
+}
+
+pub async fn folder(console: &Console, params: &Params) -> Part {
+    let (prefix, revision) = (params.key("prefix"), revision(params));
+    let counted_keys = async {
+        let cluster = console.cluster().await?;
+        Ok::<_, Error>((keys::count_keys(&cluster, &prefix, revision).await?, trouble::staleness(&cluster)))
+    };
+    let (count, staleness) = match counted_keys.await {
+        Ok(found) => found,
+        Err(error) => return trouble::part(console, &error, part_link(params)),
+    };
+    let undo = Link::to("undo").key("prefix", &prefix).revision("to", revision);
+    Part::from(html! {
+        header.title {
+            h2 { @if prefix.is_empty() { "All keys" } @else { (breadcrumbs(&prefix, |prefix| to_folder(prefix, params))) } }
+            div.actions {
+                a.button href=(Link::to("usage").key("prefix", &prefix)) { "Usage" }
+                @if console.settings.may_write && !prefix.is_empty() {
+                    a.button href=(undo) { @if revision == 0 { "Undo…" } @else { "Return to this revision…" } }
+                }
+            }
+        }
+        p.muted { (counted(count, "key")) @if revision == 0 { " when this was opened" } }
+        (staleness)
+        @if revision == 0 {
+            div.following {
+                header { h3 { "Changes as they happen" } button type="button" data-pause aria-pressed="false" { "Pause" } }
+                (region(&changes_link(params), loading("Connecting")))
+            }
+        } @else {
+            (empty(Icon::CLOCK, "The past does not change", html! { "Choose a key in the tree to see its value at this revision." }))
+        }
+    })
+}
+
+pub async fn changes(console: &Console, params: &Params) -> Part {
+    let feed = match console.cluster().await {
+        Ok(cluster) => console.feeds.follow(cluster, &params.key("prefix")),
+        Err(error) => return trouble::part(console, &error, changes_link(params)),
+    };
+    let phase = feed.phase.borrow();
+    match &*phase {
+        Phase::Connecting => Part::from(loading("Connecting")).then(100, changes_link(params)),
+        Phase::Following => Part::from(table(&feed, params)).then(500, changes_link(params)),
+        // Each attempt logs in, which is costly.
+        Phase::Failed(error) => Part::from(trouble::explain(console, &error.clone().into())).then(
+            if trouble::is_passing(&error.clone().into()) { 2000 } else { 15_000 },
+            changes_link(params),
+        ),
+    }
+}
+
+fn table(feed: &Feed, params: &Params) -> Markup {
+    let items = feed.items.borrow();
+    if items.is_empty() {
+        return empty(
+            Icon::CLOCK,
+            "Waiting for a change",
+            html! { "Each put and deletion appears here. Choose a key in the tree to see its value." },
+        );
+    }
+    html! {
+        table.changes {
+            thead { tr { th.optional { "Seen" } th.number { "Revision" } th { "Change" } th.grow { "Key" } th.number.optional { "Size" } } }
+            tbody {
+                @for item in items.iter() {
+                    @match item {
+                        Item::Pause => tr { td.muted colspan="5" { "Too many changes to follow. To spare the cluster, a few seconds are left out here." } },
+                        Item::Change(change) => tr data-id={ (change.revision) (super::tree::mark(&change.key)) } {
+                            td.muted.optional { (clock(change.time)) }
+                            td.number { (number(change.revision)) }
+                            td { (change_badge(change.kind)) }
+                            td.grow { (key_link(&change.key, || to_key(&change.key, params).with("tab", "history"))) }
+                            td.number.optional { @if change.kind != ChangeKind::Deleted { (si_size(change.value_bytes as u64)) } }
+                        },
+                    }
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The changes of a key, the newest first.
+
+use std::ops::ControlFlow;
+
+use keys::{Change, ChangeKind, Cluster, Error, Extent, History};
+use maud::{Markup, html};
+use notation::si_size;
+use terminal::counted;
+
+use super::{revision, secrets, to_key};
+use crate::{
+    link::{Link, Params},
+    state::Console,
+    views::{
+        Part, code, trouble,
+        widgets::{change_badge, loading, number, region},
+    },
+};
+
+/// Limits one page of changes.
+const CHANGES_MAX: usize = 10;
+const VALUES_BYTES_MAX: usize = 1 << 20;
+
+fn extent(until_revision: i64) -> Extent {
+    Extent { until_revision, changes_max: CHANGES_MAX, bytes_max: VALUES_BYTES_MAX }
+}
+
+fn earlier_link(params: &Params, until: i64) -> Link {
+    Link::to("earlier.part").keeping(params, &["key", "search", "secrets"]).revision("until", until)
+}
+
+/// Shows the versions since the key was created. That is fast, whatever else the cluster holds.
+pub async fn recent(
+    console: &Console,
+    cluster: &Cluster,
+    key: &[u8],
+    params: &Params,
+) -> Result<Markup, Error> {
+    let until = params.number("until").unwrap_or(revision(params));
+    let history = keys::versions(cluster, key, extent(until), secrets(params)).await?;
+    let oldest = history.changes.first().map_or(1, |change| change.revision);
+    Ok(html! {
+        @if params.has("until") { p { a href=(to_key(key, params).with("tab", "history")) { "Go to the newest changes" } } }
+        (changes(console, key, &history, params))
+        @if history.omitted > 0 {
+            a.button href=(to_key(key, params).with("tab", "history").with("until", oldest - 1)) { "Older versions · " (terminal::grouped(history.omitted)) " at most" }
+        } @else if history.compact_revision > 0 {
+            p.muted { "The versions before this one have been compacted." }
+        } @else if oldest > 2 {
+            div.region { button type="button" data-swap=(earlier_link(params, oldest - 1)) { "Look for an earlier life of this key" } }
+        }
+    })
+}
+
+/// A region with the changes up to `until`, across deletions.
+pub fn search(params: &Params, until: i64) -> Markup {
+    region(&earlier_link(params, until), loading("Searching the cluster's history for this key"))
+}
+
+/// The member reads the history of all keys for this.
+pub async fn earlier(console: &Console, params: &Params) -> Part {
+    let (key, until) = (params.key("key"), params.number("until").unwrap_or(0));
+    let found = async {
+        let cluster = console.reader().await?;
+        keys::history(&cluster.cluster, &key, extent(until), secrets(params), &mut |_, _| {
+            ControlFlow::Continue(())
+        })
+        .await
+    };
+    let history = match found.await {
+        Ok(history) => history,
+        Err(error) => return trouble::part(console, &error, earlier_link(params, until)),
+    };
+    let is_hidden =
+        history.changes.iter().filter_map(|change| change.version.as_ref()).any(|it| it.value.is_hidden());
+    Part::from(html! {
+        @if is_hidden { p { button type="button" data-swap=(earlier_link(params, until).with("secrets", "show")) { "Show the Secret's values" } } }
+        (changes(console, &key, &history, params))
+        @if let Some(oldest) = history.changes.first().filter(|_| history.omitted > 0) {
+            div.region { button type="button" data-swap=(earlier_link(params, oldest.revision - 1)) { "Show " (counted(history.omitted, "older change")) } }
+        } @else if history.compact_revision > 0 {
+            p.muted { "The history before revision " (number(history.compact_revision)) " has been compacted." }
+        } @else if history.changes.is_empty() {
+            p.muted { "The key has no earlier history." }
+        }
+        @if history.may_be_incomplete { p.muted { "Changes may be missing: before 3.5.13, etcd cannot confirm the end of a deleted key's history." } }
+    })
+}
+
+fn changes(console: &Console, key: &[u8], history: &History, params: &Params) -> Markup {
+    html! {
+        @if !history.changes.is_empty() {
+            ol.history {
+                @for change in history.changes.iter().rev() {
+                    li {
+                        header {
+                            h3 { "Revision " (number(change.revision)) } (change_badge(change.kind))
+                            @if let Some(put) = &change.version {
+                                span.muted { "version " (number(put.version)) " · " (si_size(put.bytes as u64)) @if let Some(id) = &put.lease { " · lease " (id) } }
+                            }
+                            div.actions {
+                                @if change.version.is_some() { a href=(to_key(key, params).with("rev", change.revision)) { "View" } }
+                                @if console.settings.may_write { (undo(key, change)) }
+                            }
+                        }
+                        (difference(change))
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn undo(key: &[u8], change: &Change) -> Markup {
+    let link = Link::to("undo").key("key", key).with("to", change.revision - 1);
+    html! { a href=(link) { @if change.kind == ChangeKind::Deleted { "Bring it back" } @else { "Undo from here" } } }
+}
+
+fn difference(change: &Change) -> Markup {
+    let Some(put) = &change.version else { return html! {} };
+    match &change.difference[..] {
+        [] if change.is_value_unchanged => html! { p.muted { "The value is the same as before." } },
+        [] if put.bytes == 0 => html! { p.muted { "The value is empty." } },
+        [] => html! { p.muted { "The stored bytes differ, but not the text that is shown." } },
+        lines => code::difference(lines),
+    }
+}

@@ -1,0 +1,135 @@
+//! A value in the format that the user has chosen, or else in the one that suits it best.
+
+use keys::{Stored, Value};
+use maud::{Markup, html};
+use serde::de::IgnoredAny;
+use terminal::name;
+
+use super::key::part_link;
+use crate::{
+    link::{Link, Params},
+    views::{
+        code::{self, TEXT_BYTES_MAX},
+        syntax,
+        widgets::{Icon, Tone, empty, fact, notice},
+    },
+};
+
+/// The most labels of an object that stand above its text.
+const LABELS_MAX: usize = 12;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Format {
+    Kubernetes,
+    Json,
+    Yaml,
+    Text,
+    Hex,
+}
+
+impl Format {
+    fn label(self) -> &'static str {
+        ["Kubernetes", "JSON", "YAML", "Text", "Hex"][self as usize]
+    }
+
+    fn id(self) -> String {
+        self.label().to_lowercase()
+    }
+}
+
+fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}
+
+/// The first is the best.
+fn formats(key: &[u8], stored: &Stored) -> Vec<Format> {
+    use Format::{Hex, Json, Kubernetes, Text, Yaml};
+    match &stored.version.value {
+        Value::Hidden => vec![],
+        Value::Kubernetes { has_hidden_values: true, .. } => vec![Kubernetes, Json, Yaml],
+        Value::Kubernetes { .. } => vec![Kubernetes, Json, Yaml, Text, Hex],
+        Value::Text { text } if is_json(text) => vec![Json, Yaml, Text, Hex],
+        Value::Text { .. } if key.ends_with(b".yaml") || key.ends_with(b".yml") => vec![Yaml, Text, Hex],
+        Value::Text { .. } => vec![Text, Yaml, Hex],
+        Value::Binary { .. } | Value::Encrypted { .. } => vec![Hex, Text],
+    }
+}
+
+pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
+    let formats = formats(key, stored);
+    let Some(format) = formats.iter().find(|format| format.id() == params.text("as")).or(formats.first())
+    else {
+        return html! {};
+    };
+    if stored.version.bytes == 0 {
+        return empty(Icon::KEY, "The value is empty", html! {});
+    }
+    let download = Link::to("value.bin").key("key", key).keeping(params, &["rev", "secrets"]);
+    html! {
+        @if let Value::Encrypted { provider, key_name } = &stored.version.value {
+            (notice(Tone::Plain, "Kubernetes has encrypted this value.", html! { "The provider is " span.key { (name(provider)) } ", and the key " span.key { (name(key_name)) } "." }))
+        }
+        div.formats {
+            nav.segments aria-label="Format" {
+                @for other in &formats {
+                    // A link would hide a Secret again.
+                    @let swap = params.has("secrets").then(|| part_link(params).with("as", other.id()));
+                    a href=(super::to_key(key, params).with("as", other.id())) data-swap=[swap] aria-current=[(other == format).then_some("page")] { (other.label()) }
+                }
+            }
+            div.actions {
+                button type="button" data-copy { "Copy" }
+                @if stored.bytes.is_some() { a.button href=(download) download { "Download" } }
+            }
+        }
+        (body(*format, stored))
+    }
+}
+
+fn body(format: Format, stored: &Stored) -> Markup {
+    let bytes = stored.bytes.as_deref().unwrap_or_default();
+    let json = |text: &str| code::text(syntax::indent_json(text, TEXT_BYTES_MAX).as_bytes(), syntax::json);
+    match (format, &stored.version.value) {
+        (Format::Kubernetes, Value::Kubernetes { object, .. }) => kubernetes(object),
+        (Format::Json, Value::Kubernetes { object, .. }) => json(&object.to_string()),
+        (Format::Json, Value::Text { text }) => json(text),
+        (Format::Yaml, Value::Kubernetes { yaml, .. }) => code::text(yaml.as_bytes(), syntax::yaml),
+        (Format::Yaml, Value::Text { text }) => {
+            // JSON is YAML already, so a large or a deep one stays as it is.
+            let parsed = (text.len() <= 8 * TEXT_BYTES_MAX && is_json(text))
+                .then(|| serde_json::from_str(text).ok())
+                .flatten();
+            code::text(parsed.as_ref().map(kube::yaml).as_ref().unwrap_or(text).as_bytes(), syntax::yaml)
+        }
+        (Format::Hex, _) => code::dump(bytes),
+        _ => code::text(bytes, code::plain),
+    }
+}
+
+/// Like `kubectl get -o yaml`, this leaves out the managed fields.
+fn kubernetes(object: &serde_json::Value) -> Markup {
+    let mut shown = object.clone();
+    if let Some(metadata) = shown["metadata"].as_object_mut() {
+        metadata.remove("managedFields");
+    }
+    let metadata = &object["metadata"];
+    let fields = [
+        ("Kind", &object["kind"]),
+        ("Name", &metadata["name"]),
+        ("Namespace", &metadata["namespace"]),
+        ("Created", &metadata["creationTimestamp"]),
+        ("Phase", &object["status"]["phase"]),
+    ];
+    let labels = metadata["labels"]
+        .as_object()
+        .into_iter()
+        .flatten()
+        .filter_map(|(label, value)| Some((label, value.as_str()?)));
+    html! {
+        div.object {
+            dl.facts { @for (label, value) in fields { @if let Some(text) = value.as_str() { (fact(label, name(text))) } } }
+            p.labels { @for (label, value) in labels.take(LABELS_MAX) { code { (name(format!("{label}={value}"))) } " " } }
+        }
+        (code::text(kube::yaml(&shown).as_bytes(), syntax::yaml))
+    }
+}

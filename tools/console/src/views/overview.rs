@@ -1,0 +1,162 @@
+//! The overview. It shows the monitor's record, and so asks the cluster nothing.
+
+mod charts;
+mod members;
+
+use doctor::{Finding, Report, Severity, Step, Survey, survey::Reading};
+use maud::{Markup, html};
+use notation::si_size;
+use terminal::{counted, grouped, line, name};
+
+use super::{
+    Part, Reply,
+    frame::{self, Tab},
+    widgets::{Tone, badge, clock, command, fact, number, region},
+};
+use crate::{
+    link::{Link, Params},
+    state::{
+        Console,
+        monitor::{Diagnosis, Health, Record},
+    },
+};
+
+/// A text from a member is cut after this many characters.
+const TEXT_CHARS_MAX: usize = 2000;
+
+pub fn page(console: &Console) -> Reply {
+    frame::page(console, Tab::Overview, "Overview", region(&Link::to("overview.part"), content(console)))
+}
+
+pub fn part(console: &Console, params: &Params) -> Part {
+    let generation = console.monitor.record().generation;
+    let part =
+        if params.number("seen") == Some(generation) { Part::UNCHANGED } else { content(console).into() };
+    part.then(400, Link::to("overview.part").with("seen", generation))
+}
+
+fn content(console: &Console) -> Markup {
+    let record = console.monitor.record();
+    let (tone, verdict) = frame::verdict(&record.health);
+    html! {
+        section.card.hero.(tone.class()) {
+            (tone.icon())
+            div.verdict { h1 { (verdict) } p { (summary(console, &record.health)) } }
+            @if let Some(survey) = record.health.survey() { (facts(survey)) }
+        }
+        @if let Health::Surveyed(diagnosis) = &record.health {
+            @let Diagnosis { survey, report } = &**diagnosis;
+            @if !report.findings.is_empty() {
+                section.card.findings aria-label="Findings" { @for one in &report.findings { (finding(one)) } }
+            }
+            (members::section(survey, report))
+            (charts::section(&record.series, survey))
+            div.pair { (events(&record)) (checks(&record, report, console.monitor.is_checking())) }
+        }
+    }
+}
+
+/// Escapes a text that a member has had a say in.
+fn text(text: &str) -> String {
+    match text.char_indices().nth(TEXT_CHARS_MAX) {
+        Some((cut, _)) => line(&text[..cut]) + "…",
+        None => line(text),
+    }
+}
+
+fn summary(console: &Console, health: &Health) -> String {
+    let endpoints = || console.settings.config.endpoints.iter().map(name).collect::<Vec<_>>().join(", ");
+    let survey = match health {
+        Health::Unknown => return format!("At {}.", endpoints()),
+        Health::Refused(reason) => {
+            return format!("{}. Start the console with other credentials.", text(reason));
+        }
+        Health::Surveyed(diagnosis) => &diagnosis.survey,
+    };
+    let (answering, all) = (survey.answering().count(), counted(survey.members.len() as u64, "member"));
+    if answering == 0 {
+        return format!("The console keeps asking {}.", endpoints());
+    }
+    let voters = survey.members.iter().filter(|member| !member.is_learner);
+    let serving = voters
+        .clone()
+        .filter(|it| it.reading().map_or(survey.is_running(it) == Some(true), Reading::has_leader));
+    let outlook = match serving.count().checked_sub(voters.count() / 2 + 1) {
+        None => "No write succeeds.".into(),
+        Some(0) if survey.members.len() == 1 => "It has no spare.".into(),
+        Some(0) => "One more failure stops the cluster.".into(),
+        Some(spare) => format!("The cluster survives the loss of {}.", counted(spare as u64, "voter")),
+    };
+    let leader = survey.leader().map(|leader| format!(", and {} leads", leader.label())).unwrap_or_default();
+    format!("{answering} of {all} {}{leader}. {outlook}", if answering == 1 { "answers" } else { "answer" })
+}
+
+fn facts(survey: &Survey) -> Markup {
+    let reading = survey.leader().into_iter().chain(&survey.members).find_map(|member| member.reading());
+    html! {
+        @if let Some(reading) = reading {
+            dl.facts.large {
+                @if let Some(keys) = reading.metric("etcd_debugging_mvcc_keys_total") { (fact("Keys", grouped(keys as u64))) }
+                @if let Some(revision) = reading.revision() { (fact("Revision", number(revision))) }
+                @if let Some(bytes) = reading.file_bytes() { (fact("Database", si_size(bytes.unsigned_abs()))) }
+            }
+        }
+    }
+}
+
+fn finding(finding: &Finding) -> Markup {
+    let (tone, word) = match finding.severity {
+        Severity::Critical => (Tone::Bad, "critical"),
+        Severity::Warning => (Tone::Warning, "warning"),
+    };
+    html! {
+        article.finding {
+            h2 { (badge(tone, word)) " " (text(&finding.message)) " " code.muted { (finding.id) } }
+            ol {
+                @for step in &finding.fix {
+                    li { @if let Step::Run { command: words } = step { (command(words)) } @else { (text(&step.text())) } }
+                }
+            }
+        }
+    }
+}
+
+fn events(record: &Record) -> Markup {
+    html! {
+        section.card {
+            header { h2 { "Events" } }
+            @if record.events.is_empty() {
+                p.muted { "No member has come, gone or become the leader since the console was opened." }
+            } @else {
+                ul.events { @for (time, text) in &record.events { li { time { (clock(*time)) } span { (text) } } } }
+            }
+        }
+    }
+}
+
+fn checks(record: &Record, report: &Report, is_checking: bool) -> Markup {
+    html! {
+        section.card {
+            header {
+                h2 { "Checks" }
+                form method="post" action="check" {
+                    button disabled[is_checking] { @if is_checking { "Checking…" } @else { "Run all checks" } }
+                }
+            }
+            p.muted {
+                "The checks of " code { "quorate doctor" } " run every few seconds."
+                @if let Some(time) = record.last_thorough { " Hashes and certificates were last read at " (clock(time)) "." }
+            }
+            @if !report.unchecked.is_empty() {
+                details {
+                    summary { "Not checked: " (report.unchecked.iter().map(|gap| gap.check).collect::<Vec<_>>().join(", ")) }
+                    ul.muted {
+                        @for gap in &report.unchecked {
+                            li { strong { (gap.check) } @if !gap.members.is_empty() { " (" (gap.members.join(", ")) ")" } ": " (text(&gap.reason)) }
+                        }
+                    }
+                }
+            }
+        }
+    }
+}

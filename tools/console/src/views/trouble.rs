@@ -1,0 +1,69 @@
+//! Explains why the cluster has not given what a view has asked for.
+
+use client::Code;
+use keys::Error;
+use maud::{Markup, html};
+
+use super::{
+    Part,
+    widgets::{Icon, Tone, empty, notice, number},
+};
+use crate::{link::Link, state::Console};
+
+/// The pause before a part asks an unreachable cluster again.
+const RETRY_MS: u64 = 2000;
+
+/// True if the same call may succeed soon. A write may also have taken effect.
+pub fn is_passing(error: &Error) -> bool {
+    matches!(error, Error::Client(error)
+        if matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded)) || error.is("etcdserver: no leader"))
+}
+
+pub fn explain(console: &Console, error: &Error) -> Markup {
+    let overview = html! { a href="./" { "The overview" } " shows why." };
+    let says = |words| error.to_string().contains(words);
+    match error {
+        _ if error.is_denied() => {
+            empty(Icon::LOCK, "Permission denied", html! { "This user's roles do not allow that." })
+        }
+        Error::Client(_) if says("user name is empty") => {
+            empty(Icon::LOCK, "A login is needed", html! { "Start the console with " code { "--user" } "." })
+        }
+        Error::Client(_) if says("authentication failed") || says("invalid auth token") => empty(
+            Icon::LOCK,
+            "The login is refused",
+            html! { (error) ". Start the console with other credentials." },
+        ),
+        _ if is_passing(error) && console.monitor.health().lacks_leader() => {
+            empty(Icon::CROSS, "The cluster has no leader", html! { "This needs one. " (overview) })
+        }
+        _ if is_passing(error) => {
+            empty(Icon::CROSS, "The cluster is unreachable", html! { (error) ". " (overview) })
+        }
+        Error::Compacted(revision) => {
+            let title = format!("Revision {} has been compacted", number(*revision));
+            empty(
+                Icon::CLOCK,
+                &title,
+                html! { "The cluster has discarded it. Only a backup can still have it." },
+            )
+        }
+        Error::FutureRevision(revision) => empty(
+            Icon::CLOCK,
+            &format!("Revision {} does not exist yet", number(*revision)),
+            html! { "Choose an earlier one." },
+        ),
+        _ => empty(Icon::WARNING, "That has failed", html! { (error) }),
+    }
+}
+
+/// Explains the error, and asks for `link` again if that may help.
+pub fn part(console: &Console, error: &Error, link: Link) -> Part {
+    let part = Part::from(explain(console, error));
+    if is_passing(error) { part.then(RETRY_MS, link) } else { part }
+}
+
+pub fn staleness(cluster: &keys::Cluster) -> Markup {
+    let body = html! { "This is one member's own state, and may be out of date." };
+    html! { @if cluster.allows_stale_reads { (notice(Tone::Warning, "The cluster has no leader.", body)) } }
+}

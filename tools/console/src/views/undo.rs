@@ -1,0 +1,247 @@
+//! Returns a key or a prefix to an earlier revision: a plan first, and then its writes.
+//!
+//! The parameters are `key` or `prefix`, `to`, and `new` to delete the keys of a prefix that did not exist then.
+
+use std::{ops::ControlFlow, rc::Rc};
+
+use keys::{
+    Cluster, Error,
+    undo::{self, Action, Applied, Detail, Past, Plan, Step, Undo},
+};
+use maud::{Markup, html};
+use terminal::{argument, counted, grouped, name};
+use tokio::task::spawn_local;
+
+use super::{
+    Part, Reply, code,
+    frame::{self, Tab},
+    keys::{secrets, to_folder, to_key},
+    trouble,
+    widgets::{Icon, Tone, command, empty, hidden_fields, key_link, loading, notice, number, region},
+};
+use crate::{
+    link::{KEY_BYTES_MAX, Link, Params},
+    state::Console,
+};
+
+/// The most keys that are listed for each kind of change.
+const STEPS_MAX: usize = 25;
+const PARAMETERS: [&str; 4] = ["key", "prefix", "to", "new"];
+
+struct Wish {
+    target: Vec<u8>,
+    is_exact: bool,
+    to: i64,
+    deletes_new: bool,
+}
+
+impl Wish {
+    fn read(params: &Params) -> Wish {
+        let is_exact = params.has("key");
+        let (target, to) =
+            (params.key(if is_exact { "key" } else { "prefix" }), params.number("to").unwrap_or(0));
+        Wish { target, is_exact, to, deletes_new: is_exact || params.has("new") }
+    }
+
+    /// An undo of all keys at once is left to the command.
+    fn is_complete(&self) -> bool {
+        self.to > 0 && !self.target.is_empty()
+    }
+
+    fn undo(&self) -> Undo<'_> {
+        Undo {
+            prefix: &self.target,
+            is_exact: self.is_exact,
+            past: Past::Revision(self.to),
+            deletes_new: self.deletes_new,
+        }
+    }
+
+    /// Compares with the revision `since`, or with the present if that is 0.
+    async fn plan(
+        &self,
+        cluster: &Cluster,
+        since: i64,
+        has_differences: bool,
+        params: &Params,
+    ) -> Result<Plan, Error> {
+        let detail = Detail {
+            limit: Some(STEPS_MAX),
+            has_differences: Some(has_differences),
+            secrets: secrets(params),
+        };
+        undo::plan(cluster, self.undo(), since, detail, &mut |_, _| ControlFlow::Continue(())).await
+    }
+
+    fn back(&self) -> Link {
+        if self.is_exact {
+            to_key(&self.target, &Params::default())
+        } else {
+            to_folder(&self.target, &Params::default())
+        }
+    }
+
+    fn sheet(&self, console: &Console, content: Markup) -> Reply {
+        let heading = html! { h1 { "Undo " span.key { (name(&self.target)) } } };
+        frame::page(
+            console,
+            Tab::Keys,
+            "Undo",
+            html! { section.card.sheet { header.title { (heading) } (content) } },
+        )
+    }
+}
+
+fn plan_link(params: &Params) -> Link {
+    Link::to("plan.part").keeping(params, &PARAMETERS)
+}
+
+pub fn page(console: &Console, params: &Params) -> Reply {
+    let wish = Wish::read(params);
+    let content = html! {
+        form.toolbar action="undo" {
+            label.revision { "Return to revision" input name="to" value=(params.text("to")) inputmode="numeric" autocomplete="off" required; }
+            @if !wish.is_exact { label { input type="checkbox" name="new" value="delete" checked[wish.deletes_new]; " Also delete newer keys" } }
+            button { "Show the plan" }
+            (hidden_fields(&Link::to("").keeping(params, &["key", "prefix"])))
+        }
+        @if wish.is_complete() { (region(&plan_link(params), loading("Comparing the keys"))) } @else { (incomplete()) }
+    };
+    wish.sheet(console, content)
+}
+
+fn incomplete() -> Markup {
+    empty(
+        Icon::CLOCK,
+        "Choose a key or a folder, and a revision",
+        html! { "A key's history and a folder's changes show the revisions." },
+    )
+}
+
+pub async fn plan(console: &Console, params: &Params) -> Part {
+    let wish = Wish::read(params);
+    if !wish.is_complete() {
+        return incomplete().into();
+    }
+    match async { wish.plan(&console.reader().await?.cluster, 0, false, params).await }.await {
+        Ok(plan) => proposal(&wish, &plan, params).into(),
+        Err(error @ Error::Compacted(_)) => {
+            let exact = if wish.is_exact { " --exact" } else { "" };
+            let from = console.settings.store.as_ref().map_or("URL".into(), |store| argument(&store.url));
+            let endpoints: Vec<&str> = console.settings.config.endpoints.iter().map(String::as_str).collect();
+            let words = console.settings.shell.line(
+                &format!("quorate undo --from {from} --to-revision {}{exact}", wish.to),
+                &endpoints,
+                &[],
+            );
+            html! { (trouble::explain(console, &error)) (command(&format!("{words} -- {}", argument(&wish.target)))) }.into()
+        }
+        Err(error) => trouble::part(console, &error, plan_link(params)),
+    }
+}
+
+fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Markup {
+    let counts = plan.counts;
+    let kinds = [
+        (Action::Restore, counts.restore, "Restore", "deleted since"),
+        (Action::ChangeBack, counts.change_back, "Change back", "changed since"),
+        (Action::Delete, counts.delete, "Delete", "created since"),
+        (Action::Keep, counts.keep, "Keep", "created since"),
+        (Action::LeaseEnded, counts.lease_ended, "Cannot restore", "whose lease has ended"),
+    ];
+    html! {
+        p.muted { "From revision " (number(plan.revision)) " back to " (number(plan.to_revision)) ". Nothing is written yet. A key that changes meanwhile is skipped. Unchanged: " (counted(counts.unchanged, "key")) "." }
+        @for (action, count, verb, reason) in kinds.into_iter().filter(|kind| kind.1 > 0) {
+            h2 { (verb) " " (counted(count, "key")) ", " (reason) }
+            ul.steps {
+                @for step in plan.steps.iter().filter(|step| step.action == action) { li { (listed(step, plan)) } }
+                @if count > STEPS_MAX as u64 { li.muted { "… and " (grouped(count - STEPS_MAX as u64)) " more" } }
+            }
+        }
+        @if counts.writes() == 0 { (empty(Icon::CHECK, "There is nothing to write", html! {})) }
+        form.actions method="post" action="undo" {
+            (hidden_fields(&plan_link(params).with("since", plan.revision)))
+            @if counts.writes() > 0 { button.primary { "Write " (counted(counts.writes(), "key")) } }
+            a.button href=(wish.back()) { "Cancel" }
+        }
+    }
+}
+
+fn step_link(key: &[u8], to: i64, since: i64) -> Link {
+    Link::to("step.part").key("key", key).with("to", to).with("since", since)
+}
+
+/// A difference is read when it is opened. A short plan opens all.
+fn listed(step: &Step, plan: &Plan) -> Markup {
+    let key = html! { span.key { (name(&step.key)) } };
+    html! {
+        @if step.action == Action::Keep || step.key.0.len() > KEY_BYTES_MAX { (key) } @else {
+            details open[plan.counts.writes() + plan.counts.lease_ended <= 5] {
+                summary { (key) }
+                (region(&step_link(&step.key.0, plan.to_revision, plan.revision), loading("Comparing")))
+            }
+        }
+    }
+}
+
+pub async fn step(console: &Console, params: &Params) -> Part {
+    let (wish, since) = (Wish { is_exact: true, ..Wish::read(params) }, params.number("since").unwrap_or(0));
+    let link = step_link(&wish.target, wish.to, since);
+    match async { wish.plan(&console.reader().await?.cluster, since, true, params).await }.await {
+        Ok(plan) => Part::from(html! {
+            @for step in &plan.steps {
+                @match step.difference.as_deref().unwrap_or_default() {
+                    [] => p.muted { "Only its lease, or bytes that are not shown, differ." },
+                    lines => (code::difference(lines)),
+                }
+                @if step.has_hidden_values { button type="button" data-swap=(link.clone().with("secrets", "show")) { "Show the Secret's values" } }
+            }
+        }),
+        Err(error) => trouble::part(console, &error, link),
+    }
+}
+
+/// Writes the plan that was made at the revision `since`.
+pub async fn apply(console: &Rc<Console>, form: Params) -> Reply {
+    let (wish, since) = (Wish::read(&form), form.number("since").unwrap_or(0));
+    if !wish.is_complete() || since < wish.to {
+        return wish.sheet(console, incomplete());
+    }
+    let own = console.clone();
+    // As a task, it goes on if the browser leaves.
+    let work = spawn_local(async move {
+        let (wish, reader) = (Wish::read(&form), own.reader().await?);
+        let cluster = Cluster { allows_stale_reads: false, ..reader.cluster.clone() };
+        let plan = wish.plan(&cluster, since, false, &form).await?;
+        Ok(undo::apply(&cluster, wish.undo(), &plan, Some(STEPS_MAX), &mut |_, _| ControlFlow::Continue(()))
+            .await)
+    });
+    let content = match work.await.unwrap_or(Err(Error::Interrupted)) {
+        Ok(applied) => outcome(console, &applied),
+        Err(error) => {
+            html! { (notice(Tone::Bad, "Nothing was written.", html! {})) (trouble::explain(console, &error)) }
+        }
+    };
+    wish.sheet(
+        console,
+        html! { (content) div.actions { a.button href=(wish.back()) { "Back to the keys" } } },
+    )
+}
+
+fn outcome(console: &Console, applied: &Applied) -> Markup {
+    let tone = if applied.error.is_some() || applied.skipped > 0 { Tone::Bad } else { Tone::Good };
+    let rest = html! {
+        @if applied.already_written > 0 { "Found " (counted(applied.already_written, "key")) " already written. " }
+        @if applied.skipped > 0 { "Skipped " (counted(applied.skipped, "key")) ". " }
+        @if applied.error.is_some() { "The undo is unfinished. A new plan shows what is left." }
+    };
+    html! {
+        (notice(tone, &format!("Wrote {}.", counted(applied.written, "key")), rest))
+        ul.steps {
+            @for skipped in &applied.skipped_keys {
+                li { (key_link(&skipped.key.0, || to_key(&skipped.key.0, &Params::default()).with("tab", "history"))) ": " (skipped.reason.text()) }
+            }
+        }
+        @if let Some(error) = &applied.error { (trouble::explain(console, error)) }
+    }
+}

@@ -1,0 +1,88 @@
+//! Changes one key, but only if nobody else has changed it since it was read.
+
+use bytes::Bytes;
+use kube::Secrets;
+use proto::{
+    etcdserverpb::{
+        Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
+        compare::{CompareResult, CompareTarget, TargetUnion},
+        request_op::Request,
+    },
+    mvccpb::KeyValue,
+};
+
+use crate::{
+    cluster::Cluster,
+    difference::{Line, difference},
+    error::Error,
+    value::Value,
+};
+
+#[derive(Clone, Debug)]
+pub struct Edit {
+    pub key: Vec<u8>,
+    /// The mod revision that the key must still have; 0 if it must not exist.
+    pub mod_revision: i64,
+    /// `None` deletes the key. A put keeps the key's lease.
+    pub value: Option<Bytes>,
+}
+
+/// An edit, compared with the key as it is now.
+#[derive(Clone, Debug)]
+pub struct Preview {
+    /// 0 if the key does not exist. If this is not the edit's, the edit would fail.
+    pub mod_revision: i64,
+    pub is_unchanged: bool,
+    pub difference: Vec<Line>,
+    pub has_hidden_values: bool,
+}
+
+impl Edit {
+    /// # Errors
+    /// The key cannot be read.
+    pub async fn preview(&self, cluster: &Cluster, secrets: Secrets) -> Result<Preview, Error> {
+        let (present, _) = cluster.get(&self.key, 0).await?;
+        let next = self.value.clone().map(|value| KeyValue {
+            key: self.key.clone().into(),
+            value,
+            ..KeyValue::default()
+        });
+        let values = [&present, &next].map(|row| row.as_ref().map(|row| Value::stored(row, secrets)));
+        Ok(Preview {
+            mod_revision: present.as_ref().map_or(0, |row| row.mod_revision),
+            is_unchanged: present.map(|row| row.value) == self.value,
+            has_hidden_values: values.iter().flatten().any(Value::is_hidden),
+            difference: difference(values[0].as_ref(), values[1].as_ref()),
+        })
+    }
+
+    /// Returns the revision of the write, or `None` if the key has changed meanwhile.
+    ///
+    /// # Errors
+    /// The call fails. After a timeout or a lost connection, the edit may have taken effect.
+    pub async fn apply(&self, cluster: &Cluster) -> Result<Option<i64>, Error> {
+        let key = Bytes::from(self.key.clone());
+        let request = match self.value.clone() {
+            Some(value) => {
+                let ignore_lease = self.mod_revision != 0;
+                Request::RequestPut(PutRequest { key, value, ignore_lease, ..PutRequest::default() })
+            }
+            None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() }),
+        };
+        let (compare, success) =
+            (vec![guard(&self.key, self.mod_revision)], vec![RequestOp { request: Some(request) }]);
+        let response = cluster.txn(TxnRequest { compare, success, failure: Vec::new() }).await?;
+        Ok(response.succeeded.then(|| response.header.unwrap_or_default().revision))
+    }
+}
+
+/// Holds if `key` has this mod revision, or does not exist if that is 0.
+pub(crate) fn guard(key: &[u8], mod_revision: i64) -> Compare {
+    Compare {
+        result: CompareResult::Equal.into(),
+        target: CompareTarget::Mod.into(),
+        key: key.to_vec().into(),
+        target_union: Some(TargetUnion::ModRevision(mod_revision)),
+        ..Compare::default()
+    }
+}
