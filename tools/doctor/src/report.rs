@@ -62,7 +62,12 @@ pub enum Step {
     /// Restart the members one at a time, with these flags set.
     Restart { members: Vec<String>, flags: Vec<String> },
     /// Work that no command does, or advice.
-    Note { text: String },
+    Note {
+        text: String,
+        /// The length of a command at the end of the text, which is to be run only if the advice applies.
+        #[serde(skip)]
+        command_bytes: usize,
+    },
 }
 
 /// A check that lacked its facts.
@@ -111,7 +116,7 @@ impl Step {
     #[must_use]
     pub fn text(&self) -> String {
         match self {
-            Step::Run { command: text } | Step::Note { text } => text.clone(),
+            Step::Run { command: text } | Step::Note { text, .. } => text.clone(),
             Step::Start { member } => format!("Start {member} on its host, with its usual settings."),
             Step::Restart { members, flags } => {
                 let pace = if members.len() > 1 { " one at a time" } else { "" };
@@ -122,7 +127,23 @@ impl Step {
     }
 
     pub(crate) fn note(text: impl Into<String>) -> Step {
-        Step::Note { text: text.into() }
+        Step::Note { text: text.into(), command_bytes: 0 }
+    }
+
+    pub(crate) fn offer(advice: &str, command: &str) -> Step {
+        Step::Note { text: format!("{advice} {command}"), command_bytes: command.len() }
+    }
+
+    /// Splits the text into a sentence and a command. Either may be empty.
+    #[must_use]
+    pub fn parts(&self) -> (String, String) {
+        let mut text = self.text();
+        let command = text.split_off(match self {
+            Step::Run { .. } => 0,
+            Step::Note { command_bytes, .. } => text.len() - command_bytes,
+            _ => text.len(),
+        });
+        (text, command)
     }
 
     /// Puts the leader last, so that the leadership changes only once.

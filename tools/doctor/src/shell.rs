@@ -83,7 +83,7 @@ impl Shell {
     fn step(&self, words: &str, endpoints: &[&str], options: &[(&str, &str)]) -> Step {
         let command = self.line(words, endpoints, options);
         if endpoints.is_empty() {
-            Step::note(format!("With a voter of this cluster in --endpoints: {command}"))
+            Step::offer("With a voter of this cluster in --endpoints:", &command)
         } else {
             Step::Run { command }
         }

@@ -79,7 +79,11 @@ fn cells(rates: Rates) -> [String; 3] {
 #[must_use]
 pub fn client(client: &ClientName) -> String {
     let address = client.address.map_or("(socket)".into(), |address| address.to_string());
-    client.user.as_ref().map_or(address.clone(), |user| format!("{} at {address}", name(user)))
+    client
+        .user
+        .as_ref()
+        .filter(|user| !user.is_empty())
+        .map_or(address.clone(), |user| format!("{} at {address}", name(user)))
 }
 
 fn slow(call: &SlowCall) -> [String; 6] {

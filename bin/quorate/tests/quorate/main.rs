@@ -5,6 +5,7 @@ mod auto;
 mod backup;
 mod cloned;
 mod cluster;
+mod console;
 mod doctor;
 mod keys;
 mod load;

@@ -11,9 +11,11 @@ pub const TEXT_BYTES_MAX: usize = 128 << 10;
 const LINES_MAX: usize = 3000;
 /// A dump is cut after this many bytes.
 const DUMP_BYTES_MAX: usize = 16 << 10;
-/// A difference is cut after this many lines, and each of them after this many characters.
+/// A difference is cut after this many lines.
 const DIFFERENCE_LINES_MAX: usize = 300;
-const DIFFERENCE_CHARS_MAX: usize = 500;
+/// Limit the characters of a line that have changed, and those on each side that have not.
+const CHANGE_CHARS_MAX: usize = 600;
+const CONTEXT_CHARS_MAX: usize = 200;
 
 fn cut_note() -> Markup {
     html! { p.cut { "This is only the start of the value." } }
@@ -65,25 +67,73 @@ pub fn dump(bytes: &[u8]) -> Markup {
 }
 
 pub fn difference(lines: &[Line]) -> Markup {
+    let left_out = lines.len().saturating_sub(DIFFERENCE_LINES_MAX) as u64;
     html! {
         pre.code.difference {
-            @for line in lines.iter().take(DIFFERENCE_LINES_MAX) {
-                @let text = line.to_string();
-                @let cut = text.char_indices().nth(DIFFERENCE_CHARS_MAX).map_or(text.len(), |(at, _)| at);
-                span.line.added[matches!(line, Line::Added(_))].removed[matches!(line, Line::Removed(_))].muted[*line == Line::Gap] {
-                    (&text[..cut])
-                    @if cut < text.len() { em { " … " (counted(text[cut..].chars().count() as u64, "more character")) } }
-                    "\n"
+            @for (at, line) in lines.iter().enumerate().take(DIFFERENCE_LINES_MAX) {
+                @match line {
+                    Line::Unchanged(text) => span.line { "  " (start(text, CONTEXT_CHARS_MAX)) "\n" },
+                    Line::Removed(text) => span.line.removed { "- " (changed(text, partner(lines, at))) "\n" },
+                    Line::Added(text) => span.line.added { "+ " (changed(text, partner(lines, at))) "\n" },
+                    Line::Gap => span.line.muted { "…\n" },
                 }
             }
         }
-        @if lines.len() > DIFFERENCE_LINES_MAX { p.cut { "Not shown: " (counted((lines.len() - DIFFERENCE_LINES_MAX) as u64, "more line")) "." } }
+        @if left_out > 0 { p.cut { "Not shown: " (counted(left_out, "more line")) "." } }
     }
+}
+
+/// Returns the line that has replaced the one `at`, or that it has replaced. Both runs of lines must be equally long.
+fn partner(lines: &[Line], at: usize) -> Option<&str> {
+    let is_changed = |line: &&Line| matches!(line, Line::Removed(_) | Line::Added(_));
+    let first = at - lines[..at].iter().rev().take_while(is_changed).count();
+    let run = &lines[first..first + lines[first..].iter().take_while(is_changed).count()];
+    let removed = run.iter().take_while(|line| matches!(line, Line::Removed(_))).count();
+    match &run[(at - first + removed) % run.len()] {
+        Line::Removed(text) | Line::Added(text) if run.len() == 2 * removed => Some(text),
+        _ => None,
+    }
+}
+
+/// Marks the part in which `text` differs from its partner. That part is shown even at the end of a long line.
+fn changed(text: &str, partner: Option<&str>) -> Markup {
+    let Some(partner) = partner else { return start(text, CHANGE_CHARS_MAX) };
+    let shared = |pairs: &mut dyn Iterator<Item = (char, char)>| -> usize {
+        pairs.take_while(|(a, b)| a == b).map(|(c, _)| c.len_utf8()).sum()
+    };
+    let (head, rest) = text.split_at(shared(&mut text.chars().zip(partner.chars())));
+    let tail_bytes = shared(&mut rest.chars().rev().zip(partner[head.len()..].chars().rev()));
+    let (middle, tail) = rest.split_at(rest.len() - tail_bytes);
+    let skipped = head.char_indices().nth_back(CONTEXT_CHARS_MAX).map_or(0, |(at, _)| at);
+    html! {
+        @if skipped > 0 { em { "… " } }
+        (&head[skipped..]) mark { (start(middle, CHANGE_CHARS_MAX)) } (start(tail, CONTEXT_CHARS_MAX))
+    }
+}
+
+fn start(text: &str, chars_max: usize) -> Markup {
+    let (shown, rest) = text.split_at(text.char_indices().nth(chars_max).map_or(text.len(), |(at, _)| at));
+    html! { (shown) @if !rest.is_empty() { em { " … " (counted(rest.chars().count() as u64, "more character")) } } }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_change_at_the_end_of_a_long_line_is_marked() {
+        let [old, new] = ["1ö", "22ö"].map(|end| "ä".repeat(9000) + end);
+        let shown = difference(&[
+            Line::Gap,
+            Line::Removed(old),
+            Line::Added(new),
+            Line::Gap,
+            Line::Added("x".into()),
+        ])
+        .into_string();
+        assert!(shown.contains("ä<mark>1</mark>ö") && shown.contains("ä<mark>22</mark>ö"), "{shown}");
+        assert!(shown.len() < 2000 && shown.contains("+ x\n"), "{shown}");
+    }
 
     #[test]
     fn a_large_value_gives_a_bounded_page() {

@@ -113,8 +113,8 @@ fn finding(finding: &Finding) -> Markup {
         article.finding {
             h2 { (badge(tone, word)) " " (text(&finding.message)) " " code.muted { (finding.id) } }
             ol {
-                @for step in &finding.fix {
-                    li { @if let Step::Run { command: words } = step { (command(words)) } @else { (text(&step.text())) } }
+                @for (advice, words) in finding.fix.iter().map(Step::parts) {
+                    li { (text(&advice)) @if !words.is_empty() { (command(&words)) } }
                 }
             }
         }

@@ -26,8 +26,9 @@ use crate::{
     state::Console,
 };
 
-/// The treemap's usual size in pixels, which decides the shapes and which labels fit. The browser stretches it.
-const MAP: Tile = Tile { x: 0.0, y: 0.0, width: 1100.0, height: 400.0 };
+/// The treemap's usual sizes in pixels, on a wide and on a narrow window. They decide the shapes and which labels fit. The
+/// style sheet shows one, and stretches it.
+const MAPS: [(&str, f64, f64); 2] = [("wide", 1100.0, 400.0), ("narrow", 350.0, 350.0)];
 /// A request waits this many short steps for a measurement, so that a small database shows no progress bar.
 const WAIT_STEPS: usize = 20;
 const WAIT_STEP: Duration = Duration::from_millis(10);
@@ -148,33 +149,39 @@ fn treemap(rows: &[Row]) -> Markup {
     let weights: Vec<f64> = rows.iter().map(|row| row.bytes()).collect();
     html! {
         // The table below has the same links, for the keyboard and for screen readers.
-        svg.treemap aria-hidden="true" {
-            @for (row, tile) in rows.iter().zip(tiles(&weights, MAP)) {
-                @let drawn = self::tile(row, tile);
-                @if let Some(link) = &row.link { a href=(link) tabindex="-1" { (drawn) } } @else { g.rest { (drawn) } }
+        @for (class, width, height) in MAPS {
+            @let map = Tile { x: 0.0, y: 0.0, width, height };
+            svg.treemap.(class) aria-hidden="true" {
+                @for (row, place) in rows.iter().zip(tiles(&weights, map)) {
+                    @if let Some(link) = &row.link {
+                        a href=(link) tabindex="-1" { (tile(row, place, map)) }
+                    } @else {
+                        g.rest { (tile(row, place, map)) }
+                    }
+                }
             }
         }
     }
 }
 
-fn tile(row: &Row, Tile { x, y, width, height }: Tile) -> Markup {
-    let (live, total) = (row.size.live_bytes as f64 / row.bytes(), si_size(row.bytes() as u64));
-    let room = ((width - 14.0) / 7.9) as usize;
-    // The end tells the folders of one parent apart.
-    let excess = row.label.chars().count().saturating_sub(room);
-    let label: String = if excess == 0 {
-        row.label.clone()
-    } else {
-        std::iter::once('…').chain(row.label.chars().skip(excess + 1)).collect()
-    };
+fn tile(row: &Row, Tile { x, y, width, height }: Tile, map: Tile) -> Markup {
+    let (live, room) = (row.size.live_bytes as f64 / row.bytes(), ((width - 10.0) / 7.9) as usize);
+    // A tile that is too narrow drops its folder's parent first.
+    let own = row.label.trim_end_matches('/').rfind('/').map_or(&row.label[..], |at| &row.label[at + 1..]);
+    let label = [&row.label, own].into_iter().find(|label| label.chars().count() <= room).map(str::to_owned);
+    let label = label.unwrap_or_else(|| own.chars().take(room.saturating_sub(1)).chain(['…']).collect());
+    let [x, y] = [x / map.width, y / map.height].map(percent);
     html! {
-        svg x=(percent(x / MAP.width)) y=(percent(y / MAP.height)) width=(percent(width / MAP.width)) height=(percent(height / MAP.height)) {
-            title { (row.label) ": " (si_size(row.size.live_bytes)) " live, " (si_size(row.history())) " of history, " (counted(row.size.keys, "key")) }
+        svg x=(x) y=(y) width=(percent(width / map.width)) height=(percent(height / map.height)) {
+            title {
+                (row.label) ": " (si_size(row.size.live_bytes)) " live, " (si_size(row.history())) " of history, "
+                (counted(row.size.keys, "key"))
+            }
             rect.live width="100%" height=(percent(live)) {}
             rect.old y=(percent(live)) width="100%" height=(percent(1.0 - live)) {}
             rect.edge width="100%" height="100%" {}
             @if room >= 6 && height >= 28.0 { text.key x="8" y="20" { (label) } }
-            @if room >= 7 && height >= 46.0 { text x="8" y="37" { (total) } }
+            @if room >= 6 && height >= 46.0 { text x="8" y="37" { (si_size(row.bytes() as u64)) } }
         }
     }
 }

@@ -114,19 +114,17 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
         let otherwise = if member.name.is_empty() {
             let remove =
                 shell.line(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints(), &[]);
-            format!("If it was added by mistake: {remove}")
+            Step::offer("If it was added by mistake:", &remove)
         } else if member.peer_urls.is_empty() {
-            "If its data is lost, never start it empty, but replace it (docs/members.md).".into()
+            Step::note("If its data is lost, never start it empty, but replace it (docs/members.md).")
         } else {
-            format!(
-                "If its data is lost, never start it empty, but replace it: {}",
-                replacement(shell, member, &survey.endpoints())
-            )
+            let replace = replacement(shell, member, &survey.endpoints());
+            Step::offer("If its data is lost, never start it empty, but replace it:", &replace)
         };
         let finding =
             Finding::new("member-down", Severity::critical_if(spare <= 0.0), message).about([*member]);
         let note = member.note.as_ref().map(|note| Step::note(format!("The cluster's note on it: {note}")));
-        report.add(finding.figure(spare, "voters").fix([revive(member), Step::note(otherwise)]).fix(note));
+        report.add(finding.figure(spare, "voters").fix([revive(member), otherwise]).fix(note));
     }
     let has_learner = voters.len() < survey.members.len();
     if voters.len().is_multiple_of(2) && down.is_empty() && !has_learner && survey.list_error.is_none() {
@@ -155,14 +153,13 @@ fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) ->
     let message =
         format!("{running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}");
     let recover = shell.line("quorate cluster recover --dry-run", &survey.endpoints(), &[]);
-    let advice = format!(
-        "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good: {recover}"
-    );
+    let advice =
+        "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good:";
     let finding = Finding::new("quorum-lost", Severity::Critical, message).about(down.iter().copied());
     finding
         .figure(running as f64 - needed as f64, "voters")
         .fix(down.iter().map(|it| revive(it)))
-        .fix([Step::note(advice)])
+        .fix([Step::offer(advice, &recover)])
 }
 
 /// Finds the members that run, but do not serve.

@@ -152,16 +152,16 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
         return report.add(finding.about([member]).fix([Step::note("Equal quotas end this.")]));
     }
     let disarm = is_raised.then(|| shell.run("etcdctl alarm disarm", &survey.endpoints()));
-    let usage = format!(
-        "To see which keys take the space: {}",
-        shell.line("quorate usage", &survey.endpoints(), &[])
+    let usage = Step::offer(
+        "To see which keys take the space:",
+        &shell.line("quorate usage", &survey.endpoints(), &[]),
     );
     let steps = if is_raised && share < FORECAST_SHARE_MIN {
         Vec::new()
     } else {
         make_room(survey, shell, &answer.last, quota)
     };
-    report.add(finding.about([member]).fix(steps).fix(disarm).fix([Step::note(usage)]));
+    report.add(finding.about([member]).fix(steps).fix(disarm).fix([usage]));
 }
 
 /// The least number of versions that a compaction would discard, if each revision wrote one key.

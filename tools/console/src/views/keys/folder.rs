@@ -47,7 +47,7 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
                 }
             }
         }
-        p.muted { (counted(count, "key")) @if revision == 0 { " when this was opened" } }
+        p.muted { (counted(count, "key")) }
         (staleness)
         @if revision == 0 {
             div.following {

@@ -1,5 +1,6 @@
 //! A value in the format that the user has chosen, or else in the one that suits it best.
 
+use base64::{Engine as _, prelude::BASE64_STANDARD};
 use keys::{Stored, Value};
 use maud::{Markup, html};
 use serde::de::IgnoredAny;
@@ -15,7 +16,7 @@ use crate::{
     },
 };
 
-/// The most labels of an object that stand above its text.
+/// The most labels of an object, or values of a Secret, that stand above its text.
 const LABELS_MAX: usize = 12;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -129,7 +130,17 @@ fn kubernetes(object: &serde_json::Value) -> Markup {
         div.object {
             dl.facts { @for (label, value) in fields { @if let Some(text) = value.as_str() { (fact(label, name(text))) } } }
             p.labels { @for (label, value) in labels.take(LABELS_MAX) { code { (name(format!("{label}={value}"))) } " " } }
+            @if object["kind"] == "Secret" { (decoded(&object["data"])) }
         }
         (code::text(kube::yaml(&shown).as_bytes(), syntax::yaml))
     }
+}
+
+/// The values of a Secret, without their base64. A hidden value is no base64.
+fn decoded(data: &serde_json::Value) -> Markup {
+    let decode = |value: &serde_json::Value| BASE64_STANDARD.decode(value.as_str()?).ok();
+    let values = data.as_object().into_iter().flatten().take(LABELS_MAX);
+    let values: Vec<_> =
+        values.filter_map(|(label, value)| Some((name(label), name(decode(value)?)))).collect();
+    html! { @if !values.is_empty() { dl.facts { @for (label, text) in &values { (fact(label, html! { code { (text) } })) } } } }
 }

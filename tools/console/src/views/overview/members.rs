@@ -49,7 +49,7 @@ pub fn section(survey: &Survey, report: &Report) -> Markup {
         @if !seats.is_empty() {
             section.card {
                 header { h2 { "Members" } @if let Some(id) = &report.cluster_id { span.muted { "Cluster " code { (id) } } } }
-                div.members { (picture(&seats)) div.cards { @for seat in &seats { (card(survey, seat)) } } }
+                div.members { (picture(&seats)) div.cards { @for seat in &seats { (card(survey, report, seat)) } } }
                 @if survey.members.len() > MEMBERS_MAX { p.muted { (survey.members.len() - MEMBERS_MAX) " more members are not shown." } }
                 @for (host, note) in survey.newcomers.iter().take(MEMBERS_MAX) { p.note { span.key { (name(host)) } ": " (text(note)) } }
             }
@@ -60,9 +60,9 @@ pub fn section(survey: &Survey, report: &Report) -> Markup {
 fn picture(seats: &[Seat]) -> Markup {
     let (count, radius) = (seats.len(), (130.0 / seats.len() as f64).min(23.0));
     let place = |index: usize| {
-        let angle = TAU * (index as f64 + if count == 2 { 1.5 } else { 0.0 }) / count as f64;
+        let angle = TAU * (index as f64 + if count == 2 { 0.5 } else { 0.0 }) / count as f64;
         let (reach, middle) = (if count == 1 { 0.0 } else { 76.0 }, if count == 3 { 122.0 } else { 104.0 });
-        ((130.0 + 1.1 * reach * angle.sin()).round(), (middle - reach * angle.cos()).round())
+        ((130.0 - 1.1 * reach * angle.sin()).round(), (middle - reach * angle.cos()).round())
     };
     let leader = seats.iter().position(|seat| seat.role == "leader").map(place);
     let roles: Vec<String> =
@@ -104,13 +104,16 @@ fn short(label: &str) -> String {
     }
 }
 
-fn card(survey: &Survey, Seat { member, role, tone, .. }: &Seat) -> Markup {
+fn card(survey: &Survey, report: &Report, Seat { member, role, tone, .. }: &Seat) -> Markup {
     let address = member
         .answer
         .as_ref()
         .map(|answer| &answer.endpoint)
         .or(member.client_urls.first())
         .or(member.peer_urls.first());
+    let is_found = |ids: &[&str]| {
+        report.findings.iter().any(|it| ids.contains(&it.id) && it.members.contains(&member.label()))
+    };
     html! {
         article.member.(tone.class()) {
             header { h3.key { (member.label()) } (badge(*tone, role)) }
@@ -121,8 +124,8 @@ fn card(survey: &Survey, Seat { member, role, tone, .. }: &Seat) -> Markup {
                     (fact("Version", format!("{program}{}", reading.version().map_or("unknown".into(), name))))
                     (fact("Lag", lag(survey, member)))
                     @if let Some(seconds) = member.uptime(survey.now) { (fact("Up for", span(seconds))) }
-                    (database(reading))
-                    (disk(reading))
+                    (database(reading, is_found(&["quota-near", "quota-soon", "alarm-nospace"])))
+                    (disk(reading, is_found(&["disk-full"])))
                 }
             } @else {
                 p { (text(member.silence.as_ref().map_or("It has not been reached.", |silence| &silence.reason))) }
@@ -147,33 +150,28 @@ fn lag(survey: &Survey, member: &Member) -> String {
     }
 }
 
-fn gauge(label: &str, words: &str, share: f64) -> Markup {
-    let class = if share >= 0.9 {
-        "bad"
-    } else if share >= 0.8 {
-        "warning"
-    } else {
-        "live"
-    };
-    html! { div { dt { (label) } dd { (words) } dd.wide { (bar(&[(class, share)])) } } }
+/// A gauge is red only if the doctor has a finding about it.
+fn gauge(label: &str, words: &str, share: f64, is_found: bool) -> Markup {
+    let bar = bar(&[(if is_found { "bad" } else { "live" }, share)]);
+    html! { div { dt { (label) } dd { (words) } dd.wide { (bar) } } }
 }
 
-fn database(reading: &Reading) -> Markup {
+fn database(reading: &Reading, is_found: bool) -> Markup {
     let size = |bytes: i64| si_size(bytes.unsigned_abs());
     match (reading.file_bytes(), reading.quota_bytes().filter(|quota| *quota > 0)) {
-        (Some(file), Some(quota)) => {
-            gauge("Database", &format!("{} of {}", size(file), size(quota)), file as f64 / quota as f64)
-        }
+        (Some(file), Some(quota)) => gauge(
+            "Database",
+            &format!("{} of {}", size(file), size(quota)),
+            file as f64 / quota as f64,
+            is_found,
+        ),
         (Some(file), None) => fact("Database", size(file)),
         (None, _) => html! {},
     }
 }
 
 /// Only Quorate reports its disks.
-fn disk(reading: &Reading) -> Markup {
-    html! {
-        @if let Some(disk) = reading.fullest_disk() {
-            (gauge("Disk", &format!("{} free", si_size(disk.free_bytes as u64)), 1.0 - disk.free_share))
-        }
-    }
+fn disk(reading: &Reading, is_found: bool) -> Markup {
+    let Some(disk) = reading.fullest_disk() else { return html! {} };
+    gauge("Disk", &format!("{} free", si_size(disk.free_bytes as u64)), 1.0 - disk.free_share, is_found)
 }

@@ -1,0 +1,152 @@
+//! `quorate console` on real members, through plain HTTP. `tests/console` drives a browser.
+
+use std::{
+    io::{BufRead as _, BufReader, Read as _, Write as _},
+    net::TcpStream,
+    process::Stdio,
+};
+
+use kit::{Process, wait};
+
+use crate::{Cluster, command, tools};
+
+struct Console {
+    host: String,
+    secret: String,
+    _process: Process,
+}
+
+impl Console {
+    fn start(cluster: &Cluster, flags: &str) -> Console {
+        let line =
+            format!("console --endpoints=unix://localhost:11 --command-timeout=1m --dial-timeout=1m {flags}");
+        let mut process =
+            command("quorate", cluster.dir(), &line).spawn(Stdio::piped(), Stdio::null()).unwrap();
+        let url = BufReader::new(process.take_stdout().unwrap()).lines().next().unwrap().unwrap();
+        let [_, _, host, secret, ""] = url.split('/').collect::<Vec<_>>()[..] else { panic!("{url}") };
+        Console { host: host.into(), secret: secret.into(), _process: process }
+    }
+
+    /// Returns the whole response.
+    fn send(&self, method: &str, path: &str, headers: &str, form: &str) -> String {
+        let (mut stream, mut response) = (TcpStream::connect(&self.host).unwrap(), String::new());
+        let head = format!(
+            "{method} /{}/{path} HTTP/1.0\r\nContent-Length: {}\r\n{headers}",
+            self.secret,
+            form.len()
+        );
+        stream.write_all(format!("{head}\r\n\r\n{form}").as_bytes()).unwrap();
+        stream.read_to_string(&mut response).unwrap();
+        response
+    }
+
+    fn get(&self, path: &str) -> String {
+        self.send("GET", path, &format!("Host: {}", self.host), "")
+    }
+
+    fn post(&self, path: &str, form: &str) -> String {
+        self.send("POST", path, &format!("Host: {0}\r\nOrigin: http://{0}", self.host), form)
+    }
+
+    #[track_caller]
+    fn until(&self, path: &str, part: &str) -> String {
+        wait::until(|| Some(self.get(path)).filter(|page| page.contains(part)).ok_or_else(|| self.get(path)))
+            .unwrap()
+    }
+}
+
+#[track_caller]
+fn has(page: &str, part: &str) {
+    assert!(page.contains(part), "no {part:?} in {page}");
+}
+
+fn write(cluster: &Cluster, lines: &[&str]) {
+    lines.iter().for_each(|line| _ = cluster.expect(&format!("{line} @1"), 0, ""));
+}
+
+#[test]
+fn keys_are_text_and_secrets_are_hidden() {
+    let cluster = Cluster::new(1, "");
+    write(
+        &cluster,
+        &[
+            "put /a/<i>\x1b <b>old",
+            "put /a/<i>\x1b <b>new",
+            "put /registry/secrets/n/s hunter2",
+            "put /gone 1",
+            "del /gone",
+        ],
+    );
+    let (console, key) = (Console::start(&cluster, ""), "key=%22/a/%3Ci%3E%5Cx1b%22");
+    for (path, part) in [
+        ("level.part?prefix=/a/", r"&lt;i&gt;\x1b"),
+        (&format!("key.part?{key}"), "&lt;b&gt;new"),
+        (&format!("key.part?{key}&rev=2"), "&lt;b&gt;old"),
+        (&format!("key.part?{key}&tab=history"), "&lt;b&gt;<mark>old</mark>"),
+        ("earlier.part?key=/gone", "deleted"),
+        ("sizes.part?prefix=/a/", r"&lt;i&gt;\x1b"),
+        ("key.part?key=/registry/secrets/n/s&as=text", "This is a Secret"),
+        ("key.part?key=/registry/secrets/n/s&tab=history", "(hidden)"),
+        ("value.bin?key=/registry/secrets/n/s", "This is a Secret"),
+    ] {
+        let page = console.until(path, part);
+        assert!(
+            ["<i>", "<b>old", "<b>new", "\x1b", "hunter2"].iter().all(|raw| !page.contains(raw)),
+            "{page}"
+        );
+    }
+    assert!(!console.get("keys?key=/registry/secrets/n/s&secrets=show").contains("secrets=show"));
+    has(&console.get("key.part?key=/registry/secrets/n/s&secrets=show"), "hunter2");
+    write(&cluster, &["compaction 3"]);
+    has(&console.get(&format!("key.part?{key}&tab=history")), "have been compacted");
+    has(&console.get("level.part?rev=2"), "Revision 2 has been compacted");
+}
+
+#[test]
+fn a_write_needs_the_flag_the_origin_and_an_unchanged_key() {
+    let cluster = Cluster::new(1, "");
+    write(&cluster, &["put k first"]);
+    let (reader, writer, form) =
+        (Console::start(&cluster, ""), Console::start(&cluster, "--write"), "key=k&base=2&value=second");
+    has(&reader.post("write", form), " 403 ");
+    has(&reader.post("undo", "key=k&to=1&since=2"), " 403 ");
+    has(
+        &writer.send("POST", "write", &format!("Host: {}\r\nOrigin: http://example.test", writer.host), form),
+        " 403 ",
+    );
+    has(&writer.send("GET", "keys", "Host: example.test", ""), " 403 ");
+    has(&writer.post("review", form), "<mark>second</mark>");
+    cluster.expect("get k @1", 0, "first");
+    has(&writer.post("write", form), " 303 ");
+    for stale in ["key=k&base=2&value=third", "key=k&base=0&value=third", "key=k&base=2&delete=yes"] {
+        has(&writer.post("write", stale), "Nothing was written");
+    }
+    cluster.expect("get k @1", 0, "second");
+    has(&writer.post("undo", "key=k&to=2&since=3"), "Wrote 1 key");
+    has(&writer.post("undo", "key=k&to=1&since=3"), "it has changed meanwhile");
+    cluster.expect("get k @1", 0, "first");
+}
+
+#[test]
+fn the_overview_outlasts_its_endpoint_and_the_quorum() {
+    let mut cluster = Cluster::new(3, "--bcrypt-cost 4");
+    write(&cluster, &["put k v", "user add root:x", "user grant-role root root", "auth enable"]);
+    let console = Console::start(&cluster, "--user root:x");
+    console.until("", "3 of 3 members answer");
+    cluster.kill(&[1]);
+    has(&console.until("", "m1 has stopped answering"), "2 of 3 members answer");
+    console.until("key.part?key=k", "Changed at revision");
+    cluster.kill(&[2]);
+    console.until("", "The quorum is lost");
+    console.until("key.part?key=k", "may be out of date");
+}
+
+#[test]
+fn only_a_loopback_address_is_served() {
+    let dir = tempfile::tempdir().unwrap();
+    for (flags, part) in
+        [("--listen=0.0.0.0:0", "loopback"), ("--listen=8080", "no address"), ("-w json", "no use")]
+    {
+        tools::expect(command("quorate", dir.path(), &format!("console {flags}")).run(), 128, part);
+    }
+}
