@@ -15,6 +15,8 @@ pub struct Inventory {
     pub gaps: Vec<Span>,
     /// The oldest comes first.
     pub chains: Vec<ChainSummary>,
+    /// The number of chains that were left out, because they are of other clusters.
+    pub other_chains: usize,
     /// A chain that only a newer program can read.
     pub later_format: Option<String>,
 }
@@ -43,12 +45,20 @@ pub struct Freshness {
 }
 
 impl Inventory {
-    pub(crate) fn of(archive: &Archive) -> Result<Inventory, Error> {
-        let chains = Chain::load_all(archive)?;
+    pub(crate) fn of(archive: &Archive, cluster_id: Option<u64>) -> Result<Inventory, Error> {
+        let (own, others): (Vec<_>, Vec<_>) =
+            archive.chains()?.into_iter().partition(|name| cluster_id.is_none_or(|id| id == name.cluster_id));
+        let chains = own.into_iter().map(|name| Chain::load(archive, name)).collect::<Result<Vec<_>, _>>()?;
         let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
         let spans = catalog::spans(lines.iter().flatten());
         let chains = chains.iter().zip(&lines).map(|(chain, lines)| summary(chain, lines)).collect();
-        Ok(Inventory { gaps: gaps(&spans), spans, chains, later_format: archive.later_format()? })
+        Ok(Inventory {
+            gaps: gaps(&spans),
+            spans,
+            chains,
+            other_chains: others.len(),
+            later_format: archive.later_format()?,
+        })
     }
 
     #[must_use]
@@ -57,7 +67,7 @@ impl Inventory {
         Freshness {
             newest: own().filter_map(|chain| Some(chain.span?.until)).max(),
             verified: own().filter_map(|chain| chain.verified).max(),
-            has_others: own().count() < self.chains.len(),
+            has_others: own().count() < self.chains.len() + self.other_chains,
         }
     }
 }

@@ -31,9 +31,9 @@ impl Source {
         })
     }
 
-    /// Reads only names, so it needs no key.
-    pub fn inventory(&self) -> Result<Inventory, Error> {
-        Inventory::of(&self.archive)
+    /// Lists the chains of one cluster, or of all. It reads only names, so it needs no key.
+    pub fn inventory(&self, cluster_id: Option<u64>) -> Result<Inventory, Error> {
+        Inventory::of(&self.archive, cluster_id)
     }
 
     /// Rebuilds the state at `target` in `scratch`. `selector` is the value of [`crate::flags::CHAIN`].

@@ -14,6 +14,8 @@ const tasks = new WeakMap();
 /** Counts the moves, so that only the last takes effect. */
 let moves = 0;
 let typing = 0;
+/** The query of the address that the page shows. */
+let shown = location.search;
 
 /** @param {number} ms */
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -189,6 +191,7 @@ async function move(url, record) {
   const reply = await request(url, null);
   if (own !== moves || !reply?.text) return;
   if (record && url !== location.href) history[record](null, "", url);
+  shown = location.search;
   const page = new DOMParser().parseFromString(reply.text, "text/html");
   const [main, fresh] = [byId("main"), page.getElementById("main")];
   if (!main || !fresh) return;
@@ -208,8 +211,10 @@ function addressOf(form) {
 
 /** @param {HTMLElement} button */
 async function copy(button) {
-  const source = button.closest(".command, .region")?.querySelector(".command > code, pre");
-  await navigator.clipboard.writeText(source?.textContent?.replace(/\n$/, "") ?? "");
+  const url = button.dataset.copy;
+  const text = url ? (await request(url, null))?.text : button.previousElementSibling?.textContent;
+  if (!text) return;
+  await navigator.clipboard.writeText(text);
   button.classList.add("done");
   await sleep(1200);
   button.classList.remove("done");
@@ -266,6 +271,8 @@ document.addEventListener("submit", (event) => {
   if (form.method === "get") {
     event.preventDefault();
     clearTimeout(typing);
+    // The same address may have another answer by now.
+    for (const region of document.querySelectorAll("main .card:not(#tree) > [data-load]")) region.setAttribute("data-load", "stale");
     void move(addressOf(form), "pushState");
   } else if (form.ariaBusy === "true") {
     // A second write would be refused as a conflict with the first.
@@ -312,7 +319,7 @@ document.addEventListener("keydown", (event) => {
 
 document.addEventListener("toggle", startRegions, true);
 document.addEventListener("DOMContentLoaded", startRegions);
-addEventListener("popstate", () => document.querySelector("form[action=review], form[action=write]") ?? void move(location.href));
+addEventListener("popstate", () => location.search !== shown && void move(location.href));
 addEventListener("pageshow", () => document.querySelectorAll("form").forEach((form) => (form.ariaBusy = null)));
 
 const theme = localStorage.getItem("theme");

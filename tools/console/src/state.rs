@@ -6,23 +6,25 @@ pub mod monitor;
 pub mod series;
 mod store;
 
-use std::{cell::RefCell, path::PathBuf, rc::Rc, time::Duration};
+use std::{path::PathBuf, rc::Rc, time::Duration};
 
-use client::Config;
+use client::{Config, Login};
 use doctor::Shell;
 use keys::Cluster;
 use tokio::{
-    sync::{Semaphore, SemaphorePermit},
+    sync::{Mutex, Semaphore, SemaphorePermit},
     task::spawn_local,
 };
 
 use feed::Feeds;
 use meter::Meter;
-use monitor::Monitor;
+use monitor::{Health, Monitor};
 pub use store::Store;
 
-/// Limits the requests that read keys at a time, and so their memory.
+/// Limit the requests that read keys at a time, and so their memory. Those that may take long have their own limit, so
+/// that they hold up no others.
 const READERS_MAX: usize = 3;
+const LONG_READERS_MAX: usize = 2;
 
 pub struct Settings {
     pub config: Config,
@@ -34,13 +36,18 @@ pub struct Settings {
     pub store: Option<Store>,
 }
 
+/// The endpoints and the login of a connection.
+type Identity = (Vec<String>, Login);
+
 pub struct Console {
     pub settings: Settings,
     pub monitor: Monitor,
     pub meter: Meter,
     pub feeds: Feeds,
-    connection: RefCell<Option<Cluster>>,
+    /// Locked during a login, so that a page's parts share one.
+    connection: Mutex<Option<(Identity, Cluster)>>,
     readers: Semaphore,
+    long_readers: Semaphore,
 }
 
 /// The right to read keys, until it is dropped.
@@ -56,16 +63,18 @@ impl Console {
             meter: Meter::new(settings.work_dir.clone()),
             monitor: Monitor::new(),
             feeds: Feeds::default(),
-            connection: RefCell::default(),
+            connection: Mutex::default(),
+            long_readers: Semaphore::new(LONG_READERS_MAX),
             readers: Semaphore::new(READERS_MAX),
             settings,
         });
         let shared = console.clone();
         spawn_local(async move {
             let Console { settings, monitor, meter, .. } = &*shared;
+            let cluster_id = || monitor.health().survey().and_then(|survey| survey.cluster_id);
             let store = async {
                 if let Some(store) = &settings.store {
-                    store.run().await;
+                    store.run(cluster_id).await;
                 }
             };
             tokio::join!(
@@ -80,18 +89,41 @@ impl Console {
     /// Connects, unless an earlier request has. Without a leader, reads return what the member has.
     pub async fn cluster(&self) -> Result<Cluster, keys::Error> {
         let (given, health) = (&self.settings.config, self.monitor.health());
+        if let Health::Refused(error) = health {
+            return Err(error.into());
+        }
         let endpoints = health.stand_ins(&given.endpoints).unwrap_or_else(|| given.endpoints.clone());
-        let known = self.connection.borrow().clone().filter(|known| known.client.endpoints() == endpoints);
-        let cluster = match known {
-            Some(cluster) => cluster,
-            None => Cluster::connect(Config { endpoints, ..given.clone() }, self.settings.timeout).await?,
-        };
-        self.connection.replace(Some(cluster.clone()));
-        Ok(Cluster { allows_stale_reads: health.lacks_leader(), ..cluster })
+        let (config, timeout) = (Config { endpoints, ..given.clone() }, self.settings.timeout);
+        if health.lacks_leader() {
+            let login = self.monitor.record().login.clone();
+            return Ok(Cluster {
+                allows_stale_reads: true,
+                ..self.connect(Config { login, ..config }, timeout).await?
+            });
+        }
+        self.connect(config, timeout).await
+    }
+
+    async fn connect(&self, config: Config, timeout: Duration) -> Result<Cluster, keys::Error> {
+        let mut connection = self.connection.lock().await;
+        let wanted = (config.endpoints.clone(), config.login.clone());
+        if let Some((_, cluster)) = connection.as_ref().filter(|(known, _)| *known == wanted) {
+            return Ok(cluster.clone());
+        }
+        Ok(connection.insert((wanted, Cluster::connect(config, timeout).await?)).1.clone())
     }
 
     pub async fn reader(&self) -> Result<Reader<'_>, keys::Error> {
+        self.admit(&self.readers).await
+    }
+
+    /// For work that reads a whole prefix, or the whole history.
+    pub async fn long_reader(&self) -> Result<Reader<'_>, keys::Error> {
+        self.admit(&self.long_readers).await
+    }
+
+    async fn admit<'a>(&self, limit: &'a Semaphore) -> Result<Reader<'a>, keys::Error> {
         let cluster = self.cluster().await?;
-        Ok(Reader { cluster, _permit: self.readers.acquire().await.expect("it is never closed") })
+        Ok(Reader { cluster, _permit: limit.acquire().await.expect("it is never closed") })
     }
 }

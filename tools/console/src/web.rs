@@ -72,10 +72,13 @@ async fn respond(request: Request<Incoming>, guard: &Guard, console: &Rc<Console
             "Enter the exact URL that \"quorate console\" has printed.\n",
         );
     };
+    let mut query = Params::parse(head.uri.query().unwrap_or("").as_bytes());
+    // An address from a bookmark or the list of downloads reveals no Secret.
+    if head.headers.get("sec-fetch-site").is_some_and(|site| site == "none") {
+        query = query.without("secrets");
+    }
     let reply = match head.method {
-        Method::GET => {
-            routes::get(console, path, Params::parse(head.uri.query().unwrap_or("").as_bytes())).await
-        }
+        Method::GET => routes::get(console, path, query).await,
         Method::POST => match Limited::new(body, FORM_BYTES_MAX).collect().await {
             Ok(form) => routes::post(console, path, Params::parse(&form.to_bytes())).await,
             Err(_) => {

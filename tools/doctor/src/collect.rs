@@ -31,7 +31,7 @@ pub struct Options {
 
 #[derive(Debug, thiserror::Error)]
 #[error("cannot log in: {0}")]
-pub struct LoginRefused(client::Error);
+pub struct LoginRefused(pub client::Error);
 
 /// The first reading at one endpoint.
 struct Visit {

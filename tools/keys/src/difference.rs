@@ -10,7 +10,7 @@ use crate::value::Value;
 /// The unchanged lines that are shown on each side of a change.
 const CONTEXT_LINES: usize = 3;
 /// Further lines of a value are compared as one, which bounds the memory.
-const LINES_MAX: usize = 50_000;
+const LINES_MAX: usize = 200_000;
 /// After this time, the search settles for a difference that is correct, but not the shortest.
 const SEARCH_TIME: Duration = Duration::from_millis(200);
 

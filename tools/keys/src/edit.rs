@@ -33,6 +33,7 @@ pub struct Preview {
     /// 0 if the key does not exist. If this is not the edit's, the edit would fail.
     pub mod_revision: i64,
     pub is_unchanged: bool,
+    /// In hexadecimal if the texts are equal, as with an encrypted value or a final newline.
     pub difference: Vec<Line>,
     pub has_hidden_values: bool,
 }
@@ -48,11 +49,17 @@ impl Edit {
             ..KeyValue::default()
         });
         let values = [&present, &next].map(|row| row.as_ref().map(|row| Value::stored(row, secrets)));
+        let has_hidden_values = values.iter().flatten().any(Value::is_hidden);
+        let mut lines = difference(values[0].as_ref(), values[1].as_ref());
+        if lines.is_empty() && !has_hidden_values {
+            let [old, new] = [&present, &next].map(|row| row.as_ref().map(in_hexadecimal));
+            lines = difference(old.as_ref(), new.as_ref());
+        }
         Ok(Preview {
             mod_revision: present.as_ref().map_or(0, |row| row.mod_revision),
             is_unchanged: present.map(|row| row.value) == self.value,
-            has_hidden_values: values.iter().flatten().any(Value::is_hidden),
-            difference: difference(values[0].as_ref(), values[1].as_ref()),
+            difference: lines,
+            has_hidden_values,
         })
     }
 
@@ -74,6 +81,11 @@ impl Edit {
         let response = cluster.txn(TxnRequest { compare, success, failure: Vec::new() }).await?;
         Ok(response.succeeded.then(|| response.header.unwrap_or_default().revision))
     }
+}
+
+fn in_hexadecimal(row: &KeyValue) -> Value {
+    let line = |bytes: &[u8]| bytes.iter().map(|byte| format!("{byte:02x} ")).collect::<String>() + "\n";
+    Value::Text { text: row.value.chunks(16).map(line).collect() }
 }
 
 /// Holds if `key` has this mod revision, or does not exist if that is 0.

@@ -119,7 +119,7 @@ impl Question<'_> {
     }
 }
 
-/// The place for a snapshot of Go etcd. Further questions read the same snapshot, until it is discarded.
+/// The place for a snapshot of Go etcd. Further questions read the same snapshot.
 #[derive(Debug)]
 pub struct Download {
     work_dir: PathBuf,
@@ -130,10 +130,6 @@ impl Download {
     #[must_use]
     pub fn new(work_dir: PathBuf) -> Download {
         Download { work_dir, copy: None }
-    }
-
-    pub fn discard(&mut self) {
-        self.copy = None;
     }
 
     async fn path(&mut self, cluster: &Cluster, on_progress: OnProgress<'_>) -> Result<PathBuf, Error> {

@@ -53,8 +53,8 @@ pub fn run(flags: &Flags) -> Outcome {
     if !matches!(format, Format::Simple | Format::Table | Format::Json) {
         return Err(format.unsupported());
     }
-    let Inventory { spans, gaps, chains, later_format } =
-        Source::open(flags.string(FROM.name), flags)?.inventory()?;
+    let Inventory { spans, gaps, chains, later_format, .. } =
+        Source::open(flags.string(FROM.name), flags)?.inventory(None)?;
     if let Some(later) = later_format {
         complain!("{later:?} has a later format, which only a newer quorate lists.");
     }

@@ -26,8 +26,10 @@ use crate::link::KEY_BYTES_MAX;
 
 const FEEDS_MAX: usize = 4;
 const ITEMS_MAX: usize = 50;
-/// A feed ends if no page has asked for it for this long.
-const ABANDONED: Duration = Duration::from_secs(5);
+/// A feed stops if no page has asked for it for this long. A hidden tab does not ask.
+const ABANDONED: Duration = Duration::from_secs(120);
+/// A new feed ends those for which no page has asked for this long.
+const DISPLACED: Duration = Duration::from_secs(2);
 const PERIOD: Duration = Duration::from_secs(5);
 /// The events of one period. Each [`EVENT_BYTES`] of a value count as one more.
 const BUDGET: usize = 200;
@@ -44,10 +46,13 @@ pub struct Feed {
     pub phase: RefCell<Phase>,
 }
 
+#[derive(Clone)]
 pub enum Phase {
     Connecting,
     Following,
     Failed(Error),
+    /// The next request starts it.
+    Stopped,
 }
 
 pub enum Item {
@@ -66,27 +71,22 @@ pub struct Change {
 }
 
 impl Feeds {
-    /// Returns the feed of `prefix`, and begins it if necessary. A feed that has failed is returned once.
+    /// Returns the feed of `prefix`, and starts it if necessary.
     pub fn follow(&self, cluster: Cluster, prefix: &[u8]) -> Rc<Feed> {
         let mut all = self.0.borrow_mut();
-        all.retain(|feed| feed.asked.get().elapsed() < ABANDONED);
-        if let Some(at) = all.iter().position(|feed| feed.prefix == prefix) {
-            all[at].asked.set(Instant::now());
-            let has_failed = matches!(*all[at].phase.borrow(), Phase::Failed(_));
-            return if has_failed { all.remove(at) } else { all[at].clone() };
-        }
-        all.sort_by_key(|feed| std::cmp::Reverse(feed.asked.get()));
-        all.truncate(FEEDS_MAX - 1);
-        let (asked, phase) = (Instant::now().into(), Phase::Connecting.into());
-        let feed = Rc::new(Feed { prefix: prefix.to_vec(), asked, items: RefCell::default(), phase });
-        all.push(feed.clone());
-        let own = feed.clone();
-        spawn_local(async move {
-            tokio::select! {
-                Err(error) = own.watch(&cluster) => drop(own.phase.replace(Phase::Failed(error))),
-                () = own.until_abandoned() => {}
-            }
+        let feed = all.iter().find(|feed| feed.prefix == prefix).cloned().unwrap_or_else(|| {
+            all.sort_by_key(|feed| std::cmp::Reverse(feed.asked.get()));
+            all.retain(|feed| feed.asked.get().elapsed() < DISPLACED);
+            all.truncate(FEEDS_MAX - 1);
+            let (asked, phase) = (Instant::now().into(), Phase::Stopped.into());
+            all.push(Rc::new(Feed { prefix: prefix.to_vec(), asked, items: RefCell::default(), phase }));
+            all[all.len() - 1].clone()
         });
+        feed.asked.set(Instant::now());
+        if matches!(*feed.phase.borrow(), Phase::Stopped) {
+            feed.phase.replace(Phase::Connecting);
+            spawn_local(feed.clone().run(cluster));
+        }
         feed
     }
 }
@@ -96,6 +96,19 @@ fn request(union: RequestUnion) -> WatchRequest {
 }
 
 impl Feed {
+    async fn run(self: Rc<Feed>, cluster: Cluster) {
+        let error = tokio::select! {
+            Err(error) = self.watch(&cluster) => Some(error),
+            () = self.until_abandoned() => None,
+        };
+        // A watch that has worked gets a second chance: its member may have stopped, or its token expired.
+        let has_worked = matches!(*self.phase.borrow(), Phase::Following);
+        if has_worked {
+            self.push(Item::Pause);
+        }
+        self.phase.replace(error.filter(|_| !has_worked).map_or(Phase::Stopped, Phase::Failed));
+    }
+
     async fn until_abandoned(self: &Rc<Feed>) {
         // The last owner is the feed's own task.
         while Rc::strong_count(self) > 1 && self.asked.get().elapsed() < ABANDONED {
@@ -172,7 +185,9 @@ impl Feed {
 
     fn push(&self, item: Item) {
         let mut items = self.items.borrow_mut();
-        items.push_front(item);
+        if !matches!((&item, items.front()), (Item::Pause, Some(Item::Pause))) {
+            items.push_front(item);
+        }
         items.truncate(ITEMS_MAX);
     }
 }

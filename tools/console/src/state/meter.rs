@@ -84,7 +84,9 @@ impl Meter {
 
     pub fn forget(&self) {
         self.measurements.borrow_mut().clear();
-        self.download.replace(Arc::new(Mutex::new(Download::new(self.work_dir.clone()))));
+        let old = self.download.replace(Arc::new(Mutex::new(Download::new(self.work_dir.clone()))));
+        // A snapshot is freed in steps, each with a sync.
+        spawn_blocking(move || drop(old));
     }
 
     /// The next request for such a prefix then measures again.

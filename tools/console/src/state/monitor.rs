@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use client::Config;
+use client::{Config, Login, endpoint::Endpoint};
 use doctor::{Depth, Observer, Options, Report, Shell, Survey, diagnose, survey::Member};
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
@@ -35,7 +35,7 @@ const EVENTS_MAX: usize = 12;
 pub enum Health {
     #[default]
     Unknown,
-    Refused(String),
+    Refused(client::Error),
     Surveyed(Rc<Diagnosis>),
 }
 
@@ -58,6 +58,8 @@ pub struct Record {
     /// The newest comes first. The texts are escaped.
     pub events: VecDeque<(Timestamp, String)>,
     pub last_thorough: Option<Timestamp>,
+    /// With the token that the surveys use. It may still work when no leader can give a new one.
+    pub login: Login,
 }
 
 impl Health {
@@ -73,8 +75,11 @@ impl Health {
     /// Returns the members to use if all given endpoints are members that are down. A proxy is never replaced, because it
     /// may have a namespace.
     pub fn stand_ins(&self, given: &[String]) -> Option<Vec<String>> {
-        let survey = self.survey().filter(|survey| survey.silent.is_empty() && survey.foreign.is_empty())?;
-        let are_down = survey.answering().all(|(_, answer)| !given.contains(&answer.endpoint));
+        let survey = self.survey()?;
+        let silent = survey.members.iter().filter(|member| member.answer.is_none());
+        let addresses: Vec<_> =
+            silent.flat_map(|it| &it.client_urls).map(|url| Endpoint::parse(url).address).collect();
+        let are_down = given.iter().all(|endpoint| addresses.contains(&Endpoint::parse(endpoint).address));
         let others: Vec<String> = survey.endpoints().into_iter().map(str::to_owned).collect();
         (are_down && !others.is_empty()).then_some(others)
     }
@@ -108,17 +113,19 @@ impl Monitor {
             Observer::new(config, Options { timeout, observe: OBSERVE, hash_bytes_max: HASH_BYTES_MAX });
         let mut has_changed = false;
         loop {
-            let was_blind = self.health().survey().is_none_or(|survey| survey.answering().next().is_none());
-            let depth = if self.wants_thorough.get() || was_blind { Depth::Thorough } else { Depth::Quick };
+            let depth = if self.wants_thorough.get() { Depth::Thorough } else { Depth::Quick };
             let pause = match observer.survey(depth).await {
                 Ok(mut survey) => {
                     survey.backup = store.and_then(|store| store.facts(survey.cluster_id?));
                     let (pause, report) = (pause(&survey), diagnose(&survey, shell));
-                    self.record.borrow_mut().add(Diagnosis { survey, report }, depth);
+                    let mut record = self.record.borrow_mut();
+                    record.add(Diagnosis { survey, report });
+                    record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();
+                    record.login = observer.login().clone();
                     if has_changed { PAUSE_MIN } else { pause }
                 }
                 Err(refusal) => {
-                    self.record.borrow_mut().health = Health::Refused(refusal.to_string());
+                    self.record.borrow_mut().health = Health::Refused(refusal.0);
                     PAUSE_REFUSED
                 }
             };
@@ -142,14 +149,13 @@ fn pause(survey: &Survey) -> Duration {
 }
 
 impl Record {
-    fn add(&mut self, diagnosis: Diagnosis, depth: Depth) {
+    fn add(&mut self, diagnosis: Diagnosis) {
         let now = Timestamp::now();
         for text in self.health.survey().map(|before| events(before, &diagnosis.survey)).unwrap_or_default() {
             self.events.push_front((now, text));
         }
         self.events.truncate(EVENTS_MAX);
         self.series.add(now, &diagnosis.survey);
-        self.last_thorough = (depth == Depth::Thorough).then_some(now).or(self.last_thorough);
         self.health = Health::Surveyed(Rc::new(diagnosis));
     }
 }

@@ -5,7 +5,7 @@ use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 use backup::{Inventory, Source};
 use doctor::survey::Backup;
 use jiff::Timestamp;
-use tokio::{sync::Notify, task::spawn_blocking, time::timeout};
+use tokio::{sync::Notify, task::spawn_blocking, time::sleep};
 
 /// The pause between listings. A week of backups takes over a hundred requests to list, and a cloud charges for each.
 const PAUSE: Duration = Duration::from_secs(60);
@@ -32,13 +32,23 @@ impl Store {
         Store { source, url, uses_instance_credentials, listing: RefCell::default(), wanted: Notify::new() }
     }
 
-    pub async fn run(&self) {
+    /// Lists the chains of the cluster. If it has none, as after a restore, or if its ID is unknown, lists all.
+    pub async fn run(&self, cluster_id: impl Fn() -> Option<u64>) {
         loop {
-            let (source, begun) = (self.source.clone(), Timestamp::now());
-            let listed = spawn_blocking(move || source.inventory().map_err(|error| error.to_string())).await;
+            let (source, begun, id) = (self.source.clone(), Timestamp::now(), cluster_id());
+            let list = move || match source.inventory(id)? {
+                own if own.chains.is_empty() && own.other_chains > 0 => source.inventory(None),
+                own => Ok(own),
+            };
+            let listed = spawn_blocking(move || list().map_err(|error| error.to_string())).await;
             let inventory = listed.unwrap_or_else(|error| Err(error.to_string()));
             self.listing.replace(Some(Rc::new(Listing { begun, ended: Timestamp::now(), inventory })));
-            let _either = timeout(PAUSE, self.wanted.notified()).await;
+            let next_id = async {
+                while cluster_id().is_none_or(|now| Some(now) == id) {
+                    sleep(Duration::from_secs(1)).await;
+                }
+            };
+            tokio::select! { () = sleep(PAUSE) => (), () = self.wanted.notified() => (), () = next_id => () }
         }
     }
 

@@ -66,6 +66,9 @@ fn content(console: &Console) -> Markup {
             @if cluster_id.is_some_and(|id| inventory.chains.iter().all(|chain| chain.cluster_id != id)) {
                 (notice(Tone::Warning, "No chain is of this cluster.", html! { "The store has only backups of other clusters." }))
             }
+            @if inventory.other_chains > 0 {
+                p.muted { "Not shown: " (counted(inventory.other_chains as u64, "chain")) " of other clusters." }
+            }
             (facts(inventory, listing.begun))
             (timeline(inventory, listing.begun))
             (restore(store, inventory))

@@ -11,10 +11,7 @@ pub const TEXT_BYTES_MAX: usize = 128 << 10;
 const LINES_MAX: usize = 3000;
 /// A dump is cut after this many bytes.
 const DUMP_BYTES_MAX: usize = 16 << 10;
-/// A difference is cut after this many lines.
-const DIFFERENCE_LINES_MAX: usize = 300;
-/// Limit the characters of a line that have changed, and those on each side that have not.
-const CHANGE_CHARS_MAX: usize = 600;
+/// Limits the unchanged characters on each side of a change in a line.
 const CONTEXT_CHARS_MAX: usize = 200;
 
 fn cut_note() -> Markup {
@@ -66,15 +63,30 @@ pub fn dump(bytes: &[u8]) -> Markup {
     }
 }
 
+/// One of several differences on a page.
 pub fn difference(lines: &[Line]) -> Markup {
-    let left_out = lines.len().saturating_sub(DIFFERENCE_LINES_MAX) as u64;
+    difference_within(lines, 300, 600)
+}
+
+/// The difference of a write that the user is to confirm. The limit on an edited value bounds it too.
+pub fn whole_difference(lines: &[Line]) -> Markup {
+    difference_within(lines, 10_000, TEXT_BYTES_MAX)
+}
+
+/// `chars_max` limits the changed characters of a line.
+fn difference_within(lines: &[Line], lines_max: usize, chars_max: usize) -> Markup {
+    let left_out = lines.len().saturating_sub(lines_max) as u64;
+    let is_changed = |line: &Line| matches!(line, Line::Removed(_) | Line::Added(_));
+    let runs = lines.chunk_by(|a, b| is_changed(a) && is_changed(b));
+    let partnered =
+        runs.flat_map(|run| run.iter().enumerate().map(move |(at, line)| (line, partner(run, at))));
     html! {
         pre.code.difference {
-            @for (at, line) in lines.iter().enumerate().take(DIFFERENCE_LINES_MAX) {
+            @for (line, partner) in partnered.take(lines_max) {
                 @match line {
                     Line::Unchanged(text) => span.line { "  " (start(text, CONTEXT_CHARS_MAX)) "\n" },
-                    Line::Removed(text) => span.line.removed { "- " (changed(text, partner(lines, at))) "\n" },
-                    Line::Added(text) => span.line.added { "+ " (changed(text, partner(lines, at))) "\n" },
+                    Line::Removed(text) => span.line.removed { "- " (changed(text, partner, chars_max)) "\n" },
+                    Line::Added(text) => span.line.added { "+ " (changed(text, partner, chars_max)) "\n" },
                     Line::Gap => span.line.muted { "…\n" },
                 }
             }
@@ -83,21 +95,18 @@ pub fn difference(lines: &[Line]) -> Markup {
     }
 }
 
-/// Returns the line that has replaced the one `at`, or that it has replaced. Both runs of lines must be equally long.
-fn partner(lines: &[Line], at: usize) -> Option<&str> {
-    let is_changed = |line: &&Line| matches!(line, Line::Removed(_) | Line::Added(_));
-    let first = at - lines[..at].iter().rev().take_while(is_changed).count();
-    let run = &lines[first..first + lines[first..].iter().take_while(is_changed).count()];
-    let removed = run.iter().take_while(|line| matches!(line, Line::Removed(_))).count();
-    match &run[(at - first + removed) % run.len()] {
+/// Returns the line that has replaced the one `at`, or that it has replaced, if `run` adds as many lines as it removes.
+fn partner(run: &[Line], at: usize) -> Option<&str> {
+    let removed = run.partition_point(|line| matches!(line, Line::Removed(_)));
+    match &run[(at + removed) % run.len()] {
         Line::Removed(text) | Line::Added(text) if run.len() == 2 * removed => Some(text),
         _ => None,
     }
 }
 
 /// Marks the part in which `text` differs from its partner. That part is shown even at the end of a long line.
-fn changed(text: &str, partner: Option<&str>) -> Markup {
-    let Some(partner) = partner else { return start(text, CHANGE_CHARS_MAX) };
+fn changed(text: &str, partner: Option<&str>, chars_max: usize) -> Markup {
+    let Some(partner) = partner else { return start(text, chars_max) };
     let shared = |pairs: &mut dyn Iterator<Item = (char, char)>| -> usize {
         pairs.take_while(|(a, b)| a == b).map(|(c, _)| c.len_utf8()).sum()
     };
@@ -107,7 +116,7 @@ fn changed(text: &str, partner: Option<&str>) -> Markup {
     let skipped = head.char_indices().nth_back(CONTEXT_CHARS_MAX).map_or(0, |(at, _)| at);
     html! {
         @if skipped > 0 { em { "… " } }
-        (&head[skipped..]) mark { (start(middle, CHANGE_CHARS_MAX)) } (start(tail, CONTEXT_CHARS_MAX))
+        (&head[skipped..]) mark { (start(middle, chars_max)) } (start(tail, CONTEXT_CHARS_MAX))
     }
 }
 

@@ -236,10 +236,15 @@ pub async fn review(console: &Console, form: &Params) -> Reply {
     }
 }
 
-fn difference(preview: &Preview) -> Markup {
+fn difference(draft: &Draft, preview: &Preview) -> Markup {
     html! {
-        @if preview.difference.is_empty() { p.muted { "No line that is shown differs." } } @else { (code::difference(&preview.difference)) }
-        @if preview.has_hidden_values { p.muted { "The values of Secrets are hidden." } }
+        @if !preview.difference.is_empty() { (code::whole_difference(&preview.difference)) }
+        @if preview.has_hidden_values {
+            form.actions method="post" action="review" {
+                (Draft { shows_secrets: true, ..draft.clone() }.fields())
+                span.muted { "The values of Secrets are hidden." } button { "Show the values" }
+            }
+        }
     }
 }
 
@@ -257,7 +262,7 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
                 @else { "The write fails if the key has changed since revision " (number(draft.mod_revision)) "." }
                 @if let Some(value) = &edit.value { " The new value has " (si_size(value.len() as u64)) "." }
             }
-            (difference(preview))
+            (difference(draft, preview))
         }
         form.actions method="post" action="write" {
             (draft.fields())
@@ -278,7 +283,7 @@ fn conflict(console: &Console, draft: &Draft, preview: &Preview) -> Reply {
     let rebased = Draft { mod_revision: preview.mod_revision, ..draft.clone() };
     let content = html! {
         (notice(Tone::Bad, title, html! { "Nothing was written." @if !preview.is_unchanged { " Your change would now do this:" } }))
-        @if !preview.is_unchanged { (difference(preview)) }
+        @if !preview.is_unchanged { (difference(draft, preview)) }
         form.actions method="post" action="edit" {
             (rebased.fields())
             @if !draft.is_deletion { button { "Continue with my text" } }
@@ -319,11 +324,21 @@ pub async fn write(console: &Console, form: &Params) -> Reply {
                 failure(console, &draft, &error, "The key has changed meanwhile. Nothing was written.")
             }
         },
-        Err(error) if trouble::is_passing(&error) => {
+        Err(error) if !is_refusal(&error) => {
             failure(console, &draft, &error, "The write may or may not have taken effect.")
         }
         Err(error) => failure(console, &draft, &error, "Nothing was written."),
     }
+}
+
+/// True if the error proves that a write has not been applied. A full database, for one, does not.
+fn is_refusal(error: &Error) -> bool {
+    use client::Code::{FailedPrecondition, InvalidArgument, NotFound, PermissionDenied, Unauthenticated};
+    let Error::Client(error) = error else { return false };
+    matches!(
+        error.code(),
+        Some(FailedPrecondition | InvalidArgument | NotFound | PermissionDenied | Unauthenticated)
+    )
 }
 
 #[cfg(test)]

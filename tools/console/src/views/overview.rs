@@ -69,7 +69,7 @@ fn summary(console: &Console, health: &Health) -> String {
     let survey = match health {
         Health::Unknown => return format!("At {}.", endpoints()),
         Health::Refused(reason) => {
-            return format!("{}. Start the console with other credentials.", text(reason));
+            return format!("{}. Start the console with other credentials.", text(&reason.to_string()));
         }
         Health::Surveyed(diagnosis) => &diagnosis.survey,
     };
@@ -82,6 +82,7 @@ fn summary(console: &Console, health: &Health) -> String {
         .clone()
         .filter(|it| it.reading().map_or(survey.is_running(it) == Some(true), Reading::has_leader));
     let outlook = match serving.count().checked_sub(voters.count() / 2 + 1) {
+        None if survey.has_leader() => "It is unknown whether a majority runs.".into(),
         None => "No write succeeds.".into(),
         Some(0) if survey.members.len() == 1 => "It has no spare.".into(),
         Some(0) => "One more failure stops the cluster.".into(),

@@ -1,6 +1,6 @@
 //! Explains why the cluster has not given what a view has asked for.
 
-use client::Code;
+use client::{Code, Login};
 use keys::Error;
 use maud::{Markup, html};
 
@@ -19,12 +19,22 @@ pub fn is_passing(error: &Error) -> bool {
         if matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded)) || error.is("etcdserver: no leader"))
 }
 
+/// True if the console has a password, but no leader has given it a valid token for that.
+fn lacks_token(console: &Console, error: &Error) -> bool {
+    matches!(console.settings.config.login, Login::Password { .. })
+        && console.monitor.health().lacks_leader()
+        && ["user name is empty", "invalid auth token"].iter().any(|end| error.to_string().ends_with(end))
+}
+
 pub fn explain(console: &Console, error: &Error) -> Markup {
     let overview = html! { a href="./" { "The overview" } " shows why." };
     let says = |words| error.to_string().contains(words);
     match error {
         _ if error.is_denied() => {
             empty(Icon::LOCK, "Permission denied", html! { "This user's roles do not allow that." })
+        }
+        _ if lacks_token(console, error) => {
+            empty(Icon::CROSS, "The cluster has no leader", html! { "A login needs one. " (overview) })
         }
         Error::Client(_) if says("user name is empty") => {
             empty(Icon::LOCK, "A login is needed", html! { "Start the console with " code { "--user" } "." })
@@ -60,7 +70,7 @@ pub fn explain(console: &Console, error: &Error) -> Markup {
 /// Explains the error, and asks for `link` again if that may help.
 pub fn part(console: &Console, error: &Error, link: Link) -> Part {
     let part = Part::from(explain(console, error));
-    if is_passing(error) { part.then(RETRY_MS, link) } else { part }
+    if is_passing(error) || lacks_token(console, error) { part.then(RETRY_MS, link) } else { part }
 }
 
 pub fn staleness(cluster: &keys::Cluster) -> Markup {

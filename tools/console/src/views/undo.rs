@@ -123,7 +123,7 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
     if !wish.is_complete() {
         return incomplete().into();
     }
-    match async { wish.plan(&console.reader().await?.cluster, 0, false, params).await }.await {
+    match async { wish.plan(&console.long_reader().await?.cluster, 0, false, params).await }.await {
         Ok(plan) => proposal(&wish, &plan, params).into(),
         Err(error @ Error::Compacted(_)) => {
             let exact = if wish.is_exact { " --exact" } else { "" };
@@ -210,7 +210,7 @@ pub async fn apply(console: &Rc<Console>, form: Params) -> Reply {
     let own = console.clone();
     // As a task, it goes on if the browser leaves.
     let work = spawn_local(async move {
-        let (wish, reader) = (Wish::read(&form), own.reader().await?);
+        let (wish, reader) = (Wish::read(&form), own.long_reader().await?);
         let cluster = Cluster { allows_stale_reads: false, ..reader.cluster.clone() };
         let plan = wish.plan(&cluster, since, false, &form).await?;
         Ok(undo::apply(&cluster, wish.undo(), &plan, Some(STEPS_MAX), &mut |_, _| ControlFlow::Continue(()))

@@ -135,7 +135,7 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
             @if let Some(versions) = total.history_versions { (fact("Old versions", grouped(versions))) }
         }
         (treemap(&rows))
-        p.muted { "Bytes of keys and values at revision " (number(usage.revision)) ", measured at " (clock(time)) ". A compaction removes the history." }
+        p.muted { "Bytes of keys and values at revision " (number(usage.revision)) @if usage.source != Source::Snapshot { ", measured at " (clock(time)) } ". A compaction removes the history." }
         @if usage.source == Source::Listing { (notice(Tone::Plain, "The history is unknown.", html! { "Only the role root sees it, and not in a proxy's namespace." })) }
         @if !usage.exact { (notice(Tone::Plain, "There are too many groups to track.", html! { "A row may be too small. The total is exact." })) }
         (table(&rows))

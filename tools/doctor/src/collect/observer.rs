@@ -3,6 +3,8 @@
 //! The connections, the token and the members' addresses outlive a survey. So a later one costs the cluster little, and
 //! still finds the members when the given endpoints or the leader are gone.
 
+use std::time::Duration;
+
 use client::{CallOptions, Code, Config, Login};
 use futures_util::future::join_all;
 use proto::etcdserverpb::StatusResponse;
@@ -17,12 +19,15 @@ use crate::survey::{Answer, Member, Survey};
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 const OLD_TOKEN: &str = "etcdserver: revision of auth store is old";
+/// The least time between two logins, or two thorough surveys, that nobody has asked for. Both cost the members much.
+const COSTLY_PAUSE: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Depth {
     /// Two readings, the hashes and the certificates.
     Thorough,
-    /// One reading, which is compared with that of the survey before. The hashes and certificates are that survey's too.
+    /// One reading, which is compared with that of the survey before. The hashes and certificates are those of the last
+    /// thorough survey. It becomes thorough by itself if a member has started or come back since that one.
     Quick,
 }
 
@@ -35,6 +40,10 @@ pub struct Observer {
     last: Survey,
     /// The probes that answered in the last survey, and the times of their last readings.
     answered: Vec<(Probe, Instant)>,
+    thorough: Survey,
+    /// True if a member has started or come back since `thorough`.
+    is_outdated: bool,
+    last_login: Option<Instant>,
 }
 
 impl Observer {
@@ -43,7 +52,29 @@ impl Observer {
         let config = Config { logger: ctl::SILENT_LOGGER, disable_retries: true, ..config.clone() };
         let login = if has_password(&config) { Login::Anonymous } else { config.login.clone() };
         let probes = Probes::new(Config { login, ..config.clone() });
-        Observer { config, options, probes, last: Survey::default(), answered: Vec::new() }
+        let (last, thorough) = Default::default();
+        Observer {
+            config,
+            options,
+            probes,
+            last,
+            answered: Vec::new(),
+            thorough,
+            is_outdated: false,
+            last_login: None,
+        }
+    }
+
+    /// The Unix time of the last thorough survey.
+    #[must_use]
+    pub fn last_thorough(&self) -> i64 {
+        self.thorough.now
+    }
+
+    /// The login of the surveys: a token, in place of a password.
+    #[must_use]
+    pub fn login(&self) -> &Login {
+        &self.probes.config.login
     }
 
     /// Asks the configured endpoints, and the members that their member list names.
@@ -59,7 +90,9 @@ impl Observer {
         }
         let mut survey = blank.clone();
         let mut answered = discover(&mut survey, &self.probes, &known, self.options).await;
-        let needs_token = !logs_in && has_password(&self.config) && lacks_token(&survey);
+        let may_log_in =
+            has_password(&self.config) && self.last_login.is_none_or(|at| at.elapsed() > COSTLY_PAUSE);
+        let needs_token = !logs_in && may_log_in && lacks_token(&survey);
         if needs_token {
             self.log_in(&known, &mut blank).await?;
         }
@@ -76,13 +109,21 @@ impl Observer {
         if !answered.is_empty() && !has_password(&self.config) && survey.answering().all(is_refused) {
             return Err(LoginRefused(client::Error::etcd(Code::Unauthenticated, INVALID_TOKEN)));
         }
-        if depth == Depth::Thorough {
+        self.is_outdated |= survey.answering().any(|(member, _)| self.earlier(member).is_none());
+        let is_rested =
+            jiff::Timestamp::now().as_second() - self.thorough.now > COSTLY_PAUSE.as_secs() as i64;
+        let is_due = self.is_outdated && (is_rested || self.thorough.answering().next().is_none());
+        let is_thorough = depth == Depth::Thorough || is_due;
+        if is_thorough {
             complete(&mut survey, &answered, &self.probes.config, self.options).await;
             answered.iter_mut().for_each(|(_, at)| *at += self.options.observe);
         } else {
             self.continue_last(&mut survey, &answered).await;
         }
         survey.now = jiff::Timestamp::now().as_second();
+        if is_thorough {
+            (self.thorough, self.is_outdated) = (survey.clone(), false);
+        }
         survey.own_certificate = handshake::own_certificate(&self.config, survey.now);
         self.probes.keep_only(answered.iter().map(|(probe, _)| probe.clone()).collect());
         (self.last, self.answered) = (survey.clone(), answered);
@@ -107,39 +148,45 @@ impl Observer {
         let mut config = Config { endpoints: with_known(&self.config, known), ..self.config.clone() };
         log_in(&mut config, survey).await?;
         if has_password(&self.config) && survey.login_error.is_none() {
+            self.last_login = Some(Instant::now());
             self.probes = Probes::new(Config { login: config.login, ..self.config.clone() });
         }
         Ok(())
     }
 
-    /// Adds the notes, and takes from the last survey all that a quick one does not ask for.
+    /// Returns the member's answer in the last survey, unless it has restarted since. That resets its counters.
+    fn earlier(&self, member: &Member) -> Option<&Answer> {
+        let (_, answer) = self.last.answering().find(|(known, _)| known.id == member.id)?;
+        let [then, now] = [&answer.last, member.reading()?].map(|it| it.metric("process_start_time_seconds"));
+        (then.unwrap_or(0.0) - now.unwrap_or(0.0)).abs().le(&1.0).then_some(answer)
+    }
+
+    /// Adds the notes and whether a call needs a user. The rest comes from earlier surveys.
     async fn continue_last(&self, survey: &mut Survey, answered: &[(Probe, Instant)]) {
-        let has_notes = survey.members.iter().any(|member| member.is_quorate() == Some(true));
-        if let Some(witness) = witness(survey, answered).filter(|_| has_notes) {
-            let notes = witness.notes(CallOptions::with_timeout(self.options.timeout / 3)).await;
+        if let Some(witness) = witness(survey, answered) {
+            let call = CallOptions::with_timeout(self.options.timeout / 3);
+            let has_notes = survey.members.iter().any(|member| member.is_quorate() == Some(true));
+            let notes = async { if has_notes { witness.notes(call).await } else { None } };
+            let (notes, needs_user) = tokio::join!(notes, witness.needs_user(&self.probes.config, call));
             add_notes(survey, notes.unwrap_or_default());
+            survey.needs_user = needs_user.or(self.last.needs_user);
         }
-        survey.needs_user = survey.needs_user.or(self.last.needs_user);
         let time = |all: &[(Probe, Instant)], endpoint: &str| {
             all.iter().find(|(probe, _)| probe.endpoint == endpoint).map(|(_, at)| *at)
         };
         for member in survey.members.iter_mut().chain(&mut survey.silent) {
-            let mut before = self.last.members.iter().chain(&self.last.silent);
-            let Some(before) = before.find(|it| (it.id, &it.name) == (member.id, &member.name)) else {
-                continue;
-            };
-            member.handshakes = before.handshakes.clone();
+            let mut all = self.thorough.members.iter().chain(&self.thorough.silent);
+            let checked = all.find(|it| (it.id, &it.name) == (member.id, &member.name));
+            member.handshakes = checked.map(|it| it.handshakes.clone()).unwrap_or_default();
+            let earlier = self.earlier(member);
             let Some(answer) = &mut member.answer else { continue };
-            answer.hash = Err("it has started since the hashes were compared".into());
-            let started = "process_start_time_seconds";
-            // A restart resets the counters, and may have replaced the data.
-            if let Some(old) =
-                before.answer.as_ref().filter(|old| old.last.metric(started) == answer.last.metric(started))
+            let hash = checked.and_then(|it| Some(it.answer.as_ref()?.hash.clone()));
+            answer.hash = hash.unwrap_or(Err("it did not answer when the hashes were compared".into()));
+            if let Some(old) = earlier
                 && let Some((now, then)) =
                     time(answered, &answer.endpoint).zip(time(&self.answered, &old.endpoint))
             {
                 (answer.first, answer.interval) = (old.last.clone(), now.duration_since(then));
-                answer.hash = old.hash.clone();
             }
         }
     }

@@ -65,16 +65,18 @@ pub async fn changes(console: &Console, params: &Params) -> Part {
         Ok(cluster) => console.feeds.follow(cluster, &params.key("prefix")),
         Err(error) => return trouble::part(console, &error, changes_link(params)),
     };
-    let phase = feed.phase.borrow();
-    match &*phase {
-        Phase::Connecting => Part::from(loading("Connecting")).then(100, changes_link(params)),
-        Phase::Following => Part::from(table(&feed, params)).then(500, changes_link(params)),
-        // Each attempt logs in, which is costly.
-        Phase::Failed(error) => Part::from(trouble::explain(console, &error.clone().into())).then(
-            if trouble::is_passing(&error.clone().into()) { 2000 } else { 15_000 },
-            changes_link(params),
-        ),
-    }
+    let phase = feed.phase.borrow().clone();
+    let Phase::Failed(error) = phase else {
+        let is_new = !matches!(phase, Phase::Following) && feed.items.borrow().is_empty();
+        let (markup, pause_ms) =
+            if is_new { (loading("Connecting"), 100) } else { (table(&feed, params), 500) };
+        return Part::from(markup).then(pause_ms, changes_link(params));
+    };
+    feed.phase.replace(Phase::Stopped);
+    let error = Error::from(error);
+    // Each attempt logs in, which is costly.
+    let pause_ms = if trouble::is_passing(&error) { 2000 } else { 15_000 };
+    Part::from(trouble::explain(console, &error)).then(pause_ms, changes_link(params))
 }
 
 fn table(feed: &Feed, params: &Params) -> Markup {
@@ -92,7 +94,7 @@ fn table(feed: &Feed, params: &Params) -> Markup {
             tbody {
                 @for item in items.iter() {
                     @match item {
-                        Item::Pause => tr { td.muted colspan="5" { "Too many changes to follow. To spare the cluster, a few seconds are left out here." } },
+                        Item::Pause => tr { td.muted colspan="5" { "Changes may be left out here: there were too many to follow, or the watch was interrupted." } },
                         Item::Change(change) => tr data-id={ (change.revision) (super::tree::mark(&change.key)) } {
                             td.muted.optional { (clock(change.time)) }
                             td.number { (number(change.revision)) }

@@ -13,7 +13,7 @@ use crate::{
     state::Console,
     views::{
         Part, code, trouble,
-        widgets::{change_badge, loading, number, region},
+        widgets::{change_badge, number},
     },
 };
 
@@ -47,21 +47,27 @@ pub async fn recent(
         } @else if history.compact_revision > 0 {
             p.muted { "The versions before this one have been compacted." }
         } @else if oldest > 2 {
-            div.region { button type="button" data-swap=(earlier_link(params, oldest - 1)) { "Look for an earlier life of this key" } }
+            (search(params, oldest - 1, "Look for an earlier life of this key"))
         }
     })
 }
 
-/// A region with the changes up to `until`, across deletions.
-pub fn search(params: &Params, until: i64) -> Markup {
-    region(&earlier_link(params, until), loading("Searching the cluster's history for this key"))
+/// A button that looks for the changes up to `until`, across deletions. That costs the member too much to do unasked.
+pub fn search(params: &Params, until: i64, label: &str) -> Markup {
+    html! {
+        div.region {
+            div.actions {
+                button type="button" data-swap=(earlier_link(params, until)) { (label) }
+                span.muted { "A member reads the history of all keys for this." }
+            }
+        }
+    }
 }
 
-/// The member reads the history of all keys for this.
 pub async fn earlier(console: &Console, params: &Params) -> Part {
     let (key, until) = (params.key("key"), params.number("until").unwrap_or(0));
     let found = async {
-        let cluster = console.reader().await?;
+        let cluster = console.long_reader().await?;
         keys::history(&cluster.cluster, &key, extent(until), secrets(params), &mut |_, _| {
             ControlFlow::Continue(())
         })

@@ -18,6 +18,8 @@ use crate::{
 };
 
 const FOLLOW_MS: u64 = 1000;
+/// A history takes a read for each version, so that of a busy key is drawn less often.
+const HISTORY_MS: u64 = 5000;
 const LEASE_MS: u64 = 2000;
 
 pub fn part_link(params: &Params) -> Link {
@@ -28,7 +30,8 @@ pub async fn key(console: &Console, params: &Params) -> Part {
     let (key, revision) = (params.key("key"), revision(params));
     let follow = |cluster: &Cluster, mod_revision: i64, part: Part| {
         let link = part_link(params).with("seen", mod_revision).with("stale", cluster.allows_stale_reads);
-        if revision == 0 { part.then(FOLLOW_MS, link) } else { part }
+        let is_costly = params.text("tab") == "history" && part.markup.is_some() && params.has("seen");
+        if revision == 0 { part.then(if is_costly { HISTORY_MS } else { FOLLOW_MS }, link) } else { part }
     };
     let drawn = async {
         let cluster = console.cluster().await?;
@@ -66,7 +69,7 @@ async fn content(
         Some(stored) => value::show(key, stored, params),
         None => html! {
             (empty(Icon::KEY, if revision(params) == 0 { "This key does not exist" } else { "This key did not exist then" }, html! {}))
-            (history::search(params, revision(params)))
+            (history::search(params, revision(params), "Look for its history"))
         },
     };
     Ok(html! {

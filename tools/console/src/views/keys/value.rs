@@ -79,7 +79,8 @@ pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
                 }
             }
             div.actions {
-                button type="button" data-copy { "Copy" }
+                // The page's own text is escaped, and may be cut.
+                @if matches!(stored.version.value, Value::Text { .. }) { button type="button" data-copy=(download) { "Copy" } }
                 @if stored.bytes.is_some() { a.button href=(download) download { "Download" } }
             }
         }

@@ -31,8 +31,8 @@ fn seat<'a>(survey: &Survey, report: &Report, member: &'a Member) -> Seat<'a> {
     let (role, tone) = match member.reading() {
         _ if repair_step(survey, member).is_some() => ("repairing", Tone::Warning),
         None if member.name.is_empty() => ("not started", Tone::Warning),
-        None if survey.is_running(member) == Some(true) => ("no answer", Tone::Warning),
         None if survey.answering().next().is_none() => ("no answer", Tone::Bad),
+        None if survey.is_running(member) != Some(false) => ("no answer", Tone::Warning),
         None => ("down", Tone::Bad),
         Some(_) if leads => ("leader", Tone::Good),
         Some(reading) if !reading.has_leader() => ("no leader", Tone::Warning),
