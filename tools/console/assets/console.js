@@ -285,7 +285,9 @@ document.addEventListener("submit", (event) => {
 document.addEventListener("input", ({ target }) => {
   if (!(target instanceof HTMLInputElement && target.id === "search")) return;
   clearTimeout(typing);
-  typing = setTimeout(() => target.form && void move(addressOf(target.form), "replaceState"), TYPING_MS);
+  // One search is one step of the browser's history.
+  const record = new URLSearchParams(location.search).has("search") ? "replaceState" : "pushState";
+  typing = setTimeout(() => target.form && void move(addressOf(target.form), record), TYPING_MS);
 });
 
 /**

@@ -92,7 +92,8 @@ impl Console {
         if let Health::Refused(error) = health {
             return Err(error.into());
         }
-        let endpoints = health.stand_ins(&given.endpoints).unwrap_or_else(|| given.endpoints.clone());
+        let endpoints =
+            self.monitor.record().stand_ins(&given.endpoints).unwrap_or_else(|| given.endpoints.clone());
         let (config, timeout) = (Config { endpoints, ..given.clone() }, self.settings.timeout);
         if health.lacks_leader() {
             let login = self.monitor.record().login.clone();

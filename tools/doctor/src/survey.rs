@@ -7,6 +7,7 @@ use proto::etcdserverpb as pb;
 
 use crate::{arguments::Arguments, metrics::Metrics};
 
+pub(crate) const NEEDS_LOGIN: &str = "this needs a login (--user)";
 /// The quota of a member whose flag is 0.
 const QUOTA_BYTES_DEFAULT: i64 = 2 << 30;
 
@@ -345,6 +346,13 @@ impl Survey {
     #[must_use]
     pub fn has_leader(&self) -> bool {
         self.answering().any(|(_, answer)| answer.last.has_leader())
+    }
+
+    /// True if a member has refused a call because it came from no user.
+    #[must_use]
+    pub fn lacks_login(&self) -> bool {
+        let refusals = self.answering().filter_map(|(_, answer)| answer.last.status.as_ref().err());
+        self.login_error.is_none() && refusals.chain(&self.list_error).any(|reason| reason == NEEDS_LOGIN)
     }
 
     /// True if the member answers, or if a member that answers has a connection to it. `None` if no metrics tell.

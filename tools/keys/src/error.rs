@@ -29,6 +29,12 @@ pub enum Error {
 }
 
 impl Error {
+    /// True if the member does not know the token. A stream meets that right after a login at another member of Go etcd.
+    #[must_use]
+    pub fn is_unknown_token(&self) -> bool {
+        self.to_string().ends_with("etcdserver: invalid auth token")
+    }
+
     /// True if the user lacks the permission for a request.
     #[must_use]
     pub fn is_denied(&self) -> bool {

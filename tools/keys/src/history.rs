@@ -16,7 +16,8 @@ use crate::{
     value::Value,
 };
 
-/// The first attempt finds the compaction. Further ones are needed only if another compaction overtakes the watch.
+/// The first attempt finds the compaction. Further ones are needed only if another compaction overtakes the watch, or
+/// the watch a login.
 const ATTEMPTS_MAX: usize = 10;
 
 #[derive(Clone, Debug, Serialize)]
@@ -98,6 +99,7 @@ pub async fn history(
             Err(Error::Compacted(found)) if attempts < ATTEMPTS_MAX => {
                 compact_revision = if found > compact_revision { found } else { 0 };
             }
+            Err(error) if error.is_unknown_token() && attempts < ATTEMPTS_MAX => {}
             outcome => {
                 let (newest, revision, end) = outcome?;
                 let (omitted, may_be_incomplete) = (newest.omitted, end == End::UnorderedProgress);

@@ -142,6 +142,21 @@ fn the_overview_outlasts_its_endpoint_and_the_quorum() {
 }
 
 #[test]
+fn keys_outlast_the_removal_of_the_given_member() {
+    let mut cluster = Cluster::new(3, "--strict-reconfig-check=false");
+    write(&cluster, &["put k v"]);
+    let console = Console::start(&cluster, "");
+    console.until("", "3 of 3 members answer");
+    let list = cluster.expect("member list @2", 0, "m1");
+    let id = list.lines().find(|line| line.contains(" m1,")).and_then(|line| line.split(',').next()).unwrap();
+    cluster.kill(&[1]);
+    cluster.until("put other v @2", 0, "OK");
+    cluster.expect(&format!("member remove {id} @2"), 0, "removed");
+    console.until("", "m1 has been removed");
+    console.until("key.part?key=k", "Changed at revision");
+}
+
+#[test]
 fn only_a_loopback_address_is_served() {
     let dir = tempfile::tempdir().unwrap();
     for (flags, part) in

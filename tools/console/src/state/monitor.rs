@@ -60,6 +60,10 @@ pub struct Record {
     pub last_thorough: Option<Timestamp>,
     /// With the token that the surveys use. It may still work when no leader can give a new one.
     pub login: Login,
+    /// The cluster's ID and revision, as the last leader has reported them.
+    position: Option<(u64, i64)>,
+    /// True once a member list has had all given endpoints.
+    are_endpoints_members: bool,
 }
 
 impl Health {
@@ -72,17 +76,15 @@ impl Health {
         self.survey().is_some_and(|survey| survey.answering().next().is_some() && !survey.has_leader())
     }
 
-    /// Returns the members to use if all given endpoints are members that are down. A proxy is never replaced, because it
-    /// may have a namespace.
-    pub fn stand_ins(&self, given: &[String]) -> Option<Vec<String>> {
-        let survey = self.survey()?;
-        let silent = survey.members.iter().filter(|member| member.answer.is_none());
-        let addresses: Vec<_> =
-            silent.flat_map(|it| &it.client_urls).map(|url| Endpoint::parse(url).address).collect();
-        let are_down = given.iter().all(|endpoint| addresses.contains(&Endpoint::parse(endpoint).address));
-        let others: Vec<String> = survey.endpoints().into_iter().map(str::to_owned).collect();
-        (are_down && !others.is_empty()).then_some(others)
+    /// `etcd grpc-proxy` lists itself as the only member, of the cluster 0.
+    pub fn is_proxy(&self) -> bool {
+        self.survey()
+            .is_some_and(|survey| survey.cluster_id == Some(0) && survey.answering().next().is_none())
     }
+}
+
+fn is_among<'a>(endpoint: &str, mut urls: impl Iterator<Item = &'a String>) -> bool {
+    urls.any(|url| Endpoint::parse(url).address == Endpoint::parse(endpoint).address)
 }
 
 impl Monitor {
@@ -119,6 +121,9 @@ impl Monitor {
                     survey.backup = store.and_then(|store| store.facts(survey.cluster_id?));
                     let (pause, report) = (pause(&survey), diagnose(&survey, shell));
                     let mut record = self.record.borrow_mut();
+                    let urls = || survey.members.iter().flat_map(|member| &member.client_urls);
+                    record.are_endpoints_members |=
+                        config.endpoints.iter().all(|given| is_among(given, urls()));
                     record.add(Diagnosis { survey, report });
                     record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();
                     record.login = observer.login().clone();
@@ -149,9 +154,30 @@ fn pause(survey: &Survey) -> Duration {
 }
 
 impl Record {
+    /// Returns the members to use if all given endpoints are members that are down or removed. A proxy is never replaced,
+    /// because it may have a namespace.
+    pub fn stand_ins(&self, given: &[String]) -> Option<Vec<String>> {
+        let survey = self.health.survey().filter(|_| self.are_endpoints_members)?;
+        let are_gone = survey.answering().all(|(_, answer)| !is_among(&answer.endpoint, given.iter()));
+        let others: Vec<String> = survey.endpoints().into_iter().map(str::to_owned).collect();
+        (are_gone && !others.is_empty()).then_some(others)
+    }
+
     fn add(&mut self, diagnosis: Diagnosis) {
         let now = Timestamp::now();
-        for text in self.health.survey().map(|before| events(before, &diagnosis.survey)).unwrap_or_default() {
+        let survey = &diagnosis.survey;
+        let position = survey.cluster_id.zip(survey.leader().and_then(|leader| leader.reading()?.revision()));
+        let texts = match self.position.zip(position) {
+            Some((old, new)) if old.0 != new.0 || new.1 < old.1 => {
+                vec![format!(
+                    "The cluster has other data, as after a restore: revision {} follows {}",
+                    new.1, old.1
+                )]
+            }
+            _ => self.health.survey().map(|before| events(before, survey)).unwrap_or_default(),
+        };
+        self.position = position.or(self.position);
+        for text in texts {
             self.events.push_front((now, text));
         }
         self.events.truncate(EVENTS_MAX);
@@ -166,7 +192,7 @@ fn events(before: &Survey, after: &Survey) -> Vec<String> {
     let started = |member: &Member| member.reading()?.metric("process_start_time_seconds");
     for member in after.members.iter().filter(|_| !before.members.is_empty()) {
         let event = match before.members.iter().find(|old| old.id == member.id) {
-            None => "has joined",
+            None => "has been added",
             Some(old) if old.answer.is_some() && member.answer.is_none() => "has stopped answering",
             Some(old) if old.answer.is_none() && member.answer.is_some() => "answers",
             Some(old) if started(old).zip(started(member)).is_some_and(|(old, new)| new > old + 1.0) => {
@@ -178,7 +204,9 @@ fn events(before: &Survey, after: &Survey) -> Vec<String> {
         events.push(format!("{} {event}", member.label()));
     }
     let gone = before.members.iter().filter(|old| after.members.iter().all(|member| member.id != old.id));
-    events.extend(gone.filter(|_| after.list_error.is_none()).map(|old| format!("{} has left", old.label())));
+    events.extend(
+        gone.filter(|_| after.list_error.is_none()).map(|old| format!("{} has been removed", old.label())),
+    );
     match after.leader() {
         Some(leader) if before.leader().is_none_or(|old| old.id != leader.id) => {
             events.push(format!("{} has become the leader", leader.label()));

@@ -56,7 +56,8 @@ fn content(console: &Console) -> Markup {
         @if let Some(chain) = &inventory.later_format { (notice(Tone::Warning, "A chain has a later format.", html! { "Only a newer quorate lists " (name(chain)) "." })) }
     };
     if inventory.chains.is_empty() {
-        let advice = html! { (url) " must be the URL that " code { "quorate backup run" } " has in " code { "--to" } "." };
+        let advice =
+            html! { "The console looks in " (url) ". Does " code { "quorate backup run" } " write there?" };
         return card(html! { (later) (empty(Icon::CLOCK, "The store holds no backup", advice)) });
     }
     html! {

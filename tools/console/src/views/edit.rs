@@ -324,9 +324,12 @@ pub async fn write(console: &Console, form: &Params) -> Reply {
                 failure(console, &draft, &error, "The key has changed meanwhile. Nothing was written.")
             }
         },
-        Err(error) if !is_refusal(&error) => {
-            failure(console, &draft, &error, "The write may or may not have taken effect.")
-        }
+        Err(error) if !is_refusal(&error) => failure(
+            console,
+            &draft,
+            &error,
+            "The write is not confirmed, but may have taken effect. Look at the key.",
+        ),
         Err(error) => failure(console, &draft, &error, "Nothing was written."),
     }
 }

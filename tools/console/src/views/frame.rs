@@ -71,6 +71,7 @@ pub fn verdict(health: &Health) -> (Tone, String) {
     let findings = match health {
         Health::Unknown => return (Tone::Plain, "Asking the members".into()),
         Health::Refused(_) => return (Tone::Bad, "The login is refused".into()),
+        _ if health.is_proxy() => return (Tone::Plain, "Behind a proxy".into()),
         Health::Surveyed(diagnosis) => &diagnosis.report.findings,
     };
     let grave = [

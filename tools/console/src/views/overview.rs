@@ -11,7 +11,7 @@ use terminal::{counted, grouped, line, name};
 use super::{
     Part, Reply,
     frame::{self, Tab},
-    widgets::{Tone, badge, clock, command, fact, number, region},
+    widgets::{Tone, badge, clock, command, fact, notice, number, region},
 };
 use crate::{
     link::{Link, Params},
@@ -44,7 +44,10 @@ fn content(console: &Console) -> Markup {
             div.verdict { h1 { (verdict) } p { (summary(console, &record.health)) } }
             @if let Some(survey) = record.health.survey() { (facts(survey)) }
         }
-        @if let Health::Surveyed(diagnosis) = &record.health {
+        @if record.health.survey().is_some_and(Survey::lacks_login) {
+            (notice(Tone::Warning, "A login is needed for keys, and for some checks.", html! { "Start the console with " code { "--user" } "." }))
+        }
+        @if let (Health::Surveyed(diagnosis), false) = (&record.health, record.health.is_proxy()) {
             @let Diagnosis { survey, report } = &**diagnosis;
             @if !report.findings.is_empty() {
                 section.card.findings aria-label="Findings" { @for one in &report.findings { (finding(one)) } }
@@ -71,6 +74,9 @@ fn summary(console: &Console, health: &Health) -> String {
         Health::Refused(reason) => {
             return format!("{}. Start the console with other credentials.", text(&reason.to_string()));
         }
+        _ if health.is_proxy() => {
+            return "A proxy hides the members, so only the keys and their usage are known.".into();
+        }
         Health::Surveyed(diagnosis) => &diagnosis.survey,
     };
     let (answering, all) = (survey.answering().count(), counted(survey.members.len() as u64, "member"));
@@ -78,13 +84,11 @@ fn summary(console: &Console, health: &Health) -> String {
         return format!("The console keeps asking {}.", endpoints());
     }
     let voters = survey.members.iter().filter(|member| !member.is_learner);
-    let serving = voters
-        .clone()
-        .filter(|it| it.reading().map_or(survey.is_running(it) == Some(true), Reading::has_leader));
+    let serving = voters.clone().filter(|it| it.reading().is_some_and(Reading::has_leader));
     let outlook = match serving.count().checked_sub(voters.count() / 2 + 1) {
         None if survey.has_leader() => "It is unknown whether a majority runs.".into(),
         None => "No write succeeds.".into(),
-        Some(0) if survey.members.len() == 1 => "It has no spare.".into(),
+        Some(0) if survey.members.len() == 1 => "No other member can stand in for it.".into(),
         Some(0) => "One more failure stops the cluster.".into(),
         Some(spare) => format!("The cluster survives the loss of {}.", counted(spare as u64, "voter")),
     };
@@ -150,7 +154,7 @@ fn checks(record: &Record, report: &Report, is_checking: bool) -> Markup {
             }
             @if !report.unchecked.is_empty() {
                 details {
-                    summary { "Not checked: " (report.unchecked.iter().map(|gap| gap.check).collect::<Vec<_>>().join(", ")) }
+                    summary { "Checks that lacked their facts: " (report.unchecked.len()) }
                     ul.muted {
                         @for gap in &report.unchecked {
                             li { strong { (gap.check) } @if !gap.members.is_empty() { " (" (gap.members.join(", ")) ")" } ": " (text(&gap.reason)) }

@@ -50,6 +50,11 @@ pub fn explain(console: &Console, error: &Error) -> Markup {
         _ if is_passing(error) => {
             empty(Icon::CROSS, "The cluster is unreachable", html! { (error) ". " (overview) })
         }
+        Error::Client(_) if says("database space exceeded") => empty(
+            Icon::CROSS,
+            "The database is full",
+            html! { a href="./" { "The overview" } " says how to make room." },
+        ),
         Error::Compacted(revision) => {
             let title = format!("Revision {} has been compacted", number(*revision));
             empty(
@@ -63,7 +68,7 @@ pub fn explain(console: &Console, error: &Error) -> Markup {
             &format!("Revision {} does not exist yet", number(*revision)),
             html! { "Choose an earlier one." },
         ),
-        _ => empty(Icon::WARNING, "That has failed", html! { (error) }),
+        _ => empty(Icon::WARNING, "The cluster reports an error", html! { (error) }),
     }
 }
 

@@ -149,7 +149,6 @@ pub fn rate(rate: f64) -> String {
 
 pub fn duration(seconds: f64) -> String {
     match seconds * 1000.0 {
-        0.0 => "0".into(),
         ms if ms >= 1000.0 => format!("{seconds:.1} s"),
         ms if ms >= 10.0 || (ms - ms.round()).abs() < 1e-6 => format!("{ms:.0} ms"),
         ms if ms >= 1.0 => format!("{ms:.1} ms"),

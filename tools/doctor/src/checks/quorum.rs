@@ -1,7 +1,7 @@
 //! Checks who takes part in the cluster: the margin of the quorum, cut-off members and learners.
 
 use notation::hex;
-use terminal::argument;
+use terminal::{argument, counted};
 
 use crate::{
     metrics::Metrics,
@@ -34,6 +34,11 @@ pub fn repair_step<'a>(survey: &'a Survey, member: &Member) -> Option<&'a str> {
     steps.find(|step| step.id("member_id") == Some(member.id)).map(|step| step.label("step"))
 }
 
+/// No metric tells. The note of `core/auto/src/caretaker/notes.rs` does.
+fn is_under_auto(member: &Member) -> bool {
+    member.note.as_ref().is_some_and(|note| note.contains("replaceable"))
+}
+
 fn revive(member: &Member) -> Step {
     if is_hanging(member) {
         Step::restart([member], Vec::new())
@@ -60,7 +65,7 @@ pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
             "A member that starts without a quorum accepts connections but does not answer: start the other members. \
              If a host is only slow, raise --command-timeout."
         } else {
-            "Check the TLS flags, and that --endpoints names members and no proxy. If the members are down, start them in any order."
+            "If the members are down, start them in any order. Otherwise check the TLS flags, and that --endpoints names members and no proxy."
         };
         let message = format!("no member answers ({})", reasons.join("; "));
         return report.add(
@@ -115,6 +120,10 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
             let remove =
                 shell.line(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints(), &[]);
             Step::offer("If it was added by mistake:", &remove)
+        } else if is_under_auto(member) {
+            Step::note(
+                "If its data is lost, start an empty host: the cluster replaces the member by itself (docs/auto.md).",
+            )
         } else if member.peer_urls.is_empty() {
             Step::note("If its data is lost, never start it empty, but replace it (docs/members.md).")
         } else {
@@ -129,8 +138,9 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
     let has_learner = voters.len() < survey.members.len();
     if voters.len().is_multiple_of(2) && down.is_empty() && !has_learner && survey.list_error.is_none() {
         let message = format!(
-            "{} voters survive {spare} failures, no more than {} would",
+            "{} voters survive {}, no more than {} would",
             voters.len(),
+            counted(spare as u64, "failure"),
             voters.len() - 1
         );
         let advice =

@@ -12,10 +12,10 @@ use tokio::time::Instant;
 
 use super::{
     LoginRefused, Options, add_notes, complete, discover, handshake, log_in,
-    probe::{NEEDS_LOGIN, Probe, Probes},
+    probe::{Probe, Probes},
     with_known, witness,
 };
-use crate::survey::{Answer, Member, Survey};
+use crate::survey::{Answer, Member, NEEDS_LOGIN, Survey};
 
 const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
 const OLD_TOKEN: &str = "etcdserver: revision of auth store is old";

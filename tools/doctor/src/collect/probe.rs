@@ -9,14 +9,13 @@ use serde::{Deserialize, de::DeserializeOwned};
 use crate::{
     arguments::Arguments,
     metrics::Metrics,
-    survey::{Hash, Member, Reading, Silence, Variables},
+    survey::{Hash, Member, NEEDS_LOGIN, Reading, Silence, Variables},
 };
 
 /// How long a port that has not answered gets to accept one more connection: a round trip between continents.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
 /// A list that takes longer is worth a second connection, which shows whether the port is closed.
 const LIST_PATIENCE: Duration = Duration::from_millis(100);
-pub const NEEDS_LOGIN: &str = "this needs a login (--user)";
 const USER_EMPTY: &str = "etcdserver: user name is empty";
 
 #[derive(Clone)]

@@ -26,6 +26,8 @@ use crate::{
 const CACHE_BYTES: usize = 1 << 20;
 /// The longest wait for a further piece of a snapshot.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
+/// A snapshot is requested this often, while it overtakes the login before it.
+const ATTEMPTS_MAX: usize = 5;
 /// The progress is reported after this many rows.
 const REPORT_ROWS: u64 = 1024;
 
@@ -79,6 +81,16 @@ pub async fn download(
     work_dir: &Path,
     on_progress: OnProgress<'_>,
 ) -> Result<Scratch, Error> {
+    for _ in 1..ATTEMPTS_MAX {
+        match attempt(cluster, work_dir, on_progress).await {
+            Err(error) if error.is_unknown_token() => {}
+            outcome => return outcome,
+        }
+    }
+    attempt(cluster, work_dir, on_progress).await
+}
+
+async fn attempt(cluster: &Cluster, work_dir: &Path, on_progress: OnProgress<'_>) -> Result<Scratch, Error> {
     let open =
         ServerStream::open(&cluster.client, &method::SNAPSHOT, CallOptions::default(), SnapshotRequest {});
     let mut stream = timeout(cluster.timeout, open).await.unwrap_or(Err(client::Error::DeadlineExceeded))?;

@@ -47,7 +47,7 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
                 }
             }
         }
-        p.muted { (counted(count, "key")) }
+        @if count > 0 || revision > 0 { p.muted { (counted(count, "key")) } }
         (staleness)
         @if revision == 0 {
             div.following {
@@ -74,6 +74,9 @@ pub async fn changes(console: &Console, params: &Params) -> Part {
     };
     feed.phase.replace(Phase::Stopped);
     let error = Error::from(error);
+    if error.is_unknown_token() && matches!(console.settings.config.login, client::Login::Password { .. }) {
+        return Part::from(loading("Logging in")).then(2000, changes_link(params));
+    }
     // Each attempt logs in, which is costly.
     let pause_ms = if trouble::is_passing(&error) { 2000 } else { 15_000 };
     Part::from(trouble::explain(console, &error)).then(pause_ms, changes_link(params))

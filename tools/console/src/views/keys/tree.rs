@@ -19,6 +19,8 @@ use crate::{
     },
 };
 
+/// An empty tree is read again after this pause.
+const EMPTY_MS: u64 = 2000;
 const ENTRIES_MAX: usize = 100;
 /// A page ends early once its names have this many bytes.
 const NAMES_BYTES_MAX: usize = 1 << 20;
@@ -46,7 +48,9 @@ pub async fn level(console: &Console, params: &Params) -> Part {
                 .await
         };
         let first = match list(params.has("from").then(|| params.key("from"))).await {
-            Err(error) if error.is_denied() => return Ok(refused(&cluster.cluster, console, params).await),
+            Err(error) if error.is_denied() => {
+                return Ok(refused(&cluster.cluster, console, params).await.into());
+            }
             listing => listing?,
         };
         let at = params.key("at");
@@ -56,12 +60,14 @@ pub async fn level(console: &Console, params: &Params) -> Part {
         if is_later && at.starts_with(&first.prefix.0) && !params.has("from") {
             let earlier =
                 level_link(&prefix, params).key("from", &first.entries[0].name.0[..prefix.len().max(1)]);
-            return Ok(entries(&list(Some(wanted.to_vec())).await?, params, Some(earlier)));
+            return Ok(entries(&list(Some(wanted.to_vec())).await?, params, Some(earlier)).into());
         }
-        Ok::<_, Error>(entries(&first, params, None))
+        let (is_empty, part) = (first.entries.is_empty(), Part::from(entries(&first, params, None)));
+        let awaits_first_key = is_empty && prefix.is_empty() && revision(params) == 0 && !params.has("from");
+        Ok::<_, Error>(if awaits_first_key { part.then(EMPTY_MS, level_link(b"", params)) } else { part })
     };
     match listed.await {
-        Ok(markup) => markup.into(),
+        Ok(part) => part,
         Err(error) => {
             trouble::part(console, &error, level_link(&prefix, params).keeping(params, &["from", "at"]))
         }

@@ -88,6 +88,7 @@ fn picture(seats: &[Seat]) -> Markup {
 fn glyph(seat: &Seat) -> &'static str {
     match (seat.role, seat.tone) {
         ("leader", _) => "M-9 7l-2-13l6 5l5-8l5 8l6-5l-2 13z",
+        ("learner", _) => "M-9-3h18v6h-18z",
         (_, Tone::Bad) => "M-6-6l12 12M6-6l-12 12",
         (_, Tone::Warning) => "M0-8v10M0 7.5v.1",
         _ => "M-9-8h18v6h-18zM-9 2h18v6h-18z",
@@ -173,5 +174,6 @@ fn database(reading: &Reading, is_found: bool) -> Markup {
 /// Only Quorate reports its disks.
 fn disk(reading: &Reading, is_found: bool) -> Markup {
     let Some(disk) = reading.fullest_disk() else { return html! {} };
-    gauge("Disk", &format!("{} free", si_size(disk.free_bytes as u64)), 1.0 - disk.free_share, is_found)
+    let words = format!("{} free, {:.0} %", si_size(disk.free_bytes as u64), disk.free_share * 100.0);
+    gauge("Disk", &words, 1.0 - disk.free_share, is_found)
 }
