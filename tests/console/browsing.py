@@ -1,0 +1,275 @@
+"""Scenarios that read keys."""
+
+import json
+import re
+from pathlib import Path
+
+from browser import Tab, require, require_equal
+from members import READABLE, READER, encoded
+from playwright.sync_api import expect
+from stage import Stage
+
+
+def kubernetes_object(kind: str, name: str, data: dict[str, str]) -> str:
+    metadata = {"name": name, "namespace": "shop", "labels": {"tier": "front"}}
+    return json.dumps({"apiVersion": "v1", "kind": kind, "metadata": metadata, "data": data})
+
+
+def choose_format(tab: Tab, name: str) -> None:
+    link = tab.link(name, tab.main.get_by_role("navigation", name="Format"))
+    link.click()
+    expect(link).to_have_attribute("aria-current", "page")
+
+
+def levels(stage: Stage) -> None:
+    tab = stage.tab()
+    stage.members.put_all({"/levels/fruit/apple": "red", "/levels/fruit/lime": "green", "/levels/nuts/pecan": "brown"})
+    tab.open()
+    tab.link("Keys", tab.page.get_by_role("navigation", name="Views")).click()
+    for name in ("/levels/", "fruit/"):
+        tab.folder(name).click()
+    tab.sees("/levels/fruit/", "2 keys", within=tab.selection)
+    expect(tab.folder("/levels/")).to_contain_text("3")
+    require(not any("nuts" in url for url in tab.urls), "a closed folder is listed")
+    tab.link("apple", tab.tree).click()
+    tab.sees("red", within=tab.selection.locator("pre"))
+    tab.link("lime", tab.tree).click()
+    tab.sees("green", within=tab.selection)
+
+    tab.page.go_back()
+    tab.sees("/levels/fruit/apple", within=tab.selection)
+    tab.page.go_forward()
+    tab.sees("green", within=tab.selection)
+    tab.page.reload()
+    tab.sees("green", within=tab.selection)
+    expect(tab.link("lime", tab.tree)).to_have_attribute("aria-current", "true")
+    expect(tab.page).to_have_title(re.compile("^/levels/fruit/lime"))
+    tab.link("/levels/", tab.selection).click()
+    tab.sees("3 keys", within=tab.selection)
+
+
+def long_level(stage: Stage) -> None:
+    tab = stage.tab()
+    stage.members.put_all({f"/long/item-{n:03}": f"value {n}" for n in range(250)})
+    items = tab.link(re.compile(r"^item-\d+$"), tab.tree)
+    tab.open("keys", prefix="/long/")
+    for left in (150, 50):
+        expect(items).to_have_count(250 - left)
+        tab.button(re.compile(f"Show more.* {left} keys left")).click()
+    expect(items).to_have_text([f"item-{n:03}" for n in range(250)])
+    expect(tab.button(re.compile("Show more"))).to_have_count(0)
+
+    tab.open("keys", key="/long/item-222")
+    expect(tab.link("item-222", tab.tree)).to_be_in_viewport()
+    tab.button("Go to the first keys").click()
+    expect(items.first).to_have_text("item-000")
+
+
+def search(stage: Stage) -> None:
+    tab = stage.tab()
+    stage.members.put_all({"/search/cart": "wheels", "/search/carton/lid": "flat", "/search/dog": "tail"})
+    tab.open("keys")
+    box = tab.main.get_by_role("searchbox", name="Search by prefix")
+    tab.page.keyboard.press("/")
+    expect(box).to_be_focused()
+    tab.page.keyboard.type("/search/car")
+    expect(tab.tree.get_by_role("listitem")).to_have_text([re.compile("^/search/cart$"), re.compile("^/search/carton/")])
+    tab.link("/search/cart", tab.tree).click()
+    tab.sees("wheels", within=tab.selection)
+    tab.page.reload()
+    expect(box).to_have_value("/search/car")
+    expect(tab.folder("/search/carton/")).to_be_visible()
+    box.fill("/search/zebra")
+    box.press("Enter")
+    tab.sees("No key has this prefix", within=tab.tree)
+
+
+def keyboard(stage: Stage) -> None:
+    tab = stage.tab()
+    stage.members.put_all({"/keyboard/left/one": "first value", "/keyboard/left/two": "second value", "/keyboard/right": "last"})
+    tab.open("keys", search="/keyboard/")
+    folder, last = tab.folder("/keyboard/left/"), tab.link("/keyboard/right", tab.tree)
+    one, two = tab.link("one", tab.tree), tab.link("two", tab.tree)
+
+    def press(*steps: tuple) -> None:
+        for key, focused in steps:
+            expect(focused).to_be_visible()
+            tab.page.keyboard.press(key)
+            expect(focused).to_be_focused()
+    press(("/", tab.main.get_by_role("searchbox")), ("ArrowDown", folder), ("End", last), ("Home", folder), ("ArrowRight", folder),
+          ("ArrowRight", one), ("ArrowDown", two), ("Enter", two))
+    tab.sees("second value", within=tab.selection)
+    press(("ArrowUp", one), ("ArrowLeft", folder), ("ArrowLeft", folder))
+    expect(one).to_be_hidden()
+    press(("ArrowDown", last))
+
+
+def formats(stage: Stage) -> None:
+    tab, binary = stage.tab(), b"\x00\xff\xfeAB"
+    stage.members.put_all({"/formats/json": '{"size":[1,2]}', "/formats/config.yaml": "colour: red\n", "/formats/binary": binary,
+                           "/formats/object": kubernetes_object("ConfigMap", "prices", {"apple": "cheap"}), "/formats/empty": ""})
+    value = tab.selection.locator("pre")
+    tab.open("keys", key="/formats/json")
+    tab.sees('"size": [', within=value)
+    for name, text in (("YAML", "size: - 1 - 2"), ("Text", '{"size":[1,2]}'), ("Hex", "7b 22 73 69 7a 65")):
+        choose_format(tab, name)
+        tab.sees(text, within=value)
+    tab.page.reload()
+    tab.sees("7b 22 73 69 7a 65", within=value)
+
+    for key, name, text in (("config.yaml", "YAML", "colour: red"), ("object", "Kubernetes", "apple: cheap"),
+                            ("binary", "Hex", "00 ff fe 41 42")):
+        tab.link(key, tab.tree).click()
+        tab.sees(text, within=value)
+        expect(tab.link(name)).to_have_attribute("aria-current", "page")
+        if name == "Kubernetes":
+            expect(tab.fact("Kind")).to_have_text("ConfigMap")
+            tab.sees("tier=front")
+    with tab.page.expect_download() as download:
+        tab.link("Download").click()
+    require_equal(Path(download.value.path()).read_bytes(), binary)
+    tab.link("empty", tab.tree).click()
+    tab.sees("The value is empty")
+
+
+def lease(stage: Stage) -> None:
+    members, tab = stage.members, stage.tab()
+    members.call("lease/grant", {"ID": 0xABC123, "TTL": 3600})
+    members.put("/lease/lock", "held", 0xABC123)
+    tab.open("keys", key="/lease/lock")
+    tab.sees("abc123", re.compile(r"3,\d{3} of 3,600 s left"), within=tab.fact("Lease"))
+    members.call("lease/revoke", {"ID": 0xABC123})
+    tab.sees("This key does not exist")
+
+
+def history(stage: Stage) -> None:
+    members, tab, key = stage.members, stage.tab(), "/history/page"
+    members.put(key, "an earlier life\n")
+    members.delete(key)
+    revisions = [members.put(key, f"title\ndraft {n}\n") for n in range(1, 13)]
+    changes = tab.selection.get_by_role("listitem")
+    tab.open("keys", key=key)
+    tab.link("History").click()
+    expect(changes).to_have_count(10)
+    tab.sees(f"Revision {revisions[-1]:,}", "version 12", within=changes.first)
+    tab.sees_difference(["draft 11"], ["draft 12"], changes.first)
+    tab.link(re.compile("^Older versions")).click()
+    expect(changes).to_have_count(2)
+    tab.button("Look for an earlier life of this key").click()
+    tab.sees("deleted", "an earlier life", within=tab.selection)
+    expect(changes).to_have_count(4)
+    tab.link("View", changes.first).click()
+    tab.sees(f"As of revision {revisions[1]:,}")
+    expect(tab.selection.locator("pre")).to_have_text("title draft 2")
+
+
+def past(stage: Stage) -> None:
+    members, tab = stage.members, stage.tab()
+    then = members.put_all({"/past/kept": "old value", "/past/removed": "gone since"})
+    members.put_all({"/past/kept": "new value", "/past/added": "young"})
+    members.delete("/past/removed")
+    keys = tab.tree.get_by_role("listitem")
+    tab.open("keys", search="/past/", key="/past/kept")
+    expect(keys).to_have_text(["/past/added", "/past/kept"])
+    tab.field("As of revision").fill(str(then))
+    tab.button("Show").click()
+    expect(keys).to_have_text(["/past/kept", "/past/removed"])
+    tab.sees("old value")
+    tab.link("/past/removed", tab.tree).click()
+    tab.sees("gone since")
+    tab.page.reload()
+    tab.sees(f"As of revision {then:,}", "gone since")
+    tab.link("Return to the present").click()
+    tab.sees("This key does not exist", "deleted")
+    expect(keys).to_have_text(["/past/added", "/past/kept"])
+
+    members.call("kv/compaction", {"revision": then + 1})
+    for revision, words in ((then, "has been compacted"), (then + 1_000_000, "does not exist yet"), ("soon", "That is no revision")):
+        tab.open("keys", key="/past/kept", rev=revision)
+        tab.sees(words)
+
+
+def following(stage: Stage) -> None:
+    members, tab, key = stage.members, stage.tab(), "/following/signal"
+    members.put(key, "amber light")
+    tab.open("keys", key=key)
+    tab.sees("amber light")
+    members.put(key, "green light")
+    tab.sees("green light")
+    expect(tab.fact("Version")).to_have_text("2")
+
+    tab.link("/following/", tab.selection).click()
+    tab.sees("Waiting for a change")
+    members.put("/following/new", "1")
+    members.put("/following-not", "1")
+    members.put(key, "red light")
+    members.delete("/following/new")
+    wanted = [r"deleted\s*/following/new", rf"changed\s*{key}", r"created\s*/following/new"]
+    expect(tab.selection.locator("tbody tr")).to_have_text([re.compile(row) for row in wanted])
+    tab.link(key, tab.selection).click()
+    tab.sees_difference(["green light"], ["red light"], tab.selection.get_by_role("listitem").first)
+
+
+def secret(stage: Stage) -> None:
+    members, tab, key = stage.members, stage.tab(stage.writing), "/registry/secrets/shop/database"
+    values = ["first-hidden-words", "later-hidden-words"]
+    first, _ = (members.put(key, kubernetes_object("Secret", "database", {"word": encoded(value)})) for value in values)
+    forms = [form for value in values for form in (value, encoded(value))]
+    revealed = re.compile("|".join(forms))
+
+    for path, parameters, words in (
+        ("keys", {"tab": "history"}, "its values are hidden"), ("keys", {"as": "hex"}, "its values are hidden"),
+        ("keys", {"secrets": "show"}, "its values are hidden"), ("edit", {"secrets": "show"}, "This is a Secret"),
+        ("delete", {"secrets": "show"}, "The values of Secrets are hidden"), ("value.bin", {}, "This is a Secret"),
+        ("undo", {"to": first, "secrets": "show"}, "Show the Secret's values"), ("keys", {}, "its values are hidden"),
+    ):
+        tab.open(path, key=key, **parameters)
+        tab.sees(words)
+    # The browser may have dropped a body, so each URL is also read again.
+    for body in [*tab.bodies, *(tab.console.request(url)[2] for url in list(tab.urls))]:
+        require(not revealed.search(body), f"a response has the Secret before the click: {body}")
+
+    tab.button("Show the values").click()
+    tab.sees(revealed)
+    choose_format(tab, "JSON")
+    tab.sees(revealed)
+    tab.button("Hide the values").click()
+    expect(tab.main).not_to_contain_text(revealed)
+    tab.button("Show the values").click()
+    tab.sees(revealed)
+    tab.page.reload()
+    tab.sees("its values are hidden")
+    expect(tab.main).not_to_contain_text(revealed)
+
+
+def restricted_user(stage: Stage) -> None:
+    members = stage.members
+    members.put_all({f"{READABLE}notice": "for everybody", "/private/diary": "for root alone"})
+    tab = stage.tab(stage.console(*members.login(READER), "--write", "--command-timeout=60s"))
+    tab.open()
+    tab.sees("3 of 3 members answer")
+    tab.open("keys", key="/private/diary")
+    tab.sees("Permission denied", within=tab.selection)
+    tab.sees("Permission denied", "This user may read", within=tab.tree)
+    tab.link(READABLE, tab.tree).click()
+    tab.link(f"{READABLE}notice", tab.tree).click()
+    tab.sees("for everybody")
+    tab.link("Delete").click()
+    tab.button("Delete the key").click()
+    tab.sees("Nothing was written", "Permission denied")
+    require_equal(members.get(f"{READABLE}notice"), b"for everybody")
+    tab.open("usage")
+    tab.sees("Permission denied")
+    tab.open("usage", prefix=READABLE)
+    tab.sees("notice", "The history is unknown")
+    require(not any("for root alone" in body for body in tab.bodies), "the reader gets a forbidden value")
+
+
+def wrong_password(stage: Stage) -> None:
+    tab = stage.tab(stage.console(*stage.members.login(password="password-of-nobody")))
+    for path in ("", "keys", "usage"):
+        tab.open(path)
+        tab.sees("The login is refused", "other credentials")
+
+
+SCENARIOS = [levels, long_level, search, keyboard, formats, lease, history, past, following, secret, restricted_user, wrong_password]
