@@ -75,7 +75,7 @@ def hostile_keys(stage: Stage) -> None:
     tab.link(hostile, title).click()
     tab.link("Usage", tab.selection).click()
     tab.button("Measure again").click()
-    sees_only_text(tab, tab.heading("All keys"), tab.main.locator(".treemap"), tab.main.get_by_role("group", name="Sizes"))
+    sees_only_text(tab, tab.heading("All keys"), tab.main.locator(".treemap:visible"), tab.main.get_by_role("group", name="Sizes"))
     tab.link(hostile, tab.main.get_by_role("group", name="Sizes")).click()
 
     tab.link("Edit").click()

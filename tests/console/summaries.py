@@ -67,7 +67,7 @@ def usage(stage: Stage) -> None:
     rows = tab.main.get_by_role("group", name="Sizes").locator("tbody").get_by_role("row")
     expect(rows.get_by_role("link")).to_have_text(["large/", "rewritten/", "small/"])
     expect(rows.nth(1).get_by_role("cell")).to_have_text(["rewritten/", "", "1", "10 kB", "20 kB", "2"])
-    tab.main.locator(".treemap a").filter(has_text="large/").click()
+    tab.main.locator(".treemap:visible a").filter(has_text="large/").click()
     expect(tab.fact("Keys")).to_have_text("10")
     tab.page.reload()
     expect(rows).to_have_count(10)
