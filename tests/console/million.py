@@ -46,7 +46,8 @@ def measure(tab: Tab, view: str, path: str, *wanted: Sequence[str]) -> None:
     tab.page.goto(tab.console.url + path, wait_until="commit")
     loaded = tab.page.evaluate(AWAIT_TEXTS, [[list(pair) for pair in wanted], VIEW_SECONDS_MAX * 1000])
     require(loaded, f"{view} lacks one of {wanted}: {tab.main.inner_text()[:2000]}")
-    print(f"{view:32} appears after {tab.page.evaluate(FIRST_PAINT) / 1000:5.2f} s, has its content after {loaded / 1000:6.2f} s;",
+    painted = tab.page.evaluate(FIRST_PAINT)
+    print(f"{view:26} appears after {painted / 1000:5.2f} s, has its content after {max(painted, loaded) / 1000:6.2f} s;",
           f"peak {peak_memory(tab.console) / 1e6:3.0f} MB")
 
 
