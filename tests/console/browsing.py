@@ -180,7 +180,9 @@ def past(stage: Stage) -> None:
     tab.page.reload()
     tab.sees(f"As of revision {then:,}", "gone since")
     tab.link("Return to the present").click()
-    tab.sees("This key does not exist", "deleted")
+    tab.sees("This key does not exist")
+    tab.button("Look for its history").click()
+    tab.sees("deleted")
     expect(keys).to_have_text(["/past/added", "/past/kept"])
 
     members.call("kv/compaction", {"revision": then + 1})

@@ -64,7 +64,7 @@ def measure_many_keys(tab: Tab, deep: str) -> None:
     measure(tab, "deep key by URL", f"keys?key=/flat/{deep}", ("#tree", deep), ("#detail", "edition 4"))
     measure(tab, "search", f"keys?search=/flat/{deep[:-1]}", ("#tree", deep))
     measure(tab, "history", f"keys?key=/flat/{deep}&tab=history", ("#detail", "edition 0"))
-    measure(tab, "history of a missing key", "keys?key=/missing", ("#detail", "no earlier history"))
+    measure(tab, "history of a missing key", "earlier.part?key=/missing", ("body", "no earlier history"))
     measure(tab, "usage", "usage", ("main", f"{NESTED + FLAT:,}"))
     measure(tab, "usage of a folder", "usage?prefix=/flat/", ("main", f"{FLAT:,}"))
 

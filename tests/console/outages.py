@@ -1,7 +1,5 @@
 """Scenarios in which members, or the console itself, die under open pages. No page is reloaded."""
 
-import re
-
 from accessibility import audit
 from browser import require_equal
 from kit import until
@@ -56,9 +54,8 @@ def members_die(stage: Stage) -> None:
     members.revive()
     overview.sees("3 of 3 members answer", "survives the loss of 1 voter")
     require_equal(members.get(key), b"under the new leader")
-    folder.sees(re.compile("Waiting for a change|changed"))
-    members.put("/outage/recovered", "1")
-    folder.sees("/outage/recovered", within=folder.selection)
+    # The folder's new watch begins at an unknown time, and misses the puts before it.
+    until("the folder follows again", lambda: members.put("/outage/recovered", "1") and "recovered" in folder.selection.inner_text())
     members.put(key, "after the recovery")
     keys.sees("after the recovery")
     expect(keys.main).not_to_contain_text("may be out of date")

@@ -116,6 +116,7 @@ def undo_key(stage: Stage) -> None:
 
     members.delete(key)
     tab.link("Back to the keys").click()
+    tab.button("Look for its history").click()
     tab.link("Bring it back").click()
     tab.sees("Restore 1 key")
     tab.button("Write 1 key").click()
