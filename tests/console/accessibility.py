@@ -4,9 +4,10 @@ import functools
 import os
 from pathlib import Path
 
-from browser import NARROW, WIDE, Tab, require
+from browser import CREDENTIALS, NARROW, WIDE, Tab, require
 from browsing import kubernetes_object
 from kit import until
+from members import ROOT
 from playwright.sync_api import expect
 from stage import Stage
 
@@ -19,6 +20,13 @@ AUDIT = """async (runOnly) => {
 }"""
 IS_STILL = "document.getAnimations().every((it) => it.effect.getComputedTiming().endTime === Infinity)"
 OVERFLOW = "document.documentElement.scrollWidth - document.documentElement.clientWidth"
+PLANT = """() => {
+    const text = Object.assign(document.createElement("p"), { textContent: "faint and wide" });
+    text.style.cssText = "color: #444; background: #333; width: 500px";
+    document.querySelector("main").append(text, document.createElement("button"));
+    console.error("planted");
+    reportError(new Error("planted"));
+}"""
 
 
 @functools.cache
@@ -76,6 +84,22 @@ def accessible_keys(stage: Stage) -> None:
     audit(tab, "Nothing is written yet")
     tab.open("undo", prefix="/looks/", to=first)
     audit(tab, "Change back 1 key", "cheap")
+    tab.open("keys", search="/nothing/", key="/nothing/key", rev=first)
+    audit(tab, "No key has this prefix", "did not exist then")
+
+
+def planted_faults(stage: Stage) -> None:
+    """The checks of all other scenarios pass by finding nothing. This shows that they can find something."""
+    tab = stage.tab()
+    tab.open("backups")
+    tab.page.evaluate(PLANT)
+    audit(tab)
+    for words in ("logs planted", "throws planted", "light, 1280 px: button-name", "dark, 1280 px: color-contrast", "px too wide"):
+        require(any(words in fault for fault in tab.faults), f"{words!r} is not in {tab.faults}")
+    tab.faults.clear()
+    stage.members.revision()
+    require(CREDENTIALS.search(stage.members.tokens[ROOT]), "a token in a response would not be noticed")
+    require(any("knows of no backup" in body for body in tab.bodies), "the responses are not read")
 
 
 def theme_switch(stage: Stage) -> None:
@@ -92,4 +116,4 @@ def theme_switch(stage: Stage) -> None:
     require(tab.page.evaluate("matchMedia('(prefers-color-scheme: dark)').matches"), "the system's theme is not dark")
 
 
-SCENARIOS = [accessible_summaries, accessible_keys, theme_switch]
+SCENARIOS = [accessible_summaries, accessible_keys, planted_faults, theme_switch]

@@ -5,6 +5,7 @@ import re
 from pathlib import Path
 
 from browser import Tab, require, require_equal
+from kit import until
 from members import READABLE, READER, encoded
 from playwright.sync_api import expect
 from stage import Stage
@@ -116,6 +117,8 @@ def formats(stage: Stage) -> None:
         tab.sees(text, within=value)
     tab.page.reload()
     tab.sees("7b 22 73 69 7a 65", within=value)
+    tab.button("Copy").click()
+    until("the stored text is copied", lambda: tab.page.evaluate("navigator.clipboard.readText()") == '{"size":[1,2]}')
 
     for key, name, text in (("config.yaml", "YAML", "colour: red"), ("object", "Kubernetes", "apple: cheap"),
                             ("binary", "Hex", "00 ff fe 41 42")):
@@ -227,6 +230,10 @@ def secret(stage: Stage) -> None:
     ):
         tab.open(path, key=key, **parameters)
         tab.sees(words)
+    tab.link("History").click()
+    tab.sees("version 1")
+    tab.link("Value").click()
+    expect(tab.link("Kubernetes")).to_be_visible()
     # The browser may have dropped a body, so each URL is also read again.
     for body in [*tab.bodies, *(tab.console.request(url)[2] for url in list(tab.urls))]:
         require(not revealed.search(body), f"a response has the Secret before the click: {body}")
@@ -242,6 +249,13 @@ def secret(stage: Stage) -> None:
     tab.page.reload()
     tab.sees("its values are hidden")
     expect(tab.main).not_to_contain_text(revealed)
+
+    members.delete(key)
+    tab.button("Look for its history").click()
+    tab.sees("version 2")
+    expect(tab.main).not_to_contain_text(revealed)
+    tab.button("Show the Secret's values").click()
+    tab.sees(revealed)
 
 
 def restricted_user(stage: Stage) -> None:
