@@ -41,9 +41,11 @@ def peak_memory(console: Console) -> int:
     return 1024 * int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{console.process.pid}/status").read_text())[1])
 
 
-def measure(tab: Tab, view: str, path: str, *wanted: Sequence[str]) -> None:
-    """Each of `wanted` is a selector and a text. The times count from the start of the navigation."""
+def measure(tab: Tab, view: str, path: str, *wanted: Sequence[str], button: str = "") -> None:
+    """Each of `wanted` is a selector and a text. The times count from the start of the navigation, and include the click."""
     tab.page.goto(tab.console.url + path, wait_until="commit")
+    if button:
+        tab.button(button).click()
     loaded = tab.page.evaluate(AWAIT_TEXTS, [[list(pair) for pair in wanted], VIEW_SECONDS_MAX * 1000])
     require(loaded, f"{view} lacks one of {wanted}: {tab.main.inner_text()[:2000]}")
     painted = tab.page.evaluate(FIRST_PAINT)
@@ -64,7 +66,7 @@ def measure_many_keys(tab: Tab, deep: str) -> None:
     measure(tab, "deep key by URL", f"keys?key=/flat/{deep}", ("#tree", deep), ("#detail", "edition 4"))
     measure(tab, "search", f"keys?search=/flat/{deep[:-1]}", ("#tree", deep))
     measure(tab, "history", f"keys?key=/flat/{deep}&tab=history", ("#detail", "edition 0"))
-    measure(tab, "history of a missing key", "earlier.part?key=/missing", ("body", "no earlier history"))
+    measure(tab, "history of a missing key", "keys?key=/missing", ("#detail", "no earlier history"), button="Look for its history")
     measure(tab, "usage", "usage", ("main", f"{NESTED + FLAT:,}"))
     measure(tab, "usage of a folder", "usage?prefix=/flat/", ("main", f"{FLAT:,}"))
 
