@@ -30,6 +30,9 @@ pub struct Outcome {
     pub figures: Figures,
     /// True if every call succeeded and every watcher received every event.
     pub is_correct: bool,
+    pub compactions: u64,
+    /// The 99th percentiles of the answered writes and gets.
+    pub p99_ms: [f64; 2],
 }
 
 /// Runs the load for `length` and removes the data directories. `logs_steps` makes the server log the requests that may
@@ -83,5 +86,6 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     figures.push(Figure { name: "first lists s", value: listing.as_secs_f64(), better: Better::Lower });
     figures.extend(monitor.figures(tally.answered()));
     eprintln!("  {tally}; the log's sync took over half of the time of {explained} slower writes");
-    Ok(Outcome { figures, is_correct: ended.is_ok() && tally.is_correct() })
+    let is_correct = ended.is_ok() && tally.is_correct();
+    Ok(Outcome { figures, is_correct, compactions: tally.compactions, p99_ms: tally.p99_ms() })
 }

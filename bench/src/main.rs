@@ -3,6 +3,7 @@
 //! Both servers get the same flags. Successive pairs of runs swap their order, read loads begin after a restart, and
 //! the measured process is verified to own its port. `bench --help` lists the loads. Start at [`run::run`].
 
+mod capacity;
 mod cluster;
 mod connection;
 mod connects;
@@ -24,6 +25,7 @@ mod storm;
 mod streams;
 
 use arguments::Syntax;
+use capacity::Capacity;
 use load::Load;
 use process::Setup;
 use report::Figures;
@@ -37,6 +39,7 @@ const HELP: &str = "\
 bench --ours ETCD --go ETCD [options]   compares two servers
 bench --one ETCD [options]              runs one alone, e.g. beside a profiler (its process ID is printed)
 bench kubernetes ...                    either form, with the load of Kubernetes API servers in place of --loads
+bench capacity ...                      either form: finds the most Kubernetes nodes that three members hold
 
   --loads A,B,...   NAME-CONNECTIONS-CLIENTS with NAME one of
                       put   8-byte keys, 256-byte values     get   linearizable   sget  serializable
@@ -62,16 +65,24 @@ bench kubernetes runs one pair of 1200 seconds by default, and measures all memb
   --scale F         multiplies the sizes of objects and the rates by F, from 0.05 to 1 (1)
   --node-bytes B    size of a node object (55000)
   --compact-seconds S  time between compactions, and the history that each keeps (300)
+
+bench capacity always uses three members and mutual TLS. It makes 3 pairs of searches, whose steps take 15 seconds.
+  --chart FILE      where the chart goes, as SVG (capacity.svg in --dir)
 ";
+
+#[derive(Debug)]
+enum Task {
+    Loads(Vec<Load>),
+    Kubernetes(kubernetes::Model),
+    Capacity { chart: PathBuf },
+}
 
 #[derive(Debug)]
 struct Arguments {
     ours: PathBuf,
     /// The Go etcd binary to compare with, or `None` when only one server is measured.
     go: Option<PathBuf>,
-    loads: Vec<Load>,
-    /// Set for `bench kubernetes`, which has no `loads`.
-    kubernetes: Option<kubernetes::Model>,
+    task: Task,
     pairs: usize,
     length: Duration,
     port: u16,
@@ -89,27 +100,43 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let mut failed = false;
-    let mut print = |name: String, run: Run| match measure(&arguments, &name, run) {
-        Ok(text) => println!("{text}"),
-        Err(text) => {
-            eprintln!("{name}: {text}");
-            failed = true;
+    let print = |name: &str, run: Run| {
+        let measured = measure(&arguments, name, run);
+        measured.map(|text| println!("{text}")).inspect_err(|text| eprintln!("{name}: {text}")).is_ok()
+    };
+    let (length, is_ours) = (arguments.length, |setup: &Setup| setup.binary == arguments.ours);
+    let succeeded = match &arguments.task {
+        Task::Loads(loads) => {
+            let failed = loads
+                .iter()
+                .filter(|load| !print(&load.to_string(), &mut |setup| run::run(setup, **load, length)));
+            failed.count() == 0
+        }
+        Task::Kubernetes(model) => {
+            let mut is_correct = true;
+            let has_run = print(&model.to_string(), &mut |setup| {
+                let outcome = kubernetes::run(setup, model, length, is_ours(setup))?;
+                is_correct &= outcome.is_correct || !is_ours(setup);
+                Ok(outcome.figures)
+            });
+            has_run && is_correct
+        }
+        Task::Capacity { chart } => {
+            let (mut ours, mut go) = (Capacity::default(), Capacity::default());
+            print("capacity", &mut |setup| {
+                if is_ours(setup) { &mut ours } else { &mut go }.measure(setup, length)
+            }) && {
+                let servers = if arguments.go.is_some() {
+                    &[("Quorate", &ours), ("Go etcd", &go)][..]
+                } else {
+                    &[("Held", &ours)]
+                };
+                let written = std::fs::write(chart, capacity::draw(servers));
+                written.inspect_err(|error| eprintln!("{}: {error}", chart.display())).is_ok()
+            }
         }
     };
-    for load in &arguments.loads {
-        print(load.to_string(), &mut |setup| run::run(setup, *load, arguments.length));
-    }
-    let mut correct = true;
-    if let Some(model) = &arguments.kubernetes {
-        print(model.to_string(), &mut |setup| {
-            let is_ours = setup.binary == arguments.ours;
-            let outcome = kubernetes::run(setup, model, arguments.length, is_ours)?;
-            correct &= outcome.is_correct || !is_ours;
-            Ok(outcome.figures)
-        });
-    }
-    ExitCode::from(u8::from(failed || !correct))
+    ExitCode::from(u8::from(!succeeded))
 }
 
 /// One run of a load against one server.
@@ -150,22 +177,21 @@ fn measure(arguments: &Arguments, name: &str, run: Run) -> Result<String, String
 
 fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
     let mut words = words.peekable();
-    let mut kubernetes = words.next_if_eq("kubernetes").map(|_| kubernetes::Model::default());
-    let (own, pairs, seconds): (&[&str], _, _) =
-        if kubernetes.is_some() { (&kubernetes::Model::OPTIONS, 1, 1200.0) } else { (&["loads"], 5, 5.0) };
-    let options =
-        &[own, &["ours", "go", "one", "pairs", "seconds", "members", "port", "dir", "flag"]].concat();
+    let command = words.next_if(|word| ["kubernetes", "capacity"].contains(&word.as_str()));
+    let (own, pairs, seconds) = match command.as_deref() {
+        Some("kubernetes") => ([&kubernetes::Model::OPTIONS[..], &["members"]].concat(), 1, 1200.0),
+        Some(_) => (vec!["chart"], 3, 15.0),
+        None => (vec!["loads", "members"], 5, 5.0),
+    };
+    let is_capacity = command.as_deref() == Some("capacity");
+    let options = &[&own[..], &["ours", "go", "one", "pairs", "seconds", "port", "dir", "flag"]].concat();
     let given =
         arguments::Arguments::parse(words, Syntax { switches: &["tls"], options, ..Syntax::default() })?;
-    for name in kubernetes::Model::OPTIONS {
-        if let (Some(model), Some(value)) = (&mut kubernetes, given.text(name)) {
-            model.set(name, value).map_err(|e| format!("--{name} {value}: {e}"))?;
-        }
-    }
     let (pairs, seconds) = (given.value_or("pairs", pairs)?, given.value_or("seconds", seconds)?);
-    let (members, port) = (given.value_or("members", 1)?, given.value_or("port", 21_300)?);
+    let (members, port) =
+        (given.value_or("members", if is_capacity { 3 } else { 1 })?, given.value_or("port", 21_300)?);
     let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
-    let (flags, tls) = (given.values("flag")?, given.has("tls"));
+    let (flags, tls) = (given.values("flag")?, given.has("tls") || is_capacity);
     if ![1, 3].contains(&members) {
         return Err("1 member or 3".into());
     }
@@ -178,13 +204,26 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         _ => return Err("want --ours and --go, or --one".into()),
     };
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
-    let loads = match kubernetes {
-        Some(_) => Vec::new(),
-        None => {
-            given.text("loads").unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?
+    let task = match command {
+        Some(_) if is_capacity => {
+            Task::Capacity { chart: given.value_or("chart", directory.join("capacity.svg"))? }
         }
+        Some(_) => Task::Kubernetes(model(&given)?),
+        None => Task::Loads(
+            given.text("loads").unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?,
+        ),
     };
     let length = Duration::try_from_secs_f64(seconds).map_err(|e| e.to_string())?;
     let secure = tls.then(|| TlsSetup::make(&directory)).transpose().map_err(|e| e.to_string())?;
-    Ok(Arguments { ours, go, loads, kubernetes, pairs, length, port, members, directory, flags, secure })
+    Ok(Arguments { ours, go, task, pairs, length, port, members, directory, flags, secure })
+}
+
+fn model(given: &arguments::Arguments) -> Result<kubernetes::Model, String> {
+    let mut model = kubernetes::Model::default();
+    for name in kubernetes::Model::OPTIONS {
+        if let Some(value) = given.text(name) {
+            model.set(name, value).map_err(|e| format!("--{name} {value}: {e}"))?;
+        }
+    }
+    Ok(model)
 }

@@ -68,6 +68,11 @@ impl Model {
     /// The names of the model's command-line options.
     pub const OPTIONS: [&str; 4] = ["nodes", "scale", "node-bytes", "compact-seconds"];
 
+    /// Two compactions fall into a step of `length`, and the second has history to remove.
+    pub fn for_capacity(nodes: usize, length: Duration) -> Model {
+        Model { nodes, scale: 1.0, node_bytes: 10_000, compaction_interval: length / 3 }
+    }
+
     /// Applies one of [`Model::OPTIONS`].
     pub fn set(&mut self, name: &str, value: &str) -> Result<(), String> {
         match name {

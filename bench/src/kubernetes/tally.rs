@@ -22,9 +22,18 @@ macro_rules! labels {
     };
 }
 
-/// The labels of the [`QUANTILES`] for each [`Kind`], and then for watch events.
-const LABELS: [[&str; 4]; 7] =
-    labels!("lease update", "node status", "pod status", "new pod", "event", "get", "write to watcher");
+/// The labels of the [`QUANTILES`] for each [`Kind`], and then for all writes and for watch events.
+const LABELS: [[&str; 4]; 8] = labels!(
+    "lease update",
+    "node status",
+    "pod status",
+    "new pod",
+    "event",
+    "get",
+    "any write",
+    "write to watcher"
+);
+const ANY_WRITE: usize = 6;
 
 #[derive(Debug, Default)]
 pub struct Tally {
@@ -54,6 +63,7 @@ impl Tally {
         let took = period.end - period.start;
         self.count(kind);
         self.latencies[kind as usize].record(took, 1);
+        self.latencies[ANY_WRITE].record(took, u64::from(kind != Kind::Get));
         self.failures += u64::from(!succeeded);
         if kind == Kind::Get || !succeeded {
             return;
@@ -78,6 +88,11 @@ impl Tally {
     pub fn record_event(&mut self, delay: Duration) {
         self.events += 1;
         self.latencies[LABELS.len() - 1].record(delay, 1);
+    }
+
+    /// For all writes, and for gets.
+    pub fn p99_ms(&self) -> [f64; 2] {
+        [ANY_WRITE, Kind::Get as usize].map(|index| self.latencies[index].quantile_us(0.99) / 1e3)
     }
 
     pub fn answered(&self) -> u64 {
