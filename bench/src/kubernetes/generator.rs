@@ -17,8 +17,9 @@ use slab::Slab;
 use std::io;
 use std::time::{Duration, Instant, SystemTime};
 
-/// The limit on one flow's calls in flight. API servers limit their concurrent requests to a similar number.
-const IN_FLIGHT_MAX: usize = 1000;
+/// A flow may have the calls of this many seconds in flight. With one number for all flows, the fastest would reach it
+/// first, and its calls would look starved while they wait here.
+const IN_FLIGHT_SECONDS: f64 = 1.0;
 /// The number of calls in flight while the initial objects are created.
 const CREATES_IN_FLIGHT: usize = 64;
 /// The ID of the lease that all events share.
@@ -209,7 +210,7 @@ impl Generator {
     fn send(&mut self, index: usize, now: Duration) -> bool {
         let schedule = &mut self.schedules[index];
         let (flow, due) = (schedule.flow, schedule.due());
-        if due > now || schedule.in_flight == IN_FLIGHT_MAX {
+        if due > now || schedule.in_flight as f64 > flow.rate * IN_FLIGHT_SECONDS {
             return false;
         }
         let (resource, objects) = (&self.resources[flow.resource], &mut self.objects[flow.resource]);
