@@ -24,7 +24,7 @@ const ENTRY_BYTES: usize = 96;
 const INITIAL_DIVISOR: usize = 16;
 const INITIAL_BYTES_MIN: usize = 256 << 10;
 /// A miss raises a shard's capacity by this multiple of the page's size. The default cache reaches its maximum after
-/// about 2,000 misses.
+/// about 1,000 misses.
 const GROWTH_PER_MISS: usize = 8;
 
 #[derive(Debug)]

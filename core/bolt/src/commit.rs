@@ -87,6 +87,12 @@ impl Commit {
         self.file.page(id, &self.meta, Keep::Yes)
     }
 
+    /// Like [`Commit::page`], but adds nothing to the cache. A walk or an edit needs each page once, and a compaction would
+    /// otherwise replace the whole cache.
+    pub fn page_once(&self, id: u64) -> Result<Page> {
+        self.file.page(id, &self.meta, Keep::No)
+    }
+
     pub fn bucket(&self, name: &[u8]) -> Result<Option<Bucket>> {
         if let Some(bucket) = self.cached(name) {
             return Ok(Some(bucket.clone()));
@@ -207,7 +213,7 @@ impl Walk {
             let child = (!leaf).then(|| page.child(index).1);
             self.path.push((page, index));
             match child {
-                Some(id) => page = commit.page(id)?,
+                Some(id) => page = commit.page_once(id)?,
                 None => return Ok(()),
             }
         }
@@ -237,7 +243,7 @@ impl Walk {
                 break;
             }
             let (_, child) = page.child(*index);
-            self.go_down(commit, commit.page(child)?, Seek::End)?;
+            self.go_down(commit, commit.page_once(child)?, Seek::End)?;
         }
         Ok(self.path.last().map(|(page, index)| (page, page.element(*index))))
     }
@@ -251,7 +257,7 @@ impl Walk {
             if !page.is_leaf() && *index + 1 < page.count() {
                 *index += 1;
                 let (_, child) = page.child(*index);
-                self.go_down(commit, commit.page(child)?, Seek::First)?;
+                self.go_down(commit, commit.page_once(child)?, Seek::First)?;
                 continue;
             }
             self.path.pop();

@@ -66,7 +66,7 @@ impl Edit {
     /// Loads a page as a mutable node. The old page is freed when the transaction commits.
     pub fn open<'a>(&mut self, node: &'a mut Node) -> Result<Opened<'a>> {
         if let Node::Page(id) = *node {
-            let page = self.base.page(id)?;
+            let page = self.base.page_once(id)?;
             *node = self.sources.node(&page);
             let len = (page.bytes().len() / self.page_size()) as u64;
             self.freed.push(Extent { start: id, len });

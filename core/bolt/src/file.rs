@@ -10,8 +10,8 @@ use crate::{
 use disk::File;
 use std::{io::ErrorKind, sync::Arc};
 
-/// Approximate maximum bytes of adjacent pages in one write call.
-const WRITE_RUN_BYTES: usize = 1 << 20;
+/// Maximum bytes of adjacent pages in one write call. A buffer of this size stays in the processor's cache.
+const WRITE_RUN_BYTES: usize = 256 << 10;
 /// A value or page is *large* above this many bytes. A large value gets a leaf of its own, so that reading its
 /// neighbours stays cheap. The unused end of that leaf is a small share of it.
 pub const LARGE_BYTES: usize = 16 << 10;
@@ -118,11 +118,12 @@ impl PagedFile {
 
     /// Writes pages, which must be sorted by ID. Adjacent pages are combined into large writes.
     pub fn write_pages(&self, pages: &[(u64, Page)]) -> Result<()> {
-        let mut run = Vec::new();
+        let bytes: usize = pages.iter().map(|(_, page)| page.bytes().len()).sum();
+        let mut run = Vec::with_capacity(bytes.min(WRITE_RUN_BYTES));
         let mut run_start = 0;
         let mut next = 0;
         for (id, page) in pages {
-            if !run.is_empty() && (*id != next || run.len() >= WRITE_RUN_BYTES) {
+            if !run.is_empty() && (*id != next || run.len() + page.bytes().len() > WRITE_RUN_BYTES) {
                 self.write_at(&run, run_start)?;
                 run.clear();
             }

@@ -71,6 +71,6 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Options { cache_bytes: 64 << 20, page_size: 4096, no_sync: false, defragment_chunk_bytes: 512 << 10 }
+        Options { cache_bytes: 32 << 20, page_size: 4096, no_sync: false, defragment_chunk_bytes: 512 << 10 }
     }
 }

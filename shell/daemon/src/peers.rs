@@ -158,12 +158,18 @@ impl Peers {
 
     /// Returns the events for the server, oldest first, and records the transport's timings.
     pub fn events(&mut self, metrics: &Metrics) -> Vec<PeerEvent> {
-        let events = std::mem::take(&mut self.deferred).into_iter().chain(self.inbox.try_iter().flatten());
         // Collect all events before translating any. Translating a batch of messages frees room in the transport's
         // backlog, so the transport queues more events. A single loop that did both might never end.
-        let events: Vec<Event> = events.collect();
-        let events = events.into_iter().filter_map(|event| self.translate(event, metrics));
-        events.chain(self.addresses.try_recv().map(PeerEvent::Addresses)).collect()
+        let mut events = std::mem::take(&mut self.deferred);
+        for batch in self.inbox.try_iter() {
+            events.extend(batch);
+        }
+        let mut translated = Vec::new();
+        for event in events {
+            translated.extend(self.translate(event, metrics));
+        }
+        translated.extend(self.addresses.try_recv().map(PeerEvent::Addresses));
+        translated
     }
 
     /// Asks the configured source where the hosts are. The result is a [`PeerEvent::Addresses`].

@@ -225,8 +225,10 @@ fn put_chunk(out: &mut BytesMut, fill: impl FnOnce(&mut BytesMut)) {
     out.extend_from_slice(SIZE_LINE);
     let begin = out.len();
     fill(out);
-    let size = format!("{:08x}", out.len() - begin);
-    out[start..start + size.len()].copy_from_slice(size.as_bytes());
+    let size = out.len() - begin;
+    for (place, digit) in out[start..begin - 2].iter_mut().rev().enumerate() {
+        *digit = b"0123456789abcdef"[size >> (4 * place) & 0xf];
+    }
     out.extend_from_slice(b"\r\n");
 }
 
