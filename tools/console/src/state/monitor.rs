@@ -18,10 +18,10 @@ use super::{series::Series, store::Store};
 
 /// The pause between two `Status` calls.
 const PULSE: Duration = Duration::from_secs(1);
-/// Each member adds this much to the pause between surveys. Go etcd takes several times the CPU time for one.
-const PAUSE_PER_QUORATE: Duration = Duration::from_secs(1);
-const PAUSE_PER_GO: Duration = Duration::from_secs(3);
-/// The pause after a change, and while no member answers. An election takes about this long.
+/// Each member adds this much to the pause between surveys. That keeps their cost near half a percent of one core.
+const PAUSE_PER_QUORATE: Duration = Duration::from_secs(2);
+const PAUSE_PER_GO: Duration = Duration::from_secs(4);
+/// The pause after a change, while no member answers, and until the charts have a line. An election takes about this long.
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 /// The pause after a refused login. Each attempt costs a member a password hash.
 const PAUSE_REFUSED: Duration = Duration::from_secs(30);
@@ -127,7 +127,7 @@ impl Monitor {
                     record.add(Diagnosis { survey, report });
                     record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();
                     record.login = observer.login().clone();
-                    if has_changed { PAUSE_MIN } else { pause }
+                    if has_changed || record.series.0.len() < 3 { PAUSE_MIN } else { pause }
                 }
                 Err(refusal) => {
                     self.record.borrow_mut().health = Health::Refused(refusal.0);
