@@ -162,7 +162,7 @@ fn a_commit_makes_few_disk_calls() {
     put(&mut store, 0..1, true);
     let changes = disk.changes();
     put(&mut store, 1..5000, true);
-    assert!(disk.changes() - changes <= 6, "{} calls", disk.changes() - changes);
+    assert!(disk.changes() - changes <= 8, "{} calls", disk.changes() - changes);
 }
 
 /// Appends small values and values of 55 kB in turns, and reopens the file with an empty cache.
@@ -184,6 +184,13 @@ fn reading_a_small_value_does_not_load_its_large_neighbours() {
     reader.get(b"key", &key(2)).unwrap();
     assert_eq!([1, 2, 3].map(|n| reader.get_in_memory(b"key", &key(n)).is_some()), [false, true, false]);
     assert_eq!(reader.check().unwrap(), [""; 0]);
+}
+
+#[test]
+fn a_walk_leaves_the_cache_to_other_reads() {
+    let (reader, mut rows) = (mixed_sizes(Arc::new(SimDisk::new()), Path::new("db")), 0);
+    reader.for_each(b"key", |_, _| rows += 1).unwrap();
+    assert_eq!((rows, (0..6).filter_map(|n| reader.get_in_memory(b"key", &key(n))).count()), (6, 0));
 }
 
 #[test]

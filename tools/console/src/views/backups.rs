@@ -36,7 +36,10 @@ pub fn part(console: &Console) -> Part {
 fn content(console: &Console) -> Markup {
     let card = |content| html! { section.card { (content) } };
     let Some(store) = &console.settings.store else {
-        let advice = html! { p { "Name its store when you start the console:" } (command("quorate console --backup s3://BUCKET/PREFIX")) };
+        let advice = html! {
+            p { "Name its store when you start the console:" }
+            (command("quorate console --backup s3://BUCKET/PREFIX"))
+        };
         return card(empty(Icon::CLOCK, "The console knows of no backup", advice));
     };
     let Some(listing) = store.show() else { return card(loading("Listing the store")) };
@@ -53,7 +56,13 @@ fn content(console: &Console) -> Markup {
     };
     let cluster_id = console.monitor.health().survey().and_then(|survey| survey.cluster_id);
     let later = html! {
-        @if let Some(chain) = &inventory.later_format { (notice(Tone::Warning, "A chain has a later format.", html! { "Only a newer quorate lists " (name(chain)) "." })) }
+        @if let Some(chain) = &inventory.later_format {
+            (notice(
+                Tone::Warning,
+                "A chain has a later format.",
+                html! { "Only a newer quorate lists " (name(chain)) "." },
+            ))
+        }
     };
     if inventory.chains.is_empty() {
         let advice =
@@ -65,7 +74,11 @@ fn content(console: &Console) -> Markup {
             header.title { h2 { "What can be restored" } span.muted { (url) " · listed at " (clock(listing.begun)) } }
             (later)
             @if cluster_id.is_some_and(|id| inventory.chains.iter().all(|chain| chain.cluster_id != id)) {
-                (notice(Tone::Warning, "No chain is of this cluster.", html! { "The store has only backups of other clusters." }))
+                (notice(
+                    Tone::Warning,
+                    "No chain is of this cluster.",
+                    html! { "The store has only backups of other clusters." },
+                ))
             }
             @if inventory.other_chains > 0 {
                 p.muted { "Not shown: " (counted(inventory.other_chains as u64, "chain")) " of other clusters." }
@@ -111,7 +124,8 @@ fn timeline(inventory: &Inventory, now: Timestamp) -> Markup {
     // A short gap must not vanish.
     let stretch = |class: &str, words: &str, Span { from, until, .. }: &Span| {
         html! {
-            rect class=(class) x=(percent(place(*from))) y="22" width=(percent((place(*until) - place(*from)).max(0.003))) height="34" {
+            rect class=(class) x=(percent(place(*from))) y="22"
+                width=(percent((place(*until) - place(*from)).max(0.003))) height="34" {
                 title { (words) " from " (local(*from, DATE_TIME)) " until " (local(*until, DATE_TIME)) }
             }
         }
@@ -126,14 +140,27 @@ fn timeline(inventory: &Inventory, now: Timestamp) -> Markup {
         svg.timeline role="img" aria-label=(summary) {
             rect.track y="22" width="100%" height="34" {}
             @for span in spans { (stretch("restorable", "Restorable", span)) }
-            @for gap in inventory.gaps.iter().filter(|gap| gap.from >= start).take(MARKS_MAX) { (stretch("gap", "A gap", gap)) }
+            @for gap in inventory.gaps.iter().filter(|gap| gap.from >= start).take(MARKS_MAX) {
+                (stretch("gap", "A gap", gap))
+            }
             @for chain in newest(&inventory.chains, MARKS_MAX) {
-                @if let Some(span) = chain.span.filter(|span| span.from >= start) { rect.base x=(percent(place(span.from))) y="16" width="2" height="46" { title { "A base snapshot" } } }
-                @if let Some(time) = chain.verified.filter(|time| *time >= start) { circle.verified cx=(percent(place(time))) cy="9" r="5" { title { "Verified at " (local(time, DATE_TIME)) } } }
+                @if let Some(span) = chain.span.filter(|span| span.from >= start) {
+                    rect.base x=(percent(place(span.from))) y="16" width="2" height="46" {
+                        title { "A base snapshot" }
+                    }
+                }
+                @if let Some(time) = chain.verified.filter(|time| *time >= start) {
+                    circle.verified cx=(percent(place(time))) cy="9" r="5" {
+                        title { "Verified at " (local(time, DATE_TIME)) }
+                    }
+                }
             }
         }
         p.axis { @for step in 0..5 { span.optional[step % 2 == 1] { (local(start + whole * step / 4, format)) } } }
-        p.legend { span.swatch.restorable { "Restorable to the second" } span.swatch.gap { "Gap" } span.swatch.base { "Base snapshot" } span.swatch.verified { "Verification" } }
+        p.legend {
+            span.swatch.restorable { "Restorable to the second" } span.swatch.gap { "Gap" }
+            span.swatch.base { "Base snapshot" } span.swatch.verified { "Verification" }
+        }
     }
 }
 
@@ -142,7 +169,10 @@ fn restore(store: &Store, inventory: &Inventory) -> Markup {
     let instance = if store.uses_instance_credentials { " --instance-credentials" } else { "" };
     let (url, time) = (argument(&store.url), argument(moment::show(last.until)));
     html! {
-        p.muted { "To restore a moment, put its time into this command. An encrypted backup also needs " code { "--identity" } "." }
+        p.muted {
+            "To restore a moment, put its time into this command. An encrypted backup also needs "
+            code { "--identity" } "."
+        }
         (command(&format!("quorate backup restore --from {url}{instance} --to-time {time} --output restored.db")))
     }
 }
@@ -157,10 +187,13 @@ fn gaps(gaps: &[Span]) -> Markup {
                     @for gap in newest(gaps, ROWS_MAX).iter().rev() {
                         @let (first, last) = (number(gap.first_revision), number(gap.last_revision));
                         tr {
-                            td { (local(gap.from, DATE_TIME)) } td.optional { (local(gap.until, DATE_TIME)) } td.number { (length(gap.from, gap.until)) }
+                            td { (local(gap.from, DATE_TIME)) } td.optional { (local(gap.until, DATE_TIME)) }
+                            td.number { (length(gap.from, gap.until)) }
                             td.grow {
                                 @if gap.first_revision == gap.last_revision { "None is missing" }
-                                @else if gap.first_revision > gap.last_revision { "Back from " (first) " to " (last) ", by a restore" }
+                                @else if gap.first_revision > gap.last_revision {
+                                    "Back from " (first) " to " (last) ", by a restore"
+                                }
                                 @else { "Between " (first) " and " (last) }
                             }
                         }
@@ -179,19 +212,36 @@ fn chains(chains: &[ChainSummary], cluster_id: Option<u64>) -> Markup {
     };
     html! {
         section.card {
-            header { h2 { "Chains" } span.muted { "Each is a base snapshot and the log after it." @if chains.len() > ROWS_MAX { " These are the newest " (ROWS_MAX) "." } } }
+            header {
+                h2 { "Chains" }
+                span.muted {
+                    "Each is a base snapshot and the log after it."
+                    @if chains.len() > ROWS_MAX { " These are the newest " (ROWS_MAX) "." }
+                }
+            }
             table {
-                thead { tr { th.grow { "Chain" } th { "State" } th.number.optional { "Revisions" } th.number.optional { "Stored" } th.optional { "Verified" } } }
+                thead {
+                    tr {
+                        th.grow { "Chain" } th { "State" } th.number.optional { "Revisions" }
+                        th.number.optional { "Stored" } th.optional { "Verified" }
+                    }
+                }
                 tbody {
                     @for chain in newest(chains, ROWS_MAX).iter().rev() {
                         tr {
                             td.grow {
                                 span.key { (chain.name) }
-                                @if cluster_id.is_some_and(|id| id != chain.cluster_id) { " " (badge(Tone::Warning, "another cluster")) }
+                                @if cluster_id.is_some_and(|id| id != chain.cluster_id) {
+                                    " " (badge(Tone::Warning, "another cluster"))
+                                }
                                 @if let Some(problem) = &chain.problem { p.note { (line(problem)) } }
                             }
                             td { (badge(tone(chain.state), chain.state)) }
-                            td.number.optional { @if let Some(span) = chain.span { (number(span.first_revision)) " to " (number(span.last_revision)) } }
+                            td.number.optional {
+                                @if let Some(span) = chain.span {
+                                    (number(span.first_revision)) " to " (number(span.last_revision))
+                                }
+                            }
                             td.number.optional { (si_size(chain.stored_bytes)) }
                             td.optional { (chain.verified.map_or("never".into(), |time| local(time, DATE_TIME))) }
                         }

@@ -160,7 +160,14 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
         Ok(Stored { bytes: Some(bytes), version, .. }) => {
             let warning = html! {
                 @if matches!(version.value, Value::Kubernetes { .. } | Value::Encrypted { .. }) {
-                    (notice(Tone::Warning, "This belongs to Kubernetes.", html! { "Prefer kubectl: the API server does not check a write made here, and a wrong byte can break every list of this kind." }))
+                    (notice(
+                        Tone::Warning,
+                        "This belongs to Kubernetes.",
+                        html! {
+                            "Prefer kubectl: the API server does not check a write made here, and a wrong byte "
+                            "can break every list of this kind."
+                        },
+                    ))
                 }
             };
             return editor(
@@ -188,11 +195,19 @@ fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
         (remark)
         form.editor method="post" action="review" {
             (hidden_fields(&draft.context()))
-            @if is_new { label { "Key" input.key name="key" value=(key_text(&draft.key)) required autofocus autocomplete="off" spellcheck="false"; } }
+            @if is_new {
+                label {
+                    "Key"
+                    input.key name="key" value=(key_text(&draft.key)) required autofocus autocomplete="off"
+                        spellcheck="false";
+                }
+            }
             @else { input type="hidden" name="key" value=(key_text(&draft.key)); }
             // A parser drops the first line break of a text area.
             label for="value" { "Value" }
-            textarea #value name="value" rows="16" spellcheck="false" autocomplete="off" autofocus[!is_new] { "\n" (draft.text) }
+            textarea #value name="value" rows="16" spellcheck="false" autocomplete="off" autofocus[!is_new] {
+                "\n" (draft.text)
+            }
             fieldset {
                 legend { "The value is written as" }
                 label { input type="radio" name="format" value="text" checked[!draft.is_hex]; " Text" }
@@ -254,7 +269,13 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
         a.button href=(draft.back()) { "Cancel" }
     };
     let content = html! {
-        @if preview.is_unchanged { (empty(Icon::CHECK, if draft.is_deletion { "This key does not exist" } else { "The key has this value already" }, html! {})) }
+        @if preview.is_unchanged {
+            (empty(
+                Icon::CHECK,
+                if draft.is_deletion { "This key does not exist" } else { "The key has this value already" },
+                html! {},
+            ))
+        }
         @else {
             p.muted {
                 "Nothing is written yet. "
@@ -282,7 +303,11 @@ fn conflict(console: &Console, draft: &Draft, preview: &Preview) -> Reply {
     };
     let rebased = Draft { mod_revision: preview.mod_revision, ..draft.clone() };
     let content = html! {
-        (notice(Tone::Bad, title, html! { "Nothing was written." @if !preview.is_unchanged { " Your change would now do this:" } }))
+        (notice(
+            Tone::Bad,
+            title,
+            html! { "Nothing was written." @if !preview.is_unchanged { " Your change would now do this:" } },
+        ))
         @if !preview.is_unchanged { (difference(draft, preview)) }
         form.actions method="post" action="edit" {
             (rebased.fields())

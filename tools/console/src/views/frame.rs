@@ -50,14 +50,22 @@ fn document(console: &Console, current: Option<Tab>, title: &str, content: Marku
                     a.skip href="#main" { "Skip to the content" }
                     a.brand href="./" { img src="icon.svg" alt="" width="24" height="24"; "Quorate" }
                     nav aria-label="Views" {
-                        @for (tab, href, label) in TABS { a href=(href) aria-current=[(Some(tab) == current).then_some("page")] { (label) } }
+                        @for (tab, href, label) in TABS {
+                            a href=(href) aria-current=[(Some(tab) == current).then_some("page")] { (label) }
+                        }
                     }
                     div.aside {
                         div role="status" { (region(&Link::to("status.part"), pill(console))) }
-                        @if console.settings.may_write { (badge(Tone::Warning, "Writes allowed")) } @else { (badge(Tone::Plain, "Read-only")) }
-                        button.tool #theme type="button" aria-label="Switch between the light and the dark theme" { (Icon::THEME) }
+                        @if console.settings.may_write { (badge(Tone::Warning, "Writes allowed")) }
+                        @else { (badge(Tone::Plain, "Read-only")) }
+                        button.tool #theme type="button" aria-label="Switch between the light and the dark theme" {
+                            (Icon::THEME)
+                        }
                     }
-                    p #offline role="alert" hidden { "The console's process does not answer, so this page is out of date. A new process prints a new URL." }
+                    p #offline role="alert" hidden {
+                        "The console's process does not answer, so this page is out of date. A new process "
+                        "prints a new URL."
+                    }
                     noscript { p { "The console needs its script to load keys and to stay current." } }
                 }
                 main #main tabindex="-1" { (content) }

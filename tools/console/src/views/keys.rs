@@ -60,12 +60,21 @@ pub fn page(console: &Console, params: &Params) -> Reply {
         h1.unseen { "Keys" }
         (toolbar(console, params, &selection))
         @if params.has("rev") && params.number("rev").is_none() {
-            (notice(Tone::Warning, "That is no revision.", html! { "A revision is a whole number. This is the present." }))
+            (notice(
+                Tone::Warning,
+                "That is no revision.",
+                html! { "A revision is a whole number. This is the present." },
+            ))
         } @else if revision(params) > 0 {
-            (notice(Tone::Plain, &format!("As of revision {}.", number(revision(params))), html! { a href=(here) { "Return to the present" } }))
+            (notice(
+                Tone::Plain,
+                &format!("As of revision {}.", number(revision(params))),
+                html! { a href=(here) { "Return to the present" } },
+            ))
         }
         div.panes {
-            nav.card #tree aria-label="Keys" data-at=(tree::mark(&selection)) data-at-text=(key_text(&selection)) data-at-kind=(if params.has("key") { "key" } else { "folder" }) {
+            nav.card #tree aria-label="Keys" data-at=(tree::mark(&selection)) data-at-text=(key_text(&selection))
+                data-at-kind=(if params.has("key") { "key" } else { "folder" }) {
                 header {
                     a href=(to_folder(b"", params).with("search", "")) { "All keys" }
                     button.tool type="button" data-reload aria-label="Read the tree again" { (Icon::AGAIN) }
@@ -89,9 +98,14 @@ fn toolbar(console: &Console, params: &Params, selection: &[u8]) -> Markup {
         form.toolbar action="keys" role="search" {
             label.search {
                 (Icon::SEARCH) span.unseen { "Search by prefix" }
-                input #search type="search" name="search" value=(params.text("search")) placeholder="Search by prefix" autocomplete="off" spellcheck="false" aria-keyshortcuts="/";
+                input #search type="search" name="search" value=(params.text("search"))
+                    placeholder="Search by prefix" autocomplete="off" spellcheck="false" aria-keyshortcuts="/";
             }
-            label.revision { "As of revision" input name="rev" value=(params.text("rev")) placeholder="now" inputmode="numeric" autocomplete="off"; }
+            label.revision {
+                "As of revision"
+                input name="rev" value=(params.text("rev")) placeholder="now" inputmode="numeric"
+                    autocomplete="off";
+            }
             button { "Show" }
             @if console.settings.may_write { a.button.primary href=(Link::to("edit").key("in", folder)) { "New key" } }
             (hidden_fields(&Link::to("keys").keeping(params, &["key", "prefix", "tab", "as"])))

@@ -45,7 +45,11 @@ fn content(console: &Console) -> Markup {
             @if let Some(survey) = record.health.survey() { (facts(survey)) }
         }
         @if record.health.survey().is_some_and(Survey::lacks_login) {
-            (notice(Tone::Warning, "A login is needed for keys, and for some checks.", html! { "Start the console with " code { "--user" } "." }))
+            (notice(
+                Tone::Warning,
+                "A login is needed for keys, and for some checks.",
+                html! { "Start the console with " code { "--user" } "." },
+            ))
         }
         @if let (Health::Surveyed(diagnosis), false) = (&record.health, record.health.is_proxy()) {
             @let Diagnosis { survey, report } = &**diagnosis;
@@ -101,7 +105,9 @@ fn facts(survey: &Survey) -> Markup {
     html! {
         @if let Some(reading) = reading {
             dl.facts.large {
-                @if let Some(keys) = reading.metric("etcd_debugging_mvcc_keys_total") { (fact("Keys", grouped(keys as u64))) }
+                @if let Some(keys) = reading.metric("etcd_debugging_mvcc_keys_total") {
+                    (fact("Keys", grouped(keys as u64)))
+                }
                 @if let Some(revision) = reading.revision() { (fact("Revision", number(revision))) }
                 @if let Some(bytes) = reading.file_bytes() { (fact("Database", si_size(bytes.unsigned_abs()))) }
             }
@@ -150,14 +156,20 @@ fn checks(record: &Record, report: &Report, is_checking: bool) -> Markup {
             }
             p.muted {
                 "The checks of " code { "quorate doctor" } " run every few seconds."
-                @if let Some(time) = record.last_thorough { " Hashes and certificates were last read at " (clock(time)) "." }
+                @if let Some(time) = record.last_thorough {
+                    " Hashes and certificates were last read at " (clock(time)) "."
+                }
             }
             @if !report.unchecked.is_empty() {
                 details {
                     summary { "Checks that lacked their facts: " (report.unchecked.len()) }
                     ul.muted {
                         @for gap in &report.unchecked {
-                            li { strong { (gap.check) } @if !gap.members.is_empty() { " (" (gap.members.join(", ")) ")" } ": " (text(&gap.reason)) }
+                            li {
+                                strong { (gap.check) }
+                                @if !gap.members.is_empty() { " (" (gap.members.join(", ")) ")" }
+                                ": " (text(&gap.reason))
+                            }
                         }
                     }
                 }

@@ -15,8 +15,9 @@ const RETRY_MS: u64 = 2000;
 
 /// True if the same call may succeed soon. A write may also have taken effect.
 pub fn is_passing(error: &Error) -> bool {
-    matches!(error, Error::Client(error)
-        if matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded)) || error.is("etcdserver: no leader"))
+    let Error::Client(error) = error else { return false };
+    matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded))
+        || error.is("etcdserver: no leader")
 }
 
 /// True if the console has a password, but no leader has given it a valid token for that.

@@ -100,8 +100,16 @@ pub fn page(console: &Console, params: &Params) -> Reply {
     let wish = Wish::read(params);
     let content = html! {
         form.toolbar action="undo" {
-            label.revision { "Return to revision" input name="to" value=(params.text("to")) inputmode="numeric" autocomplete="off" required; }
-            @if !wish.is_exact { label { input type="checkbox" name="new" value="delete" checked[wish.deletes_new]; " Also delete newer keys" } }
+            label.revision {
+                "Return to revision"
+                input name="to" value=(params.text("to")) inputmode="numeric" autocomplete="off" required;
+            }
+            @if !wish.is_exact {
+                label {
+                    input type="checkbox" name="new" value="delete" checked[wish.deletes_new];
+                    " Also delete newer keys"
+                }
+            }
             button { "Show the plan" }
             (hidden_fields(&Link::to("").keeping(params, &["key", "prefix"])))
         }
@@ -134,7 +142,9 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
                 &endpoints,
                 &[],
             );
-            html! { (trouble::explain(console, &error)) (command(&format!("{words} -- {}", argument(&wish.target)))) }.into()
+            html! {
+                (trouble::explain(console, &error)) (command(&format!("{words} -- {}", argument(&wish.target))))
+            }.into()
         }
         Err(error) => trouble::part(console, &error, plan_link(params)),
     }
@@ -150,7 +160,11 @@ fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Markup {
         (Action::LeaseEnded, counts.lease_ended, "Cannot restore", "whose lease has ended"),
     ];
     html! {
-        p.muted { "From revision " (number(plan.revision)) " back to " (number(plan.to_revision)) ". Nothing is written yet. A key that changes meanwhile is skipped. Unchanged: " (counted(counts.unchanged, "key")) "." }
+        p.muted {
+            "From revision " (number(plan.revision)) " back to " (number(plan.to_revision))
+            ". Nothing is written yet. A key that changes meanwhile is skipped. Unchanged: "
+            (counted(counts.unchanged, "key")) "."
+        }
         @for (action, count, verb, reason) in kinds.into_iter().filter(|kind| kind.1 > 0) {
             h2 { (verb) " " (counted(count, "key")) ", " (reason) }
             ul.steps {
@@ -194,7 +208,11 @@ pub async fn step(console: &Console, params: &Params) -> Part {
                     [] => p.muted { "Only its lease, or bytes that are not shown, differ." },
                     lines => (code::difference(lines)),
                 }
-                @if step.has_hidden_values { button type="button" data-swap=(link.clone().with("secrets", "show")) { "Show the Secret's values" } }
+                @if step.has_hidden_values {
+                    button type="button" data-swap=(link.clone().with("secrets", "show")) {
+                        "Show the Secret's values"
+                    }
+                }
             }
         }),
         Err(error) => trouble::part(console, &error, link),
@@ -239,7 +257,12 @@ fn outcome(console: &Console, applied: &Applied) -> Markup {
         (notice(tone, &format!("Wrote {}.", counted(applied.written, "key")), rest))
         ul.steps {
             @for skipped in &applied.skipped_keys {
-                li { (key_link(&skipped.key.0, || to_key(&skipped.key.0, &Params::default()).with("tab", "history"))) ": " (skipped.reason.text()) }
+                li {
+                    (key_link(
+                        &skipped.key.0,
+                        || to_key(&skipped.key.0, &Params::default()).with("tab", "history"),
+                    )) ": " (skipped.reason.text())
+                }
             }
         }
         @if let Some(error) = &applied.error { (trouble::explain(console, error)) }

@@ -48,7 +48,10 @@ pub fn page(console: &Console, params: &Params) -> Reply {
     let content = html! {
         section.card {
             header.title {
-                h1 { @if prefix.is_empty() { "What fills the database" } @else { a href="usage" { "All keys" } (Icon::CHEVRON) (breadcrumbs(&prefix, to_usage)) } }
+                h1 {
+                    @if prefix.is_empty() { "What fills the database" }
+                    @else { a href="usage" { "All keys" } (Icon::CHEVRON) (breadcrumbs(&prefix, to_usage)) }
+                }
                 form.actions method="post" action="measure" {
                     a.button href=(to_folder(&prefix, &Params::default())) { "Browse the keys" }
                     button { "Measure again" }
@@ -57,7 +60,9 @@ pub fn page(console: &Console, params: &Params) -> Reply {
             }
             (region(&sizes_link(params), loading("Measuring")))
         }
-        section.card { header { h2 { "Who calls most" } } (region(&Link::to("load.part"), loading("Asking the members"))) }
+        section.card {
+            header { h2 { "Who calls most" } } (region(&Link::to("load.part"), loading("Asking the members")))
+        }
     };
     frame::page(console, Tab::Usage, "Usage", content)
 }
@@ -135,9 +140,25 @@ fn result(usage: &Usage, time: Timestamp) -> Markup {
             @if let Some(versions) = total.history_versions { (fact("Old versions", grouped(versions))) }
         }
         (treemap(&rows))
-        p.muted { "Bytes of keys and values at revision " (number(usage.revision)) @if usage.source != Source::Snapshot { ", measured at " (clock(time)) } ". A compaction removes the history." }
-        @if usage.source == Source::Listing { (notice(Tone::Plain, "The history is unknown.", html! { "Only the role root sees it, and not in a proxy's namespace." })) }
-        @if !usage.exact { (notice(Tone::Plain, "There are too many groups to track.", html! { "A row may be too small. The total is exact." })) }
+        p.muted {
+            "Bytes of keys and values at revision " (number(usage.revision))
+            @if usage.source != Source::Snapshot { ", measured at " (clock(time)) }
+            ". A compaction removes the history."
+        }
+        @if usage.source == Source::Listing {
+            (notice(
+                Tone::Plain,
+                "The history is unknown.",
+                html! { "Only the role root sees it, and not in a proxy's namespace." },
+            ))
+        }
+        @if !usage.exact {
+            (notice(
+                Tone::Plain,
+                "There are too many groups to track.",
+                html! { "A row may be too small. The total is exact." },
+            ))
+        }
         (table(&rows))
     }
 }
@@ -192,12 +213,21 @@ fn table(rows: &[Row]) -> Markup {
     html! {
         div.scroll tabindex="0" role="group" aria-label="Sizes" {
             table {
-                thead { tr { th.grow { "Prefix or key" } th.optional { "Share" } th.number { "Keys" } th.number { "Live" } th.number { "History" } th.number.optional { "Old versions" } } }
+                thead {
+                    tr {
+                        th.grow { "Prefix or key" } th.optional { "Share" } th.number { "Keys" }
+                        th.number { "Live" } th.number { "History" } th.number.optional { "Old versions" }
+                    }
+                }
                 tbody {
                     @for row in rows {
                         tr {
-                            td.grow { @if let Some(link) = &row.link { a.key href=(link) { (row.label) } } @else { em { (row.label) } } }
-                            td.share.optional { (bar(&[("live", row.size.live_bytes as f64 / largest), ("old", row.history() as f64 / largest)])) }
+                            td.grow {
+                                @if let Some(link) = &row.link { a.key href=(link) { (row.label) } }
+                                @else { em { (row.label) } }
+                            }
+                            @let [live, old] = [row.size.live_bytes, row.history()].map(|it| it as f64 / largest);
+                            td.share.optional { (bar(&[("live", live), ("old", old)])) }
                             td.number { (grouped(row.size.keys)) }
                             td.number { (si_size(row.size.live_bytes)) }
                             td.number { (row.size.history_bytes.map_or_else(unknown, si_size)) }
@@ -216,7 +246,9 @@ pub async fn load(console: &Console) -> Part {
     let programs: Vec<bool> =
         health.survey().iter().flat_map(|it| &it.members).filter_map(|it| it.is_quorate()).collect();
     if !programs.is_empty() && !programs.contains(&true) {
-        let advice = html! { "Quorate counts them by client, prefix and method. " a href="./" { "The overview" } " has the total." };
+        let advice = html! {
+            "Quorate counts them by client, prefix and method. " a href="./" { "The overview" } " has the total."
+        };
         return Part::from(empty(Icon::INFO, "Go etcd does not count its callers", advice))
             .then(LOAD_MS, link);
     }
@@ -231,7 +263,9 @@ pub async fn load(console: &Console) -> Part {
 }
 
 fn callers(load: &Load) -> Markup {
-    let unseen = html! { @for it in &load.unseen { p.muted { "Not counted: " (name(&it.member)) ": " (line(&it.reason)) } } };
+    let unseen = html! {
+        @for it in &load.unseen { p.muted { "Not counted: " (name(&it.member)) ": " (line(&it.reason)) } }
+    };
     if load.members.is_empty() {
         return empty(Icon::LOCK, "No member has given its counters", unseen);
     }
@@ -239,11 +273,15 @@ fn callers(load: &Load) -> Markup {
         |prefix: &terminal::Raw| if prefix.0.is_empty() { "(no slash)".into() } else { name(prefix) };
     html! {
         p.muted {
-            (rate(load.total.calls_per_second)) " calls a second over the last " (format!("{:.0}", load.seconds)) " s, the console's own among them. "
+            (rate(load.total.calls_per_second)) " calls a second over the last " (format!("{:.0}", load.seconds))
+            " s, the console's own among them. "
             (counted(load.watchers as u64, "watcher")) ", " (counted(load.leases as u64, "lease")) "."
         }
         (unseen)
-        div.triple { (ranking("Client", &load.clients, top::client_name)) (ranking("Prefix", &load.prefixes, prefix)) (ranking("Method", &load.methods, |it| name(it))) }
+        div.triple {
+            (ranking("Client", &load.clients, top::client_name)) (ranking("Prefix", &load.prefixes, prefix))
+            (ranking("Method", &load.methods, |it| name(it)))
+        }
     }
 }
 
@@ -254,7 +292,10 @@ fn ranking<N>(heading: &str, rows: &[Named<N>], show: impl Fn(&N) -> String) -> 
             tbody {
                 @for Named { name, rates } in rows {
                     tr {
-                        td.grow { @if let Some(name) = name { span.key { (show(name)) } } @else { em { "all others" } } }
+                        td.grow {
+                            @if let Some(name) = name { span.key { (show(name)) } }
+                            @else { em { "all others" } }
+                        }
                         td.number { (rate(rates.calls_per_second)) }
                         td.number { (si_size((rates.bytes_in_per_second + rates.bytes_out_per_second) as u64)) }
                     }

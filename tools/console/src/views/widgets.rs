@@ -112,7 +112,9 @@ pub fn breadcrumbs(path: &[u8], link: impl Fn(&[u8]) -> Link) -> Markup {
     let last = starts.pop().unwrap_or(0);
     let ends = starts.iter().skip(1).chain([&last]);
     html! {
-        @for (start, end) in starts.iter().zip(ends) { a.key href=(link(&path[..*end])) { (name(&path[*start..*end])) } }
+        @for (start, end) in starts.iter().zip(ends) {
+            a.key href=(link(&path[..*end])) { (name(&path[*start..*end])) }
+        }
         span.key { (name(&path[last..])) }
     }
 }

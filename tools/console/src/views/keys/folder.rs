@@ -39,7 +39,10 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
     let undo = Link::to("undo").key("prefix", &prefix).revision("to", revision);
     Part::from(html! {
         header.title {
-            h2 { @if prefix.is_empty() { "All keys" } @else { (breadcrumbs(&prefix, |prefix| to_folder(prefix, params))) } }
+            h2 {
+                @if prefix.is_empty() { "All keys" }
+                @else { (breadcrumbs(&prefix, |prefix| to_folder(prefix, params))) }
+            }
             div.actions {
                 a.button href=(Link::to("usage").key("prefix", &prefix)) { "Usage" }
                 @if console.settings.may_write && !prefix.is_empty() {
@@ -51,11 +54,18 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
         (staleness)
         @if revision == 0 {
             div.following {
-                header { h3 { "Changes as they happen" } button type="button" data-pause aria-pressed="false" { "Pause" } }
+                header {
+                    h3 { "Changes as they happen" }
+                    button type="button" data-pause aria-pressed="false" { "Pause" }
+                }
                 (region(&changes_link(params), loading("Connecting")))
             }
         } @else {
-            (empty(Icon::CLOCK, "The past does not change", html! { "Choose a key in the tree to see its value at this revision." }))
+            (empty(
+                Icon::CLOCK,
+                "The past does not change",
+                html! { "Choose a key in the tree to see its value at this revision." },
+            ))
         }
     })
 }
@@ -93,17 +103,29 @@ fn table(feed: &Feed, params: &Params) -> Markup {
     }
     html! {
         table.changes {
-            thead { tr { th.optional { "Seen" } th.number { "Revision" } th { "Change" } th.grow { "Key" } th.number.optional { "Size" } } }
+            thead {
+                tr {
+                    th.optional { "Seen" } th.number { "Revision" } th { "Change" } th.grow { "Key" }
+                    th.number.optional { "Size" }
+                }
+            }
             tbody {
                 @for item in items.iter() {
                     @match item {
-                        Item::Pause => tr { td.muted colspan="5" { "Changes may be left out here: there were too many to follow, or the watch was interrupted." } },
+                        Item::Pause => tr {
+                            td.muted colspan="5" {
+                                "Changes may be left out here: there were too many to follow, or the watch was "
+                                "interrupted."
+                            }
+                        },
                         Item::Change(change) => tr data-id={ (change.revision) (super::tree::mark(&change.key)) } {
                             td.muted.optional { (clock(change.time)) }
                             td.number { (number(change.revision)) }
                             td { (change_badge(change.kind)) }
                             td.grow { (key_link(&change.key, || to_key(&change.key, params).with("tab", "history"))) }
-                            td.number.optional { @if change.kind != ChangeKind::Deleted { (si_size(change.value_bytes as u64)) } }
+                            td.number.optional {
+                                @if change.kind != ChangeKind::Deleted { (si_size(change.value_bytes as u64)) }
+                            }
                         },
                     }
                 }

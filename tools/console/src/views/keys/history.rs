@@ -40,10 +40,14 @@ pub async fn recent(
     let history = keys::versions(cluster, key, extent(until), secrets(params)).await?;
     let oldest = history.changes.first().map_or(1, |change| change.revision);
     Ok(html! {
-        @if params.has("until") { p { a href=(to_key(key, params).with("tab", "history")) { "Go to the newest changes" } } }
+        @if params.has("until") {
+            p { a href=(to_key(key, params).with("tab", "history")) { "Go to the newest changes" } }
+        }
         (changes(console, key, &history, params))
         @if history.omitted > 0 {
-            a.button href=(to_key(key, params).with("tab", "history").with("until", oldest - 1)) { "Older versions · " (terminal::grouped(history.omitted)) " at most" }
+            a.button href=(to_key(key, params).with("tab", "history").with("until", oldest - 1)) {
+                "Older versions · " (terminal::grouped(history.omitted)) " at most"
+            }
         } @else if history.compact_revision > 0 {
             p.muted { "The versions before this one have been compacted." }
         } @else if oldest > 2 {
@@ -80,16 +84,30 @@ pub async fn earlier(console: &Console, params: &Params) -> Part {
     let is_hidden =
         history.changes.iter().filter_map(|change| change.version.as_ref()).any(|it| it.value.is_hidden());
     Part::from(html! {
-        @if is_hidden { p { button type="button" data-swap=(earlier_link(params, until).with("secrets", "show")) { "Show the Secret's values" } } }
+        @if is_hidden {
+            p {
+                button type="button" data-swap=(earlier_link(params, until).with("secrets", "show")) {
+                    "Show the Secret's values"
+                }
+            }
+        }
         (changes(console, &key, &history, params))
         @if let Some(oldest) = history.changes.first().filter(|_| history.omitted > 0) {
-            div.region { button type="button" data-swap=(earlier_link(params, oldest.revision - 1)) { "Show " (counted(history.omitted, "older change")) } }
+            div.region {
+                button type="button" data-swap=(earlier_link(params, oldest.revision - 1)) {
+                    "Show " (counted(history.omitted, "older change"))
+                }
+            }
         } @else if history.compact_revision > 0 {
             p.muted { "The history before revision " (number(history.compact_revision)) " has been compacted." }
         } @else if history.changes.is_empty() {
             p.muted { "The key has no earlier history." }
         }
-        @if history.may_be_incomplete { p.muted { "Changes may be missing: before 3.5.13, etcd cannot confirm the end of a deleted key's history." } }
+        @if history.may_be_incomplete {
+            p.muted {
+                "Changes may be missing: before 3.5.13, etcd cannot confirm the end of a deleted key's history."
+            }
+        }
     })
 }
 
@@ -102,10 +120,15 @@ fn changes(console: &Console, key: &[u8], history: &History, params: &Params) ->
                         header {
                             h3 { "Revision " (number(change.revision)) } (change_badge(change.kind))
                             @if let Some(put) = &change.version {
-                                span.muted { "version " (number(put.version)) " · " (si_size(put.bytes as u64)) @if let Some(id) = &put.lease { " · lease " (id) } }
+                                span.muted {
+                                    "version " (number(put.version)) " · " (si_size(put.bytes as u64))
+                                    @if let Some(id) = &put.lease { " · lease " (id) }
+                                }
                             }
                             div.actions {
-                                @if change.version.is_some() { a href=(to_key(key, params).with("rev", change.revision)) { "View" } }
+                                @if change.version.is_some() {
+                                    a href=(to_key(key, params).with("rev", change.revision)) { "View" }
+                                }
                                 @if console.settings.may_write { (undo(key, change)) }
                             }
                         }

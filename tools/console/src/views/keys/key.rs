@@ -68,7 +68,11 @@ async fn content(
         Some(_) if shows_history => history::recent(console, cluster, key, params).await?,
         Some(stored) => value::show(key, stored, params),
         None => html! {
-            (empty(Icon::KEY, if revision(params) == 0 { "This key does not exist" } else { "This key did not exist then" }, html! {}))
+            (empty(
+                Icon::KEY,
+                if revision(params) == 0 { "This key does not exist" } else { "This key did not exist then" },
+                html! {},
+            ))
             (history::search(params, revision(params), "Look for its history"))
         },
     };
@@ -82,7 +86,9 @@ async fn content(
             (facts(stored, revision(params)))
             nav.tabs aria-label="Value or history" {
                 a href=(to_key(key, params)) aria-current=[(!shows_history).then_some("page")] { "Value" }
-                a href=(to_key(key, params).with("tab", "history")) aria-current=[shows_history.then_some("page")] { "History" }
+                a href=(to_key(key, params).with("tab", "history")) aria-current=[shows_history.then_some("page")] {
+                    "History"
+                }
             }
             (secret_notice(stored.version.value.is_hidden(), params))
         }
@@ -91,17 +97,33 @@ async fn content(
 }
 
 pub fn secret_notice(is_hidden: bool, params: &Params) -> Markup {
-    let switch = |label, shows| html! { button type="button" data-swap=(part_link(params).with("secrets", shows)) { (label) } };
+    let switch = |label, shows| {
+        html! {
+            button type="button" data-swap=(part_link(params).with("secrets", shows)) { (label) }
+        }
+    };
     html! {
-        @if params.has("secrets") { (notice(Tone::Warning, "The Secret's values are visible.", switch("Hide the values", ""))) }
-        @else if is_hidden { (notice(Tone::Plain, "This is a Secret, and its values are hidden.", switch("Show the values", "show"))) }
+        @if params.has("secrets") {
+            (notice(Tone::Warning, "The Secret's values are visible.", switch("Hide the values", "")))
+        }
+        @else if is_hidden {
+            (notice(
+                Tone::Plain,
+                "This is a Secret, and its values are hidden.",
+                switch("Show the values", "show"),
+            ))
+        }
     }
 }
 
 fn actions(key: &[u8], exists: bool, revision: i64) -> Markup {
     html! {
         div.actions {
-            @if revision > 0 { a.button href=(Link::to("undo").key("key", key).with("to", revision)) { "Return to this revision…" } }
+            @if revision > 0 {
+                a.button href=(Link::to("undo").key("key", key).with("to", revision)) {
+                    "Return to this revision…"
+                }
+            }
             @else if exists {
                 a.button href=(Link::to("edit").key("key", key)) { "Edit" }
                 a.button.danger href=(Link::to("delete").key("key", key)) { "Delete" }

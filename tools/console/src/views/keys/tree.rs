@@ -96,26 +96,43 @@ fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup 
         @if let Some(link) = earlier { button.more type="button" data-swap=(link) { "Go to the first keys" } }
         @if listing.entries.is_empty() {
             @if params.has("from") || parent > 0 { p.muted.more { "No keys." } }
-            @else if search.is_empty() { (empty(Icon::FOLDER, "There are no keys", html! { "They appear here once a client has put one." })) }
+            @else if search.is_empty() {
+                (empty(
+                    Icon::FOLDER,
+                    "There are no keys",
+                    html! { "They appear here once a client has put one." },
+                ))
+            }
             @else { (empty(Icon::SEARCH, "No key has this prefix", html! { span.key { (name(&search)) } })) }
         } @else {
             ul { @for one in &listing.entries { li { (entry(one, parent, params)) } } }
         }
         @if let Some(link) = next {
-            div.region { button.more type="button" data-swap=(link) { "Show more · " (counted(listing.remaining_keys, "key")) " left" } }
+            div.region {
+                button.more type="button" data-swap=(link) {
+                    "Show more · " (counted(listing.remaining_keys, "key")) " left"
+                }
+            }
         }
     }
 }
 
 fn entry(entry: &Entry, parent: usize, params: &Params) -> Markup {
     let whole = &entry.name.0;
-    let label = html! { span.key { @if whole.len() == parent { em { "(the key of the folder's name)" } } @else { (name(&whole[parent..])) } } };
+    let label = html! {
+        span.key {
+            @if whole.len() == parent { em { "(the key of the folder's name)" } }
+            @else { (name(&whole[parent..])) }
+        }
+    };
     html! {
         @if whole.len() > KEY_BYTES_MAX {
             span.row.muted title="This name is too long to be opened here" { (Icon::KEY) (label) }
         } @else if entry.is_folder {
             details data-name=(mark(whole)) {
-                summary.row data-href=(to_folder(whole, params)) { (Icon::CHEVRON) (Icon::FOLDER) (label) span.count { (grouped(entry.keys)) } }
+                summary.row data-href=(to_folder(whole, params)) {
+                    (Icon::CHEVRON) (Icon::FOLDER) (label) span.count { (grouped(entry.keys)) }
+                }
                 (region(&level_link(whole, params), loading("Listing")))
             }
         } @else {
@@ -134,7 +151,9 @@ async fn refused(cluster: &Cluster, console: &Console, params: &Params) -> Marku
                 @for (start, end) in &grants {
                     li {
                         @if end.is_empty() { (key_link(start, || to_key(start, params))) }
-                        @else if *end == prefix_range_end(start) { (key_link(start, || to_folder(start, params).key("search", start))) }
+                        @else if *end == prefix_range_end(start) {
+                            (key_link(start, || to_folder(start, params).key("search", start)))
+                        }
                         @else { "from " span.key { (name(start)) } " to " span.key { (name(end)) } }
                     }
                 }

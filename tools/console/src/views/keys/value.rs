@@ -68,19 +68,31 @@ pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
     let download = Link::to("value.bin").key("key", key).keeping(params, &["rev", "secrets"]);
     html! {
         @if let Value::Encrypted { provider, key_name } = &stored.version.value {
-            (notice(Tone::Plain, "Kubernetes has encrypted this value.", html! { "The provider is " span.key { (name(provider)) } ", and the key " span.key { (name(key_name)) } "." }))
+            (notice(
+                Tone::Plain,
+                "Kubernetes has encrypted this value.",
+                html! {
+                    "The provider is " span.key { (name(provider)) } ", and the key "
+                    span.key { (name(key_name)) } "."
+                },
+            ))
         }
         div.formats {
             nav.segments aria-label="Format" {
                 @for other in &formats {
                     // A link would hide a Secret again.
                     @let swap = params.has("secrets").then(|| part_link(params).with("as", other.id()));
-                    a href=(super::to_key(key, params).with("as", other.id())) data-swap=[swap] aria-current=[(other == format).then_some("page")] { (other.label()) }
+                    a href=(super::to_key(key, params).with("as", other.id())) data-swap=[swap]
+                        aria-current=[(other == format).then_some("page")] {
+                        (other.label())
+                    }
                 }
             }
             div.actions {
                 // The page's own text is escaped, and may be cut.
-                @if matches!(stored.version.value, Value::Text { .. }) { button type="button" data-copy=(download) { "Copy" } }
+                @if matches!(stored.version.value, Value::Text { .. }) {
+                    button type="button" data-copy=(download) { "Copy" }
+                }
                 @if stored.bytes.is_some() { a.button href=(download) download { "Download" } }
             }
         }
@@ -129,8 +141,14 @@ fn kubernetes(object: &serde_json::Value) -> Markup {
         .filter_map(|(label, value)| Some((label, value.as_str()?)));
     html! {
         div.object {
-            dl.facts { @for (label, value) in fields { @if let Some(text) = value.as_str() { (fact(label, name(text))) } } }
-            p.labels { @for (label, value) in labels.take(LABELS_MAX) { code { (name(format!("{label}={value}"))) } " " } }
+            dl.facts {
+                @for (label, value) in fields {
+                    @if let Some(text) = value.as_str() { (fact(label, name(text))) }
+                }
+            }
+            p.labels {
+                @for (label, value) in labels.take(LABELS_MAX) { code { (name(format!("{label}={value}"))) } " " }
+            }
             @if object["kind"] == "Secret" { (decoded(&object["data"])) }
         }
         (code::text(kube::yaml(&shown).as_bytes(), syntax::yaml))
@@ -143,5 +161,9 @@ fn decoded(data: &serde_json::Value) -> Markup {
     let values = data.as_object().into_iter().flatten().take(LABELS_MAX);
     let values: Vec<_> =
         values.filter_map(|(label, value)| Some((name(label), name(decode(value)?)))).collect();
-    html! { @if !values.is_empty() { dl.facts { @for (label, text) in &values { (fact(label, html! { code { (text) } })) } } } }
+    html! {
+        @if !values.is_empty() {
+            dl.facts { @for (label, text) in &values { (fact(label, html! { code { (text) } })) } }
+        }
+    }
 }

@@ -118,14 +118,18 @@ impl Chart<'_> {
             format!("{}: {}", clock(point.time), figures.collect::<Vec<_>>().join(", "))
         };
         html! {
-            svg.plot viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img" aria-label=(format!("{} over time", self.title)) {
+            svg.plot viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) preserveAspectRatio="none" role="img"
+                aria-label=(format!("{} over time", self.title)) {
                 path.grid d=(format!("M0 0H{WIDTH}M0 {}H{WIDTH}M0 {HEIGHT}H{WIDTH}", HEIGHT / 2.0)) {}
                 @for (index, (figure, _)) in self.lines.iter().enumerate().rev() {
                     @let (line, area) = paths(points.iter().map(|point| Some((x(point), HEIGHT * (1.0 - point.get(*figure)? / top)))));
                     @if index == 0 { path.area d=(area) {} path.first d=(line) {} } @else { path.second d=(line) {} }
                 }
                 @for pair in points.windows(2) {
-                    rect x=(format!("{:.1}", x(&pair[0]))) width=(format!("{:.1}", (x(&pair[1]) - x(&pair[0])).max(0.0))) height=(HEIGHT) { title { (words(&pair[1])) } }
+                    rect x=(format!("{:.1}", x(&pair[0])))
+                        width=(format!("{:.1}", (x(&pair[1]) - x(&pair[0])).max(0.0))) height=(HEIGHT) {
+                        title { (words(&pair[1])) }
+                    }
                 }
             }
         }

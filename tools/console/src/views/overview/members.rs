@@ -48,10 +48,17 @@ pub fn section(survey: &Survey, report: &Report) -> Markup {
     html! {
         @if !seats.is_empty() {
             section.card {
-                header { h2 { "Members" } @if let Some(id) = &report.cluster_id { span.muted { "Cluster " code { (id) } } } }
+                header {
+                    h2 { "Members" }
+                    @if let Some(id) = &report.cluster_id { span.muted { "Cluster " code { (id) } } }
+                }
                 div.members { (picture(&seats)) div.cards { @for seat in &seats { (card(survey, report, seat)) } } }
-                @if survey.members.len() > MEMBERS_MAX { p.muted { (survey.members.len() - MEMBERS_MAX) " more members are not shown." } }
-                @for (host, note) in survey.newcomers.iter().take(MEMBERS_MAX) { p.note { span.key { (name(host)) } ": " (text(note)) } }
+                @if survey.members.len() > MEMBERS_MAX {
+                    p.muted { (survey.members.len() - MEMBERS_MAX) " more members are not shown." }
+                }
+                @for (host, note) in survey.newcomers.iter().take(MEMBERS_MAX) {
+                    p.note { span.key { (name(host)) } ": " (text(note)) }
+                }
             }
         }
     }
@@ -71,11 +78,14 @@ fn picture(seats: &[Seat]) -> Markup {
         svg.picture viewBox="0 0 260 225" role="img" aria-label=(roles.join(", ")) {
             @for (index, seat) in seats.iter().enumerate() {
                 @let (x, y) = place(index);
-                @if let Some((from_x, from_y)) = leader { line.broken[!seat.is_linked] x1=(from_x) y1=(from_y) x2=(x) y2=(y) {} }
+                @if let Some((from_x, from_y)) = leader {
+                    line.broken[!seat.is_linked] x1=(from_x) y1=(from_y) x2=(x) y2=(y) {}
+                }
             }
             @for (index, seat) in seats.iter().enumerate() {
                 @let (x, y) = place(index);
-                g.seat.(seat.tone.class()).leader[seat.role == "leader"].silent[seat.member.answer.is_none()] transform=(format!("translate({x} {y})")) {
+                g.seat.(seat.tone.class()).leader[seat.role == "leader"].silent[seat.member.answer.is_none()]
+                    transform=(format!("translate({x} {y})")) {
                     circle r=(radius) {}
                     path transform=(format!("scale({:.2})", radius / 23.0)) d=(glyph(seat)) {}
                     text y=(radius + 16.0) { (short(&seat.member.label())) }
