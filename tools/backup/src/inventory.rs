@@ -1,4 +1,4 @@
-//! What a store can restore: the spans of time, the gaps between them, and the chains.
+//! Lists what a store can restore: the spans of time, the gaps between them, and the chains.
 
 use jiff::Timestamp;
 

@@ -21,7 +21,7 @@ use meter::Meter;
 use monitor::{Health, Monitor};
 pub use store::Store;
 
-/// Limit the requests that read keys at a time, and so their memory. Those that may take long have their own limit, so
+/// Limit the requests that read keys at a time, and so their memory. Long requests have their own limit, so
 /// that they hold up no others.
 const READERS_MAX: usize = 3;
 const LONG_READERS_MAX: usize = 2;

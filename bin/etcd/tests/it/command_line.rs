@@ -261,11 +261,11 @@ starting etcd server: local-member-id local-server-version cluster-id cluster-ve
 closed etcd server: name data-dir advertise-peer-urls advertise-client-urls
 ";
 
-/// Runs a member until it has logged `message` and published itself, stops it, and returns each line's message and keys.
+/// Runs a member until it has logged `message` and serves, stops it, and returns each line's message and keys. Before it
+/// serves, the signal would end it at once.
 fn log_until(call: &mut Invocation, message: &str) -> Vec<String> {
     let mut member = call.start();
-    let (mut lines, mut awaited) =
-        (Vec::new(), vec![message, "published local member to cluster through raft"]);
+    let (mut lines, mut awaited) = (Vec::new(), vec![message, "ready to serve client requests"]);
     while let Some(text) = member.log.next() {
         let text = text.expect("text");
         let (_, found, _) = line(&text);

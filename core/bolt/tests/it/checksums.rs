@@ -134,9 +134,17 @@ fn the_cache_hides_no_damage_from_a_pass_or_an_image() {
     let Sample { bytes, model, .. } = sample();
     let disk = disk_with(&bytes);
     let mut store = open(&disk, 1 << 20).unwrap();
-    assert_eq!(content(&store.reader()), model);
+    // Only lookups fill the cache.
+    let look_up_all = || {
+        for (bucket, rows) in &model {
+            for (key, value) in rows {
+                assert_eq!(store.reader().get(bucket, key).unwrap().as_deref(), Some(&value[..]));
+            }
+        }
+    };
+    look_up_all();
     overwrite(&disk, Path::new(PATH), in_a_value(&bytes), &[8]);
-    assert_eq!(content(&store.reader()), model);
+    look_up_all();
     assert!(is_corrupt(image(&store.reader())));
     assert!(is_corrupt(scrub(&mut store, 1)));
 }

@@ -1,4 +1,4 @@
-//! What a backup can restore.
+//! Shows what a backup can restore.
 
 use backup::{ChainSummary, Inventory, Span, moment};
 use doctor::span;

@@ -47,10 +47,14 @@ pub fn to_folder(prefix: &[u8], params: &Params) -> Link {
     Link::to("keys").key("prefix", prefix).keeping(params, &CONTEXT)
 }
 
+fn key_part(params: &Params) -> Link {
+    Link::to("key.part").keeping(params, &["key", "search", "rev", "tab", "as", "until", "secrets"])
+}
+
 pub fn page(console: &Console, params: &Params) -> Reply {
     let selection = if params.has("key") { params.key("key") } else { params.key("prefix") };
     let detail = if params.has("key") {
-        region(&key::part_link(params), loading("Reading the key"))
+        region(&key_part(params), loading("Reading the key"))
     } else {
         region(&folder::part_link(params), loading("Counting the keys"))
     };

@@ -1,4 +1,4 @@
-//! What fills the database, and who calls most.
+//! Shows what fills the database, and who calls most.
 
 use std::time::Duration;
 

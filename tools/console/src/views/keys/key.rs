@@ -5,7 +5,7 @@ use maud::{Markup, html};
 use notation::si_size;
 use terminal::grouped;
 
-use super::{history, revision, secrets, to_folder, to_key, value};
+use super::{history, key_part, revision, secrets, to_folder, to_key, value};
 use crate::{
     link::{Link, Params},
     state::Console,
@@ -22,14 +22,10 @@ const FOLLOW_MS: u64 = 1000;
 const HISTORY_MS: u64 = 5000;
 const LEASE_MS: u64 = 2000;
 
-pub fn part_link(params: &Params) -> Link {
-    Link::to("key.part").keeping(params, &["key", "search", "rev", "tab", "as", "until", "secrets"])
-}
-
 pub async fn key(console: &Console, params: &Params) -> Part {
     let (key, revision) = (params.key("key"), revision(params));
     let follow = |cluster: &Cluster, mod_revision: i64, part: Part| {
-        let link = part_link(params).with("seen", mod_revision).with("stale", cluster.allows_stale_reads);
+        let link = key_part(params).with("seen", mod_revision).with("stale", cluster.allows_stale_reads);
         let is_costly = params.text("tab") == "history" && part.markup.is_some() && params.has("seen");
         if revision == 0 { part.then(if is_costly { HISTORY_MS } else { FOLLOW_MS }, link) } else { part }
     };
@@ -53,7 +49,7 @@ pub async fn key(console: &Console, params: &Params) -> Part {
             markup.into(),
         ))
     };
-    drawn.await.unwrap_or_else(|error| trouble::part(console, &error, part_link(params)))
+    drawn.await.unwrap_or_else(|error| trouble::part(console, &error, key_part(params)))
 }
 
 async fn content(
@@ -96,10 +92,10 @@ async fn content(
     })
 }
 
-pub fn secret_notice(is_hidden: bool, params: &Params) -> Markup {
+fn secret_notice(is_hidden: bool, params: &Params) -> Markup {
     let switch = |label, shows| {
         html! {
-            button type="button" data-swap=(part_link(params).with("secrets", shows)) { (label) }
+            button type="button" data-swap=(key_part(params).with("secrets", shows)) { (label) }
         }
     };
     html! {

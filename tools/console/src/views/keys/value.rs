@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use serde::de::IgnoredAny;
 use terminal::name;
 
-use super::key::part_link;
+use super::{key_part, to_key};
 use crate::{
     link::{Link, Params},
     views::{
@@ -81,8 +81,8 @@ pub fn show(key: &[u8], stored: &Stored, params: &Params) -> Markup {
             nav.segments aria-label="Format" {
                 @for other in &formats {
                     // A link would hide a Secret again.
-                    @let swap = params.has("secrets").then(|| part_link(params).with("as", other.id()));
-                    a href=(super::to_key(key, params).with("as", other.id())) data-swap=[swap]
+                    @let swap = params.has("secrets").then(|| key_part(params).with("as", other.id()));
+                    a href=(to_key(key, params).with("as", other.id())) data-swap=[swap]
                         aria-current=[(other == format).then_some("page")] {
                         (other.label())
                     }
