@@ -3,20 +3,27 @@
 mod guard;
 mod routes;
 
-use std::{convert::Infallible, rc::Rc, sync::Arc, time::Duration};
+use std::{cell::Cell, collections::VecDeque, convert::Infallible, rc::Rc, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use http::{HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt as _, Full, Limited};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
-use tokio::{net::TcpListener, sync::Semaphore, task::spawn_local, time::sleep};
+use tokio::{
+    net::TcpListener,
+    sync::Semaphore,
+    task::{JoinHandle, spawn_local},
+    time::sleep,
+};
 
 use crate::{link::Params, state::Console, views::Reply};
 pub use guard::Guard;
 
 /// Limits the open connections. A browser uses six.
 const CONNECTIONS_MAX: usize = 128;
+/// Limits the connections that have not shown the secret. The oldest is closed, so that they cannot keep the browser out.
+const STRANGERS_MAX: usize = CONNECTIONS_MAX / 2;
 /// A connection is closed if it has sent no request for this long.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Limits a request's head, in bytes.
@@ -43,6 +50,7 @@ const HEADERS: [(&str, &str); 6] = [
 
 pub async fn serve(listener: TcpListener, guard: Rc<Guard>, console: Rc<Console>) -> ! {
     let slots = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let mut strangers: VecDeque<(JoinHandle<()>, Rc<Cell<bool>>)> = VecDeque::new();
     loop {
         let slot = slots.clone().acquire_owned().await;
         let Ok((stream, _)) = listener.accept().await else {
@@ -50,20 +58,31 @@ pub async fn serve(listener: TcpListener, guard: Rc<Guard>, console: Rc<Console>
             continue;
         };
         let _as_before = stream.set_nodelay(true);
-        let (guard, console) = (guard.clone(), console.clone());
-        spawn_local(async move {
+        strangers.retain(|(task, is_admitted)| !task.is_finished() && !is_admitted.get());
+        strangers
+            .drain(..strangers.len().saturating_sub(STRANGERS_MAX - 1))
+            .for_each(|(task, _)| task.abort());
+        let (guard, console, is_admitted) = (guard.clone(), console.clone(), Rc::new(Cell::new(false)));
+        let on_admission = is_admitted.clone();
+        let task = spawn_local(async move {
             let service = service_fn(|request| async {
-                Ok::<_, Infallible>(with_headers(respond(request, &guard, &console).await))
+                Ok::<_, Infallible>(with_headers(respond(request, &guard, &on_admission, &console).await))
             });
             let mut server = http1::Builder::new();
             server.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT).max_buf_size(HEAD_BYTES_MAX);
             let _ended = server.serve_connection(TokioIo::new(stream), service).await;
             drop(slot);
         });
+        strangers.push_back((task, is_admitted));
     }
 }
 
-async fn respond(request: Request<Incoming>, guard: &Guard, console: &Rc<Console>) -> Response<Full<Bytes>> {
+async fn respond(
+    request: Request<Incoming>,
+    guard: &Guard,
+    is_admitted: &Cell<bool>,
+    console: &Rc<Console>,
+) -> Response<Full<Bytes>> {
     let (head, body) = request.into_parts();
     let Some(path) = guard.admit(&head) else {
         return plain(
@@ -72,6 +91,7 @@ async fn respond(request: Request<Incoming>, guard: &Guard, console: &Rc<Console
             "Enter the exact URL that \"quorate console\" has printed.\n",
         );
     };
+    is_admitted.set(true);
     let mut query = Params::parse(head.uri.query().unwrap_or("").as_bytes());
     // An address from a bookmark or the list of downloads reveals no Secret.
     if head.headers.get("sec-fetch-site").is_some_and(|site| site == "none") {

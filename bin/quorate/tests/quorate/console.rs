@@ -157,6 +157,20 @@ fn keys_outlast_the_removal_of_the_given_member() {
 }
 
 #[test]
+fn connections_without_the_secret_give_way() {
+    let cluster = Cluster::new(1, "");
+    let console = Console::start(&cluster, "");
+    let strangers: Vec<_> = (0..128).map(|_| TcpStream::connect(&console.host).unwrap()).collect();
+    has(&console.get(""), "200 OK");
+    // Had the page waited for their idle timeout, the newest would have ended like the oldest.
+    assert_eq!((&strangers[0]).read(&mut [0]).unwrap(), 0);
+    let (mut newest, mut status) = (&strangers[127], [0; 12]);
+    newest.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
+    newest.read_exact(&mut status).unwrap();
+    assert_eq!(&status, b"HTTP/1.1 403");
+}
+
+#[test]
 fn only_a_loopback_address_is_served() {
     let dir = tempfile::tempdir().unwrap();
     for (flags, part) in

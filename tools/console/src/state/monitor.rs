@@ -62,8 +62,8 @@ pub struct Record {
     pub login: Login,
     /// The cluster's ID and revision, as the last leader has reported them.
     position: Option<(u64, i64)>,
-    /// True once a member list has had all given endpoints.
-    are_endpoints_members: bool,
+    /// The ID of the cluster that was last reached through a given endpoint, if all of them were its members.
+    own_cluster: Option<u64>,
 }
 
 impl Health {
@@ -85,6 +85,10 @@ impl Health {
 
 fn is_among<'a>(endpoint: &str, mut urls: impl Iterator<Item = &'a String>) -> bool {
     urls.any(|url| Endpoint::parse(url).address == Endpoint::parse(endpoint).address)
+}
+
+fn is_reached_through(survey: &Survey, given: &[String]) -> bool {
+    survey.answering().any(|(_, answer)| is_among(&answer.endpoint, given.iter()))
 }
 
 impl Monitor {
@@ -122,8 +126,11 @@ impl Monitor {
                     let (pause, report) = (pause(&survey), diagnose(&survey, shell));
                     let mut record = self.record.borrow_mut();
                     let urls = || survey.members.iter().flat_map(|member| &member.client_urls);
-                    record.are_endpoints_members |=
-                        config.endpoints.iter().all(|given| is_among(given, urls()));
+                    if is_reached_through(&survey, &config.endpoints)
+                        && config.endpoints.iter().all(|given| is_among(given, urls()))
+                    {
+                        record.own_cluster = survey.cluster_id;
+                    }
                     record.add(Diagnosis { survey, report });
                     record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();
                     record.login = observer.login().clone();
@@ -155,10 +162,11 @@ fn pause(survey: &Survey) -> Duration {
 
 impl Record {
     /// Returns the members to use if all given endpoints are members that are down or removed. A proxy is never replaced,
-    /// because it may have a namespace.
+    /// because it may have a namespace. Nor does another cluster stand in that has taken a former member's address.
     pub fn stand_ins(&self, given: &[String]) -> Option<Vec<String>> {
-        let survey = self.health.survey().filter(|_| self.are_endpoints_members)?;
-        let are_gone = survey.answering().all(|(_, answer)| !is_among(&answer.endpoint, given.iter()));
+        let own_cluster = self.own_cluster?;
+        let survey = self.health.survey().filter(|survey| survey.cluster_id == Some(own_cluster))?;
+        let are_gone = !is_reached_through(survey, given);
         let others: Vec<String> = survey.endpoints().into_iter().map(str::to_owned).collect();
         (are_gone && !others.is_empty()).then_some(others)
     }
