@@ -49,7 +49,7 @@ impl Capacity {
             let outcome =
                 kubernetes::run(setup, &Model::for_capacity(nodes(rung) as usize, length), length, false)?;
             let [writes, gets] = outcome.p99_ms;
-            let holds = outcome.is_correct && outcome.compactions >= 2 && writes.max(gets) < LIMIT_MS;
+            let holds = outcome.is_correct && outcome.has_compacted && writes.max(gets) < LIMIT_MS;
             let (verdict, size) = (if holds { "holds" } else { "FAILS" }, nodes(rung));
             eprintln!(
                 "{} {verdict} {size} nodes: 99 % of writes in {writes:.1} ms, of gets in {gets:.1} ms",

@@ -205,7 +205,7 @@ impl Connection {
             input.copy_within(used..end, 0);
             self.filled = end - used;
             // A short read emptied the socket; the next readiness event will say when there is more.
-            if got < capacity {
+            if got < capacity && !self.socket.has_more() {
                 return Ok(());
             }
         }

@@ -30,7 +30,8 @@ pub struct Outcome {
     pub figures: Figures,
     /// True if every call succeeded and every watcher received every event.
     pub is_correct: bool,
-    pub compactions: u64,
+    /// True if two compactions were requested, and every member has finished all but the last.
+    pub has_compacted: bool,
     /// The 99th percentiles of the answered writes and gets.
     pub p99_ms: [f64; 2],
 }
@@ -77,6 +78,7 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     let ended = drive().inspect_err(|error| eprintln!("  the run ended early: {error}"));
 
     let tally = generator.finish();
+    let finished = cluster.members().iter().map(finished_compactions).min().unwrap_or_default();
     let mut explained = 0;
     for (member, writes) in cluster.members().iter().zip(&tally.slow_writes) {
         let log = io::BufReader::new(fs::File::open(&member.log)?);
@@ -84,8 +86,17 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     }
     let mut figures = tally.figures(explained);
     figures.push(Figure { name: "first lists s", value: listing.as_secs_f64(), better: Better::Lower });
+    figures.push(Figure { name: "compactions finished", value: finished as f64, better: Better::Neither });
     figures.extend(monitor.figures(tally.answered()));
     eprintln!("  {tally}; the log's sync took over half of the time of {explained} slower writes");
     let is_correct = ended.is_ok() && tally.is_correct();
-    Ok(Outcome { figures, is_correct, compactions: tally.compactions, p99_ms: tally.p99_ms() })
+    let has_compacted = tally.compactions >= 2 && finished + 1 >= tally.compactions;
+    Ok(Outcome { figures, is_correct, has_compacted, p99_ms: tally.p99_ms() })
+}
+
+/// Returns 0 for a member that does not respond.
+fn finished_compactions(member: &Member) -> u64 {
+    const COUNT: &str = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count ";
+    let text = member.request("GET /metrics").map(|response| response.body).unwrap_or_default();
+    text.lines().find_map(|line| line.strip_prefix(COUNT)?.parse().ok()).unwrap_or_default()
 }

@@ -65,6 +65,7 @@ bench kubernetes runs one pair of 1200 seconds by default, and measures all memb
   --scale F         multiplies the sizes of objects and the rates by F, from 0.05 to 1 (1)
   --node-bytes B    size of a node object (55000)
   --compact-seconds S  time between compactions, and the history that each keeps (300)
+  --fall-seconds S  after S seconds, all rates fall to a third; shows how soon an overload ends (never)
 
 bench capacity always uses three members and mutual TLS. It makes 3 pairs of searches, whose steps take 15 seconds.
   --chart FILE      where the chart goes, as SVG (capacity.svg in --dir)

@@ -3,7 +3,7 @@
 //! A flow pauses while it has too many calls in flight, or while an earlier write of its next object is in flight. Its
 //! backlog is only a counter, and latencies count from the scheduled times.
 
-use super::model::{EVENTS, Flow, Kind, Model, RESOURCES};
+use super::model::{EVENTS, FALL, Flow, Kind, Model, RESOURCES};
 use super::{resource::Resource, tally::Tally, watcher::Watcher};
 use crate::cluster::Cluster;
 use crate::connection::Done;
@@ -32,13 +32,16 @@ const WATCH_TAG: u32 = 1 << 31;
 #[derive(Debug)]
 struct Schedule {
     flow: Flow,
+    /// See [`Model::fall`].
+    fall: Duration,
     sent: u64,
     in_flight: usize,
 }
 
 impl Schedule {
     fn due(&self) -> Duration {
-        self.flow.delay + driver::scheduled(self.sent, self.flow.rate)
+        let at_full_rate = self.flow.delay + driver::scheduled(self.sent, self.flow.rate);
+        at_full_rate + at_full_rate.saturating_sub(self.fall) * (FALL - 1)
     }
 }
 
@@ -102,7 +105,7 @@ impl Generator {
             schedules: model
                 .flows()
                 .into_iter()
-                .map(|flow| Schedule { flow, sent: 0, in_flight: 0 })
+                .map(|flow| Schedule { flow, fall: model.fall, sent: 0, in_flight: 0 })
                 .collect(),
             calls: Slab::new(),
             compactor: Compactor { interval, due: interval, revision: 0 },
@@ -316,5 +319,19 @@ fn txn_result(message: &[u8]) -> (bool, u64) {
     match field(message, SUCCEEDED).integer {
         0 => (false, KeyValue::read(field(message, CURRENT).bytes).mod_revision),
         _ => (true, response::revision(message)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flow_slows_down_at_the_fall() {
+        let flow = Flow { kind: Kind::Get, resource: 0, rate: 10.0, delay: Duration::ZERO };
+        let due = |sent| {
+            Schedule { flow, fall: Duration::from_secs(2), sent, in_flight: 0 }.due().as_secs_f64().round()
+        };
+        assert_eq!([10, 20, 30].map(due), [1.0, 2.0, 5.0]);
     }
 }

@@ -13,6 +13,8 @@ pub const EVENTS: usize = 3;
 
 /// The cluster size for which [`Model::flows`] states its rates.
 const REFERENCE_NODES: f64 = 25_000.0;
+/// The load can fall by this factor, which takes it from 1.5 times a server's capacity to half of it.
+pub const FALL: u32 = 3;
 /// A new pod is created, bound and updated three times, with one second between these writes.
 const POD_WRITES: u64 = 5;
 /// The database file's size for each byte of values. Pages are partly filled, and rows also hold keys.
@@ -28,6 +30,8 @@ pub struct Model {
     scale: f64,
     node_bytes: usize,
     pub compaction_interval: Duration,
+    /// From this time on, all rates are divided by [`FALL`].
+    pub fall: Duration,
 }
 
 /// The classes of calls whose latencies are reported.
@@ -54,7 +58,13 @@ pub struct Flow {
 
 impl Default for Model {
     fn default() -> Model {
-        Model { nodes: 5000, scale: 1.0, node_bytes: 55_000, compaction_interval: Duration::from_secs(300) }
+        Model {
+            nodes: 5000,
+            scale: 1.0,
+            node_bytes: 55_000,
+            compaction_interval: Duration::from_secs(300),
+            fall: Duration::MAX,
+        }
     }
 }
 
@@ -66,11 +76,11 @@ impl fmt::Display for Model {
 
 impl Model {
     /// The names of the model's command-line options.
-    pub const OPTIONS: [&str; 4] = ["nodes", "scale", "node-bytes", "compact-seconds"];
+    pub const OPTIONS: [&str; 5] = ["nodes", "scale", "node-bytes", "compact-seconds", "fall-seconds"];
 
     /// Two compactions fall into a step of `length`, and the second has history to remove.
     pub fn for_capacity(nodes: usize, length: Duration) -> Model {
-        Model { nodes, scale: 1.0, node_bytes: 10_000, compaction_interval: length / 3 }
+        Model { nodes, node_bytes: 10_000, compaction_interval: length / 3, ..Model::default() }
     }
 
     /// Applies one of [`Model::OPTIONS`].
@@ -80,6 +90,7 @@ impl Model {
             "scale" => self.scale = within(value, 0.05..=1.0)?,
             "node-bytes" => self.node_bytes = within(value, 200..=1_000_000)?,
             "compact-seconds" => self.compaction_interval = Duration::from_secs(within(value, 1..=86_400)?),
+            "fall-seconds" => self.fall = Duration::from_secs(within(value, 1..=86_400)?),
             _ => return Err("not an option of bench kubernetes".into()),
         }
         Ok(())

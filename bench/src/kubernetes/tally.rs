@@ -43,6 +43,8 @@ pub struct Tally {
     fast_writes: u64,
     /// The writes that succeeded later, for each member.
     pub slow_writes: Vec<Vec<Period>>,
+    /// When the last call ended that took [`slow::LIMIT`] or more.
+    last_slow: Duration,
     gets: u64,
     events: u64,
     pub compactions: u64,
@@ -65,6 +67,9 @@ impl Tally {
         self.latencies[kind as usize].record(took, 1);
         self.latencies[ANY_WRITE].record(took, u64::from(kind != Kind::Get));
         self.failures += u64::from(!succeeded);
+        if took >= slow::LIMIT {
+            self.last_slow = period.end;
+        }
         if kind == Kind::Get || !succeeded {
             return;
         }
@@ -122,6 +127,8 @@ impl Tally {
         let mut figures = counts
             .map(|(name, count)| Figure { name, value: count as f64, better: Better::Neither })
             .to_vec();
+        let value = self.last_slow.as_secs_f64();
+        figures.push(Figure { name: "last slow call ended, s", value, better: Better::Lower });
         for (names, latency) in LABELS.into_iter().zip(&self.latencies) {
             for (name, quantile) in names.into_iter().zip(QUANTILES) {
                 figures.push(Figure {
