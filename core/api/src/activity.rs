@@ -59,7 +59,8 @@ struct Window {
     since_ms: u64,
     clients: Table<Client>,
     prefixes: Table<Box<[u8]>>,
-    methods: Table<&'static str>,
+    /// By the index in [`Rpc::ALL`].
+    methods: Table<usize>,
 }
 
 #[derive(Debug)]
@@ -197,7 +198,7 @@ impl Activity {
             span_ms: now_ms - before.since_ms,
             clients: before.clients.rows_with(&now.clients, ClientName::of),
             prefixes: before.prefixes.rows_with(&now.prefixes, |prefix| quote(prefix)),
-            methods: before.methods.rows_with(&now.methods, |name| (*name).to_owned()),
+            methods: before.methods.rows_with(&now.methods, |index| Rpc::ALL[*index].name().to_owned()),
             watchers: member.hub().watcher_count(),
             watch_streams: member.hub().stream_count(),
             leases: member.state().leases().len(),
@@ -234,7 +235,7 @@ impl Window {
             return;
         }
         self.clients.add(&(call.identity.name(tokens), call.address), Client::clone, counts);
-        self.methods.add(&call.rpc.name(), |name| *name, counts);
+        self.methods.add(&(call.rpc as usize), |index| *index, counts);
         let key = key.unwrap_or(&call.key);
         if !key.is_empty() {
             self.prefixes.add(

@@ -2,6 +2,7 @@
 //! most waits need no allocation.
 
 use crate::auth::credentials::Credentials;
+use member::reader::Interest;
 use proto::etcdserverpb::{self as pb, downgrade_request::DowngradeAction};
 use state::{Version, auth, kv::RangeStream};
 use std::fmt;
@@ -11,7 +12,11 @@ pub enum Continuation {
     /// Send the result of a proposal as the response.
     Respond,
     Read(ReadStep),
-    Fetch(FetchStep),
+    Fetch {
+        step: FetchStep,
+        /// Dropping this tells the reader thread to skip the job.
+        _interest: Interest,
+    },
     Lease(LeaseStep),
     Auth(AuthStep),
     Cluster(ClusterStep),
@@ -129,7 +134,6 @@ macro_rules! continuation_from {
 
 continuation_from! {
     ReadStep => Read,
-    FetchStep => Fetch,
     LeaseStep => Lease,
     AuthStep => Auth,
     ClusterStep => Cluster,

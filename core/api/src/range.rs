@@ -19,7 +19,7 @@ use crate::{
     waits::{Deadline, Ticket, Wait, WaitFor},
 };
 use call::{CallId, Charge, Status};
-use member::reader::{LARGE_ROWS, ReadDone, ReadJob};
+use member::reader::{Interest, LARGE_ROWS, ReadDone, ReadJob, Wanted};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
 use state::{
@@ -382,9 +382,11 @@ impl Ranges {
         if let Some(mut stream) = self.streams.remove(id) {
             state.end_stream(&mut stream);
         }
-        let queued = self.queued_fetches.remove(id);
-        let next = queued.map(|queued| queued.step.into()).or(wait.map(|wait| wait.next));
-        if let Some(Continuation::Fetch(FetchStep::StreamMessage { mut stream, .. })) = next {
+        let step = match wait.map(|wait| wait.next) {
+            Some(Continuation::Fetch { step, .. }) => Some(step),
+            _ => self.queued_fetches.remove(id).map(|queued| queued.step),
+        };
+        if let Some(FetchStep::StreamMessage { mut stream, .. }) = step {
             state.end_stream(&mut stream);
         }
         self.chunked.cancel(id);
@@ -432,7 +434,18 @@ fn evict(mut scan: Scan, bytes: usize, env: &mut Env<'_>) {
 fn start_fetch(id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) -> Ticket {
     let may_chunk = matches!(step, FetchStep::Response(_)) && env.outbox.accepts_chunks(id);
     let bounds = Bounds { whole: unchunked_bytes_max(env), chunked: may_chunk.then_some(MESSAGE_BYTES_MAX) };
-    env.run_on_reader(id, step, |tag| ReadJob::Range { tag, fetch, bounds })
+    run_while_wanted(id, step, env, |tag, wanted| ReadJob::Range { tag, wanted, fetch, bounds })
+}
+
+/// Starts a reader job that is skipped if the call ends before a thread takes it.
+fn run_while_wanted(
+    id: CallId,
+    step: FetchStep,
+    env: &mut Env<'_>,
+    job: impl FnOnce(Ticket, Wanted) -> ReadJob,
+) -> Ticket {
+    let (_interest, wanted) = Interest::new();
+    env.run_on_reader(id, Continuation::Fetch { step, _interest }, |tag| job(tag, wanted))
 }
 
 fn unchunked_bytes_max(env: &Env<'_>) -> usize {

@@ -8,8 +8,7 @@ use self::node::{Branch, Child, Item, Leaf, Node, Sources};
 use crate::{
     Error, Result,
     commit::Commit,
-    file::{LARGE_BYTES, corrupt},
-    flaw::Flaw,
+    file::LARGE_BYTES,
     freelist::Extent,
     page::{KEY_MAX, Page, VALUE_MAX},
 };
@@ -66,17 +65,20 @@ impl Edit {
     /// Loads a page as a mutable node. The old page is freed when the transaction commits.
     pub fn open<'a>(&mut self, node: &'a mut Node) -> Result<Opened<'a>> {
         if let Node::Page(id) = *node {
-            let page = self.base.page_once(id)?;
-            *node = self.sources.node(&page);
-            let len = (page.bytes().len() / self.page_size()) as u64;
-            self.freed.push(Extent { start: id, len });
-            self.freed_unchecked += u64::from(page.lacks_checksum());
+            *node = self.replace(id, &self.base.page_once(id)?);
         }
         match node {
             Node::Leaf(leaf) => Ok(Opened::Leaf(leaf)),
             Node::Branch(branch) => Ok(Opened::Branch(branch)),
             Node::Page(_) => unreachable!("it was opened above"),
         }
+    }
+
+    fn replace(&mut self, id: u64, page: &Page) -> Node {
+        let len = (page.bytes().len() / self.page_size()) as u64;
+        self.freed.push(Extent { start: id, len });
+        self.freed_unchecked += u64::from(page.lacks_checksum());
+        self.sources.node(page)
     }
 
     /// Opens every node on the way to `key`, so that the commit writes them again.
@@ -207,28 +209,38 @@ impl Edit {
 
     /// Removes a key. Returns false, and changes nothing, if the key is absent.
     pub fn delete(&mut self, root: &mut Node, key: &[u8]) -> Result<bool> {
-        match self.find(root, key)? {
-            None => return Ok(false),
-            Some((_, true)) => return Err(Error::Invalid("a bucket is not deleted as a key".into())),
-            Some((_, false)) => {}
-        }
         let mut node = root;
         loop {
-            match self.open(node)? {
-                Opened::Leaf(leaf) => {
+            match node {
+                Node::Page(id) => {
+                    let page = self.base.page_once(*id)?;
+                    if !may_delete(self.base.lookup(&page, key)?.map(|(_, element)| element.is_bucket()))? {
+                        return Ok(false);
+                    }
+                    *node = self.replace(*id, &page);
+                }
+                Node::Leaf(leaf) => {
                     let (index, found) = self.find_in_leaf(leaf, key);
-                    if !found {
-                        return Err(corrupt(self.base.meta.root, Flaw::AmbiguousKey));
+                    if !may_delete(found.then(|| leaf.items[index].is_bucket()))? {
+                        return Ok(false);
                     }
                     leaf.size -= leaf.items.remove(index).size();
                     leaf.shrunk = true;
                     return Ok(true);
                 }
-                Opened::Branch(branch) => {
+                Node::Branch(branch) => {
                     let index = self.child_for(branch, key);
                     node = &mut branch.children[index].node;
                 }
             }
         }
+    }
+}
+
+/// `is_bucket` is `None` for an absent key.
+fn may_delete(is_bucket: Option<bool>) -> Result<bool> {
+    match is_bucket {
+        Some(true) => Err(Error::Invalid("a bucket is not deleted as a key".into())),
+        found => Ok(found.is_some()),
     }
 }

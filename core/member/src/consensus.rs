@@ -69,6 +69,12 @@ impl Turn {
     }
 }
 
+/// Appends `more` to `list`, without an allocation or a copy in the usual case that `list` is empty.
+#[inline]
+pub(crate) fn append<T>(list: &mut Vec<T>, mut more: Vec<T>) {
+    if list.is_empty() { *list = more } else { list.append(&mut more) }
+}
+
 #[derive(Debug, Default)]
 struct Round {
     tokens: Vec<u64>,
@@ -93,6 +99,7 @@ pub struct Consensus {
     round: Option<Round>,
     contexts: RequestIds,
     status: RaftStatus,
+    /// True once an entry of the term in `status` is committed.
     committed_in_term: bool,
     /// The latest time passed in. A jump of at least `stall_ms` counts as a stall.
     now_ms: u64,
@@ -302,19 +309,20 @@ impl Consensus {
         loop {
             while let Some(output) = self.node.poll() {
                 self.proposals.observe(&output);
-                turn.persist.extend(output.persist);
-                turn.messages.extend(output.messages);
-                turn.committed.extend(output.committed);
+                if let Some(job) = output.persist {
+                    turn.persist.push(job);
+                }
+                append(&mut turn.messages, output.messages);
+                append(&mut turn.committed, output.committed);
                 self.end_round(&output.reads, &mut turn);
             }
             self.track_status(&mut turn);
             // Run raft again if a read round can start. That happens when reads were waiting for the previous round to
             // end, or when the first entry of the term is committed. Before that commit, a leader ignores read
             // requests.
-            let first_commit = self.node.committed_in_term() && !self.committed_in_term;
-            self.committed_in_term = self.node.committed_in_term();
-            if first_commit && let Some(round) = &mut self.round {
-                round.retry_at_ms = now_ms;
+            if !self.committed_in_term && self.node.committed_in_term() {
+                self.committed_in_term = true;
+                self.round.iter_mut().for_each(|round| round.retry_at_ms = now_ms);
             }
             if !self.begin_round(now_ms) {
                 return turn;

@@ -37,7 +37,7 @@ use watches::Watches;
 
 use crate::{
     auto_compaction::AutoCompaction,
-    consensus::{Consensus, Turn},
+    consensus::{Consensus, Turn, append},
     log_writer::{LogDone, LogJob},
     outputs::{Notice, Outputs, Totals},
     proposal::{Payload, Refused},
@@ -402,13 +402,11 @@ impl Member {
             }
             out.log.push(LogJob::Persist(job));
         }
-        for message in turn.messages {
-            if message.r#type() == raftpb::MessageType::MsgSnap {
-                self.snapshot_wanted(message);
-            } else {
-                out.messages.push(message);
-            }
+        let is_snapshot = |message: &raftpb::Message| message.r#type() == raftpb::MessageType::MsgSnap;
+        while let Some(index) = turn.messages.iter().position(is_snapshot) {
+            self.snapshot_wanted(turn.messages.remove(index));
         }
+        append(&mut out.messages, turn.messages);
         if let Some(last) = turn.committed.last() {
             self.stats.timeline.committed(last.index(), self.now_ms);
         }
@@ -488,8 +486,10 @@ impl Member {
     /// Reports the applied index to raft, which may unblock a configuration change or a campaign.
     fn applied_to(&mut self, out: &mut Outputs) {
         self.consensus.node_mut().applied(self.queue.applied_index);
-        let turn = self.consensus.turn(self.now_ms);
-        self.take_turn(turn, out);
+        if self.consensus.has_queued() {
+            let turn = self.consensus.turn(self.now_ms);
+            self.take_turn(turn, out);
+        }
     }
 
     /// Handles the effects of an applied entry. The watchers have already been notified.

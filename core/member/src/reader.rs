@@ -11,7 +11,7 @@ use mvcc::{
 };
 use sha2::{Digest, Sha256};
 use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch};
-use std::sync::Weak;
+use std::sync::{Arc, Weak};
 
 /// Bytes of one chunk of a database image, as etcd sends them.
 pub const IMAGE_CHUNK_BYTES: usize = 32 * 1024;
@@ -29,12 +29,14 @@ pub enum ReadJob {
     Previous(Vec<Weak<ColdRow>>),
     Range {
         tag: u64,
+        wanted: Wanted,
         fetch: Box<RangeFetch>,
         bounds: Bounds,
     },
     /// Encodes the next chunk of a long response.
     Chunk {
         tag: u64,
+        wanted: Wanted,
         rest: Box<ChunkedResponse>,
     },
     HashKv {
@@ -69,6 +71,24 @@ pub enum ReadJob {
         view: View,
         walk: Box<UsageWalk>,
     },
+}
+
+/// A call holds this while it waits for a job. An overloaded reader thread then spends no time on calls that have ended.
+#[derive(Debug)]
+pub struct Interest {
+    _held: Arc<()>,
+}
+
+/// The job's side of an [`Interest`].
+#[derive(Debug)]
+pub struct Wanted(Weak<()>);
+
+impl Interest {
+    pub fn new() -> (Interest, Wanted) {
+        let held = Arc::new(());
+        let wanted = Wanted(Arc::downgrade(&held));
+        (Interest { _held: held }, wanted)
+    }
 }
 
 /// A response with at least this many rows counts as large.
@@ -119,6 +139,10 @@ pub enum ReadDone {
     Range {
         tag: u64,
         fetched: Fetched,
+    },
+    /// The job's [`Interest`] was dropped, and nothing was read.
+    Skipped {
+        tag: u64,
     },
     /// A chunk, and the remainder of the response.
     Chunk {
@@ -218,8 +242,13 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             rows.warm()?;
             ReadDone::Rows
         }
-        ReadJob::Range { tag, fetch, bounds } => ReadDone::Range { tag, fetched: fetch.run(bounds)? },
-        ReadJob::Chunk { tag, mut rest } => {
+        ReadJob::Range { tag, wanted, .. } | ReadJob::Chunk { tag, wanted, .. }
+            if wanted.0.strong_count() == 0 =>
+        {
+            ReadDone::Skipped { tag }
+        }
+        ReadJob::Range { tag, fetch, bounds, .. } => ReadDone::Range { tag, fetched: fetch.run(bounds)? },
+        ReadJob::Chunk { tag, mut rest, .. } => {
             let piece = rest.next_chunk()?;
             ReadDone::Chunk { tag, rest, piece }
         }

@@ -73,6 +73,10 @@ impl RowWriter {
         })
     }
 
+    pub fn copy(&mut self, row: &[u8]) -> Bytes {
+        self.0.write(row.len(), |buffer| buffer.put_slice(row))
+    }
+
     /// A tombstone holds only the key.
     pub fn tombstone(&mut self, key: &[u8]) -> Bytes {
         self.0.write(bytes_len(key), |buffer| put_bytes(buffer, KEY_TAG, key))

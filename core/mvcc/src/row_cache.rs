@@ -1,12 +1,13 @@
 //! The row cache: copies of recently read rows by user key, so that a repeated read skips the index and the file.
 //!
 //! Rows are copied into a fixed ring buffer, where new rows overwrite the oldest, and are found through a
-//! set-associative hash table. Invariant: only the current version of a key is cached; every write evicts its key.
+//! set-associative hash table. Invariant: only the current version of a key is cached. A put replaces a small row,
+//! so that a key which is both read and written stays cached; every other write evicts its key.
 
 use crate::row::user_key;
 use prefetch_index::prefetch_index;
 use rustc_hash::FxHasher;
-use std::hash::Hasher;
+use std::{hash::Hasher, ops::Range};
 
 /// Bytes of the ring. Its pages become resident only as they are written.
 const RING_BYTES: usize = 32 << 20;
@@ -94,10 +95,35 @@ impl RowCache {
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let [begin, _] = *self.slot(hash(key))?;
-        let (length, rest) = self.ring[self.offset(begin)?..].split_first_chunk::<LENGTH_BYTES>()?;
-        let row = &rest[..u32::from_le_bytes(*length) as usize];
-        (user_key(row) == key).then_some(row)
+        self.find(key).map(|row| &self.ring[row])
+    }
+
+    /// Returns the place of the key's row in the ring.
+    #[inline]
+    fn find(&self, key: &[u8]) -> Option<Range<usize>> {
+        let at = self.offset(self.slot(hash(key))?[0])?;
+        let start = at + LENGTH_BYTES;
+        let row = start..start + u32::from_le_bytes(*self.ring[at..].first_chunk()?) as usize;
+        (user_key(&self.ring[row.clone()]) == key).then_some(row)
+    }
+
+    /// Takes the new row of a key. If a small row of that key was cached, returns what `keep` makes of it.
+    #[inline]
+    pub fn replace<T>(&mut self, key: &[u8], row: &[u8], keep: impl FnOnce(&[u8]) -> T) -> Option<T> {
+        // If nothing was ever cached, as in a write-only workload, skip hashing the key.
+        let old = if self.written == 0 { None } else { self.find(key) }?;
+        if old.len().max(row.len()) > LARGE_ROW_BYTES {
+            self.evict(key);
+            return None;
+        }
+        let kept = keep(&self.ring[old.clone()]);
+        if old.len() == row.len() {
+            self.ring[old].copy_from_slice(row);
+        } else {
+            self.evict(key);
+            self.put(row);
+        }
+        Some(kept)
     }
 
     pub fn put(&mut self, row: &[u8]) {
@@ -129,7 +155,6 @@ impl RowCache {
     }
 
     pub fn evict(&mut self, key: &[u8]) {
-        // If nothing was ever cached, as in a write-only workload, skip hashing the key.
         if self.written == 0 {
             return;
         }
@@ -172,15 +197,21 @@ mod tests {
     proptest! {
         /// Even with few slots and a small ring, a hit is always the key's latest row.
         #[test]
-        fn a_hit_is_the_latest_row(ops in prop::collection::vec((0..12u8, 0..40usize, any::<bool>()), 1..200)) {
+        fn a_hit_is_the_latest_row(ops in prop::collection::vec((0..12u8, 0..40usize, 0..3), 1..200)) {
             let mut row_cache = RowCache::new(2, 150);
             let mut rows = HashMap::new();
-            for (n, (key, value_len, changes)) in ops.into_iter().enumerate() {
+            for (n, (key, value_len, op)) in ops.into_iter().enumerate() {
                 let key = [key];
-                if changes {
+                if op == 0 {
                     row_cache.evict(&key);
                     rows.remove(&key);
                     prop_assert_eq!(row_cache.get(&key), None);
+                } else if op == 1 {
+                    let cached = row_cache.get(&key).map(<[u8]>::to_vec);
+                    let new = row(&key, &vec![n as u8; value_len % 3]);
+                    prop_assert_eq!(&row_cache.replace(&key, &new, <[u8]>::to_vec), &cached);
+                    prop_assert_eq!(row_cache.get(&key), cached.map(|_| &new[..]));
+                    rows.insert(key, new);
                 } else {
                     let row = rows.entry(key).or_insert_with(|| row(&key, &vec![n as u8; value_len]));
                     if row_cache.get(&key).is_none() {

@@ -11,7 +11,8 @@ use self::{
     hash::CompactionHashes,
     write::{Change, Operations},
 };
-use crate::{Reject, index::Index, row::RowWriter, row_cache::RowCache};
+use crate::{Reject, Revision, index::Index, row::RowWriter, row_cache::RowCache};
+use bytes::Bytes;
 use std::collections::BTreeMap;
 
 /// The key space.
@@ -23,6 +24,8 @@ pub struct Mvcc {
     row_cache: RowCache,
     /// The changes of the last write.
     changes: Vec<Change>,
+    /// The rows that the last write has replaced in the row cache, each with the revision of its change, ascending.
+    replaced: Vec<(Revision, Bytes)>,
     /// Revision of the last write; 1 in a fresh store.
     current: i64,
     /// The last compacted revision, whether or not its rows are removed yet; -1 before the first compaction.

@@ -1,4 +1,4 @@
-//! A driver without threads, for tests, fuzzers and benchmarks. The caller queues inputs, sets the clock and decides
+//! A driver without threads, for tests and fuzzers. The caller queues inputs, sets the clock and decides
 //! when jobs run.
 //!
 //! The log is not written, so the server cannot be restarted.

@@ -104,7 +104,10 @@ pub(crate) fn check_sequence(segments: &[SegmentName]) -> Result<()> {
 /// Any I/O error, including a full disk. The file is then removed.
 pub fn prepare_segment(disk: &dyn Disk, path: &Path, pause: impl Fn(f64)) -> Result<()> {
     prepare(disk, path, SEGMENT_BYTES, &|file| {
-        file.sync_data().map(|()| pause(CHUNK_BYTES as f64 / SEGMENT_BYTES as f64))
+        // Evicting each step lets the kernel use the same memory for the next one.
+        file.sync_data()
+            .and_then(|()| file.uncache())
+            .map(|()| pause(CHUNK_BYTES as f64 / SEGMENT_BYTES as f64))
     })
 }
 

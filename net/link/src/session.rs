@@ -15,16 +15,36 @@ pub struct Session {
     connection: Connection,
     /// The number of bytes from the caller's last write that are encrypted but not yet fully flushed to the socket.
     unflushed: usize,
-    /// True if input or EOF may be pending that no readiness event will announce.
+    /// True if input or a TLS close may be pending that no readiness event will announce.
     more: bool,
-    /// Bytes read from the socket during the current `read_all`.
-    socket_bytes_read: usize,
+}
+
+/// A socket that notes what is read from it.
+struct Metered<'a, S> {
+    socket: &'a mut S,
+    bytes: usize,
+    /// True if the last read returned less than it asked for. Only EOF can follow without a new readiness event.
+    is_drained: bool,
+}
+
+impl<'a, S> Metered<'a, S> {
+    fn new(socket: &'a mut S) -> Self {
+        Metered { socket, bytes: 0, is_drained: false }
+    }
+}
+
+impl<S: Read> Read for Metered<'_, S> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let length = self.socket.read(buffer)?;
+        (self.bytes, self.is_drained) = (self.bytes + length, length < buffer.len());
+        Ok(length)
+    }
 }
 
 impl Session {
     /// `more` is true if application data or EOF arrived together with the end of the handshake.
     pub(crate) fn new(connection: Connection, more: bool) -> Session {
-        Session { connection, unflushed: 0, more, socket_bytes_read: 0 }
+        Session { connection, unflushed: 0, more }
     }
 
     /// Returns the common name of the remote certificate, which may be empty, or `None` without a certificate.
@@ -49,21 +69,27 @@ impl Session {
         buffer: &mut [u8],
     ) -> io::Result<usize> {
         self.more = false;
-        self.socket_bytes_read = 0;
-        let mut filled = 0;
+        let (socket, mut filled) = (&mut Metered::new(socket), 0);
         while filled < buffer.len() {
-            if filled > 0 && self.socket_bytes_read > filled + OVERHEAD_BYTES_MAX {
-                self.more = true;
-                break;
-            }
-            match self.read_some(socket, &mut buffer[filled..]) {
+            match self.read_plaintext(&mut buffer[filled..]) {
                 Ok(0) => {
                     self.more = filled > 0;
                     break;
                 }
-                Ok(length) => filled += length,
-                Err(error) if error.kind() == ErrorKind::WouldBlock && filled > 0 => break,
-                Err(error) => return Err(error),
+                Ok(length) => {
+                    filled += length;
+                    if socket.bytes > filled + OVERHEAD_BYTES_MAX {
+                        self.more = true;
+                        break;
+                    }
+                }
+                Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
+                // Without plaintext the caller would not come back, even if it knows that EOF follows.
+                Err(_) if filled > 0 && socket.is_drained => break,
+                Err(_) => match self.read_records(socket) {
+                    Err(error) if error.kind() == ErrorKind::WouldBlock && filled > 0 => break,
+                    result => result?,
+                },
             }
         }
         Ok(filled)
@@ -76,25 +102,38 @@ impl Session {
         buffer: &mut [u8],
     ) -> io::Result<usize> {
         loop {
-            match self.connection.reader().read(buffer) {
-                // Treat a close without the TLS alert `close_notify` as a normal EOF. The application protocol detects
-                // truncation itself.
-                Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(0),
-                Err(error) if error.kind() == ErrorKind::WouldBlock => {}
+            match self.read_plaintext(buffer) {
+                Err(error) if error.kind() == ErrorKind::WouldBlock => {
+                    self.read_records(&mut Metered::new(socket))?
+                }
                 result => return result,
             }
-            self.socket_bytes_read += self.connection.read_tls(socket)?;
-            let processed = self.connection.process_new_packets();
-            // TLS may have its own message to send, such as a key update or an alert. If the socket would block, the
-            // next write sends it.
-            if self.connection.wants_write()
-                && let Err(error) = self.connection.write_tls(socket)
-                && error.kind() != ErrorKind::WouldBlock
-            {
-                return Err(error);
-            }
-            processed.map_err(|error| io::Error::new(ErrorKind::InvalidData, tls::error_text(&error)))?;
         }
+    }
+
+    /// Takes bytes that are decrypted already. Returns 0 at EOF.
+    fn read_plaintext(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        match self.connection.reader().read(buffer) {
+            // Treat a close without the TLS alert `close_notify` as a normal EOF. The application protocol detects
+            // truncation itself.
+            Err(error) if error.kind() == ErrorKind::UnexpectedEof => Ok(0),
+            result => result,
+        }
+    }
+
+    /// Reads from the socket once, and decrypts the complete records.
+    fn read_records(&mut self, socket: &mut Metered<'_, impl Read + Write>) -> io::Result<()> {
+        self.connection.read_tls(socket)?;
+        let processed = self.connection.process_new_packets();
+        // TLS may have its own message to send, such as a key update or an alert. If the socket would block, the
+        // next write sends it.
+        if self.connection.wants_write()
+            && let Err(error) = self.connection.write_tls(socket.socket)
+            && error.kind() != ErrorKind::WouldBlock
+        {
+            return Err(error);
+        }
+        processed.map(drop).map_err(|error| io::Error::new(ErrorKind::InvalidData, tls::error_text(&error)))
     }
 
     /// Reports bytes as written only when the socket has accepted all of their ciphertext.

@@ -146,7 +146,7 @@ impl Stream {
 
 impl Read for Stream {
     /// Fills the buffer as far as possible. A short read means that the input is drained, unless [`Stream::has_more`]
-    /// returns true.
+    /// returns true. EOF may still follow, so a caller that was told of a hang-up must read again.
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         match &mut self.session {
             Some(session) => session.read_all(&mut self.socket, buffer),

@@ -70,6 +70,12 @@ pub(crate) struct Inbox {
     messages: usize,
 }
 
+impl Inbox {
+    fn is_empty(&self) -> bool {
+        self.commands.is_empty() && self.dropped.is_empty()
+    }
+}
+
 pub(crate) struct Mailbox {
     /// Any thread may write; only the thread that serves the peer connections reads.
     inbox: Mutex<Inbox>,
@@ -83,7 +89,7 @@ impl Mailbox {
 
     pub(crate) fn post(&self, command: Command) {
         let mut inbox = self.lock();
-        let idle = inbox.commands.is_empty() && inbox.dropped.is_empty();
+        let idle = inbox.is_empty();
         if let Command::Send(messages) = &command {
             if inbox.messages + messages.len() > MESSAGES_MAX {
                 inbox.dropped.extend(messages.iter().map(Message::to));
@@ -100,8 +106,9 @@ impl Mailbox {
         }
     }
 
-    pub(crate) fn take(&self) -> Inbox {
-        std::mem::take(&mut *self.lock())
+    pub(crate) fn take(&self) -> Option<Inbox> {
+        let mut inbox = self.lock();
+        (!inbox.is_empty()).then(|| std::mem::take(&mut *inbox))
     }
 
     pub(crate) fn wake(&self) {
@@ -132,11 +139,11 @@ mod tests {
         mailbox.post(messages(2, 1));
         mailbox.post(messages(3, 2));
         mailbox.post(Command::RemovePeer(9));
-        let inbox = mailbox.take();
+        let inbox = mailbox.take().unwrap();
         assert_eq!(inbox.commands.len(), 2);
         assert_eq!(Vec::from_iter(inbox.dropped), [2, 3]);
         mailbox.post(messages(2, 1));
-        let inbox = mailbox.take();
+        let inbox = mailbox.take().unwrap();
         assert_eq!((inbox.commands.len(), inbox.dropped.len()), (1, 0));
     }
 }

@@ -35,7 +35,7 @@ mod writer;
 use crate::{
     Config, DatabaseCheck, EventSink, Listener, ReceivedResponse,
     identity::hex,
-    mailbox::{Command, Inbox, Mailbox},
+    mailbox::{Command, Mailbox},
     totals::Counts,
 };
 use connection::ReadResult;
@@ -157,7 +157,7 @@ impl Node {
         }
         self.listeners.retry(&mut self.cx);
         self.run_tasks();
-        self.execute_all(self.cx.mailbox.take());
+        self.execute_commands();
         self.read_all();
         if self.cx.take_timers_due() {
             self.run_timers();
@@ -176,7 +176,7 @@ impl Node {
     /// Writes messages between two iterations, after the commands that were queued before them.
     pub(crate) fn send_now(&mut self, messages: Vec<Message>) {
         self.cx.now = Instant::now();
-        self.execute_all(self.cx.mailbox.take());
+        self.execute_commands();
         messages.into_iter().for_each(|message| self.send(message));
         self.has_more |= self.write_all();
         self.cx.outbox.deliver();
@@ -207,12 +207,13 @@ impl Node {
         match &connection.role {
             Role::Dialling(_) => self.dials.on_writable(&mut self.cx, key),
             // `write_all` flushes streams later in this iteration.
-            Role::Writing { .. } => {}
+            Role::Writing { peer, kind } => self.writers.on_writable(*peer, *kind),
             _ => self.cx.flush(key),
         }
     }
 
-    fn execute_all(&mut self, inbox: Inbox) {
+    fn execute_commands(&mut self) {
+        let Some(inbox) = self.cx.mailbox.take() else { return };
         for to in inbox.dropped {
             self.cx.outbox.send_failed(to, 1);
         }
@@ -411,24 +412,29 @@ impl Node {
         more
     }
 
+    #[inline]
     fn run_tasks(&mut self) {
         while let Some(task) = self.cx.next_task() {
-            let cx = &mut self.cx;
-            match task {
-                Task::Dial { target, endpoint } => self.dials.start(cx, target, endpoint),
-                Task::Dialled { target: Target::Stream { peer, kind }, endpoint, result } => match result {
-                    Ok(key) => reader::request_stream(cx, key, peer, kind, endpoint),
-                    Err(error) => self.readers.on_open_failed(cx, peer, kind, &endpoint, &error),
-                },
-                Task::Dialled { target: Target::Exchange(exchange), result, .. } => match result {
-                    Ok(key) => exchange::send(cx, *exchange, key, false),
-                    Err(error) => self.on_exchange_done(*exchange, Err(ExchangeError::Error(error))),
-                },
-                Task::Exchange(exchange) => self.client.start(cx, exchange),
-                Task::ExchangeDone(exchange, result) => self.on_exchange_done(exchange, result),
-                Task::Closed { key, role, reason } => self.on_closed(key, role, &reason),
-                Task::LookUpMembers => self.member_lookup.start(cx),
-            }
+            self.run_task(task);
+        }
+    }
+
+    fn run_task(&mut self, task: Task) {
+        let cx = &mut self.cx;
+        match task {
+            Task::Dial { target, endpoint } => self.dials.start(cx, target, endpoint),
+            Task::Dialled { target: Target::Stream { peer, kind }, endpoint, result } => match result {
+                Ok(key) => reader::request_stream(cx, key, peer, kind, endpoint),
+                Err(error) => self.readers.on_open_failed(cx, peer, kind, &endpoint, &error),
+            },
+            Task::Dialled { target: Target::Exchange(exchange), result, .. } => match result {
+                Ok(key) => exchange::send(cx, *exchange, key, false),
+                Err(error) => self.on_exchange_done(*exchange, Err(ExchangeError::Error(error))),
+            },
+            Task::Exchange(exchange) => self.client.start(cx, exchange),
+            Task::ExchangeDone(exchange, result) => self.on_exchange_done(exchange, result),
+            Task::Closed { key, role, reason } => self.on_closed(key, role, &reason),
+            Task::LookUpMembers => self.member_lookup.start(cx),
         }
     }
 
@@ -448,7 +454,7 @@ impl Node {
             Role::Serving(serving) => self.server.on_closed(&serving),
             Role::Writing { peer, kind } => self.writers.on_closed(cx, key, peer, kind, reason),
             Role::Dialling(dialling) => dial::on_closed(cx, dialling, reason),
-            Role::Reading(reading) => self.readers.on_closed(cx, reading, reason),
+            Role::Reading(reading) => self.readers.on_closed(cx, &reading, reason),
             Role::Requesting(requesting) => exchange::on_closed(cx, requesting, reason),
             Role::Idle(url) => self.client.remove_idle(&url, key),
             Role::Taken => unreachable!("a component restores the role before it closes a connection"),

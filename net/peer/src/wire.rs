@@ -5,6 +5,7 @@
 
 mod append;
 mod message;
+mod protobuf;
 
 use append::{AppendDecoder, AppendEncoder};
 use bytes::BytesMut;
@@ -55,6 +56,12 @@ pub(crate) enum FrameError {
     TooLarge,
     UnknownType(u8),
     Protobuf(String),
+}
+
+impl From<prost::DecodeError> for FrameError {
+    fn from(error: prost::DecodeError) -> FrameError {
+        FrameError::Protobuf(error.to_string())
+    }
 }
 
 impl fmt::Display for FrameError {

@@ -69,17 +69,25 @@ pub(crate) const OTHER_TOKENS: usize = 1 << SLOT_BITS;
 struct SweepTimer {
     interval: Duration,
     next: Instant,
+    /// The time until `next` as of the last poll. A sweep may therefore be late by the length of a turn.
+    left: Duration,
 }
 
 impl SweepTimer {
     fn new(limits: &Limits, now: Instant) -> SweepTimer {
         let interval =
             (limits.keepalive_interval.min(limits.keepalive_timeout) / 4).clamp(SWEEP_MIN, SWEEP_MAX);
-        SweepTimer { interval, next: now + interval }
+        SweepTimer { interval, next: now + interval, left: interval }
     }
 
-    fn restart(&mut self, now: Instant) {
-        self.next = now + self.interval;
+    /// Returns true if a sweep is due, and schedules the next one.
+    fn take_due(&mut self, now: Instant) -> bool {
+        let is_due = now >= self.next;
+        if is_due {
+            self.next = now + self.interval;
+        }
+        self.left = self.next - now;
+        is_due
     }
 }
 
@@ -175,7 +183,7 @@ impl ConnectionWorker {
             let Some(slot) = self.ready.pop_front() else { break };
             self.read(slot, now);
         }
-        if now >= self.sweep_timer.next {
+        if self.sweep_timer.take_due(now) {
             self.sweep(now);
         }
         if reads && !self.abandoned.is_empty() {
@@ -200,8 +208,7 @@ impl ConnectionWorker {
         if self.connections.is_empty() {
             return wanted;
         }
-        let until = self.sweep_timer.next.saturating_duration_since(Instant::now());
-        Some(wanted.map_or(until, |wanted| wanted.min(until)))
+        Some(wanted.unwrap_or(Duration::MAX).min(self.sweep_timer.left))
     }
 
     /// Records the readiness events. Connections that became writable are written in the next flush.
@@ -373,7 +380,6 @@ impl ConnectionWorker {
 
     /// Checks the timeouts of every connection.
     fn sweep(&mut self, now: Instant) {
-        self.sweep_timer.restart(now);
         let slots: Vec<usize> = self.connections.iter().map(|(slot, _)| slot).collect();
         for slot in slots {
             match self.connections[slot].tick(&self.service.limits, now) {
@@ -403,7 +409,6 @@ impl ConnectionWorker {
         if self.dirty.is_empty() {
             return;
         }
-        let now = Instant::now();
         let mut dirty = std::mem::take(&mut self.dirty);
         let writes = (WRITES_PER_FLUSH / dirty.len()).max(1);
         let mut written = 0;
@@ -412,7 +417,7 @@ impl ConnectionWorker {
             let waits = written >= BYTES_PER_FLUSH && connection.out.len() > SHORT_OUTPUT_BYTES;
             if !waits {
                 connection.flags.dirty = false;
-                written += self.write(*slot, writes, now);
+                written += self.write(*slot, writes);
             }
             waits
         });
@@ -423,7 +428,7 @@ impl ConnectionWorker {
 
     /// Writes a connection's output until it is empty, the socket is full, or it has used `writes` rounds or
     /// [`BYTES_PER_FLUSH`] bytes. Returns the bytes written.
-    fn write(&mut self, slot: usize, writes: usize, now: Instant) -> usize {
+    fn write(&mut self, slot: usize, writes: usize) -> usize {
         let connection = &mut self.connections[slot];
         let mut written = 0;
         for _ in 0..writes {
@@ -447,7 +452,7 @@ impl ConnectionWorker {
         }
         if connection.out.is_empty() && !connection.flags.dead {
             let last = connection.flags.closing || connection.finished();
-            if last && connection.linger(now) == Disposition::Close {
+            if last && connection.linger(Instant::now()) == Disposition::Close {
                 connection.flags.dead = true;
             }
             let buffer = std::mem::take(&mut connection.out);

@@ -37,7 +37,7 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartEr
             server.shut_down();
         }
         let exit = server.turn(&mut shell).unwrap_or_else(|error| damage::stop(error));
-        shell.end_turn();
+        shell.timer.round();
         if let Some(exit) = exit {
             shell.close(exit, &mut server);
             return Ok(());

@@ -161,14 +161,16 @@ impl Peers {
         // Collect all events before translating any. Translating a batch of messages frees room in the transport's
         // backlog, so the transport queues more events. A single loop that did both might never end.
         let mut events = std::mem::take(&mut self.deferred);
-        for batch in self.inbox.try_iter() {
-            events.extend(batch);
+        for mut batch in self.inbox.try_iter() {
+            events.append(&mut batch);
         }
-        let mut translated = Vec::new();
-        for event in events {
-            translated.extend(self.translate(event, metrics));
+        let mut translated = Vec::with_capacity(events.len());
+        translated.extend(events.drain(..).filter_map(|event| self.translate(event, metrics)));
+        // Keep the allocation for the next turn.
+        self.deferred = events;
+        if self.lookups.is_some() {
+            translated.extend(self.addresses.try_recv().map(PeerEvent::Addresses));
         }
-        translated.extend(self.addresses.try_recv().map(PeerEvent::Addresses));
         translated
     }
 

@@ -103,7 +103,7 @@ impl Services {
             Continuation::Downgrade(step) => downgrade::resume(requester, step, env),
             Continuation::Maintenance(step) => self.maintenance.resume(requester.client(), &step, env),
             Continuation::Probe => self.health.finish_probe(requester.client(), Ok(())),
-            Continuation::Respond | Continuation::Fetch(_) | Continuation::Recipe => {
+            Continuation::Respond | Continuation::Fetch { .. } | Continuation::Recipe => {
                 unreachable!("{next:?} does not wait for {reason:?}")
             }
         }
@@ -163,6 +163,7 @@ impl Services {
     pub fn on_reader_result(&mut self, done: ReadDone, env: &mut Env<'_>) {
         let ticket = match &done {
             ReadDone::Range { tag, .. }
+            | ReadDone::Skipped { tag }
             | ReadDone::HashKv { tag, .. }
             | ReadDone::Hash { tag, .. }
             | ReadDone::Chunk { tag, .. }
@@ -180,7 +181,7 @@ impl Services {
         let Some(Wait { requester, next, timing, .. }) = env.waits.take(ticket) else { return };
         env.timer.current = timing;
         match next {
-            Continuation::Fetch(step) => self.ranges.on_fetched(requester.client(), step, done, env),
+            Continuation::Fetch { step, .. } => self.ranges.on_fetched(requester.client(), step, done, env),
             Continuation::Maintenance(step) => self.maintenance.on_read(requester, step, done, env),
             _ => unreachable!("{next:?} does not wait for a reader"),
         }

@@ -107,5 +107,9 @@ impl ChunkedResponses {
 }
 
 fn request_chunk(id: CallId, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
-    env.run_on_reader(id, FetchStep::NextChunk, |tag| ReadJob::Chunk { tag, rest });
+    super::run_while_wanted(id, FetchStep::NextChunk, env, |tag, wanted| ReadJob::Chunk {
+        tag,
+        wanted,
+        rest,
+    });
 }

@@ -2,6 +2,9 @@
 //!
 //! A compaction takes effect logically when its entry is applied. Its rows are then removed in steps, with etcd's
 //! pauses between them. The state chooses each step, and reader threads scan the rows.
+//!
+//! etcd's pauses count removed rows, but the work is in the bytes of all rows, which are read and hashed. So while clients
+//! write, each read is followed by a *rest* in proportion to its duration. A busier processor or disk makes the rests longer.
 
 use super::Member;
 use crate::{
@@ -12,6 +15,10 @@ use crate::{
 use mvcc::{CompactionRead, CompactionStep};
 use state::{Reject, Reply};
 
+/// A rest is this many times as long as the read before it, but no longer than [`REST_MS_MAX`].
+const REST_FACTOR: u64 = 3;
+const REST_MS_MAX: u64 = 200;
+
 #[derive(Debug)]
 pub(super) struct Compaction {
     pub auto: Option<AutoCompaction>,
@@ -21,8 +28,8 @@ pub(super) struct Compaction {
     wake_ms: u64,
     /// If set, the next step waits until the number of committed batches reaches this value.
     needs_batch: Option<u64>,
-    /// True while a reader thread scans rows.
-    reading: bool,
+    /// While a reader thread scans rows: the time and the applied index at its start.
+    reading: Option<(u64, u64)>,
     /// Responses that wait until all queued compactions have finished.
     waiters: Vec<(u64, Result<Reply, Reject>)>,
 }
@@ -36,7 +43,7 @@ impl Compaction {
             begun_ms: 0,
             wake_ms: 0,
             needs_batch: None,
-            reading: false,
+            reading: None,
             waiters: Vec::new(),
         }
     }
@@ -58,7 +65,7 @@ impl Compaction {
 
     /// The time of the next step, unless it waits for a read or a commit.
     pub fn wake_ms(&self) -> Option<u64> {
-        (self.active && !self.reading && self.needs_batch.is_none()).then_some(self.wake_ms)
+        (self.active && self.reading.is_none() && self.needs_batch.is_none()).then_some(self.wake_ms)
     }
 }
 
@@ -67,7 +74,8 @@ impl Member {
     pub(super) fn compact(&mut self, out: &mut Outputs) {
         let Compaction { active, wake_ms, needs_batch, reading, .. } = self.compaction;
         let uncommitted = needs_batch.is_some_and(|batch| batch > self.batches.committed());
-        if !active || reading || uncommitted || self.now_ms < wake_ms || self.snapshots.installing() {
+        if !active || reading.is_some() || uncommitted || self.now_ms < wake_ms || self.snapshots.installing()
+        {
             return;
         }
         self.compaction.needs_batch = None;
@@ -78,9 +86,17 @@ impl Member {
 
     /// Handles the rows that a reader thread has scanned.
     pub(super) fn compaction_walked(&mut self, read: CompactionRead, out: &mut Outputs) {
-        self.compaction.reading = false;
+        let reading = self.compaction.reading.take();
         let step = self.state.compaction_walked(read);
         self.compaction_stepped(&step, out);
+        // A compaction for which a client or the next compaction waits does not rest. Rests thus add no more than one to the queue.
+        let is_awaited = !self.compaction.waiters.is_empty() || self.state.mvcc().compactions_queued() > 1;
+        if let Some((since_ms, _)) =
+            reading.filter(|(_, index)| *index < self.queue.applied_index && !is_awaited)
+        {
+            let rest_ms = (self.now_ms.saturating_sub(since_ms) * REST_FACTOR).min(REST_MS_MAX);
+            self.compaction.wake_ms = self.compaction.wake_ms.max(self.now_ms + rest_ms);
+        }
     }
 
     /// After a snapshot replaced the state, releases the waiting responses and resumes the new state's compaction.
@@ -97,7 +113,7 @@ impl Member {
             }
             CompactionStep::NeedsCommit => self.compaction.needs_batch = Some(self.force_commit(out)),
             CompactionStep::Read => {
-                self.compaction.reading = true;
+                self.compaction.reading = Some((self.now_ms, self.queue.applied_index));
                 out.reads.extend(self.state.compaction_read().map(ReadJob::Compaction));
             }
             CompactionStep::Finished { revision, removed, hash } => {

@@ -83,7 +83,7 @@ impl Member {
         let snapshot = self.snapshot_at(self.queue.applied_index);
         let after_batch = self.force_commit(out);
         for mut message in std::mem::take(&mut self.snapshots.wanted) {
-            message.snapshot = Some(snapshot.clone());
+            message.snapshot = Some(Box::new(snapshot.clone()));
             self.snapshots.waiting.push((after_batch, message));
         }
         self.send_snapshots(out);

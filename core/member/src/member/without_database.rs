@@ -62,7 +62,7 @@ impl Member {
 
     pub(super) fn take_offer(&mut self, message: &raftpb::Message) {
         let is_usable = |snapshot: &&raftpb::Snapshot| index_of(snapshot) >= self.queue.applied_index;
-        if let Some(snapshot) = message.snapshot.as_ref().filter(is_usable).filter(|_| self.needs_offer()) {
+        if let Some(snapshot) = message.snapshot.as_deref().filter(is_usable).filter(|_| self.needs_offer()) {
             self.snapshots.lack = Some(Lack { offer: Some(snapshot.clone()), is_logging: false });
         }
     }

@@ -104,8 +104,11 @@ pub fn message_in(message: &raftpb::Message) -> Result<eraftpb::Message, Refused
         context: message.context.clone().unwrap_or_default(),
         ..Default::default()
     };
-    let entries: Result<Vec<_>, _> = message.entries.iter().map(entry_in).collect();
-    out.set_entries(entries?.into());
+    let mut entries = Vec::with_capacity(message.entries.len());
+    for entry in &message.entries {
+        entries.push(entry_in(entry)?);
+    }
+    out.entries = entries.into();
     if kind == raftpb::MessageType::MsgSnap as i32
         && let Some(snapshot) = &message.snapshot
     {
@@ -115,7 +118,7 @@ pub fn message_in(message: &raftpb::Message) -> Result<eraftpb::Message, Refused
 }
 
 pub fn message_out(message: eraftpb::Message) -> raftpb::Message {
-    let snapshot = message.snapshot.as_ref().map(snapshot_out);
+    let snapshot = message.snapshot.as_ref().map(|snapshot| Box::new(snapshot_out(snapshot)));
     raftpb::Message {
         r#type: Some(protobuf::ProtobufEnum::value(&message.msg_type)),
         to: Some(message.to),
@@ -272,7 +275,7 @@ mod tests {
             }),
         };
         let kind = Some(raftpb::MessageType::MsgSnap as i32);
-        let with = raftpb::Message { r#type: kind, snapshot: Some(snapshot), ..message.clone() };
+        let with = raftpb::Message { r#type: kind, snapshot: Some(snapshot.into()), ..message.clone() };
         assert_eq!(message_out(message_in(&with).unwrap()), with);
         let without = raftpb::Message { snapshot: with.snapshot, ..message.clone() };
         assert_eq!(message_out(message_in(&without).unwrap()), message, "only one kind has a snapshot");

@@ -169,7 +169,7 @@ impl Harness {
             index: Some(index),
             entries: entries.collect(),
             commit: Some(commit),
-            snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }),
+            snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }.into()),
             reject: Some(spec.reject),
             reject_hint: Some(hint),
             context: Some(Bytes::from(hint.to_be_bytes().to_vec())),

@@ -7,8 +7,8 @@
 mod election;
 mod pace;
 mod proposals;
+mod reads;
 mod repair;
-mod shortcuts;
 mod slow_log;
 
 pub use repair::LostEntries;
@@ -18,7 +18,7 @@ use election::Election;
 use pace::Pace;
 use proto::raftpb;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, StateRole, eraftpb};
-use std::collections::VecDeque;
+use std::{collections::VecDeque, mem::take};
 
 /// Maximum bytes of entries in one append message. The value is etcd's.
 const MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
@@ -126,8 +126,10 @@ pub struct Node {
     term_job: u64,
     /// A hard state in which only the commit index changed. It is written with the next job.
     lazy_state: Option<raftpb::HardState>,
-    /// Messages from `held` whose job is now durable. The next poll returns them.
+    /// Messages for the next poll: those from `held` whose job is now durable, and those of `reads.rs`.
     released: Vec<raftpb::Message>,
+    /// Results of `reads.rs` for the next poll.
+    read_indexes: Vec<ReadIndex>,
     abstains: bool,
     lost_entries: Option<LostEntries>,
 }
@@ -168,6 +170,7 @@ impl Node {
             term_job: 0,
             lazy_state: None,
             released: Vec::new(),
+            read_indexes: Vec::new(),
             abstains: false,
             lost_entries: None,
         };
@@ -202,6 +205,9 @@ impl Node {
 
     /// Handles a peer's message. Refused messages and responses from unknown members change nothing.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), convert::Refused> {
+        if self.step_read(message) {
+            return Ok(());
+        }
         let mut message = convert::message_in(message)?;
         guard::check(&message, &self.local_state())?;
         let ignored = match message.msg_type {
@@ -213,7 +219,7 @@ impl Node {
             eraftpb::MessageType::MsgTransferLeader => {
                 // Ignore requests from earlier terms. `take` also sets the term to 0: the raft crate forwards a
                 // message to the leader only if its term is 0.
-                std::mem::take(&mut message.term) < self.raw.raft.term
+                take(&mut message.term) < self.raw.raft.term
             }
             eraftpb::MessageType::MsgSnapshot => self.contradicts(message.get_snapshot().get_metadata()),
             eraftpb::MessageType::MsgRequestVoteResponse
@@ -224,9 +230,29 @@ impl Node {
             return Ok(());
         }
         self.adopt_commit_of_candidate(&mut message);
-        self.step_with_shortcuts(message);
+        self.step_validated(message);
         self.redraw_election_timeout();
         Ok(())
+    }
+
+    fn step_validated(&mut self, message: eraftpb::Message) {
+        use eraftpb::MessageType::{MsgAppend, MsgAppendResponse};
+        let is_empty_append = message.msg_type == MsgAppend && message.entries.is_empty();
+        let committed = self.raw.raft.raft_log.committed;
+        // Ignore errors, which mean an unknown peer or a dropped proposal. The sender simply gets no response.
+        let _ = self.raw.step(message);
+        // An append that only raises the commit index needs no response. If an earlier acknowledgement was lost, the
+        // leader repeats the append after each heartbeat. The commit index cannot rise past the append's position, so
+        // a repetition is answered.
+        if is_empty_append && self.raw.raft.raft_log.committed > committed {
+            self.raw.raft.msgs.pop_if(|response| response.msg_type == MsgAppendResponse);
+        }
+    }
+
+    /// True if this member is the leader and the only voter, so that no other leader can exist.
+    pub fn leads_alone(&self) -> bool {
+        let raft = &self.raw.raft;
+        raft.state == StateRole::Leader && raft.prs().is_singleton() && !self.leads_as_removed()
     }
 
     /// Returns the voter to which this leader is transferring its leadership.
@@ -262,13 +288,6 @@ impl Node {
             term: raft.term,
             last_index: raft.raft_log.last_index(),
             leads: raft.state == StateRole::Leader,
-        }
-    }
-
-    /// Requests a read index. The result carries `context`. No result arrives if the leader cannot serve reads yet.
-    pub fn read_index(&mut self, context: u64) {
-        if !self.mistakes_itself_for_sole_voter() {
-            self.raw.read_index(context.to_be_bytes().to_vec());
         }
     }
 
@@ -329,16 +348,23 @@ impl Node {
     }
 
     pub fn has_output(&self) -> bool {
-        self.raw.has_ready() || !self.released.is_empty() || self.early_entry().is_some()
+        self.raw.has_ready() || self.has_own_output()
+    }
+
+    /// True if there is output that does not come from the raft crate.
+    fn has_own_output(&self) -> bool {
+        !self.released.is_empty() || !self.read_indexes.is_empty() || self.early_entry().is_some()
     }
 
     /// Returns the pending output, if any.
     pub fn poll(&mut self) -> Option<Output> {
-        if !self.has_output() {
+        let has_ready = self.raw.has_ready();
+        if !has_ready && !self.has_own_output() {
             return None;
         }
-        let mut output = Output { messages: std::mem::take(&mut self.released), ..Output::default() };
-        if self.raw.has_ready() {
+        let (messages, reads) = (take(&mut self.released), take(&mut self.read_indexes));
+        let mut output = Output { messages, reads, ..Output::default() };
+        if has_ready {
             self.take_ready(&mut output);
         }
         self.hand_out_early(&mut output.committed);
@@ -357,27 +383,24 @@ impl Node {
     fn take_ready(&mut self, output: &mut Output) {
         let mut ready = self.raw.ready();
         let number = ready.number();
-        let as_leader = ready.take_messages().into_iter().map(convert::message_out);
         output.committed = self.hand_out(ready.take_committed_entries());
-        output.reads = ready
-            .take_read_states()
-            .into_iter()
-            .filter_map(|state| {
-                let context = u64::from_be_bytes(state.request_ctx.try_into().ok()?);
-                Some(ReadIndex { context, index: state.index })
-            })
-            .collect();
-        let messages = ready.take_persisted_messages().into_iter().map(convert::message_out);
-        let (mut after_sync, mut others): (Vec<_>, Vec<_>) = messages.partition(|m| self.needs_durability(m));
-        self.election.announce(&mut others);
+        output.reads.extend(ready.take_read_states().into_iter().filter_map(|state| {
+            let context = u64::from_be_bytes(state.request_ctx.try_into().ok()?);
+            Some(ReadIndex { context, index: state.index })
+        }));
+        let mut after_sync = Vec::new();
         // Hold back a leader's messages until its term is durable. This matters for a sole voter, which becomes the
         // leader before its term is on disk. After a crash it could reuse the term for different entries, and a learner
         // would keep the entries from before the crash.
-        match self.is_term_durable(number) {
-            true => output.messages.extend(as_leader),
-            false => after_sync.extend(as_leader),
+        let as_leader = if self.is_term_durable(number) { &mut output.messages } else { &mut after_sync };
+        as_leader.extend(ready.take_messages().into_iter().map(convert::message_out));
+        for message in ready.take_persisted_messages().into_iter().map(convert::message_out) {
+            match self.needs_durability(&message) {
+                true => after_sync.push(message),
+                false => output.messages.push(message),
+            }
         }
-        output.messages.extend(others);
+        self.election.announce(&mut output.messages);
         let hard_state = ready.hs().map(convert::hard_state_out);
         let sync = ready.must_sync();
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());

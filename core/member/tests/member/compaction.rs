@@ -1,7 +1,7 @@
 //! Stepwise compaction, and the timing of its response.
 
 use super::{Fault, SimDisk, World};
-use member::{Notice, proposal::Payload};
+use member::{Notice, Outputs, proposal::Payload, reader};
 use proto::{Message, etcdserverpb as pb};
 use std::sync::Arc;
 
@@ -40,6 +40,40 @@ fn it_says_when_the_next_slice_is_due() -> Result<(), Fault> {
         world.quiet_turn()?;
     }
     assert!(world.now_ms > begun_ms, "others had their turn in between");
+    Ok(())
+}
+
+/// Compacts, lets the first read of rows take 20 ms, applies `meanwhile` during it, and returns the pause after it.
+fn pause_after_read(physical: bool, meanwhile: Option<Payload<'_>>) -> Result<u64, Fault> {
+    let mut world = written();
+    let request = pb::CompactionRequest { revision: world.member.state().revision() - 1, physical };
+    world.member.propose(Payload::Compaction(&request))?;
+    world.held_reads = Some(Vec::new());
+    world.until(|w| w.held_reads.as_ref().is_some_and(|reads| !reads.is_empty()));
+    meanwhile.map(|payload| world.member.propose(payload)).transpose()?;
+    world.now_ms += 20;
+    world.quiet_turn()?;
+    let read = world.held_reads.replace(Vec::new()).unwrap().remove(0);
+    world.member.read_done(reader::run(read)?, &mut Outputs::default())?;
+    for pause_ms in 0..1000 {
+        world.quiet_turn()?;
+        if world.held_reads.as_ref().is_some_and(|reads| !reads.is_empty()) {
+            return Ok(pause_ms);
+        }
+        world.now_ms += 1;
+    }
+    panic!("the compaction does not go on");
+}
+
+#[test]
+fn it_rests_while_clients_write_unless_it_is_awaited() -> Result<(), Fault> {
+    let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
+    let next = pb::CompactionRequest { revision: PUTS as i64 + 1, physical: false };
+    let idle_ms = pause_after_read(false, None)?;
+    assert_eq!(idle_ms, written().member.settings().compaction_pause_ms);
+    assert_eq!(pause_after_read(false, Some(Payload::Put(&put)))?, 60);
+    assert_eq!(pause_after_read(true, Some(Payload::Put(&put)))?, idle_ms);
+    assert_eq!(pause_after_read(false, Some(Payload::Compaction(&next)))?, idle_ms);
     Ok(())
 }
 

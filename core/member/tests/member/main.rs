@@ -71,6 +71,8 @@ struct World {
     asks_versions: bool,
     /// True if the test applies long entries itself.
     defers_long_entries: bool,
+    /// If set, the jobs for reader threads collect here, and the test runs them.
+    held_reads: Option<Vec<reader::ReadJob>>,
     /// The greatest number of entries one turn proposed.
     entries_per_turn_max: usize,
     /// The index of the snapshot from which the member started; 0 without a snapshot.
@@ -186,6 +188,7 @@ impl World {
             snapshots: Vec::new(),
             installs: Vec::new(),
             defers_long_entries: false,
+            held_reads: None,
             asks_versions: false,
             entries_per_turn_max: 0,
             snapshot_index: index,
@@ -214,6 +217,9 @@ impl World {
         self.member_turn(&mut out)?;
         for round in 0.. {
             assert!(round < TURNS_MAX, "the member finds no rest");
+            if let Some(held) = &mut self.held_reads {
+                held.append(&mut out.reads);
+            }
             let (log, commit, reads) = (
                 std::mem::take(&mut out.log),
                 std::mem::take(&mut out.commit),
@@ -420,7 +426,7 @@ fn check(disk: &Arc<dyn Disk>, path: &Path, index: u64) -> Result<(), member::re
     let message = raftpb::Message {
         r#type: Some(raftpb::MessageType::MsgSnap as i32),
         term: Some(9),
-        snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }),
+        snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }.into()),
         ..Default::default()
     };
     let options = bolt::Options { cache_bytes: 1 << 20, ..Default::default() };
@@ -549,7 +555,7 @@ fn an_own_snapshot_is_not_logged_after_a_received_one() {
         to: Some(own),
         from: Some(7),
         term: Some(99),
-        snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }),
+        snapshot: Some(raftpb::Snapshot { data: None, metadata: Some(metadata) }.into()),
         ..Default::default()
     };
     world.member.step(&received).unwrap();

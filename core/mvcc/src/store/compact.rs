@@ -24,7 +24,7 @@ const STEP_KEYS: usize = 500;
 /// Maximum number of rows that one [`CompactionRead`] selects for deletion.
 const WALK_REMOVED_MAX: usize = 1000;
 /// Approximate maximum bytes of rows that one [`CompactionRead`] reads.
-const WALK_BYTES_MAX: usize = 8 << 20;
+const WALK_BYTES_MAX: usize = 4 << 20;
 /// Default number of rows deleted between two pauses. `--compaction-batch-limit` overrides it.
 const BATCH_ROWS: usize = 1000;
 

@@ -199,6 +199,7 @@ impl Mvcc {
             index,
             rows: RowWriter::default(),
             row_cache: RowCache::default(),
+            replaced: Vec::new(),
             changes: Vec::new(),
             current,
             compacted,

@@ -113,6 +113,14 @@ impl Mvcc {
     pub fn clear_changes(&mut self) {
         self.changes.clear();
         self.changes.shrink_to(CHANGES_KEPT_MAX);
+        self.replaced.clear();
+    }
+
+    /// The row that a key had before the last write, if the row cache knew it. `change` is the revision of the key's put.
+    pub(crate) fn replaced_row(&self, change: Revision) -> Option<&Bytes> {
+        let (_, row) = &self.replaced[self.replaced.binary_search_by_key(&change, |(at, _)| *at).ok()?];
+        // A nested transaction can put a key twice.
+        KeyValueRef::decode(row).is_ok_and(|old| old.mod_revision < change.main).then_some(row)
     }
 }
 
@@ -131,7 +139,10 @@ impl Write<'_> {
             value,
             lease,
         });
-        self.mvcc.row_cache.evict(key);
+        let Mvcc { row_cache, rows, replaced, .. } = self.mvcc;
+        if let Some(old) = row_cache.replace(key, &kv, |old| rows.copy(old)) {
+            replaced.push((at, old));
+        }
         self.buffer.put_row(at.into(), kv.clone());
         self.mvcc.changes.push(Change {
             revision: at,

@@ -42,6 +42,9 @@ impl Held {
         }
         let may_hold = self.cold_events < COLD_EVENTS_MAX;
         let event = slot.1.get_or_insert_with(|| {
+            if let Some(row) = mvcc.replaced_row(change.revision) {
+                return slot.0.with_prev(Some(row.clone()));
+            }
             let Some(at) = mvcc.row(change.key(), revision) else { return slot.0.clone() };
             if let Some(row) = buffer.row_without_waiting(at.into()) {
                 return slot.0.with_prev(Some(row));

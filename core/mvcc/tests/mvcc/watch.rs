@@ -393,6 +393,34 @@ fn previous_values_are_those_before_the_revision() {
 }
 
 #[test]
+fn a_cached_key_stays_cached_and_supplies_its_previous_value() {
+    let mut watched = Watched::new();
+    let first = watched.world.put("a", "1");
+    watched.world.mvcc.cache_row(&first[0].kv);
+    watched.hub.create(STREAM, Create { prev_kv: true, ..create("a", "", 0) }, 2).unwrap();
+    let large = "v".repeat(5000);
+    for values in [&["2"][..], &["longer"], &["twice", "in one write"], &[&large], &["3"]] {
+        let mut write = watched.world.mvcc.write(&mut watched.world.buffer);
+        values.iter().for_each(|value| write.put(b"a", value.as_bytes(), 0));
+        write.end();
+        let changes = watched.world.mvcc.changes().to_vec();
+        watched.notify(&changes);
+        let cached = (watched.revision() <= 5).then(|| &changes[changes.len() - 1].kv[..]);
+        assert_eq!(watched.world.mvcc.read_cached(b"a"), cached);
+    }
+    assert_eq!(
+        watched.sent()[1..],
+        [
+            "0 r3: put a r3 was r2",
+            "0 r4: put a r4 was r3",
+            "0 r5: put a r5 was r4, put a r5 was r4",
+            "0 r6: put a r6 was r5",
+            "0 r7: put a r7 was r6"
+        ]
+    );
+}
+
+#[test]
 fn watch_ids_are_the_smallest_free_ones() {
     let mut watched = Watched::new();
     let numbered = |watch_id| Create { watch_id, ..create("a", "", 0) };

@@ -44,8 +44,8 @@ pub struct Message {
     pub entries: ::prost::alloc::vec::Vec<Entry>,
     #[prost(uint64, optional, tag = "8")]
     pub commit: ::core::option::Option<u64>,
-    #[prost(message, optional, tag = "9")]
-    pub snapshot: ::core::option::Option<Snapshot>,
+    #[prost(message, optional, boxed, tag = "9")]
+    pub snapshot: ::core::option::Option<::prost::alloc::boxed::Box<Snapshot>>,
     #[prost(bool, optional, tag = "10")]
     pub reject: ::core::option::Option<bool>,
     #[prost(uint64, optional, tag = "11")]

@@ -13,6 +13,8 @@ fn generated_code_is_current() {
     prost_build::Config::new()
         .bytes(["."])
         .btree_map(["."])
+        // Messages are moved often, and the rare snapshot would be half of their size.
+        .boxed(".raftpb.Message.snapshot")
         .out_dir(scratch)
         .compile_fds(descriptors())
         .expect("generate");

@@ -8,6 +8,7 @@ mod leases;
 mod lifecycle;
 mod load;
 mod next_leader;
+mod overload;
 mod repeats;
 mod restored;
 mod routes;

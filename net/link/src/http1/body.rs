@@ -130,11 +130,11 @@ fn line<T>(input: &mut BytesMut, read: impl FnOnce(&[u8]) -> T) -> Result<Option
 /// Parses a hexadecimal chunk size and ignores any extension.
 fn chunk_size(line: &[u8]) -> Result<u64, ParseError> {
     let digits = line.split(|&byte| byte == b';').next().unwrap_or_default().trim_ascii_end();
-    if digits.is_empty() || digits.len() > 15 || !digits.iter().all(u8::is_ascii_hexdigit) {
+    if digits.is_empty() || digits.len() > 15 {
         return Err(ParseError::Malformed);
     }
-    let text = std::str::from_utf8(digits).map_err(|_| ParseError::Malformed)?;
-    u64::from_str_radix(text, 16).map_err(|_| ParseError::Malformed)
+    let add = |size: u64, digit: &u8| Some(size << 4 | u64::from(char::from(*digit).to_digit(16)?));
+    digits.iter().try_fold(0, add).ok_or(ParseError::Malformed)
 }
 
 #[cfg(test)]

@@ -77,7 +77,9 @@ impl Outbox {
     }
 
     pub(super) fn deliver(&mut self) {
-        self.events.extend(std::mem::take(&mut self.unreachable).into_iter().map(Event::Unreachable));
+        while let Some(id) = self.unreachable.pop_first() {
+            self.events.push(Event::Unreachable(id));
+        }
         if !self.events.is_empty() {
             (self.sink)(std::mem::take(&mut self.events));
         }

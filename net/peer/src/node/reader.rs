@@ -91,11 +91,12 @@ impl Readers {
     }
 
     /// Processes newly read bytes. Returns false if the connection was closed.
-    pub(super) fn on_input(&mut self, cx: &mut Context, key: usize, mut reading: Reading) -> bool {
+    pub(super) fn on_input(&mut self, cx: &mut Context, key: usize, mut reading: Box<Reading>) -> bool {
         cx.connections[key].deadline = Some(cx.now + cx.config.read_timeout);
+        let is_new = matches!(reading.state, StreamState::Requested);
         match advance(cx, key, &mut reading) {
             Step::Wait => {
-                if matches!(reading.state, StreamState::Open { .. }) {
+                if is_new && matches!(reading.state, StreamState::Open { .. }) {
                     self.open.insert((reading.peer, reading.kind));
                 }
                 cx.connections[key].role = Role::Reading(reading);
@@ -104,13 +105,13 @@ impl Readers {
             Step::Failed(error) => {
                 self.on_open_failed(cx, reading.peer, reading.kind, &reading.endpoint, &error)
             }
-            Step::Closed(reason) => self.on_closed(cx, reading, &reason),
+            Step::Closed(reason) => self.on_closed(cx, &reading, &reason),
         }
         cx.connections.discard(key);
         false
     }
 
-    pub(super) fn on_closed(&mut self, cx: &mut Context, reading: Reading, reason: &CloseReason) {
+    pub(super) fn on_closed(&mut self, cx: &mut Context, reading: &Reading, reason: &CloseReason) {
         let (id, kind) = (reading.peer, reading.kind);
         if !matches!(reading.state, StreamState::Open { .. }) {
             return self.on_open_failed(cx, id, kind, &reading.endpoint, &reason.to_string());
@@ -164,7 +165,8 @@ pub(super) fn request_stream(cx: &mut Context, key: usize, peer: u64, kind: Stre
     let to = format!("X-Raft-To: {peer:x}\r\n{}: 1\r\n", term_tags::HEADER);
     let headers = [cx.identity.headers.as_str(), &to];
     put_request(&mut connection.output, "GET", &path, endpoint.authority(), &headers, Framing::Length(0));
-    connection.role = Role::Reading(Reading { peer, kind, endpoint, state: StreamState::Requested });
+    connection.role =
+        Role::Reading(Box::new(Reading { peer, kind, endpoint, state: StreamState::Requested }));
     connection.deadline = Some(cx.now + cx.config.read_timeout);
     cx.flush(key);
 }

@@ -25,7 +25,7 @@ pub(super) enum Role {
     /// A dialled connection that is not established yet.
     Dialling(Dialling),
     /// A dialled connection that requests or carries an incoming stream.
-    Reading(Reading),
+    Reading(Box<Reading>),
     /// A dialled connection with a request in flight.
     Requesting(Requesting),
     /// A dialled connection that is kept for the next request to this URL.

@@ -36,11 +36,26 @@ const SIZE_LINE: &[u8; 10] = b"00000000\r\n";
 pub(super) struct Writers {
     /// The open streams to each member, indexed by [`StreamKind`].
     by_peer: BTreeMap<u64, [Option<Writer>; 2]>,
+    /// The streams that may have output and room for it. Every other stream is idle, or waits for its socket.
+    due: Due,
+}
+
+/// Lists each stream at most once. A failed write closes the stream's connection, so it must not be visited again.
+#[derive(Default)]
+struct Due(Vec<(u64, StreamKind)>);
+
+impl Due {
+    fn add(&mut self, peer: u64, kind: StreamKind) {
+        if !self.0.contains(&(peer, kind)) {
+            self.0.push((peer, kind));
+        }
+    }
 }
 
 /// One open stream.
 pub(super) struct Writer {
     peer: u64,
+    kind: StreamKind,
     key: usize,
     encoder: Encoder,
     queue: VecDeque<Message>,
@@ -54,11 +69,13 @@ impl Writers {
     /// pipeline).
     pub(super) fn select(&mut self, sent: &Message) -> Option<&mut Writer> {
         let [append, message] = self.by_peer.get_mut(&sent.to())?;
-        match sent.r#type() {
+        let writer = match sent.r#type() {
             MessageType::MsgSnap => None,
             MessageType::MsgApp => append.as_mut().or(message.as_mut()),
             _ => message.as_mut().filter(|writer| writer.honors_tags || sent.term_tag().is_none()),
-        }
+        }?;
+        self.due.add(writer.peer, writer.kind);
+        Some(writer)
     }
 
     /// Takes over a connection whose response head is queued. The new stream replaces an existing stream of the same
@@ -71,6 +88,7 @@ impl Writers {
         kind: StreamKind,
         honors_tags: bool,
     ) {
+        self.due.add(id, kind);
         let connection = &mut cx.connections[key];
         connection.role = Role::Writing { peer: id, kind };
         connection.deadline = Some(cx.now + cx.config.write_timeout);
@@ -108,6 +126,7 @@ impl Writers {
         let heartbeat_at = now + HEARTBEAT_INTERVAL;
         let writer = Writer {
             peer,
+            kind,
             key,
             encoder: Encoder::new(kind),
             queue: VecDeque::new(),
@@ -121,13 +140,17 @@ impl Writers {
         self.by_peer.remove(&id);
     }
 
+    pub(super) fn on_writable(&mut self, peer: u64, kind: StreamKind) {
+        self.due.add(peer, kind);
+    }
+
     /// Writes queued messages. Returns true if a stream reached its limit for this iteration and may have more.
     pub(super) fn write(&mut self, cx: &mut Context) -> bool {
-        let mut more = false;
-        for writer in self.by_peer.values_mut().flatten().flatten() {
-            more |= (0..CHUNKS_PER_ITERATION).all(|_| writer.write_chunk(cx));
-        }
-        more
+        self.due.0.retain(|(peer, kind)| {
+            let writer = self.by_peer.get_mut(peer).and_then(|writers| writers[*kind as usize].as_mut());
+            writer.is_some_and(|writer| (0..CHUNKS_PER_ITERATION).all(|_| writer.write_chunk(cx)))
+        });
+        !self.due.0.is_empty()
     }
 
     /// Sends the link heartbeats that are due.
@@ -235,6 +258,16 @@ fn put_chunk(out: &mut BytesMut, fill: impl FnOnce(&mut BytesMut)) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_stream_is_due_at_most_once() {
+        let mut writers = Writers::default();
+        writers.insert(0, 2, StreamKind::Message, false, Instant::now());
+        writers.on_writable(2, StreamKind::Message);
+        let message = Message { to: Some(2), ..Message::default() };
+        assert!(writers.select(&message).is_some());
+        assert_eq!(writers.due.0, [(2, StreamKind::Message)]);
+    }
 
     #[test]
     fn messages_use_the_best_open_stream() {

@@ -8,12 +8,9 @@
 //!
 //! Integers are big-endian. A frame is at most [`FRAME_BYTES_MAX`] long.
 
-use super::{FRAME_BYTES_MAX, Frame, FrameError, message};
+use super::{FRAME_BYTES_MAX, Frame, FrameError, message, protobuf};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use proto::{
-    Message as _,
-    raftpb::{Entry, Message, MessageType},
-};
+use proto::raftpb::{Entry, Message, MessageType};
 
 const HEARTBEAT: u8 = 0;
 const ENTRIES: u8 = 1;
@@ -54,8 +51,7 @@ impl AppendEncoder {
             out.put_u8(ENTRIES);
             out.put_u64(message.entries.len() as u64);
             for entry in &message.entries {
-                out.put_u64(entry.encoded_len() as u64);
-                entry.encode(out).expect("a BytesMut grows");
+                message::put_framed(out, |out| protobuf::put_entry(entry, out));
             }
             out.put_u64(message.commit());
             self.position.index += message.entries.len() as u64;
@@ -161,8 +157,7 @@ fn read_entries(frame: &Bytes, count: usize) -> Result<Vec<Entry>, FrameError> {
         let length = u64_at(frame, at as u64).expect("followed before") as usize;
         let start = at + U64_BYTES;
         at = start + length;
-        let entry = Entry::decode(frame.slice(start..at));
-        entries.push(entry.map_err(|error| FrameError::Protobuf(error.to_string()))?);
+        entries.push(protobuf::entry(frame, &frame[start..at])?);
     }
     Ok(entries)
 }

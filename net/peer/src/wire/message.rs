@@ -1,16 +1,22 @@
 //! `message` framing: each frame is `[u64 big-endian length][raftpb.Message]`.
 
-use super::FrameError;
+use super::{FrameError, protobuf};
 use bytes::{Buf, BufMut, BytesMut};
-use proto::{Message as _, raftpb::Message};
+use proto::raftpb::Message;
 
 const LENGTH_BYTES: usize = 8;
 
 pub(crate) fn encode(message: &Message, out: &mut BytesMut) {
-    let length = message.encoded_len();
-    out.reserve(LENGTH_BYTES + length);
-    out.put_u64(length as u64);
-    message.encode(out).expect("a BytesMut grows");
+    put_framed(out, |out| protobuf::put_message(message, out));
+}
+
+/// Appends what `fill` writes, after its length.
+pub(super) fn put_framed(out: &mut BytesMut, fill: impl FnOnce(&mut BytesMut)) {
+    out.put_u64(0);
+    let start = out.len();
+    fill(out);
+    let length = (out.len() - start) as u64;
+    out[start - LENGTH_BYTES..start].copy_from_slice(&length.to_be_bytes());
 }
 
 /// Decodes and consumes one message. Returns `None` if it is incomplete.
@@ -25,8 +31,7 @@ pub(crate) fn decode(input: &mut BytesMut, bytes_max: u64) -> Result<Option<Mess
         return Ok(None);
     }
     input.advance(LENGTH_BYTES);
-    let frame = input.split_to(length).freeze();
-    Message::decode(frame).map(Some).map_err(|error| FrameError::Protobuf(error.to_string()))
+    protobuf::message(&input.split_to(length).freeze()).map(Some)
 }
 
 #[cfg(test)]

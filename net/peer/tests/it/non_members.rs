@@ -144,7 +144,7 @@ fn invalid_databases_are_rejected() {
     member.transport.add_remote(2, vec!["http://127.0.0.1:1".into()]);
     let send = |from: u64| {
         let metadata = SnapshotMetadata { index: Some(5), term: Some(1), ..Default::default() };
-        let snapshot = Some(Snapshot { data: None, metadata: Some(metadata) });
+        let snapshot = Some(Snapshot { data: None, metadata: Some(metadata) }.into());
         let message = Message { snapshot, ..message(MessageType::MsgSnap, from, 1) }.encode_to_vec();
         let body = [&(message.len() as u64).to_be_bytes()[..], &message, INVALID_DATABASE].concat();
         let (status, _, body) = exchange(&member, &post("/raft/snapshot", MEMBER_HEADERS, &body));

@@ -22,7 +22,7 @@ const NAME: &str = "0000000000001234.snap.db";
 pub fn snapshot(from: u64, to: u64) -> Message {
     let metadata = SnapshotMetadata { index: Some(INDEX), term: Some(3), ..SnapshotMetadata::default() };
     let snapshot = Snapshot { data: Some("{}".into()), metadata: Some(metadata) };
-    Message { snapshot: Some(snapshot), ..message(MessageType::MsgSnap, from, to) }
+    Message { snapshot: Some(snapshot.into()), ..message(MessageType::MsgSnap, from, to) }
 }
 
 /// The byte at an offset of the image.

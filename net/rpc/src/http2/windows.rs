@@ -79,6 +79,19 @@ impl Peer {
 }
 
 #[test]
+fn payload_of_a_few_frames_is_sent_without_the_queue() {
+    for lengths in [&[16_384][..], &[16_384, 1], &[16_384, 16_384], &[16_384, 16_384, 16_384, 16_383]] {
+        let mut peer = Peer::new();
+        let key = peer.open();
+        let payload: Vec<u8> = (0..lengths.iter().sum()).map(|n: usize| (n % 251) as u8).collect();
+        let mut expected = peer.out.clone();
+        payload.chunks(lengths[0]).for_each(|part| frame::put(&mut expected, kind::DATA, 0, 1, part));
+        peer.connection.data(key, &mut peer.out, |out| out.put_slice(&payload));
+        assert!(peer.out == expected && peer.connection.queued(key) == 0, "{lengths:?}");
+    }
+}
+
+#[test]
 fn window_updates_for_sent_data_are_not_a_flood() {
     let mut peer = Peer::new();
     let key = peer.open();

@@ -101,10 +101,12 @@ pub struct Workers {
 }
 
 impl Shell {
-    /// Sleeps until an input arrives, or until the clock shows `wake_ms`.
+    /// Tells the init system that the loop is alive. Then sleeps until an input arrives, or until the clock shows `wake_ms`.
     pub fn wait_until(&mut self, wake_ms: u64) -> io::Result<()> {
+        let now_ms = self.clock.now_ms();
+        self.init.turn(now_ms);
         let wake_ms = self.init.wake_ms().unwrap_or(u64::MAX).min(wake_ms);
-        let timeout = Duration::from_millis(wake_ms.saturating_sub(self.clock.now_ms()));
+        let timeout = Duration::from_millis(wake_ms.saturating_sub(now_ms));
         self.clients.rpc.poll(Some(timeout), &mut self.clients.events)
     }
 
@@ -118,11 +120,6 @@ impl Shell {
         notices::stopping(signal, &self.config);
         self.init.stopping();
         true
-    }
-
-    pub fn end_turn(&mut self) {
-        self.init.turn(self.clock.now_ms());
-        self.timer.round();
     }
 
     /// Waits for the queued disk jobs and stops the threads. If a signal caused the exit, raises it again, as etcd
@@ -210,6 +207,9 @@ impl Driver for Shell {
     }
 
     fn client_events(&mut self, server: &mut Server) {
+        if self.clients.events.is_empty() {
+            return;
+        }
         let mut events = std::mem::take(&mut self.clients.events);
         let count = events.len();
         self.timer.begin();

@@ -137,7 +137,7 @@ impl Node {
         }
         for (request, _) in std::mem::take(&mut self.election.recent_requests).into_values() {
             if !self.abstains && self.passes_election(&request) {
-                self.step_with_shortcuts(request);
+                self.step_validated(request);
                 self.redraw_election_timeout();
             }
         }
@@ -193,7 +193,7 @@ impl Node {
         }
         for vote in std::mem::take(&mut self.election.early_votes).into_values() {
             if !self.ignores_votes() {
-                self.step_with_shortcuts(vote);
+                self.step_validated(vote);
                 self.redraw_election_timeout();
             }
         }

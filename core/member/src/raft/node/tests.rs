@@ -115,7 +115,7 @@ fn a_snapshot_is_applied_before_the_next_campaign() {
         ..Default::default()
     };
     let snapshot = raftpb::Snapshot { data: None, metadata: Some(metadata) };
-    node.step(&message(raftpb::MessageType::MsgSnap, Some(snapshot))).unwrap();
+    node.step(&message(raftpb::MessageType::MsgSnap, Some(snapshot.into()))).unwrap();
     let job = node.poll().unwrap().persist.unwrap();
     for step in 0..2 {
         node.step(&message(raftpb::MessageType::MsgTimeoutNow, None)).unwrap();
@@ -255,6 +255,21 @@ fn a_read_needs_no_heartbeats_if_its_member_and_the_leader_are_a_majority() {
         let confirmed = (response == MsgReadIndexResp).then_some(ReadIndex { context: 7, index: 1 });
         assert_eq!(drive(&mut nodes[reader - 1]).1, confirmed.as_slice());
     }
+}
+
+#[test]
+fn a_read_index_tells_a_follower_of_a_commit_that_it_has_missed() {
+    let mut nodes = cluster(3);
+    assert!(nodes[0].propose(vec![Bytes::from_static(b"x")]));
+    deliver(&mut nodes, 1, 2);
+    deliver(&mut nodes, 2, 1);
+    drive(&mut nodes[0]);
+    assert_eq!((nodes[0].status().commit, nodes[1].status().commit), (2, 1));
+    nodes[1].read_index(7);
+    deliver(&mut nodes, 2, 1);
+    deliver(&mut nodes, 1, 2);
+    let (committed, reads) = drive(&mut nodes[1]);
+    assert_eq!((committed.len(), reads), (1, vec![ReadIndex { context: 7, index: 2 }]));
 }
 
 #[test]

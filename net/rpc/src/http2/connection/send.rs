@@ -19,6 +19,33 @@ const BYTES_PER_PUMP: usize = 256 << 10;
 /// copied, so that the output buffer can be reused. For larger payload, the buffer itself may become the queue.
 const MOVED_BYTES_MIN: usize = 64 << 10;
 
+/// Payload of up to this many bytes is split into frames where it is, which saves two copies. A watch event with a previous
+/// value often needs two frames. Larger payload is queued, so that its stream takes turns with the others.
+const SPLIT_BYTES_MAX: usize = 64 << 10;
+
+/// Turns the end of `out`, which is room for a header at `start` and then payload, into DATA frames. Returns their lengths.
+fn split_into_frames(
+    out: &mut BytesMut,
+    start: usize,
+    stream: u32,
+    frame_bytes: usize,
+) -> impl Iterator<Item = usize> + use<> {
+    let payload_bytes = out.len() - start - HEADER_BYTES;
+    let frames = payload_bytes.div_ceil(frame_bytes);
+    let length_of = move |frame: usize| frame_bytes.min(payload_bytes - frame * frame_bytes);
+    out.resize(start + frames * HEADER_BYTES + payload_bytes, 0);
+    for frame in (0..frames).rev() {
+        let (from, length) = (start + HEADER_BYTES + frame * frame_bytes, length_of(frame));
+        let to = from + frame * HEADER_BYTES;
+        if to > from {
+            out.copy_within(from..from + length, to);
+        }
+        out[to - HEADER_BYTES..to]
+            .copy_from_slice(&Header { length, kind: kind::DATA, flags: 0, stream }.bytes());
+    }
+    (0..frames).map(length_of)
+}
+
 impl<T> Connection<T> {
     /// Responds to the latest request without opening its stream. Set `reset` if the peer has not sent END_STREAM.
     pub(crate) fn refuse(&mut self, stream: u32, block: &[u8], reset: bool, out: &mut BytesMut) {
@@ -37,7 +64,7 @@ impl<T> Connection<T> {
     }
 
     /// Sends the payload that `encode` appends to the buffer. The payload is queued instead if it does not fit in the
-    /// send windows or in one frame, if the output is full, or if the stream already has queued payload.
+    /// send windows or in a few frames, if the output is full, or if the stream already has queued payload.
     pub(crate) fn data(&mut self, key: Key, out: &mut BytesMut, encode: impl FnOnce(&mut BytesMut)) {
         let stream = self.streams.get_mut(key);
         assert!(stream.state.is_some(), "payload after the end");
@@ -52,12 +79,16 @@ impl<T> Connection<T> {
         out.extend_from_slice(&[0; HEADER_BYTES]);
         encode(out);
         let length = out.len() - start - HEADER_BYTES;
-        let room = self.room(key);
+        let (window, frame_bytes) = (self.window(key), self.peer.frame_bytes_max);
         let stream = self.streams.get_mut(key);
-        if length <= room && start <= self.output_bytes_max {
+        if length <= window.min(frame_bytes) && start <= self.output_bytes_max {
             let header = Header { length, kind: kind::DATA, flags: 0, stream: stream.id };
             out[start..start + HEADER_BYTES].copy_from_slice(&header.bytes());
             return self.sent(key, length);
+        }
+        if length <= window.min(SPLIT_BYTES_MAX) && out.len() <= self.output_bytes_max {
+            let frames = split_into_frames(out, start, stream.id, frame_bytes);
+            return frames.for_each(|length| self.sent(key, length));
         }
         let queue = &mut stream.extras().queue;
         if length > start.max(MOVED_BYTES_MIN) {
@@ -153,8 +184,13 @@ impl<T> Connection<T> {
 
     /// The number of payload bytes that the stream's next DATA frame may carry.
     fn room(&self, key: Key) -> usize {
+        self.window(key).min(self.peer.frame_bytes_max)
+    }
+
+    /// The number of payload bytes that flow control lets the stream send.
+    fn window(&self, key: Key) -> usize {
         let stream = self.streams.get(key).outbound.room(self.peer.initial_window);
-        self.peer.frame_bytes_max.min(self.outbound.room(WINDOW_DEFAULT)).min(stream)
+        self.outbound.room(WINDOW_DEFAULT).min(stream)
     }
 
     /// Updates the send windows, the flood limits and the ping limit for a sent DATA frame of `length` bytes.

@@ -1,0 +1,80 @@
+//! Asks for read indexes, and answers such requests.
+//!
+//! A follower's read changes nothing in raft. So its usual request and response bypass the raft crate, which saves
+//! converting each message twice and a `Ready` on both members. Every other case is left to the crate. Go members send and
+//! accept the same messages.
+
+use super::{Node, ReadIndex};
+use bytes::Bytes;
+use proto::raftpb::{Entry, Message, MessageType};
+use raft::{INVALID_ID, StateRole};
+
+impl Node {
+    /// Requests a read index. The result carries `context`. No result arrives if the leader cannot serve reads yet.
+    pub fn read_index(&mut self, context: u64) {
+        let (raft, context) = (&self.raw.raft, context.to_be_bytes().to_vec());
+        if raft.state == StateRole::Follower && raft.leader_id != INVALID_ID {
+            self.released.push(self.read_message(MessageType::MsgReadIndex, raft.leader_id, context.into()));
+        } else if !self.mistakes_itself_for_sole_voter() {
+            self.raw.read_index(context);
+        }
+    }
+
+    /// Handles a well-formed request or response for which the raft crate is not needed. Returns false for all other messages.
+    pub(super) fn step_read(&mut self, message: &Message) -> bool {
+        let [Entry { data: Some(context), .. }] = &message.entries[..] else { return false };
+        match message.r#type() {
+            MessageType::MsgReadIndex if message.term() == 0 && !context.is_empty() => {
+                self.confirm_read(message.from(), context)
+            }
+            MessageType::MsgReadIndexResp => self.accept_read_index(message, context),
+            _ => false,
+        }
+    }
+
+    /// Answers a follower without a round of heartbeats, if it and this leader are a majority.
+    ///
+    /// That round would show that a majority was in no later term after the read began. The leader knows this of
+    /// itself. The follower checks it when the response arrives, because it ignores messages of earlier terms.
+    fn confirm_read(&mut self, peer: u64, context: &Bytes) -> bool {
+        let raft = &self.raw.raft;
+        // An entry of this term is committed, so the term is durable, and the response need not wait for the log.
+        let confirms = raft.state == StateRole::Leader
+            && ![INVALID_ID, raft.id].contains(&peer)
+            && raft.commit_to_current_term()
+            && !self.leads_as_removed()
+            && raft.prs().has_quorum(&[raft.id, peer].into_iter().collect());
+        if confirms {
+            self.released.push(Message {
+                term: Some(raft.term),
+                index: Some(raft.raft_log.committed),
+                ..self.read_message(MessageType::MsgReadIndexResp, peer, context.clone())
+            });
+        }
+        confirms
+    }
+
+    /// Takes the current leader's response, unless raft could learn a higher commit index from it.
+    fn accept_read_index(&mut self, response: &Message, context: &[u8]) -> bool {
+        let (raft, index) = (&self.raw.raft, response.index());
+        let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return false };
+        let accepts = raft.state == StateRole::Follower
+            && raft.leader_id != INVALID_ID
+            && (response.from(), response.term()) == (raft.leader_id, raft.term)
+            && index <= raft.raft_log.committed;
+        if accepts {
+            self.read_indexes.push(ReadIndex { context, index });
+        }
+        accepts
+    }
+
+    fn read_message(&self, kind: MessageType, to: u64, context: Bytes) -> Message {
+        Message {
+            r#type: Some(kind as i32),
+            to: Some(to),
+            from: Some(self.raw.raft.id),
+            entries: vec![Entry { data: Some(context), ..Entry::default() }],
+            ..Message::default()
+        }
+    }
+}
