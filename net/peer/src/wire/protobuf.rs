@@ -1,4 +1,4 @@
-//! The protobuf encoding of raft's usual messages and entries, with half of prost's instructions.
+//! The protobuf encoding of raft's usual messages and entries, with fewer instructions than prost.
 //!
 //! A message with a snapshot, an unknown field or an error goes through prost, so the results are always prost's.
 
