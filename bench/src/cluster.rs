@@ -100,18 +100,31 @@ impl Cluster {
     pub fn turns(&self) -> io::Result<Turns> {
         let text = self.members()[self.leader].request("GET /metrics")?.body;
         let up_to = |seconds: &str| {
-            let bucket = format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}} ");
-            let count = text.lines().find_map(|line| line.strip_prefix(&bucket)?.parse::<u64>().ok());
-            count.unwrap_or_default()
+            count(&text, &format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}}"))
         };
         let all = up_to("+Inf");
         Ok(Turns { all, above_2_ms: all - up_to("0.002"), above_5_ms: all - up_to("0.005") })
+    }
+
+    /// The compactions that every member has finished. A member that does not respond counts with 0.
+    pub fn finished_compactions(&self) -> u64 {
+        let finished = |member: &Member| {
+            let text = member.request("GET /metrics").map(|response| response.body).unwrap_or_default();
+            count(&text, "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count")
+        };
+        self.members().iter().map(finished).min().unwrap_or_default()
     }
 
     /// Stops every member with SIGTERM.
     pub fn stop(&mut self) -> io::Result<()> {
         Ok(self.running.stop_all()?)
     }
+}
+
+/// Returns the value of `series` on a page of metrics, or 0 if it is missing.
+fn count(metrics: &str, series: &str) -> u64 {
+    let value = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
+    metrics.lines().find_map(value).unwrap_or_default()
 }
 
 impl Drop for Cluster {

@@ -78,7 +78,7 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     let ended = drive().inspect_err(|error| eprintln!("  the run ended early: {error}"));
 
     let tally = generator.finish();
-    let finished = cluster.members().iter().map(finished_compactions).min().unwrap_or_default();
+    let finished = cluster.finished_compactions();
     let mut explained = 0;
     for (member, writes) in cluster.members().iter().zip(&tally.slow_writes) {
         let log = io::BufReader::new(fs::File::open(&member.log)?);
@@ -90,13 +90,23 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     figures.extend(monitor.figures(tally.answered()));
     eprintln!("  {tally}; the log's sync took over half of the time of {explained} slower writes");
     let is_correct = ended.is_ok() && tally.is_correct();
-    let has_compacted = tally.compactions >= 2 && finished + 1 >= tally.compactions;
+    let has_compacted = keeps_up(tally.compactions, finished);
     Ok(Outcome { figures, is_correct, has_compacted, p99_ms: tally.p99_ms() })
 }
 
-/// Returns 0 for a member that does not respond.
-fn finished_compactions(member: &Member) -> u64 {
-    const COUNT: &str = "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count ";
-    let text = member.request("GET /metrics").map(|response| response.body).unwrap_or_default();
-    text.lines().find_map(|line| line.strip_prefix(COUNT)?.parse().ok()).unwrap_or_default()
+/// The last compaction may still run at the end, so a single one proves nothing.
+fn keeps_up(requested: u64, finished: u64) -> bool {
+    requested >= 2 && finished + 1 >= requested
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_of_several_compactions_may_be_unfinished() {
+        let runs = [(0, 0), (1, 1), (2, 0), (2, 1), (2, 2), (9, 7), (9, 8)];
+        let verdicts = runs.map(|(requested, finished)| keeps_up(requested, finished));
+        assert_eq!(verdicts, [false, false, false, true, true, false, true]);
+    }
 }

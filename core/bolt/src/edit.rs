@@ -8,7 +8,8 @@ use self::node::{Branch, Child, Item, Leaf, Node, Sources};
 use crate::{
     Error, Result,
     commit::Commit,
-    file::LARGE_BYTES,
+    file::{LARGE_BYTES, corrupt},
+    flaw::Flaw,
     freelist::Extent,
     page::{KEY_MAX, Page, VALUE_MAX},
 };
@@ -209,20 +210,20 @@ impl Edit {
 
     /// Removes a key. Returns false, and changes nothing, if the key is absent.
     pub fn delete(&mut self, root: &mut Node, key: &[u8]) -> Result<bool> {
-        let mut node = root;
+        let (mut node, mut was_found) = (root, false);
         loop {
             match node {
                 Node::Page(id) => {
                     let page = self.base.page_once(*id)?;
                     if !may_delete(self.base.lookup(&page, key)?.map(|(_, element)| element.is_bucket()))? {
-                        return Ok(false);
+                        break;
                     }
-                    *node = self.replace(*id, &page);
+                    (*node, was_found) = (self.replace(*id, &page), true);
                 }
                 Node::Leaf(leaf) => {
                     let (index, found) = self.find_in_leaf(leaf, key);
                     if !may_delete(found.then(|| leaf.items[index].is_bucket()))? {
-                        return Ok(false);
+                        break;
                     }
                     leaf.size -= leaf.items.remove(index).size();
                     leaf.shrunk = true;
@@ -234,6 +235,7 @@ impl Edit {
                 }
             }
         }
+        if was_found { Err(corrupt(self.base.meta.root, Flaw::AmbiguousKey)) } else { Ok(false) }
     }
 }
 

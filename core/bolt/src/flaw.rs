@@ -57,4 +57,6 @@ pub enum Flaw {
     TooDeep,
     #[error("a leaf and a branch at the same depth")]
     UnevenDepth,
+    #[error("a key is found or not, depending on the way")]
+    AmbiguousKey,
 }

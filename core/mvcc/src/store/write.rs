@@ -114,6 +114,7 @@ impl Mvcc {
         self.changes.clear();
         self.changes.shrink_to(CHANGES_KEPT_MAX);
         self.replaced.clear();
+        self.replaced.shrink_to(CHANGES_KEPT_MAX);
     }
 
     /// The row that a key had before the last write, if the row cache knew it. `change` is the revision of the key's put.

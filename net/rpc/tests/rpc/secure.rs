@@ -133,6 +133,25 @@ async fn one_address_for_both_schemes() {
     assert!(strange.connect(tls::server_name("127.0.0.1").unwrap(), stream).await.is_err());
 }
 
+/// The request and the close mostly arrive under one readiness event, and no `close_notify` announces the close.
+#[tokio::test]
+async fn a_bare_close_right_after_a_request_is_noticed() {
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    let (echo, address, _certificate) = start();
+    for _ in 0..20 {
+        let mut stream = connect(address, &[]).await;
+        stream.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
+        stream.get_mut().0.shutdown().await.unwrap();
+        let mut received = String::new();
+        let end =
+            tokio::time::timeout(std::time::Duration::from_secs(20), stream.read_to_string(&mut received));
+        // The server may omit `close_notify` too.
+        drop(end.await.expect("the server closes the connection"));
+        assert!(received.ends_with("GET /a  0"), "{received}");
+    }
+    echo.wait("no connection", |seen| seen.connections == 0);
+}
+
 #[tokio::test]
 async fn an_idle_secure_connection_may_be_pinged() {
     use crate::wire::{PREFACE, frame, settings};

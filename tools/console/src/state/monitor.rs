@@ -125,13 +125,7 @@ impl Monitor {
                     survey.backup = store.and_then(|store| store.facts(survey.cluster_id?));
                     let (pause, report) = (pause(&survey), diagnose(&survey, shell));
                     let mut record = self.record.borrow_mut();
-                    let urls = || survey.members.iter().flat_map(|member| &member.client_urls);
-                    if is_reached_through(&survey, &config.endpoints)
-                        && config.endpoints.iter().all(|given| is_among(given, urls()))
-                    {
-                        record.own_cluster = survey.cluster_id;
-                    }
-                    record.add(Diagnosis { survey, report });
+                    record.add(Diagnosis { survey, report }, &config.endpoints);
                     record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();
                     record.login = observer.login().clone();
                     if has_changed || record.series.0.len() < 3 { PAUSE_MIN } else { pause }
@@ -171,9 +165,13 @@ impl Record {
         (are_gone && !others.is_empty()).then_some(others)
     }
 
-    fn add(&mut self, diagnosis: Diagnosis) {
+    fn add(&mut self, diagnosis: Diagnosis, given: &[String]) {
         let now = Timestamp::now();
         let survey = &diagnosis.survey;
+        let urls = || survey.members.iter().flat_map(|member| &member.client_urls);
+        if is_reached_through(survey, given) && given.iter().all(|endpoint| is_among(endpoint, urls())) {
+            self.own_cluster = survey.cluster_id;
+        }
         let position = survey.cluster_id.zip(survey.leader().and_then(|leader| leader.reading()?.revision()));
         let texts = match self.position.zip(position) {
             Some((old, new)) if old.0 != new.0 || new.1 < old.1 => {
@@ -225,4 +223,48 @@ fn events(before: &Survey, after: &Survey) -> Vec<String> {
         _ => {}
     }
     events
+}
+
+#[cfg(test)]
+mod tests {
+    use doctor::survey::{Answer, Reading};
+
+    use super::*;
+
+    /// A cluster with the members a:1 and b:1, of which one answers.
+    fn cluster(id: u64, answering: &str) -> Diagnosis {
+        let reading = Reading {
+            status: Err(String::new()),
+            metrics: Err(String::new()),
+            variables: Err(String::new()),
+        };
+        let member = |endpoint: &str| Member {
+            client_urls: vec![format!("http://{endpoint}")],
+            answer: (endpoint == answering).then(|| Answer {
+                endpoint: endpoint.to_owned(),
+                first: reading.clone(),
+                last: reading.clone(),
+                interval: Duration::ZERO,
+                hash: Err(String::new()),
+            }),
+            ..Member::default()
+        };
+        let members = vec![member("a:1"), member("b:1")];
+        Diagnosis {
+            survey: Survey { cluster_id: Some(id), members, ..Survey::default() },
+            report: Report::default(),
+        }
+    }
+
+    #[test]
+    fn only_members_of_the_given_cluster_stand_in() {
+        let (mut record, given) = (Record::default(), ["a:1".to_owned()]);
+        let mut stand_ins = |diagnosis| {
+            record.add(diagnosis, &given);
+            record.stand_ins(&given)
+        };
+        assert_eq!(stand_ins(cluster(1, "a:1")), None);
+        assert_eq!(stand_ins(cluster(1, "b:1")), Some(vec!["b:1".to_owned()]));
+        assert_eq!(stand_ins(cluster(2, "b:1")), None);
+    }
 }
