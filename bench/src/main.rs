@@ -31,7 +31,7 @@ use process::Setup;
 use report::Figures;
 use secure::TlsSetup;
 use std::io;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -94,6 +94,10 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
+    if std::env::args().skip(1).take(2).any(|word| word == "--help") {
+        print!("{HELP}");
+        return ExitCode::SUCCESS;
+    }
     let arguments = match parse(std::env::args().skip(1)) {
         Ok(arguments) => arguments,
         Err(text) => {
@@ -194,11 +198,16 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
     let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
     let (flags, tls) = (given.values("flag")?, given.has("tls") || is_capacity);
     if ![1, 3].contains(&members) {
-        return Err("1 member or 3".into());
+        return Err(format!("--members {members}: want 1 or 3"));
     }
-    if pairs == 0 || port >= 32_767 - 2 * members {
-        return Err("at least one pair, and a port below 32767".into());
+    if pairs == 0 {
+        return Err("--pairs 0: want at least one pair".into());
     }
+    if port >= 32_767 - 2 * members {
+        return Err(format!("--port {port}: want a port below {}", 32_767 - 2 * members));
+    }
+    let length = Duration::try_from_secs_f64(seconds).ok().filter(|length| !length.is_zero());
+    let length = length.ok_or_else(|| format!("--seconds {seconds}: want a number above 0"))?;
     let (ours, go) = match (given.value("ours")?, given.value("go")?, given.value("one")?) {
         (Some(ours), Some(go), None) => (ours, Some(go)),
         (None, None, Some(one)) => (one, None),
@@ -214,9 +223,20 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
             given.text("loads").unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?,
         ),
     };
-    let length = Duration::try_from_secs_f64(seconds).map_err(|e| e.to_string())?;
     let secure = tls.then(|| TlsSetup::make(&directory)).transpose().map_err(|e| e.to_string())?;
+    if let Task::Capacity { chart } = &task {
+        check_chart(chart)?;
+    }
     Ok(Arguments { ours, go, task, pairs, length, port, members, directory, flags, secure })
+}
+
+/// The chart is written only after all searches, which take many minutes.
+fn check_chart(chart: &Path) -> Result<(), String> {
+    let has_directory = std::path::absolute(chart).is_ok_and(|path| path.parent().is_some_and(Path::is_dir));
+    if has_directory && !chart.is_dir() {
+        return Ok(());
+    }
+    Err(format!("--chart {}: want a file in a directory that exists", chart.display()))
 }
 
 fn model(given: &arguments::Arguments) -> Result<kubernetes::Model, String> {
@@ -227,4 +247,25 @@ fn model(given: &arguments::Arguments) -> Result<kubernetes::Model, String> {
         }
     }
     Ok(model)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_bad_value_is_refused_with_its_option() {
+        for bad in
+            ["--seconds 0", "--seconds -1", "--seconds NaN", "--pairs 0", "--members 2", "--port 32765"]
+        {
+            let error = parse(format!("--one etcd {bad}").split(' ').map(str::to_owned)).unwrap_err();
+            assert!(error.starts_with(&format!("{bad}: want ")), "{error}");
+        }
+    }
+
+    #[test]
+    fn the_chart_needs_a_directory() {
+        let charts = ["chart.svg", "src/chart.svg", "missing/chart.svg", "src"];
+        assert_eq!(charts.map(|chart| check_chart(Path::new(chart)).is_ok()), [true, true, false, false]);
+    }
 }
