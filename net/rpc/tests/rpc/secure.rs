@@ -142,12 +142,11 @@ async fn a_bare_close_right_after_a_request_is_noticed() {
         let mut stream = connect(address, &[]).await;
         stream.write_all(b"GET /a HTTP/1.1\r\nHost: x\r\n\r\n").await.unwrap();
         stream.get_mut().0.shutdown().await.unwrap();
-        let mut received = String::new();
-        let end =
-            tokio::time::timeout(std::time::Duration::from_secs(20), stream.read_to_string(&mut received));
-        // The server may omit `close_notify` too.
+        let mut received = Vec::new();
+        let end = tokio::time::timeout(std::time::Duration::from_secs(20), stream.read_to_end(&mut received));
+        // The server may omit `close_notify` too. That is an error, after which `read_to_string` would keep nothing.
         drop(end.await.expect("the server closes the connection"));
-        assert!(received.ends_with("GET /a  0"), "{received}");
+        assert!(received.ends_with(b"GET /a  0"), "{}", received.escape_ascii());
     }
     echo.wait("no connection", |seen| seen.connections == 0);
 }
