@@ -94,12 +94,12 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
-    if std::env::args().skip(1).take(2).any(|word| word == "--help") {
-        print!("{HELP}");
-        return ExitCode::SUCCESS;
-    }
     let arguments = match parse(std::env::args().skip(1)) {
-        Ok(arguments) => arguments,
+        Ok(Some(arguments)) => arguments,
+        Ok(None) => {
+            print!("{HELP}");
+            return ExitCode::SUCCESS;
+        }
         Err(text) => {
             eprintln!("{text}\n\n{HELP}");
             return ExitCode::from(2);
@@ -180,7 +180,8 @@ fn measure(arguments: &Arguments, name: &str, run: Run) -> Result<String, String
     })
 }
 
-fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
+/// Returns `None` for `--help`.
+fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, String> {
     let mut words = words.peekable();
     let command = words.next_if(|word| ["kubernetes", "capacity"].contains(&word.as_str()));
     let (own, pairs, seconds) = match command.as_deref() {
@@ -190,8 +191,11 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
     };
     let is_capacity = command.as_deref() == Some("capacity");
     let options = &[&own[..], &["ours", "go", "one", "pairs", "seconds", "port", "dir", "flag"]].concat();
-    let given =
-        arguments::Arguments::parse(words, Syntax { switches: &["tls"], options, ..Syntax::default() })?;
+    let syntax = Syntax { switches: &["tls", "help"], options, ..Syntax::default() };
+    let given = arguments::Arguments::parse(words, syntax)?;
+    if given.has("help") {
+        return Ok(None);
+    }
     let (pairs, seconds) = (given.value_or("pairs", pairs)?, given.value_or("seconds", seconds)?);
     let (members, port) =
         (given.value_or("members", if is_capacity { 3 } else { 1 })?, given.value_or("port", 21_300)?);
@@ -227,7 +231,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
     if let Task::Capacity { chart } = &task {
         check_chart(chart)?;
     }
-    Ok(Arguments { ours, go, task, pairs, length, port, members, directory, flags, secure })
+    Ok(Some(Arguments { ours, go, task, pairs, length, port, members, directory, flags, secure }))
 }
 
 /// The chart is written only after all searches, which take many minutes.
@@ -260,6 +264,13 @@ mod tests {
         {
             let error = parse(format!("--one etcd {bad}").split(' ').map(str::to_owned)).unwrap_err();
             assert!(error.starts_with(&format!("{bad}: want ")), "{error}");
+        }
+    }
+
+    #[test]
+    fn help_may_stand_anywhere() {
+        for line in ["--help", "capacity --help", "kubernetes --one etcd --help"] {
+            assert!(matches!(parse(line.split(' ').map(str::to_owned)), Ok(None)), "{line}");
         }
     }
 

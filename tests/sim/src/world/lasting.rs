@@ -103,8 +103,12 @@ impl World {
                 demand.slots.remove(&other);
             }
             Ailment::FarBehind => {
-                let in_flight = self.env.disturbed_until().saturating_sub(self.env.now);
-                let delay = in_flight + self.env.draw.between(NOTICED_SILENCE, 6 * SECOND);
+                let delay = if self.leader().is_some_and(|leader| leader != slot) {
+                    self.env.draw.between(2 * SECOND, 6 * SECOND)
+                } else {
+                    let in_flight = self.env.disturbed_until().saturating_sub(self.env.now);
+                    in_flight + self.env.draw.between(NOTICED_SILENCE, 6 * SECOND)
+                };
                 self.env.delay_links(slot, true, Slow::By(delay));
             }
             Ailment::Killed => self.stop(slot, Crash::Killed, None),
