@@ -304,6 +304,15 @@ fn start_and_stop_log_lines_match_etcd() {
     }
 }
 
+#[test]
+fn only_an_unoptimized_member_says_that_it_is_slow() {
+    let mut call = etcd(&flags("a", free_ports(), ""));
+    let lines = log_until(&mut call, "ready to serve client requests");
+    let says_so = lines.iter().any(|line| line.contains("this build is not optimized"));
+    // Cargo puts the programs of the profile `dev` into `debug`.
+    assert_eq!(says_so, env!("CARGO_BIN_EXE_etcd").ends_with("/debug/etcd"), "{lines:#?}");
+}
+
 /// If the process is not permitted to lock memory, startup fails, as in etcd.
 #[test]
 fn memory_is_locked_or_startup_fails() {

@@ -136,6 +136,11 @@ fn open(
     clock: Clock,
 ) -> Result<(Opened, Option<Plan>, Vec<Remote>), startup::Error> {
     config::log_summary(config, startup::is_initialized(&config.member))?;
+    if cfg!(unoptimized) {
+        log::warn!(
+            "this build is not optimized and is many times slower; for real use, build with --release"
+        );
+    }
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
