@@ -3,7 +3,7 @@
 # about 12 minutes on two cores and needs root. On Debian it installs iproute2, nftables and util-linux if they are
 # missing. Exit code 3 means that something was skipped.
 #
-#   run.sh [DIR]              DIR holds the Go etcd releases, as tests/conformance/oracles.sh creates it
+#   run.sh [DIR]              DIR holds the Go etcd releases, as tests/conformance/oracles.sh creates it; by default it does so
 #   run.sh --roll [COMMIT]    only a rolling upgrade under load from an earlier build to this one, and back
 #   run.sh --auto [ROUNDS]    only the clusters that repair themselves; builds Go's etcd and etcdctl if they are missing
 #   run.sh --damage [N]       only N damages (100) to one member's files at a time, a fifth of them beside Go members;
@@ -101,6 +101,7 @@ fi
 plan runbook --server "$bin/etcd" --etcdctl "$bin/etcdctl"
 plan corruption --server "$bin/etcd"
 plan faults --server "$bin/etcd" --etcdctl "$bin/etcdctl" --rounds 50
+if [ $# = 0 ]; then "$here/../conformance/oracles.sh" || [ $? = 3 ]; fi
 if [ -x "$go/etcd" ] && [ -x "$go/3.4/etcd" ] && [ -x "$go/3.5/etcd" ] && [ -x "$go/last-release/etcd" ]; then
     plan mixed --ours "$bin/etcd" --go "$go"
 else

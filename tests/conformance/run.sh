@@ -1,7 +1,8 @@
 #!/bin/bash
 # Compares our programs with Go etcd, and tests them with third-party clients. The steps run in sequence, each with a
 # time limit. A step leaves its `log`, and its `outcome` for report.py, in target/conformance/NAME. The run continues
-# after a failed step, and then exits with 1. A step is skipped, with a message, if the machine lacks a tool for it.
+# after a failed step, and then exits with 1. A step is skipped, with a message, if the machine lacks a tool for it;
+# the exit code is then 3.
 #
 #   run.sh [NAME...]   a group, a step of steps.tsv, or one of etcd's suites, as SUITE or SUITE:SHARD/SHARDS
 #
@@ -160,7 +161,7 @@ esac
 files() {
     # Database files, checked with Go's bbolt.
     if have go; then
-        step bolt 900 bash -c 'cargo test --locked -p bolt --test it -- --ignored && echo "$0"' \
+        step bolt 900 bash -c 'cargo test --locked --profile ci -p bolt --test it -- --ignored && echo "$0"' \
             "bbolt accepts Quorate's files, and Quorate accepts its changes"
     else
         skip bolt "no Go"
@@ -386,4 +387,5 @@ if [ ${#failed[@]} != 0 ]; then
     echo "conformance: FAILED: ${failed[*]}" >&2
     exit 1
 fi
+[ ${#skipped[@]} = 0 ] || exit 3
 echo "conformance: all steps passed"

@@ -6,7 +6,7 @@
 #
 #   SCRIPT-SERVER      runs `SCRIPT.py SERVER DIRECTORY` with the server ours or go. The scripts:
 #     views            uses every view, on three members with TLS and users; a failure leaves a screenshot
-#     million          measures each view on a million keys; this needs a release build and an idle machine
+#     million          measures each view on a million keys; this needs QUORATE_PROFILE=release and an idle machine
 #     cost             measures the CPU time that an open console costs the members; this needs the same
 #
 #   QUORATE_ONLY       the scenarios of `views` to run, or their files, such as "history writing"

@@ -8,7 +8,7 @@
 #     troubles         stages troubles for `quorate doctor`
 #     objects          compares `quorate show` with kubectl
 #     undo             brings deleted ConfigMaps back
-#     million          measures `ls` and `usage`; this needs a release build and an idle machine
+#     million          measures `ls` and `usage`; this needs QUORATE_PROFILE=release and an idle machine
 #
 #   QUORATE_ORACLE     the directory for Go's programs (tests/conformance/oracles.sh)
 #   QUORATE_AT_ONCE    how many cases run at a time (2)
