@@ -2,7 +2,7 @@
 //!
 //! Each member is the production server (`core/server`) with its real log writer, committer and readers. Disks, the
 //! network, clocks and clients are simulated on one thread. The seed determines the whole run, so a failure can be
-//! replayed: `cargo run --profile test -p sim -- --seed N --trace`.
+//! replayed: `cargo run -p sim -- --seed N --trace`.
 //!
 //! There are two simulations. In `world`, an operator manages the members, and the actors `client`, `watcher`, `keeper`
 //! and `operator` use the whole API. In a [`liveness`] run some of its faults stay, and a `probe` on each healthy member
@@ -52,4 +52,5 @@ pub use self::{
     report::{Count, Measure, Report},
     simulation::fault::{Fault, Weights},
     trace::Print,
+    world::WorldScenario,
 };

@@ -225,3 +225,10 @@ pub fn restore_database(disk: &SimDisk, earlier: &SimDisk) -> io::Result<()> {
     file.set_len(earlier.open(&path, OpenMode::Read)?.len()?)?;
     file.sync_data()
 }
+
+/// Damages the database so that no start can open it.
+pub fn overwrite_meta_pages(disk: &SimDisk) -> io::Result<()> {
+    let file = disk.open(&boot::layout().backend(), OpenMode::ReadWrite)?;
+    file.write_at(&[0xff; 2 * PAGE_BYTES], 0)?;
+    file.sync_data()
+}

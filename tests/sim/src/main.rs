@@ -2,10 +2,11 @@
 //!
 //! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed
 //! fails. `--lying VOTERS` makes the disks lie. `--liveness` lets faults stay, and demands progress of the healthy
-//! members. `--auto` simulates hosts that found and repair their cluster themselves, and takes `--scenario NAME`.
+//! members. `--auto` simulates hosts that found and repair their cluster themselves. `--scenario NAME` plays a script
+//! in place of the random faults, with or without `--auto`.
 
 use arguments::{Arguments, Syntax};
-use sim::{Bug, Mode, Print, Report, Scenario};
+use sim::{Bug, Mode, Print, Report, Scenario, WorldScenario};
 use std::{fmt::Debug, ops::Range, panic, process::ExitCode, sync::Mutex, thread};
 
 #[derive(Debug)]
@@ -24,17 +25,9 @@ fn options() -> Result<Options, String> {
         ..Syntax::default()
     };
     let given = Arguments::parse(std::env::args().skip(1), syntax)?;
-    let (bug, scenario) =
-        (named(given.text("bug"), &Bug::ALL)?, named(given.text("scenario"), &Scenario::ALL)?);
-    let is_auto = given.has("auto") || scenario.is_some();
-    let mode = match (is_auto, given.has("liveness"), given.value("lying")?) {
-        (false, false, None) => Mode::Plain,
-        (true, false, None) => Mode::Auto(scenario),
-        (false, true, None) => Mode::Liveness,
-        (false, false, Some(voters @ 3..=7)) => Mode::Lying(voters),
-        (false, false, Some(voters)) => return Err(format!("--lying takes 3 to 7 voters, not {voters}")),
-        _ => return Err("--auto, --liveness and --lying exclude each other".into()),
-    };
+    let bug = named(given.text("bug"), &Bug::ALL)?;
+    let mode = mode(&given)?;
+    let is_auto = matches!(mode, Mode::Auto(_));
     if let Some(bug) = bug.filter(|bug| bug.is_of_auto() != is_auto) {
         return Err(format!("{bug:?} is planted only {} --auto", if is_auto { "without" } else { "with" }));
     }
@@ -45,6 +38,19 @@ fn options() -> Result<Options, String> {
     };
     let seeds = given.value("seed")?.map(|seed| seed..seed + 1).or(given.range("seeds")?).unwrap_or(0..100);
     Ok(Options { seeds, jobs: given.value_or("jobs", 2)?, print, mode, bug })
+}
+
+fn mode(given: &Arguments) -> Result<Mode, String> {
+    let scenario = given.text("scenario");
+    match (given.has("auto"), given.has("liveness"), given.value("lying")?) {
+        (true, false, None) => Ok(Mode::Auto(named(scenario, &Scenario::ALL)?)),
+        (false, false, None) => Ok(named(scenario, &WorldScenario::ALL)?.map_or(Mode::Plain, Mode::Scripted)),
+        (false, ..) if scenario.is_some() => Err("--liveness and --lying take no --scenario".into()),
+        (false, true, None) => Ok(Mode::Liveness),
+        (false, false, Some(voters @ 3..=7)) => Ok(Mode::Lying(voters)),
+        (false, false, Some(voters)) => Err(format!("--lying takes 3 to 7 voters, not {voters}")),
+        _ => Err("--auto, --liveness and --lying exclude each other".into()),
+    }
 }
 
 /// Finds the variant with this name.

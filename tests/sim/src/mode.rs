@@ -5,12 +5,15 @@ use crate::{
     plant::Bug,
     report::Report,
     trace::{Print, Trace},
+    world::WorldScenario,
 };
 use std::{fmt, panic};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Mode {
     Plain,
+    /// A script replaces the random faults.
+    Scripted(WorldScenario),
     /// The cluster starts with this many voters, and their disks lie.
     Lying(usize),
     /// Some faults stay, and the clients of the healthy members must make progress.
@@ -25,6 +28,9 @@ impl Mode {
         let trace = Trace::new(print);
         let run = || match self {
             Mode::Plain => crate::world::run(seed, |_, _| {}, bug, trace),
+            Mode::Scripted(scenario) => {
+                crate::world::run(seed, |plan, _| plan.add_scenario(scenario), bug, trace)
+            }
             Mode::Lying(voters) => {
                 crate::world::run(seed, |plan, draw| plan.add_lies(voters, draw), bug, trace)
             }
@@ -38,7 +44,7 @@ impl Mode {
     /// The command that replays a seed.
     pub fn replay(self, seed: u64, bug: Option<Bug>) -> String {
         let bug = bug.map(|bug| format!(" --bug {bug:?}")).unwrap_or_default();
-        format!("cargo run --profile test -p sim --{self}{bug} --seed {seed} --trace")
+        format!("cargo run -p sim --{self}{bug} --seed {seed} --trace")
     }
 }
 
@@ -47,6 +53,7 @@ impl fmt::Display for Mode {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Mode::Plain => Ok(()),
+            Mode::Scripted(scenario) => write!(f, " --scenario {scenario:?}"),
             Mode::Lying(voters) => write!(f, " --lying {voters}"),
             Mode::Liveness => write!(f, " --liveness"),
             Mode::Auto(None) => write!(f, " --auto"),

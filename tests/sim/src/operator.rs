@@ -35,6 +35,9 @@ pub struct Operator {
     reconfigures: bool,
     compacts: bool,
     pub moves_leader: bool,
+    /// If false, the operator makes only the calls that a scenario asks for.
+    pub acts_at_random: bool,
+    pub verified_backups: u64,
     voters_min: usize,
     added: usize,
     /// Calls in flight and their machines. Only hash calls run concurrently.
@@ -49,6 +52,8 @@ impl Operator {
             reconfigures,
             compacts,
             moves_leader: true,
+            acts_at_random: true,
+            verified_backups: 0,
             voters_min,
             added: 0,
             pending: BTreeMap::new(),
@@ -62,19 +67,23 @@ impl Operator {
         }
         let pause = scene.draw.between(200 * MS, 2 * SECOND);
         scene.wake(pause);
-        let Some(slot) = scene.any_up().filter(|_| self.pending.is_empty()) else { return };
+        let Some(slot) = scene.any_up().filter(|_| self.acts_at_random && self.pending.is_empty()) else {
+            return;
+        };
         match scene.draw.below(12) {
             0..=3 if self.reconfigures => self.reconfigure(slot, scene),
             4 if self.moves_leader => self.transfer(scene),
             5..=6 if self.compacts => self.compact(slot, scene),
             7 => self.send(slot, PendingCall::Other, Request::Defragment(pb::DefragmentRequest {}), scene),
-            8 => {
-                let MachineView { revision, incarnation, .. } = scene.slots[slot];
-                let pending = PendingCall::Backup { revision, incarnation };
-                self.send(slot, pending, Request::Snapshot(pb::SnapshotRequest {}), scene);
-            }
+            8 => self.back_up(slot, scene),
             _ => self.compare(scene),
         }
+    }
+
+    pub fn back_up(&mut self, slot: usize, scene: &mut Scene<'_>) {
+        let MachineView { revision, incarnation, .. } = scene.slots[slot];
+        let pending = PendingCall::Backup { revision, incarnation };
+        self.send(slot, pending, Request::Snapshot(pb::SnapshotRequest {}), scene);
     }
 
     fn send(&mut self, slot: usize, pending: PendingCall, request: Request, scene: &mut Scene<'_>) {
@@ -155,6 +164,7 @@ impl Operator {
                     Ok((revision, changes))
                         if revision >= least || incarnation != scene.slots[slot].incarnation =>
                     {
+                        self.verified_backups += 1;
                         scene.evidence.note_all(&format!("a backup of m{slot}"), changes, scene.now);
                     }
                     Ok((revision, _)) => {

@@ -20,7 +20,8 @@ pub enum Count {
     LeaseEnd,
     /// A client has acquired a lock after waiting.
     LockPassedOn,
-    TornCommit,
+    /// The script of a `WorldScenario` has brought its case about.
+    Scenario,
     HashRequest,
     ChunkedResponse,
     /// A stream has ended because its member had no leader.

@@ -11,7 +11,9 @@ mod lasting;
 mod lies;
 mod machines;
 mod plan;
-mod torn_commit;
+mod scenarios;
+
+pub use self::scenarios::WorldScenario;
 
 use self::{calls::OpenCall, host::Host, plan::Plan};
 use crate::{
@@ -108,6 +110,8 @@ struct World {
     calls: BTreeMap<CallId, OpenCall>,
     calls_made: u64,
     has_lost_majority: bool,
+    /// The kinds of message that a scenario keeps from arriving.
+    lost_messages: Vec<raftpb::MessageType>,
 }
 
 /// Runs one seed to its end. `adjust` changes the random plan.
@@ -120,8 +124,8 @@ pub fn run(seed: u64, adjust: impl FnOnce(&mut Plan, &mut Rng), bug: Option<Bug>
     }
     let mut world = World::new(plan, bug, draw, trace);
     world.bootstrap();
-    if world.plan.tears_commit {
-        world.tear_commit();
+    if let Some(scenario) = world.plan.scenario {
+        world.play(scenario);
     }
     world.run_passing_faults();
     if let Some(liveness) = world.plan.liveness.clone() {
@@ -171,6 +175,7 @@ impl World {
             calls: BTreeMap::new(),
             calls_made: 0,
             has_lost_majority: false,
+            lost_messages: Vec::new(),
             plan,
         }
     }
@@ -213,7 +218,7 @@ impl World {
     }
 
     fn has_users(&self) -> bool {
-        self.plan.liveness.as_ref().is_some_and(|liveness| liveness.features.tokens.is_some())
+        self.plan.features.tokens.is_some()
     }
 
     fn run_passing_faults(&mut self) {

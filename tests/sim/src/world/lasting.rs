@@ -146,7 +146,7 @@ impl World {
         }
     }
 
-    fn highest_term(&self) -> u64 {
+    pub(super) fn highest_term(&self) -> u64 {
         let processes = self.env.machines.iter().flat_map(|machine| &machine.process);
         processes.map(|process| process.member().consensus().status().term).max().unwrap_or_default()
     }

@@ -131,7 +131,8 @@ impl World {
             }
             _ => {}
         }
-        if matches!(step, Some(Step::RefillsLog | Step::FetchesDatabase)) && !self.env.closing {
+        let may_disturb = !self.env.closing && self.plan.scenario.is_none();
+        if matches!(step, Some(Step::RefillsLog | Step::FetchesDatabase)) && may_disturb {
             self.disturb_repair(slot);
         }
     }

@@ -37,7 +37,7 @@ impl World {
     fn make_machine(&mut self, name: String, peer_url: String, beginning: Bootstrap) {
         let boot = Boot {
             corruption_checks: self.plan.corruption_checks,
-            features: self.plan.liveness.as_ref().map(|liveness| liveness.features).unwrap_or_default(),
+            features: self.plan.features,
             ..Boot::new(name, beginning, self.plan.common.limits)
         };
         self.env.machines.push(Machine::new(self.env.bug));
@@ -174,7 +174,8 @@ impl World {
 
     pub(super) fn send(&mut self, from: usize, message: raftpb::Message) {
         let Some(to) = self.slot_of(message.to()) else { return };
-        if self.env.machines[from].plant.withholds(&message) {
+        if self.env.machines[from].plant.withholds(&message) || self.lost_messages.contains(&message.r#type())
+        {
             return;
         }
         self.env.machines[from].plant.sent(&message);
@@ -219,6 +220,7 @@ impl World {
         let broken = self.env.machines[from].incarnation != incarnation
             || self.env.machines[to].process.is_none()
             || self.env.network.is_cut((from, to))
+            || self.lost_messages.contains(&MessageType::MsgSnap)
             || self.env.draw.percent(10);
         let arrived = if broken { None } else { transfer.end().ok() };
         self.env.record(&[13, to as u64, u64::from(arrived.is_some())], || {

@@ -1,6 +1,8 @@
 //! The parameters that a seed determines before the run: cluster size, workload and faults.
 
+use super::WorldScenario;
 use crate::{
+    boot::Features,
     lie::Lie,
     liveness::{Liveness, Trouble},
     network::LinkQuality,
@@ -33,10 +35,10 @@ pub struct Plan {
     /// If true, disks lie even if that leaves no intact majority.
     pub damages_majority: bool,
     pub reconfigures: bool,
-    /// If true, the run starts with the script in `world/torn_commit.rs`: a torn write keeps two membership changes in
-    /// a member's log, but loses the commit index that follows them.
-    pub tears_commit: bool,
+    /// The script with which the run starts.
+    pub scenario: Option<WorldScenario>,
     pub compacts: bool,
+    pub features: Features,
     /// Set if faults stay after the passing ones.
     pub liveness: Option<Liveness>,
 }
@@ -78,7 +80,8 @@ impl Plan {
             watch_pause: watcher::PAUSE_MAX,
             reconfigures,
             compacts,
-            tears_commit: false,
+            features: Features::default(),
+            scenario: None,
             lies: Vec::new(),
             damages_majority: false,
             liveness: None,
@@ -87,7 +90,7 @@ impl Plan {
             plan.use_large_values();
         }
         if draw.percent(2) {
-            plan.tear_commit();
+            plan.add_scenario(WorldScenario::TornCommit);
         }
         plan
     }
@@ -97,7 +100,8 @@ impl Plan {
         let share = [100, 40, 20][draw.below(3) as usize];
         self.lies = Lie::ALL.into_iter().filter(|_| draw.percent(share)).collect();
         self.lies.push(Lie::ALL[draw.below(Lie::ALL.len() as u64) as usize]);
-        (self.initial_members, self.tears_commit) = (voters, false);
+        self.initial_members = voters;
+        self.scenario = None;
         (self.common.duration, self.damages_majority) =
             (self.common.duration.max(12 * SECOND), draw.percent(15));
         // Removing one of three voters would leave no intact majority beside a damaged one.
@@ -108,7 +112,9 @@ impl Plan {
     pub fn add_liveness(&mut self, draw: &mut Rng) {
         self.initial_members = if draw.percent(70) { 3 } else { 5 };
         let liveness = Liveness::draw(self.initial_members, draw);
-        (self.reconfigures, self.tears_commit, self.filled) = (false, false, 0);
+        self.reconfigures = false;
+        self.scenario = None;
+        self.filled = 0;
         (self.clients, self.watchers, self.keepers) = (2, 1, self.keepers.min(2));
         self.common.duration = draw.between(2, 6) * SECOND;
         // These faults take longer than that.
@@ -118,6 +124,7 @@ impl Plan {
             // The log in memory must hold the writes that all clients make during a few syncs.
             self.common.limits.log_bytes_max = self.common.limits.log_bytes_max.max(16 << 10);
         }
+        self.features = liveness.features;
         self.liveness = Some(liveness);
     }
 
@@ -131,19 +138,35 @@ impl Plan {
         (self.filled, self.filled_bytes, self.common.limits.log_bytes_max) = (7, 90 << 10, 1 << 20);
     }
 
-    /// Enables the script in `world/torn_commit.rs`. The script needs three members, no other faults, and the whole log
-    /// in memory.
-    fn tear_commit(&mut self) {
-        (self.tears_commit, self.initial_members, self.filled, self.common.duration) =
-            (true, 3, 0, 15 * SECOND);
-        (self.common.faults, self.common.link_quality) = (Vec::new(), LinkQuality::RELIABLE);
-        (self.common.voters_die, self.reconfigures) = (false, false);
-        (self.common.limits.catchup_entries, self.common.limits.log_bytes_max) = (100_000, 100 << 20);
+    /// Lets the run start with a script. Every script needs three members and no other faults.
+    pub fn add_scenario(&mut self, scenario: WorldScenario) {
+        self.scenario = Some(scenario);
+        self.initial_members = 3;
+        self.filled = 0;
+        self.reconfigures = false;
+        self.common.duration = 15 * SECOND;
+        self.common.faults = Vec::new();
+        self.common.link_quality = LinkQuality::RELIABLE;
+        self.common.voters_die = false;
+        match scenario {
+            WorldScenario::TornCommit => self.keep_log_in_memory(),
+            WorldScenario::LeaderWithoutDatabase => {
+                self.keep_log_in_memory();
+                self.keepers = 3;
+            }
+            WorldScenario::SlowLeaderDatabase => self.features.batch_changes_max = Some(4),
+            WorldScenario::BackupDuringInstall => self.common.limits.log_bytes_max = 30_000,
+        }
+    }
+
+    fn keep_log_in_memory(&mut self) {
+        self.common.limits.catchup_entries = 100_000;
+        self.common.limits.log_bytes_max = 100 << 20;
     }
 
     /// Adjusts the plan so that it is likely to expose `bug`. A random plan can expose the bug too, but rarely does.
     pub fn provoke(&mut self, bug: Bug) {
-        self.tears_commit = false;
+        self.scenario = None;
         match bug {
             Bug::ReusedReadContext => {
                 (self.initial_members, self.clients) = (3, 5);
@@ -160,7 +183,7 @@ impl Plan {
                 (self.initial_members, self.clients, self.common.limits.drift_ppm_max) = (3, 5, 20_000);
                 self.common.faults = vec![Fault::Pause, Fault::SlowLinks];
             }
-            Bug::ForgottenCommit => self.tear_commit(),
+            Bug::ForgottenCommit => self.add_scenario(WorldScenario::TornCommit),
             Bug::HashOfWrongRevision => self.corruption_checks.periodic_ms = Some(500),
             Bug::TruncatedResponse => self.use_large_values(),
             Bug::UncutStream => {

@@ -1,0 +1,141 @@
+//! Rare cases as scripts, because the seed that meets such a case by chance changes with almost every commit.
+//!
+//! A script fails unless its case occurs. The seed still decides all timing, and all checks of a random run apply.
+
+mod torn_commit;
+
+use super::World;
+use crate::{
+    lie,
+    listed::listed,
+    report::Count,
+    scene::Actor,
+    schedule::{MS, Micros, SECOND},
+    simulation::Simulation,
+    stages::{DiskPace, Pace},
+};
+use disk::sim::Crash;
+use member::Member;
+use proto::raftpb::MessageType;
+
+/// The time that a script waits for its next cue.
+const CUE_WITHIN: Micros = 60 * SECOND;
+
+listed! {
+    pub enum WorldScenario {
+        /// A torn write keeps two membership changes in a member's log, but loses the commit index that follows them.
+        TornCommit,
+        /// The leader's database is too slow for the writes, but no single commit is late enough to count as hung. The
+        /// leader must hand over.
+        SlowLeaderDatabase,
+        /// A member with a hung log is asked for a backup while it installs a snapshot. The backup must have all
+        /// revisions that the member has served.
+        BackupDuringInstall,
+        /// A member wins an election without a database, and still leads when it gets one. It must then expire leases.
+        LeaderWithoutDatabase,
+    }
+}
+
+impl World {
+    pub(super) fn play(&mut self, scenario: WorldScenario) {
+        self.operator.acts_at_random = false;
+        match self.play_script(scenario) {
+            Ok(()) => self.env.count(Count::Scenario),
+            Err(missing) => self.env.fail(format!("{scenario:?}: {missing}")),
+        }
+        self.operator.acts_at_random = true;
+    }
+
+    fn play_script(&mut self, scenario: WorldScenario) -> Result<(), String> {
+        self.cue("the first writes", |world| world.hosts.iter().all(|host| host.noted > 5))?;
+        let leader = self.leader().ok_or("the first leader has not stayed")?;
+        let followers = [1, 2].map(|step| (leader + step) % 3);
+        match scenario {
+            WorldScenario::TornCommit => self.tear_commit(),
+            WorldScenario::SlowLeaderDatabase => self.slow_leader_database(leader),
+            WorldScenario::BackupDuringInstall => self.backup_during_install(leader, followers[0]),
+            WorldScenario::LeaderWithoutDatabase => self.leader_without_database(leader, followers),
+        }
+    }
+
+    /// Runs until `has_come` is true. Fails if that takes too long, or if a violation has ended the run.
+    fn cue(&mut self, name: &str, has_come: impl Fn(&World) -> bool) -> Result<(), String> {
+        let check = |world: &World| match has_come(world) {
+            true => Ok(()),
+            false => Err(format!("the script still waits for {name}")),
+        };
+        self.until(CUE_WITHIN, |world| check(world))?;
+        check(self)
+    }
+
+    /// True if the member on `slot` runs, and meets the condition.
+    fn member_is(&self, slot: usize, condition: impl Fn(&Member) -> bool) -> bool {
+        self.env.member(slot).is_some_and(condition)
+    }
+
+    fn slow_leader_database(&mut self, leader: usize) -> Result<(), String> {
+        // A commit has two syncs. It counts as slow after one second, and as hung after three.
+        self.set_pace(leader, DiskPace { log: Pace::Fast, database: Pace::Slow(1200 * MS) });
+        self.cue("the hand-over", |world| world.leader().is_some_and(|slot| slot != leader))
+    }
+
+    fn backup_during_install(&mut self, leader: usize, slot: usize) -> Result<(), String> {
+        // The member goes on applying entries, but their batches wait for the log.
+        self.set_pace(slot, DiskPace { log: Pace::Hung, database: Pace::Fast });
+        self.run_for(SECOND);
+        let revision = self.hosts[slot].noted;
+        self.cue("a revision in an unsealed batch", |world| world.hosts[slot].noted > revision)?;
+        self.env.cut_links(slot, true, true);
+        let behind = self.env.member(slot).map_or(0, |member| member.consensus().node().last_index());
+        self.cue("the leader to trim its log", |world| {
+            world.member_is(leader, |member| member.consensus().node().entry(behind + 1).is_none())
+                && world.member_is(leader, |member| member.applied_index() > behind)
+        })?;
+        self.env.heal_links();
+        let installs = |world: &World| world.member_is(slot, |member| member.installing_index().is_some());
+        self.cue("the snapshot", installs)?;
+        self.with_scene(Actor::Operator, |world, scene| world.operator.back_up(slot, scene));
+        self.run_for(500 * MS);
+        if !installs(self) || self.operator.verified_backups > 0 {
+            return Err("the backup has not met the installation".into());
+        }
+        self.set_pace(slot, DiskPace::default());
+        self.cue("the backup", |world| world.operator.verified_backups > 0)
+    }
+
+    fn leader_without_database(&mut self, old: usize, [damaged, behind]: [usize; 2]) -> Result<(), String> {
+        // Without the old leader, only the damaged member can win, because it alone has the whole log.
+        self.env.cut_links(behind, true, true);
+        self.run_for(500 * MS);
+        self.cue("a lease, and a write that one member misses", |world| {
+            world.hosts[damaged].noted > world.hosts[behind].noted
+                && world.member_is(damaged, |member| !member.state().leases().is_empty())
+        })?;
+        self.stop(old, Crash::Killed, None);
+        self.stop(damaged, Crash::Killed, None);
+        lie::overwrite_meta_pages(&self.env.machines[damaged].disk).map_err(|error| error.to_string())?;
+        self.hosts[damaged].was_damaged = true;
+        self.lost_messages = vec![MessageType::MsgSnap, MessageType::MsgTimeoutNow];
+        self.env.heal_links();
+        self.start(damaged);
+        self.cue("a leader without a database, whose first entry is applied", |world| {
+            let Some(leader) = world.env.member(damaged) else { return false };
+            let last = leader.consensus().node().last_index();
+            leader.consensus().is_leader()
+                && leader.lacks_database()
+                && world.member_is(behind, |member| member.applied_index() == last)
+        })?;
+        let term = self.highest_term();
+        // A transfer that is in flight has an earlier state.
+        self.run_for(SECOND);
+        self.lost_messages = vec![MessageType::MsgTimeoutNow];
+        self.cue("the database", |world| world.member_is(damaged, |member| !member.lacks_database()))?;
+        // The keepers take no new lease meanwhile, and let some of theirs expire.
+        self.env.closing = true;
+        self.cue("the end of all leases", |world| {
+            world.member_is(damaged, |member| member.state().leases().is_empty())
+        })?;
+        self.lost_messages.clear();
+        if self.highest_term() == term { Ok(()) } else { Err("the leader has changed".into()) }
+    }
+}
