@@ -243,7 +243,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 30, ..ProptestConfig::default() })]
+        #![proptest_config(sample::cases(4, 30))]
 
         /// Compares inserts, deletes, compactions and range walks with an ordered map, for any step budget.
         #[test]

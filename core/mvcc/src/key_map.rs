@@ -454,7 +454,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { cases: 300, ..ProptestConfig::default() })]
+        #![proptest_config(sample::cases(30, 300))]
 
         /// Behaves like `BTreeMap` for any sequence of operations.
         #[test]

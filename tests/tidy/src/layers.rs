@@ -23,6 +23,7 @@ const fn layer(name: &'static str, dir: &'static str, imports: &'static [&'stati
 /// All crates, lowest layer first. No crate may import a later one, not even for its tests.
 const LAYERS: &[Layer] = &[
     layer("arguments", "tests/arguments", &[]),
+    layer("sample", "tests/sample", &[]),
     layer("kit", "tests/kit", &["arguments"]),
     layer("allocator", "lib/allocator", &[]),
     layer("sampler", "lib/sampler", &[]),

@@ -67,12 +67,16 @@ fn sample() -> Sample {
     Sample { model: content(&reader), bytes, in_use }
 }
 
-/// Each single flipped bit and each zeroed sector outside the meta pages, as an offset and the new bytes.
+/// Each single flipped bit and each zeroed sector outside the meta pages, as an offset and the new bytes. The
+/// step of a sample is odd, so that it meets every position of a bit in a byte.
 fn damages(bytes: &[u8]) -> impl Iterator<Item = (usize, Vec<u8>)> {
     let pages = 2 * PAGE_SIZE..bytes.len();
     let flips = pages.clone().flat_map(move |at| (0..8).map(move |bit| (at, vec![bytes[at] ^ (1 << bit)])));
     let sectors = pages.step_by(SECTOR_BYTES).map(|at| (at, vec![0; SECTOR_BYTES]));
-    flips.chain(sectors).filter(move |(at, new)| bytes[*at..][..new.len()] != new[..])
+    flips
+        .step_by(sample::size(23, 1))
+        .chain(sectors)
+        .filter(move |(at, new)| bytes[*at..][..new.len()] != new[..])
 }
 
 fn overwrite(disk: &dyn Disk, path: &Path, at: usize, bytes: &[u8]) {

@@ -5,7 +5,7 @@ use disk::{
     Disk,
     sim::{Crash, Fault, FaultOn, SimDisk},
 };
-use proptest::{prelude::*, test_runner::Config};
+use proptest::prelude::*;
 use std::{io, path::Path};
 
 const CRASH_POINTS_MAX: usize = 4000;
@@ -103,7 +103,7 @@ fn killed_everywhere(history: &[Step], seed: u64) {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 60, failure_persistence: None, ..Config::default() })]
+    #![proptest_config(sample::cases(3, 60))]
 
     #[test]
     fn killed_at_every_call(history in histories(1..6), seed: u64) {
@@ -112,7 +112,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 250, failure_persistence: None, ..Config::default() })]
+    #![proptest_config(sample::cases(25, 250))]
 
     #[test]
     fn crash_at_every_call(history in histories(1..7), seed: u64) {

@@ -5,7 +5,7 @@ use crate::{
 };
 use bolt::Store;
 use disk::{Disk, OpenMode, sim::SimDisk};
-use proptest::{prelude::*, test_runner::Config};
+use proptest::prelude::*;
 use std::path::Path;
 
 /// Runs every kind of operation on the store; errors are allowed.
@@ -43,7 +43,7 @@ fn damage() -> impl Strategy<Value = Vec<(usize, usize, u8)>> {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 3000, failure_persistence: None, ..Config::default() })]
+    #![proptest_config(sample::cases(200, 3000))]
 
     #[test]
     fn damage_never_causes_a_panic(name in prop::sample::select(vec!["unsynced", "synced", "page1k", "etcd371"]), damage in damage()) {

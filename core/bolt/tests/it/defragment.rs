@@ -6,7 +6,7 @@ use disk::{
     Disk,
     sim::{Fault, FaultOn, SimDisk},
 };
-use proptest::{prelude::*, test_runner::Config};
+use proptest::prelude::*;
 use std::{io::ErrorKind, path::Path};
 
 const CACHE_BYTES: usize = 64 << 10;
@@ -27,7 +27,7 @@ fn mirror(tx: &mut WriteTx<'_>, copied: &Copied, before: &Model, after: &Model) 
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 300, failure_persistence: None, ..Config::default() })]
+    #![proptest_config(sample::cases(30, 300))]
 
     #[test]
     fn commits_during_a_defragmentation_reach_the_copy(history in histories(1..40)) {

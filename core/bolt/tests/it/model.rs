@@ -4,7 +4,7 @@ use crate::history::{
 };
 use bolt::{ReadTx, Store};
 use disk::sim::SimDisk;
-use proptest::{prelude::*, test_runner::Config};
+use proptest::prelude::*;
 
 /// Readers held open at once.
 const READERS_MAX: usize = 4;
@@ -108,7 +108,7 @@ impl World {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 10_000, failure_persistence: None, ..Config::default() })]
+    #![proptest_config(sample::cases(256, 10_000))]
 
     #[test]
     fn random_histories(history in histories(1..12), cache_bytes in prop_oneof![Just(0), Just(8 << 10), Just(1 << 20)]) {
@@ -117,7 +117,7 @@ proptest! {
 }
 
 proptest! {
-    #![proptest_config(Config { cases: 60, failure_persistence: None, ..Config::default() })]
+    #![proptest_config(sample::cases(2, 60))]
 
     #[test]
     fn long_histories(history in histories(100..200)) {

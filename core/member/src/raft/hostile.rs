@@ -266,7 +266,7 @@ impl Harness {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2000))]
+    #![proptest_config(sample::cases(200, 2000))]
     #[test]
     fn no_message_brings_a_node_down(alone in prop::bool::weighted(0.2), acts in vec(act(), 1..60)) {
         let mut harness = Harness::new(if alone { vec![1] } else { vec![1, 2, 3] });

@@ -73,7 +73,7 @@ fn damages() -> impl Strategy<Value = Damage> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+    #![proptest_config(sample::cases(50, 500))]
 
     /// Damage to the log is either reported or harmless, because its records have checksums and the database already
     /// holds all writes.

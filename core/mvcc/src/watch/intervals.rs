@@ -186,6 +186,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(sample::cases(32, 256))]
+
         #[test]
         fn every_change_keeps_the_invariants(
             toggled in prop::collection::vec((0u32..10, 0u32..6, 0usize..2), 0..300),

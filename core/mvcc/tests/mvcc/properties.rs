@@ -366,7 +366,7 @@ fn run(ops: &[Op], repeats: bool) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
+    #![proptest_config(sample::cases(60, 600))]
 
     #[test]
     fn any_history_reads_as_the_list_of_versions(ops in prop::collection::vec(op(), 1..60)) {

@@ -589,7 +589,7 @@ fn run(ops: &[Op]) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 600, ..ProptestConfig::default() })]
+    #![proptest_config(sample::cases(60, 600))]
 
     /// No event is skipped, duplicated or reordered, and no header is ahead of events that are still to come.
     #[test]

@@ -146,7 +146,8 @@ fn txn() -> impl Strategy<Value = pb::TxnRequest> {
             range().prop_map(R::RequestRange),
             inner.prop_map(R::RequestTxn),
         ];
-        let op = option::of(op).prop_map(|request| pb::RequestOp { request });
+        // Without the box, unoptimized code needs more stack for a nested case than a test's thread has.
+        let op = option::of(op.boxed()).prop_map(|request| pb::RequestOp { request });
         let ops = vec(op, 0..4).boxed();
         let fields = (vec(compare(), 0..3), ops.clone(), ops);
         fields.prop_map(|(compare, success, failure)| pb::TxnRequest { compare, success, failure }).boxed()
@@ -209,7 +210,7 @@ fn any_proposal() -> impl Strategy<Value = (EntryType, Vec<u8>)> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(sample::cases(30, 300))]
     #[test]
     fn admitted_entries_can_be_applied(proposals in vec(any_proposal(), 1..20)) {
         let mut world = World::new(Options::default());

@@ -95,7 +95,7 @@ fn attached(world: &World) -> Vec<String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
+    #![proptest_config(sample::cases(20, 200))]
     #[test]
     fn transactions_are_atomic(txns in prop::collection::vec(any_txn(), 1..12), nested in any::<bool>()) {
         let mut world = World::new(Options::default());

@@ -289,7 +289,7 @@ fn any_compare() -> impl Strategy<Value = String> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(sample::cases(30, 300))]
     /// A read-only transaction gets a byte-identical response with and without going through the log.
     #[test]
     fn reads_in_turns_equal_those_at_apply(

@@ -139,7 +139,7 @@ impl Run {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
+    #![proptest_config(sample::cases(4, 40))]
 
     #[test]
     fn power_lost_at_every_call(steps in steps(), seed in any::<u64>()) {

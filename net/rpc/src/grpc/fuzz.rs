@@ -150,7 +150,7 @@ fn cut<'a>(mut bytes: &'a [u8], sizes: &[usize]) -> Vec<&'a [u8]> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(400))]
+    #![proptest_config(sample::cases(40, 400))]
 
     #[test]
     fn chunk_boundaries_do_not_matter(bytes in traffic(), sizes in prop::collection::vec(1usize..3000, 1..8)) {

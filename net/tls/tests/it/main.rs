@@ -160,7 +160,7 @@ fn damaged_certificates_cause_no_panic() {
     let cases = golden::cases();
     let all: BTreeSet<_> =
         cases.iter().flat_map(|case| case.ders["cert"].iter().chain(&case.ders["ca"])).collect();
-    for der in all.into_iter().filter(|der| der.len() < 400) {
+    for der in all.into_iter().filter(|der| der.len() < 400).step_by(sample::size(8, 1)) {
         for (index, mask) in (0..der.len()).flat_map(|index| [(index, 1), (index, 0x80), (index, der[index])])
         {
             let mut damaged = der.clone();

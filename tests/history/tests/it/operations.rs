@@ -8,11 +8,13 @@ use history::{
 };
 use seeded::Rng;
 
-const SEEDS: u64 = 300;
+fn seeds() -> u64 {
+    sample::size(50, 300)
+}
 
 #[test]
 fn valid_histories_pass() {
-    for seed in 0..SEEDS {
+    for seed in 0..seeds() {
         let (operations, revisions) = reference::history(seed, 5, 3, 150, 12);
         if let Err(violation) = order::check(&operations, &revisions) {
             panic!("seed {seed}: {violation}");
@@ -31,7 +33,7 @@ fn inject(
     found: impl Fn(&Violation) -> bool,
 ) -> (u64, u64, u64) {
     let (mut tried, mut by_order, mut by_search) = (0, 0, 0);
-    for seed in 0..SEEDS {
+    for seed in 0..seeds() {
         let (mut operations, mut revisions) = reference::history(seed, 4, 2, 80, 20);
         if !mutate(&mut operations, &mut revisions, &mut Rng::new(seed)) {
             continue;
@@ -86,7 +88,7 @@ fn a_stale_read_is_found() {
         |operations, _, _| make_stale(operations, true),
         |violation| matches!(violation, Violation::OutOfOrder { .. }),
     );
-    assert!(tried > SEEDS / 2 && by_order == tried && by_search == tried, "{tried} {by_order} {by_search}");
+    assert!(tried > seeds() / 2 && by_order == tried && by_search == tried, "{tried} {by_order} {by_search}");
 }
 
 #[test]
@@ -97,7 +99,7 @@ fn a_stale_read_with_a_current_revision_is_found() {
     );
     // `linear::check` can miss a stale read, because a delete with an unknown outcome may explain the result.
     assert!(
-        tried > SEEDS / 2 && by_order == tried && by_search > tried / 2,
+        tried > seeds() / 2 && by_order == tried && by_search > tried / 2,
         "{tried} {by_order} {by_search}"
     );
 }
@@ -127,7 +129,7 @@ fn a_lost_write_is_found() {
         },
         |violation| matches!(violation, Violation::LostWrite { .. }),
     );
-    assert_eq!((tried, by_order), (SEEDS, SEEDS));
+    assert_eq!((tried, by_order), (seeds(), seeds()));
 }
 
 #[test]
@@ -142,7 +144,7 @@ fn a_write_applied_twice_is_found() {
         },
         |violation| matches!(violation, Violation::AppliedTwice { .. }),
     );
-    assert!(tried > SEEDS / 2 && by_order == tried, "{tried} {by_order}");
+    assert!(tried > seeds() / 2 && by_order == tried, "{tried} {by_order}");
 }
 
 #[test]
@@ -155,7 +157,7 @@ fn a_phantom_write_is_found() {
         },
         |violation| matches!(violation, Violation::Phantom { .. }),
     );
-    assert_eq!((tried, by_order), (SEEDS, SEEDS));
+    assert_eq!((tried, by_order), (seeds(), seeds()));
 }
 
 #[test]
@@ -167,7 +169,7 @@ fn a_failed_write_that_was_applied_is_found() {
         },
         |violation| matches!(violation, Violation::FailedButApplied { .. }),
     );
-    assert_eq!((tried, by_order), (SEEDS, SEEDS));
+    assert_eq!((tried, by_order), (seeds(), seeds()));
 }
 
 #[test]
@@ -185,7 +187,7 @@ fn two_swaps_of_the_same_revision_are_found() {
         },
         |violation| matches!(violation, Violation::LostWrite { .. } | Violation::WrongState { .. }),
     );
-    assert!(tried > SEEDS / 3 && by_order == tried && by_search > 0, "{tried} {by_order} {by_search}");
+    assert!(tried > seeds() / 3 && by_order == tried && by_search > 0, "{tried} {by_order} {by_search}");
 }
 
 fn put(client: u64, span: (u64, u64), value: &'static str, revision: i64) -> Operation {

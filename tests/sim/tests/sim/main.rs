@@ -1,14 +1,22 @@
-//! Runs a few hundred seeds, checks determinism, and checks that every planted bug is found.
+//! Runs the first seeds and the scenarios, and checks determinism.
+//!
+//! A floor shows that the seeds still exercise a case. Floors apply only at full size, and each is at most about half of
+//! the usual count, so that a change that merely reshuffles the seeds cannot reach it.
 
 mod auto;
 mod lies;
 mod liveness;
+mod planted;
 
-use sim::{Bug, Count, Fault, Mode, Print, Report};
+use sim::{Count, Fault, Mode, Print, Report, WorldScenario};
 use std::thread;
 
-/// The number of seeds that `cargo test` runs. `tests/sim/run.sh` runs many more.
+/// The seeds of each simulation in a sample.
+const SAMPLE_SEEDS: u64 = 20;
+/// The seeds at full size. `.ci/suites` has `tests/sim/run.sh` go on from this number and the next.
 const SEEDS: u64 = 400;
+/// The seeds at full size with lying disks, and with faults that stay. These runs are longer.
+const LONG_SEEDS: u64 = 150;
 
 /// Runs a seed without a planted bug, and panics if there is a violation.
 fn sound(mode: Mode, seed: u64) -> Report {
@@ -19,15 +27,17 @@ fn sound(mode: Mode, seed: u64) -> Report {
     report
 }
 
-/// Runs this many seeds on two threads, panics if there is a violation, and returns the totals.
-fn sound_totals(mode: Mode, seeds: u64) -> Report {
+/// Runs the first seeds on two threads, and panics if there is a violation. Returns the totals at full size.
+fn sound_totals(mode: Mode, full_seeds: u64) -> Option<Report> {
+    let seeds = sample::size(SAMPLE_SEEDS, full_seeds);
     let run_from =
         |first: u64| move || Vec::from_iter((first..seeds).step_by(2).map(|seed| sound(mode, seed)));
     let mut totals = Report::default();
     for thread in [thread::spawn(run_from(0)), thread::spawn(run_from(1))] {
         thread.join().expect("a seed failed, see above").iter().for_each(|report| totals.merge(report));
     }
-    totals
+    println!("{mode:?}: {:?}", totals.counts);
+    sample::is_full_size().then_some(totals)
 }
 
 fn assert_all_counted(totals: &Report, counts: impl IntoIterator<Item = Count>) {
@@ -41,21 +51,10 @@ fn repeated(mode: Mode, seed: u64) -> Report {
     report
 }
 
-/// The violations that a planted bug causes within `seeds` seeds, with their reports.
-fn failures(mode: Mode, bug: Bug, seeds: u64) -> impl Iterator<Item = (String, Report)> {
-    let reports = (0..seeds).map(move |seed| mode.run(seed, Some(bug), Print::Nothing));
-    reports.filter_map(|report| Some((report.violation.clone()?, report)))
-}
-
-fn assert_found(mode: Mode, bug: Bug, seeds: u64, symptom: &str) {
-    let is_found = failures(mode, bug, seeds).any(|(violation, _)| violation.contains(symptom));
-    assert!(is_found, "{bug:?} was not found in {seeds} seeds");
-}
-
 /// No seed causes a violation, and the seeds together exercise every intended scenario.
 #[test]
 fn no_seed_breaks_a_promise() {
-    let totals = sound_totals(Mode::Plain, SEEDS);
+    let Some(totals) = sound_totals(Mode::Plain, SEEDS) else { return };
     let (operations, answered) = (totals.counted(Count::Operation), totals.counted(Count::Answer));
     assert!(answered > operations / 2 && answered < operations, "{answered} of {operations} answered");
     for (count, floor) in [
@@ -66,7 +65,6 @@ fn no_seed_breaks_a_promise() {
         (Count::MemberChange, 20 * SEEDS),
         (Count::Retry, SEEDS / 2),
         (Count::RepeatedProposal, SEEDS / 4),
-        (Count::TornCommit, 2),
         (Count::HashRequest, SEEDS),
         (Count::ChunkedResponse, 10),
         (Count::StreamCut, 2),
@@ -81,87 +79,36 @@ fn no_seed_breaks_a_promise() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in 0..40 {
+    for seed in 0..sample::size(3, 40) {
         assert_ne!(repeated(Mode::Plain, seed).trace, sound(Mode::Plain, seed + 1000).trace);
     }
 }
 
-/// Returns the first violation that a planted bug causes within `seeds` seeds. Any kind of violation counts, because
-/// the symptom is often indirect.
-fn finds(bug: Bug, seeds: u64) -> String {
-    let first = failures(Mode::Plain, bug, seeds).next();
-    first.unwrap_or_else(|| panic!("{bug:?} was not found in {seeds} seeds")).0
+fn play(scenario: WorldScenario) {
+    for seed in 0..sample::size(2, 20) {
+        let report = sound(Mode::Scripted(scenario), seed);
+        assert_eq!(report.counted(Count::Scenario), 1, "seed {seed} has not met the case");
+    }
 }
 
 #[test]
-fn a_skipped_sync_is_found() {
-    finds(Bug::SkippedSync, 50);
+fn a_torn_commit_index_elects_no_second_leader() {
+    play(WorldScenario::TornCommit);
 }
 
 #[test]
-fn a_reused_read_context_is_found() {
-    finds(Bug::ReusedReadContext, 400);
+fn a_leader_with_a_slow_database_hands_over() {
+    play(WorldScenario::SlowLeaderDatabase);
 }
 
 #[test]
-fn a_lost_vote_is_found() {
-    finds(Bug::LostVote, 800);
+fn a_backup_waits_for_the_snapshot_that_is_being_installed() {
+    play(WorldScenario::BackupDuringInstall);
 }
 
 #[test]
-fn entries_applied_twice_are_found() {
-    finds(Bug::AppliedTwice, 50);
-}
-
-#[test]
-fn a_stale_lease_expiry_is_found() {
-    finds(Bug::StaleLeaseExpiry, 100);
-}
-
-#[test]
-fn a_hasty_progress_notification_is_found() {
-    finds(Bug::HastyProgress, 50);
-}
-
-#[test]
-fn an_ignored_term_tag_is_found() {
-    assert_found(Mode::Plain, Bug::IgnoredTermTag, 40, "one write was done twice");
-}
-
-#[test]
-fn a_write_that_its_client_repeats_is_found() {
-    assert!(finds(Bug::InvitedRetry, 200).starts_with("one write was done twice"));
-}
-
-#[test]
-fn a_write_that_a_member_proposes_twice_is_found() {
-    assert_found(Mode::Plain, Bug::RepeatedProposal, 20, "one write was done twice");
-}
-
-#[test]
-fn a_forgotten_commit_index_is_found() {
-    finds(Bug::ForgottenCommit, 10);
-}
-
-#[test]
-fn a_false_corruption_alarm_is_found() {
-    assert!(finds(Bug::HashOfWrongRevision, 50).contains("CORRUPT"));
-}
-
-#[test]
-fn a_truncated_response_is_found() {
-    finds(Bug::TruncatedResponse, 20);
-}
-
-#[test]
-fn a_stream_that_outlives_the_leader_is_found() {
-    // The bug also drops the refusal of a new stream, which some seeds report as a watcher that never catches up.
-    assert_found(Mode::Plain, Bug::UncutStream, 100, "keeps a stream");
-}
-
-#[test]
-fn an_ignored_removal_is_found() {
-    finds(Bug::IgnoredRemoval, 100);
+fn a_leader_that_gets_its_database_expires_leases() {
+    play(WorldScenario::LeaderWithoutDatabase);
 }
 
 #[test]

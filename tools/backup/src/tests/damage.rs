@@ -14,8 +14,6 @@ use crate::{
     format::keys::Keys,
 };
 
-const DAMAGES: usize = 200;
-
 type Objects = BTreeMap<(String, String), Bytes>;
 
 /// Damages one or two objects, and returns the name of the first.
@@ -54,7 +52,8 @@ fn a_restore_is_right_or_refused() {
     let (first, newest) =
         (chains[0].best_line().unwrap().first(), chains.last().and_then(Chain::best_line).unwrap());
     let (mut rng, mut refused) = (Rng::new(7), 0);
-    for round in 0..DAMAGES {
+    let damages = sample::size(30, 200);
+    for round in 0..damages {
         world.store.content().objects.clone_from(&sound);
         let target = match round % 3 {
             0 => Target::Latest,
@@ -87,7 +86,8 @@ fn a_restore_is_right_or_refused() {
             }
         }
     }
-    assert!((DAMAGES / 5..DAMAGES).contains(&refused), "{refused}");
+    println!("{refused} of {damages} restores were refused");
+    assert!(!sample::is_full_size() || (damages / 5..damages).contains(&refused), "{refused}");
 }
 
 #[test]

@@ -12,7 +12,12 @@ use super::{
 use crate::catalog::{Chain, Line, Target};
 
 /// The variable `QUORATE_SEEDS=FIRST..END` selects others.
-const SEEDS: Range<u64> = 0..60;
+fn seeds() -> Range<u64> {
+    let parse =
+        |text: String| text.split_once("..").map(|(first, end)| first.parse().unwrap()..end.parse().unwrap());
+    std::env::var("QUORATE_SEEDS").ok().and_then(parse).unwrap_or(0..sample::size(8, 60))
+}
+
 const FAULTS: usize = 30;
 
 fn upheaval(cluster: &mut Cluster, kind: u64, n: usize) {
@@ -96,16 +101,13 @@ fn a_seed_replays_the_same_objects() {
         world.store.content().failing_percent = 0;
         world.chains().iter().flat_map(Chain::objects).map(|object| object.digest).collect::<Vec<_>>()
     };
-    (0..5).for_each(|seed| assert_eq!(objects(seed), objects(seed), "seed {seed}"));
+    (0..sample::size(2, 5)).for_each(|seed| assert_eq!(objects(seed), objects(seed), "seed {seed}"));
 }
 
 #[test]
 fn no_line_holds_an_uncommitted_entry_or_two_histories() {
     let (mut lines, mut forks, mut takeovers, mut histories) = (0, 0, 0, 0);
-    let parse =
-        |text: String| text.split_once("..").map(|(first, end)| first.parse().unwrap()..end.parse().unwrap());
-    let seeds = std::env::var("QUORATE_SEEDS").ok().and_then(parse).unwrap_or(SEEDS);
-    for seed in seeds.clone() {
+    for seed in seeds() {
         let mut world = troubled(seed);
         calm_down(&mut world, seed);
         for chain in world.chains() {
@@ -120,8 +122,9 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
         histories += world.shared().cluster.histories.len() - 1;
     }
     let counts = [lines, forks, takeovers, histories];
+    println!("lines, forks, takeovers and histories: {counts:?}");
     assert!(
-        counts.iter().all(|count| *count >= seeds.clone().count() / 10),
+        !sample::is_full_size() || counts.iter().all(|count| *count >= seeds().count() / 10),
         "the seeds have lost their bite: {counts:?}"
     );
 }

@@ -121,7 +121,7 @@ fn a_crash_leaves_the_old_or_the_new_data() {
         let old = inspect(&disk, &layout).unwrap();
         sim.record_crash_points(1000);
         let new = recover(&disk, &layout).unwrap();
-        for (seed, point) in sim.take_crash_points() {
+        for (seed, point) in sim.take_crash_points().into_iter().step_by(sample::size(5, 1)) {
             for crash in [Crash::Killed, Crash::DropUnsynced, Crash::Torn { seed }] {
                 let crashed = point.fork();
                 crashed.crash(crash);

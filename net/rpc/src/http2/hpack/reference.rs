@@ -137,7 +137,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig::with_cases(4000))]
+        #![proptest_config(sample::cases(256, 4000))]
 
         #[test]
         fn the_cache_agrees_with_the_reference_decoder(blocks in blocks()) {
