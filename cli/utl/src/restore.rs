@@ -18,7 +18,8 @@ use cobra::exit::{self, Failure, Outcome};
 use disk::{Disk, RealDisk};
 use initial_cluster::{InitialMembers, resolver};
 use member::restart::NewCluster;
-use member::restart::restored::{self, EntryId, Log};
+use member::restart::restored::{self, Log};
+use messages::log::EntryId;
 use notation::{parse_urls, quote};
 
 use crate::table::Invocation;

@@ -4,11 +4,8 @@
 //! read. So in a busy turn only a random sample of the small messages is counted, each for those that were passed over.
 //! Large messages, and calls that may have a large response, always count for themselves.
 
-mod report;
 mod subject;
 mod table;
-
-pub use report::{ClientName, Counts, Report, Row, SlowEntry};
 
 use crate::{
     auth::{credentials::Identity, tokens::Tokens},
@@ -16,6 +13,7 @@ use crate::{
 };
 use call::{Budget, CallId, Charge, Event, Metadata, Outbox, ResponsePart};
 use member::Member;
+use messages::top::{ClientName, Counts, Report, SlowEntry};
 use notation::quote;
 use proto::method::{Kind, Rpc};
 use std::{cmp::Reverse, mem, net::IpAddr, sync::Arc};
@@ -173,7 +171,7 @@ impl Activity {
         let (took_ms, slowest) = (now_ms - call.since_ms, &mut self.slowest[1]);
         let to_beat_ms = slowest.get(SLOW_CALLS_MAX - 1).map_or(SLOW_MS_MIN - 1, |(_, last)| last.took_ms);
         if took_ms > to_beat_ms && !subject::waits_by_design(call.rpc) {
-            let client = ClientName::of(&(call.identity.name(tokens), call.address));
+            let client = client_name(&(call.identity.name(tokens), call.address));
             let entry = SlowEntry {
                 method: call.rpc.name().into(),
                 client,
@@ -196,7 +194,7 @@ impl Activity {
         Report {
             member_id: member.settings().member_id,
             span_ms: now_ms - before.since_ms,
-            clients: before.clients.rows_with(&now.clients, ClientName::of),
+            clients: before.clients.rows_with(&now.clients, client_name),
             prefixes: before.prefixes.rows_with(&now.prefixes, |prefix| quote(prefix)),
             methods: before.methods.rows_with(&now.methods, |index| Rpc::ALL[*index].name().to_owned()),
             watchers: member.hub().watcher_count(),
@@ -270,5 +268,14 @@ impl Sampler {
             self.gap = self.random.between(1, GAP_MAX);
             mem::take(&mut self.passed)
         })
+    }
+}
+
+fn client_name((user, address): &(Option<Arc<str>>, Option<IpAddr>)) -> ClientName {
+    /// A user's name may have 32 kB.
+    const CHARACTERS_MAX: usize = 128;
+    ClientName {
+        user: user.as_ref().map(|name| name.chars().take(CHARACTERS_MAX).collect()),
+        address: *address,
     }
 }

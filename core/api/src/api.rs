@@ -3,7 +3,7 @@
 
 use crate::{
     ClientCalls, Config, Probe, Promotions, ProposalCounts,
-    activity::{Activity, Report},
+    activity::Activity,
     auth::{
         access,
         credentials::{Credentials, Identity},
@@ -21,6 +21,7 @@ use call::{
     peer::{ReceivedResponse, RequestError, RequestId},
 };
 use member::{Member, reader::ReadDone};
+use messages::top::Report;
 use proto::method::Role;
 use std::sync::Arc;
 

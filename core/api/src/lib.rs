@@ -7,7 +7,7 @@
 //! everything shared as an `Env`. A call that cannot be answered at once enters the table in `waits` with a
 //! `Continuation`, which names the service and the step that resume it.
 
-pub mod activity;
+mod activity;
 mod api;
 mod config;
 mod dispatch;

@@ -18,16 +18,13 @@ mod step;
 mod stop_guard;
 mod stopping;
 
-pub use notes::MemberNote;
 pub use rejoin::Rejoin;
-pub use rivalry::{KeepRefusal, Side};
+pub use rivalry::KeepRefusal;
 pub use step::{Step, StepKind};
 
 use crate::{
     Addresses, Config, Lineage, Urls,
-    protocol::{
-        MemberReport, Query, RESERVATION_PATH, Report, STOPPABLE_PATH, StopAction, StopQuery, Verdict,
-    },
+    protocol::{MemberReport, Query, RESERVATION_PATH, Report, STOPPABLE_PATH, StopQuery, Verdict},
     round::{Requests, Response, failure_text},
 };
 use api::connected::Connected;
@@ -38,6 +35,7 @@ use call::{
 use leader::Leader;
 use lookout::Lookout;
 use member::Member;
+use messages::{members::MemberNote, rivals::Side, stoppable::StopAction};
 use observations::Observations;
 use obstacle::Obstacle;
 use relocation::Relocation;

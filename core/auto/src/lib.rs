@@ -17,11 +17,11 @@ mod newcomer;
 pub mod protocol;
 mod round;
 
-pub use caretaker::{Caretaker, Event, KeepRefusal, MemberNote, Rejoin, Side, Step, StepKind};
+pub use caretaker::{Caretaker, Event, KeepRefusal, Rejoin, Step, StepKind};
 pub use data_dir::{DataDir, TICKET_FILE, finish_start, has_data, set_aside};
 pub use lineage::Lineage;
 pub use newcomer::{Action, Beginning, Newcomer, WaitKind};
-pub use protocol::{StopAction, Verdict};
+pub use protocol::Verdict;
 
 /// The peer URLs of one host.
 pub type Urls = Vec<String>;

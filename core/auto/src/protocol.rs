@@ -2,7 +2,11 @@
 
 use crate::{Lineage, Urls};
 use call::{HttpRequest, HttpResponse, http::text_error, peer::Member};
-use member::restart::{InitialMember, NewCluster, restored::EntryId};
+use member::restart::{InitialMember, NewCluster};
+use messages::{
+    log::EntryId,
+    stoppable::{self, StopAction},
+};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use state::member::{cluster_id, member_id};
 use std::collections::BTreeMap;
@@ -10,7 +14,7 @@ use std::collections::BTreeMap;
 /// Takes a [`Query`] and returns a [`Report`].
 pub const REPORT_PATH: &str = "/quorate/assembly";
 /// Takes a [`StopQuery`] and returns the leader's [`Verdict`].
-pub const STOPPABLE_PATH: &str = "/quorate/stoppable";
+pub const STOPPABLE_PATH: &str = stoppable::PATH;
 /// Like [`STOPPABLE_PATH`], for every [`StopAction`] but the default. At that path, earlier builds would ignore the action
 /// and reserve.
 pub const RESERVATION_PATH: &str = "/quorate/reservation";
@@ -175,21 +179,6 @@ pub struct StopQuery {
     pub member: String,
     #[serde(default)]
     pub action: StopAction,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum StopAction {
-    /// Reserves the member until it restarts, or the reservation expires.
-    #[default]
-    Reserve,
-    /// Reserves the member until it is removed, or the reservation is cancelled.
-    Leave,
-    /// Answers like `Reserve`, but reserves nothing.
-    DryRun,
-    Cancel,
-    /// Cancels only a reservation that `Leave` has made.
-    CancelLeaving,
 }
 
 /// Whether a member is safe to stop, with a reason for the operator.

@@ -5,8 +5,9 @@
 //! commit, because a commit that is held for long keeps freed pages from being reused. The result is an estimate if the
 //! rows change meanwhile.
 
-use crate::{Error, Sums, Tally, row};
+use crate::{Error, Tally, row};
 use backend::{Bucket, ReadTx, row_key::RowKey};
+use messages::usage::Sums;
 use rustc_hash::FxBuildHasher;
 use std::{collections::BTreeMap, hash::BuildHasher};
 

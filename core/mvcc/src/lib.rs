@@ -38,4 +38,4 @@ pub use store::{
     scan::{Collect, Hits, Scan},
     write::{Change, Operations, Write},
 };
-pub use usage::{Largest, Sums, Tally, UsageWalk, group_of};
+pub use usage::{Largest, Tally, UsageWalk, group_of};

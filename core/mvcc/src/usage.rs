@@ -5,8 +5,8 @@
 use crate::{Error, KeyValueRef, Mvcc, Revision};
 use backend::View;
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
-use std::{cmp::Reverse, collections::BTreeMap, ops::AddAssign};
+use messages::usage::Sums;
+use std::{cmp::Reverse, collections::BTreeMap};
 
 /// A group's name has at most this many bytes after the prefix.
 const NAME_BYTES_MAX: usize = 512;
@@ -16,40 +16,6 @@ const GROUP_BYTES: usize = 112;
 const SLICE_KEYS_MAX: usize = 1024;
 /// A slice ends after this many bytes of rows, so that other jobs get the reader thread.
 const SLICE_BYTES_MAX: usize = 2 << 20;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Sums {
-    pub keys: u64,
-    pub live_bytes: u64,
-    /// Earlier versions and deletions, which a compaction removes.
-    pub history_versions: u64,
-    pub history_bytes: u64,
-}
-
-impl Sums {
-    /// The sums of one version of a key.
-    pub fn of(bytes: usize, is_live: bool) -> Sums {
-        let (bytes, none) = (bytes as u64, Sums::default());
-        if is_live {
-            Sums { keys: 1, live_bytes: bytes, ..none }
-        } else {
-            Sums { history_versions: 1, history_bytes: bytes, ..none }
-        }
-    }
-
-    pub fn bytes(&self) -> u64 {
-        self.live_bytes + self.history_bytes
-    }
-}
-
-impl AddAssign for Sums {
-    fn add_assign(&mut self, other: Sums) {
-        self.keys += other.keys;
-        self.live_bytes += other.live_bytes;
-        self.history_versions += other.history_versions;
-        self.history_bytes += other.history_bytes;
-    }
-}
 
 /// Returns `key` up to and including its `depth`th slash, or all of it if it has fewer. A slash at the start
 /// does not count, so that `/a/b` and `a/b` have the same levels.

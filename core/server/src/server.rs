@@ -19,7 +19,7 @@ use crate::{
     timers::Timers,
 };
 use api::{Api, Context};
-use auto::{Caretaker, KeepRefusal, MemberNote, Rejoin, StopAction};
+use auto::{Caretaker, KeepRefusal, Rejoin};
 use call::Outbox;
 use member::{
     Fault, Member, Outputs,
@@ -30,6 +30,7 @@ use member::{
     request_id::RequestIds,
     restart,
 };
+use messages::{members::MemberNote, stoppable::StopAction};
 use state::State;
 use upkeep::Upkeep;
 

@@ -10,10 +10,11 @@
 
 use crate::{
     Context, Outputs, Response,
-    status::{self, Process, Status},
+    status::{self, Process},
 };
 use call::{HttpRequest, peer};
 use member::Member;
+use messages::process::Status;
 use notation::hex;
 
 /// Checks in a row that must find another process. They are one heartbeat interval apart.
@@ -144,7 +145,7 @@ impl CloneCheck {
     fn ask(&mut self, question: Question, cx: &Context<'_>, out: &mut Outputs) {
         let settings = cx.member.settings();
         let path = match question {
-            Question::Process => status::PATH.to_owned(),
+            Question::Process => messages::process::PATH.to_owned(),
             Question::Members => MEMBERS_PATH.to_owned(),
             Question::Stream => format!("/raft/stream/message/{}", hex(settings.member_id)),
         };

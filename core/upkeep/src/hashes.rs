@@ -8,10 +8,11 @@
 
 use crate::{
     Context, Event, Outputs, Response,
-    status::{self, Process, Status},
+    status::{self, Process},
     survey::{self, Survey},
 };
 use member::{Fault, Member, Part, reader::ReadJob};
+use messages::process::Status;
 use mvcc::{HashJob, HashKv};
 use proto::etcdserverpb::AlarmType;
 use seeded::Rng;
@@ -44,12 +45,15 @@ struct Round {
 
 impl Round {
     fn start(process: &Process, cx: &Context<'_>, out: &mut Outputs) -> Round {
-        let own = Status::of(process, cx);
+        let own = status::describe(process, cx);
         let peers = cx.member.state().members().iter().filter(|peer| peer.id != own.member_id);
         let timeout_ms = cx.member.settings().election_ms;
         let pending = peers
             .map(|peer| {
-                (status::get(&peer.peer_urls, status::PATH, String::new(), timeout_ms, cx, out), peer.id)
+                (
+                    status::get(&peer.peer_urls, messages::process::PATH, String::new(), timeout_ms, cx, out),
+                    peer.id,
+                )
             })
             .collect();
         Round { own, pending, statuses: BTreeMap::new(), survey: None, own_hash: None }

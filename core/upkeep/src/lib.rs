@@ -18,18 +18,18 @@ pub use context::{Context, Outputs, Response};
 pub use handover::{Handover, Reason};
 pub use scrub::ScrubConfig;
 pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usage, Volume};
-pub use status::{PATH as PROCESS_PATH, Process};
+pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
 use clones::CloneCheck;
 use hashes::HashCheck;
 use member::{Fault, Member};
+use messages::process::Status;
 use mvcc::HashKv;
 use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
 use restored::RestoreCheck;
 use scrub::Scrub;
-use status::Status;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
 pub const TOKENS: [u64; 2] = [(1 << 63) + 1, (1 << 63) + 2];
@@ -203,9 +203,9 @@ impl Upkeep {
         self.clones.observe(request);
     }
 
-    /// Answers a request for [`PROCESS_PATH`].
+    /// Answers a request for [`messages::process::PATH`].
     pub fn describe_process(&self, cx: &Context<'_>) -> HttpResponse {
-        http::json(&Status { disarms: self.space.disarms(), ..Status::of(&self.process, cx) })
+        http::json(&Status { disarms: self.space.disarms(), ..status::describe(&self.process, cx) })
     }
 
     /// Answers a request for [`repair::PATH`].

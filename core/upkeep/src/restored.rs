@@ -12,12 +12,12 @@
 //! Two backups can also differ only in leases or users, so a peer that reports its [`Counts`] must agree on those too.
 
 use crate::{
-    Context, Outputs, Response,
-    status::{self, Counts, Status},
+    Context, Outputs, Response, status,
     survey::{self, Survey},
 };
 use call::peer::RequestError;
 use member::{Fault, Member, Part, reader::ReadJob};
+use messages::process::{Counts, Status};
 use mvcc::{HashJob, HashKv};
 use std::collections::BTreeMap;
 
@@ -202,7 +202,7 @@ impl RestoreCheck {
     /// Call this in every turn, after entries were applied. Returns true once the member may serve.
     pub fn advance(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> Result<bool, Fault> {
         self.local.take_read(cx.jobs);
-        let counts = Counts::of(cx.member);
+        let counts = status::counts(cx.member);
         if counts != self.local.counts.1 {
             self.local.counts = (cx.member.state().consistent_index(), counts);
         }
@@ -280,8 +280,14 @@ impl RestoreCheck {
                 let timeout_ms = survey::timeout_ms(cx.member) * (1 + peer.timeouts);
                 (peer.token, peer.asked_ms) =
                     (Some(survey::ask(&voter.peer_urls, 0, timeout_ms, cx, out)), cx.now_ms);
-                peer.status_token =
-                    Some(status::get(&voter.peer_urls, status::PATH, String::new(), timeout_ms, cx, out));
+                peer.status_token = Some(status::get(
+                    &voter.peer_urls,
+                    messages::process::PATH,
+                    String::new(),
+                    timeout_ms,
+                    cx,
+                    out,
+                ));
             }
         }
     }

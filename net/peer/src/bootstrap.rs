@@ -9,6 +9,7 @@ use crate::{
 use bytes::BytesMut;
 pub use call::peer::{HashKvResponse, Member, Versions};
 use link::http1::{Framing, put_request};
+use messages::process;
 use std::{
     io::Write,
     time::{Duration, Instant},
@@ -91,9 +92,9 @@ pub fn version(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Versions
 
 /// Fetches the size of a member's database and its quota. Returns `None` if the member does not tell them, like Go etcd.
 pub fn database_size(url: &str, dialer: &Dialer, timeout: Duration) -> Option<(u64, Option<u64>)> {
-    let response = get(url, "/quorate/process", dialer, timeout).ok()?;
-    let status: serde_json::Value = serde_json::from_slice(&response.body).ok()?;
-    Some((status.get("database_bytes")?.as_u64()?, status.get("quota_bytes")?.as_u64()))
+    let response = get(url, process::PATH, dialer, timeout).ok()?;
+    let status: process::Status = serde_json::from_slice(&response.body).ok()?;
+    (status.database_bytes > 0).then_some((status.database_bytes, status.quota_bytes))
 }
 
 /// Fetches from a peer URL whether the cluster is being downgraded. etcd 3.4 lacks this endpoint.

@@ -1,6 +1,7 @@
 //! The facts that raft expects a member to remember, as the simulation has seen them reach the log.
 
-use member::{log_writer::LogJob, raft::NodeLog, restart::restored::EntryId};
+use member::{log_writer::LogJob, raft::NodeLog};
+use messages::log::EntryId;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Promise {

@@ -12,12 +12,13 @@ use std::time::Duration;
 
 use client::{CallOptions, Client, Code, Config, Login, endpoint::Endpoint, method};
 use futures_util::future::{join_all, select_ok};
+use messages::members::MemberNote;
 use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 
 use crate::survey::{Answer, Hash, Member, Reading, Silence, Survey};
 pub use observer::{Depth, Observer};
-use probe::{Listing, Note, Probe, Probes};
+use probe::{Listing, Probe, Probes};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
@@ -247,8 +248,8 @@ fn witness<'a>(survey: &Survey, answered: &'a [(Probe, Instant)]) -> Option<&'a 
     answered.iter().map(|(probe, _)| probe).find(|probe| probe.endpoint == led.1.endpoint)
 }
 
-fn add_notes(survey: &mut Survey, notes: Vec<Note>) {
-    for Note { id, name, note } in notes {
+fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
+    for MemberNote { id, name, note, .. } in notes {
         match survey.members.iter_mut().find(|member| id == Some(member.id)) {
             Some(member) => member.note = Some(note),
             None => survey.newcomers.push((name, note)),

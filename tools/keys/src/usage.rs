@@ -9,7 +9,8 @@ mod member;
 use std::path::PathBuf;
 
 use follow::Scratch;
-use mvcc::{Largest, Sums, Tally};
+use messages::usage::Sums;
+use mvcc::{Largest, Tally};
 use serde::Serialize;
 use terminal::Raw;
 

@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap};
 
-use api::activity::{ClientName, Counts, Report, Row};
+use messages::top::{ClientName, Counts, Report, Row};
 use serde::Serialize;
 use terminal::Raw;
 

@@ -4,9 +4,9 @@
 
 use std::time::Duration;
 
-use api::activity::Report;
 use client::{CallOptions, Client, Config, method, metrics};
 use futures_util::future::join_all;
+use messages::top::Report;
 use proto::etcdserverpb::{Member, MemberListRequest};
 
 use crate::load::{Load, Unseen};
@@ -73,7 +73,7 @@ async fn fetch_member(
 }
 
 async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<Report, String> {
-    let page = metrics::request(client, "GET", endpoint, "/quorate/top", call)
+    let page = metrics::request(client, "GET", endpoint, messages::top::PATH, call)
         .await
         .map_err(|error| error.to_string())?;
     match page.status {

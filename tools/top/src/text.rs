@@ -1,6 +1,6 @@
 //! Draws a [`Load`].
 
-use api::activity::ClientName;
+use messages::top::ClientName;
 use notation::si_size;
 use terminal::{
     Align::{Left, Right},

@@ -1,7 +1,12 @@
 //! `cluster keep`: compares the clusters that continue the same data after a recovery, and chooses the one that stays.
 
 use client::{Client, metrics};
-use serde_json::Value;
+use messages::{
+    keep::{self, Kept},
+    rivals::{self, Side},
+};
+use notation::hex;
+use serde::de::DeserializeOwned;
 
 use super::{bad_args, text};
 use crate::cli::Invocation;
@@ -17,21 +22,24 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         })?),
         _ => return Err(bad_args("at most one cluster ID is needed")),
     };
-    let (method, path) = match winner {
-        Some(id) => ("POST", format!("/quorate/keep?cluster={id:x}")),
-        None => ("GET", "/quorate/rivals".to_owned()),
-    };
     let session = Session::open(run)?;
     let (mut errors, mut calm) = (Vec::new(), None);
     for endpoint in &session.config.endpoints {
-        match (ask(&session, endpoint, method, &path).await, winner) {
-            (Ok(answer), Some(id)) => return write_line(&kept(id, &answer)),
-            (Ok(answer), None) if items(&answer).len() > 1 => return write_line(&comparison(items(&answer))),
-            // Another endpoint may have met a rival that this one has not.
-            (Ok(answer), None) => {
-                calm = Some(format!("Cluster {} has no rival.", hex(&answer[0]["cluster_id"])))
+        let answer = match winner {
+            Some(id) => {
+                match ask(&session, endpoint, "POST", &format!("{}?cluster={id:x}", keep::PATH)).await {
+                    Ok(answer) => return write_line(&kept(id, &answer)),
+                    Err(error) => Err(error),
+                }
             }
-            (Err(error), _) => errors.push(format!("{endpoint}: {error}")),
+            None => ask::<Vec<Side>>(&session, endpoint, "GET", rivals::PATH).await,
+        };
+        match answer.as_deref() {
+            Ok([]) => errors.push(format!("{endpoint}: invalid response: it lists no cluster")),
+            // Another endpoint may have met a rival that this one has not.
+            Ok([own]) => calm = Some(format!("Cluster {} has no rival.", hex(own.cluster_id))),
+            Ok(sides) => return write_line(&comparison(sides)),
+            Err(error) => errors.push(format!("{endpoint}: {error}")),
         }
     }
     match calm {
@@ -40,7 +48,12 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     }
 }
 
-async fn ask(session: &Session, endpoint: &str, method: &'static str, path: &str) -> Result<Value, String> {
+async fn ask<T: DeserializeOwned>(
+    session: &Session,
+    endpoint: &str,
+    method: &'static str,
+    path: &str,
+) -> Result<T, String> {
     // Log in at the same endpoint, since the two clusters do not know each other's tokens.
     let client = Client::connect(session.config_for(endpoint)).await.map_err(|error| error.to_string())?;
     let page = metrics::request(&client, method, endpoint, path, session.call())
@@ -56,21 +69,13 @@ async fn ask(session: &Session, endpoint: &str, method: &'static str, path: &str
     }
 }
 
-fn items(list: &Value) -> &[Value] {
-    list.as_array().map_or(&[], Vec::as_slice)
-}
-
-fn hex(id: &Value) -> String {
-    format!("{:x}", id.as_u64().unwrap_or_default())
-}
-
 /// The other cluster's members choose their names and URLs, which must not control the terminal.
-fn joined(list: &Value) -> String {
-    items(list).iter().filter_map(Value::as_str).collect::<Vec<_>>().join(",").replace(char::is_control, " ")
+fn joined(list: &[String]) -> String {
+    list.join(",").replace(char::is_control, " ")
 }
 
-fn kept(winner: u64, answer: &Value) -> String {
-    let losers: Vec<String> = items(&answer["defeated"]).iter().map(hex).collect();
+fn kept(winner: u64, answer: &Kept) -> String {
+    let losers: Vec<String> = answer.defeated.iter().copied().map(hex).collect();
     format!(
         "Cluster {winner:x} is kept. The members of {} set their data aside and join it, now or when they return.\n\
          Restart the clients that have used them and cache keys.",
@@ -78,27 +83,25 @@ fn kept(winner: u64, answer: &Value) -> String {
     )
 }
 
-fn comparison(sides: &[Value]) -> String {
+fn comparison(sides: &[Side]) -> String {
     let mut lines = vec![
         "These clusters continue the same data. Only the writes of the one that you keep stay.".to_owned(),
     ];
     for side in sides {
-        let id = hex(&side["cluster_id"]);
-        if side["answers"] != true {
+        let id = hex(side.cluster_id);
+        if !side.answers {
             lines.push(format!("\nCluster {id}: does not answer."));
             continue;
         }
-        let origin = if side["is_recovered"] == true { "recovered" } else { "original" };
-        let leader = if side["has_leader"] == true { "has a leader" } else { "has no leader" };
-        lines.push(format!("\nCluster {id} ({origin}): seen at {}; {leader}.", joined(&side["names"])));
-        lines.extend(
-            side["own_revisions"].as_i64().map(|count| format!("  Revisions that only it has: {count}")),
-        );
-        lines.push(match side["has_leader"] == true {
+        let origin = if side.is_recovered { "recovered" } else { "original" };
+        let leader = if side.has_leader { "has a leader" } else { "has no leader" };
+        lines.push(format!("\nCluster {id} ({origin}): seen at {}; {leader}.", joined(&side.names)));
+        lines.extend(side.own_revisions.map(|count| format!("  Revisions that only it has: {count}")));
+        lines.push(match side.has_leader {
             true => format!(
                 "  To keep it: {} cluster keep {id} --endpoints {}",
                 program::name(),
-                joined(&side["client_urls"])
+                joined(&side.client_urls)
             ),
             false => "  To keep it, first start a majority of its members, or recover it.".to_owned(),
         });

@@ -2,28 +2,20 @@
 
 use client::{CallOptions, Client, metrics};
 use cobra::table::Table;
+use messages::members::{self, MemberNote};
 use std::time::Duration;
 use tokio::task::JoinSet;
 
 /// The notes are optional, so they delay the table by at most this long.
 const TIMEOUT: Duration = Duration::from_millis(500);
 
-#[derive(Debug, serde::Deserialize)]
-pub struct Note {
-    /// `None` for a host that waits to become a member.
-    id: Option<u64>,
-    name: String,
-    peer_urls: Vec<String>,
-    note: String,
-}
-
 /// Returns the notes of the first endpoint that serves them. Errors give no notes.
-pub async fn fetch(client: &Client) -> Vec<Note> {
+pub async fn fetch(client: &Client) -> Vec<MemberNote> {
     let mut requests = JoinSet::new();
     for endpoint in client.endpoints() {
         let (client, endpoint, call) = (client.clone(), endpoint.clone(), CallOptions::with_timeout(TIMEOUT));
         requests.spawn(async move {
-            let page = metrics::request(&client, "GET", &endpoint, "/quorate/members", call).await.ok()?;
+            let page = metrics::request(&client, "GET", &endpoint, members::PATH, call).await.ok()?;
             serde_json::from_str(&page.body).ok()
         });
     }
@@ -36,7 +28,7 @@ pub async fn fetch(client: &Client) -> Vec<Note> {
 }
 
 /// Adds a column of notes, and a row for each waiting host. If no note applies, the table stays etcd's.
-pub fn annotate(table: &mut Table, notes: &[Note]) {
+pub fn annotate(table: &mut Table, notes: &[MemberNote]) {
     // A waiting host chooses its own name and URLs, which must not control the terminal.
     let cell = |text: &str| text.replace(char::is_control, " ");
     let note_of =
@@ -49,7 +41,7 @@ pub fn annotate(table: &mut Table, notes: &[Note]) {
     for row in &mut table.rows {
         row.push(note_of(row).map(|note| cell(&note.note)).unwrap_or_default());
     }
-    for Note { name, peer_urls, note, .. } in waiting {
+    for MemberNote { name, peer_urls, note, .. } in waiting {
         table.rows.push(["", "waiting", name, &peer_urls.join(","), "", "", note].map(cell).into());
     }
 }
@@ -65,7 +57,7 @@ mod tests {
         let members = [10, 11].map(|id| pb::Member { id, ..Default::default() }).into();
         let plain = pb::MemberListResponse { header: None, members }.table().unwrap();
         let note =
-            |id| Note { id, name: "x\x1by".into(), peer_urls: vec!["url".into()], note: "text".into() };
+            |id| MemberNote { id, name: "x\x1by".into(), peer_urls: vec!["url".into()], note: "text".into() };
         let mut table = plain.clone();
         annotate(&mut table, &[note(Some(12))]);
         assert_eq!(table, plain);

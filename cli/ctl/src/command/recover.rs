@@ -8,7 +8,7 @@ mod plan;
 mod report;
 mod survey;
 
-use member::restart::restored::EntryId;
+use messages::log::EntryId;
 
 use self::directory::Directory;
 use self::plan::Plan;

@@ -3,6 +3,7 @@
 //! Earlier builds refuse a query with the parameter `action`, so they never take another action for a reservation.
 
 use client::{Client, metrics};
+use messages::stoppable::{self, Answer, StopAction};
 use std::time::{Duration, Instant};
 
 use super::{bad_args, text};
@@ -33,10 +34,10 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     };
     let action = match ["dry-run", "cancel", "leaving"].map(|flag| run.flags.bool(flag)) {
         [false, false, false] => None,
-        [false, false, true] => Some("leave"),
-        [true, false, _] => Some("dry-run"),
-        [false, true, false] => Some("cancel"),
-        [false, true, true] => Some("cancel-leaving"),
+        [false, false, true] => Some(StopAction::Leave),
+        [true, false, _] => Some(StopAction::DryRun),
+        [false, true, false] => Some(StopAction::Cancel),
+        [false, true, true] => Some(StopAction::CancelLeaving),
         [true, true, _] => return Err(bad_args("--dry-run and --cancel cannot be combined")),
     };
     let failure = if run.flags.bool("cancel") { "cannot cancel the reservation of" } else { "do not stop" };
@@ -76,7 +77,7 @@ async fn ask(
     session: &Session,
     endpoint: &str,
     name: Option<&str>,
-    action: Option<&str>,
+    action: Option<StopAction>,
 ) -> Result<String, (Refusal, String)> {
     let failed = |error: client::Error| {
         let is_invalid = error.is("etcdserver: authentication failed, invalid user ID or password");
@@ -87,16 +88,17 @@ async fn ask(
     let escape = |name: &str| name.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
     let parameters = [
         name.map(|name| format!("member={}", escape(name))),
-        action.map(|action| format!("action={action}")),
+        action.map(|action| format!("action={}", action.name())),
     ];
     let query = parameters.into_iter().flatten().collect::<Vec<_>>().join("&");
-    let path = format!("/quorate/stoppable{}{query}", if query.is_empty() { "" } else { "?" });
+    let path = format!("{}{}{query}", stoppable::PATH, if query.is_empty() { "" } else { "?" });
     let page = metrics::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
-    let body: serde_json::Value = serde_json::from_str(&page.body).unwrap_or_default();
-    match (page.status, body["reason"].as_str().map(str::to_owned)) {
-        (200, Some(reason)) if body["stoppable"] == true || body["cancelled"] == true => Ok(reason),
-        (404, Some(reason)) => Err((Refusal::Invalid, format!("{reason}; see `etcdctl member list`"))),
-        (_, Some(reason)) => Err((Refusal::NotNow, reason)),
+    match (page.status, serde_json::from_str::<Answer>(&page.body).ok()) {
+        (200, Some(answer)) if answer.is_yes() => Ok(answer.reason),
+        (404, Some(answer)) => {
+            Err((Refusal::Invalid, format!("{}; see `etcdctl member list`", answer.reason)))
+        }
+        (_, Some(answer)) => Err((Refusal::NotNow, answer.reason)),
         (401 | 403, None) => {
             Err((Refusal::Invalid, format!("{}; this command needs the role root", page.body.trim())))
         }

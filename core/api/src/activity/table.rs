@@ -1,6 +1,6 @@
 //! Counts by name, in bounded memory. A full table merges its lighter half into one sum, so the heavy rows stay.
 
-use super::{Counts, Row};
+use messages::top::{Counts, Row};
 use std::{borrow::Borrow, cmp::Reverse, collections::BTreeMap};
 
 const ROWS_MAX: usize = 512;

@@ -1,20 +1,11 @@
 //! The notes of `etcdctl member list -w table`.
 
 use super::{observations::Observations, policy::UNREACHABLE_TIMEOUTS, step::placeholder_urls};
-use crate::{Config, Urls};
+use crate::Config;
 use member::Member;
+use messages::members::MemberNote;
 use notation::GoDuration;
-use serde::Serialize;
 use std::time::Duration;
-
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub struct MemberNote {
-    /// `None` for a newcomer that is not a member yet.
-    pub id: Option<u64>,
-    pub name: String,
-    pub peer_urls: Urls,
-    pub note: String,
-}
 
 pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms: u64) -> Vec<MemberNote> {
     let members = local.state().members();

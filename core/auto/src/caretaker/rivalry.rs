@@ -15,12 +15,9 @@ use crate::{
     quorum,
     round::{Answer, Round},
 };
-use member::{
-    Member,
-    restart::{recover::RecoveryPoint, restored::EntryId},
-};
+use member::{Member, restart::recover::RecoveryPoint};
+use messages::{log::EntryId, rivals::Side};
 use notation::hex;
-use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why an operator cannot keep the cluster with this ID.
@@ -41,22 +38,6 @@ const DOUBT_TIMEOUTS: u64 = 5;
 const SIGHT_TIMEOUTS: u64 = 10;
 /// The error about a dispute is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
-
-/// One cluster in a dispute, as `etcdctl cluster keep` shows it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Side {
-    pub cluster_id: u64,
-    /// False for a rival that is out of sight. The other fields are empty then.
-    pub answers: bool,
-    pub has_leader: bool,
-    pub is_recovered: bool,
-    /// The names and client URLs of the members that answer.
-    pub names: Vec<String>,
-    pub client_urls: Vec<String>,
-    /// The number of revisions that the other side lacks, if it is known.
-    pub own_revisions: Option<i64>,
-}
 
 /// The reason why the old cluster may not give up its data, from the weakest to the strongest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -8,10 +8,8 @@ use super::{
     policy::{Finding, Findings},
     step::{Step, StepKind},
 };
-use crate::{
-    protocol::{StopAction, Verdict},
-    quorum,
-};
+use crate::{protocol::Verdict, quorum};
+use messages::stoppable::StopAction;
 use notation::GoDuration;
 use state::member::Member;
 use std::time::Duration;

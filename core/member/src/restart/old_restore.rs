@@ -7,6 +7,7 @@
 use super::{Error, Layout, restored};
 use backend::{Buffer, Committer, meta};
 use disk::Disk;
+use messages::log::EntryId;
 use proto::walpb;
 use state::Membership;
 
@@ -21,7 +22,7 @@ pub(super) fn complete(
     // Only etcd 3.4 writes markers without a configuration, and only later releases store a term.
     let read_tx = committer.reader();
     if snapshot.conf_state.is_some()
-        || snapshot.term() != restored::EntryId::FIRST.term
+        || snapshot.term() != EntryId::FIRST.term
         || meta::number(&read_tx, meta::CONSISTENT_INDEX)? != snapshot.index()
         || meta::number(&read_tx, meta::TERM)? <= snapshot.term()
     {
@@ -34,7 +35,7 @@ pub(super) fn complete(
 
     let mut buffer = Buffer::new(read_tx.clone());
     members.overwrite_rows(&read_tx, &mut buffer)?;
-    restored::put_position(&mut buffer, restored::EntryId { term: snapshot.term(), index: snapshot.index() });
+    restored::put_position(&mut buffer, EntryId { term: snapshot.term(), index: snapshot.index() });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
     committer.commit(&batch)?;
     log::info!(members = members.len(); "completed a restore that etcdctl 3.4 has made");
@@ -75,7 +76,7 @@ mod tests {
             .overwrite_rows(&committer.reader(), &mut buffer)
             .unwrap();
         buffer.put(Bucket::Meta, meta::STORAGE_VERSION.into(), "3.6.0".into());
-        restored::put_position(&mut buffer, restored::EntryId { term: 7, index: 1 });
+        restored::put_position(&mut buffer, EntryId { term: 7, index: 1 });
         committer.commit(&buffer.seal().unwrap()).unwrap();
 
         let new = members("new", &["a"]);

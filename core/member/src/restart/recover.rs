@@ -11,13 +11,14 @@ mod switch;
 #[cfg(test)]
 mod tests;
 
-pub use survivor::{Peer, Survivor};
+pub use survivor::describe_running;
 pub use switch::{RECOVERED_AT, RECOVERED_FROM, finish, is_unfinished};
 
-use super::restored::{self, EntryId, Log};
+use super::restored::{self, Log};
 use super::{Layout, choose_snapshot, consistent_index, implied_commit};
 use backend::{Committer, ReadTx};
 use disk::{Disk, File, LockKind, OpenMode};
+use messages::log::{EntryId, Peer, Survivor};
 use proto::raftpb;
 use state::{
     State,
@@ -133,7 +134,7 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
         member_id: metadata.node_id(),
         last,
         commit,
-        ..Survivor::from_state(&state, rest.iter().cloned())
+        ..survivor::from_state(&state, rest.iter().cloned())
     };
     apply(&mut state, rest)?;
     Ok(Loaded { survivor, state, term: hard_state.term().max(last.term), database, backend })

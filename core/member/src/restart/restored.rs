@@ -8,6 +8,7 @@ use super::change_entry;
 use backend::{Bucket, Buffer, Committer, ReadTx, meta, row_key::RowKey};
 use bytes::Bytes;
 use disk::Disk;
+use messages::log::EntryId;
 use notation::hex;
 use proto::{etcdserverpb, raftpb, walpb};
 use state::member::{Member, Membership, add_context, cluster_id};
@@ -36,23 +37,9 @@ impl Error {
     }
 }
 
-/// The term and index of a log entry. A log is more up to date than another if its last entry has a greater ID.
-#[derive(
-    Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize,
-)]
-pub struct EntryId {
-    pub term: u64,
-    pub index: u64,
-}
-
-impl EntryId {
-    /// The first entry of a new cluster's log.
-    pub const FIRST: EntryId = EntryId { term: 1, index: 1 };
-
-    /// Returns the index of the last entry, if the entries that add `members` begin with this one.
-    fn last_index(self, members: &[Member]) -> u64 {
-        self.index + members.len() as u64 - 1
-    }
+/// Returns the index of the last entry, if the entries that add `members` begin with `first`.
+fn last_index(first: EntryId, members: &[Member]) -> u64 {
+    first.index + members.len() as u64 - 1
 }
 
 /// Replaces the membership, resets the consistent index and term, and bumps the revision, in one transaction.
@@ -80,7 +67,7 @@ pub fn write_database(
             "added member"
         );
     }
-    put_position(&mut buffer, EntryId { term: first.term, index: first.last_index(members) });
+    put_position(&mut buffer, EntryId { term: first.term, index: last_index(first, members) });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
     backend.commit_unlogged(&batch).map_err(Error::of_database)
 }
@@ -132,7 +119,7 @@ impl Log<'_> {
     /// a raft snapshot at the last entry.
     pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: u64) -> wal::Result<()> {
         let ids = ids(members);
-        let (term, last) = (self.first.term, self.first.last_index(members));
+        let (term, last) = (self.first.term, last_index(self.first, members));
         let metadata = etcdserverpb::Metadata { node_id: Some(id), cluster_id: Some(cluster_id(&ids)) };
         let mut log = Wal::create_sized(disk.clone(), self.dir, &metadata, self.segment_bytes)?;
         for (index, member) in (self.first.index..).zip(members) {

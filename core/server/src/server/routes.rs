@@ -10,12 +10,12 @@ mod peer;
 pub use operator::verdict_response;
 
 use super::Server;
-use auto::{StopAction, protocol};
+use auto::protocol;
 use call::{
     HttpRequest, HttpResponse, Origin, code,
     http::{method_not_allowed, text_error, with_headers},
 };
-use member::restart::recover::Survivor;
+use messages::stoppable::StopAction;
 use proto::method::Role;
 
 const CLIENT: &[Port] = &[Port::Client];
@@ -26,14 +26,14 @@ const PEER: &[Port] = &[Port::Peer];
 /// All routes. A path has at most one row for each port.
 pub static ROUTES: &[Route] = &[
     // Recovery needs this route when there is no leader, and then no user can log in.
-    route("GET", Survivor::PATH, CLIENT_AND_METRICS, Role::Anyone, operator::log),
-    route("GET", "/quorate/members", CLIENT, Role::User, operator::members),
-    route("GET", "/quorate/rivals", CLIENT, Role::User, operator::rivals),
-    route("GET", "/quorate/top", CLIENT, Role::Root, load::top).uncached(),
-    route("GET", "/quorate/usage", CLIENT, Role::Root, load::usage).uncached(),
-    route("POST", "/quorate/keep", CLIENT, Role::Root, operator::keep),
-    route("POST", "/quorate/stoppable", CLIENT, Role::Root, operator::stoppable),
-    route("GET", upkeep::PROCESS_PATH, PEER, Role::Anyone, peer::process).also_under_repair().uncached(),
+    route("GET", messages::log::PATH, CLIENT_AND_METRICS, Role::Anyone, operator::log),
+    route("GET", messages::members::PATH, CLIENT, Role::User, operator::members),
+    route("GET", messages::rivals::PATH, CLIENT, Role::User, operator::rivals),
+    route("GET", messages::top::PATH, CLIENT, Role::Root, load::top).uncached(),
+    route("GET", messages::usage::PATH, CLIENT, Role::Root, load::usage).uncached(),
+    route("POST", messages::keep::PATH, CLIENT, Role::Root, operator::keep),
+    route("POST", messages::stoppable::PATH, CLIENT, Role::Root, operator::stoppable),
+    route("GET", messages::process::PATH, PEER, Role::Anyone, peer::process).also_under_repair().uncached(),
     route("POST", upkeep::repair::PATH, PEER, Role::Anyone, peer::repair).also_under_repair(),
     route("POST", protocol::REPORT_PATH, PEER, Role::Anyone, peer::report),
     route("POST", protocol::STOPPABLE_PATH, PEER, Role::Anyone, peer::stoppable),

@@ -4,8 +4,8 @@ use crate::{
     cluster::{Cluster, LEADER},
     cluster_with_users,
 };
-use api::activity::{Counts, Report, Row};
 use call::{CallId, Event, HttpRequest, Metadata, Origin};
+use messages::top::{Counts, Report, Row};
 use proto::{
     Message,
     etcdserverpb::{self as pb, request_op::Request, watch_request::RequestUnion},

@@ -4,8 +4,9 @@ use crate::hosts::{Hosts, layout, like_go, new_cluster};
 use disk::{Disk, OpenMode, sim::SimDisk};
 use member::{
     Cause, Part,
-    restart::restored::{self, EntryId, Log},
+    restart::restored::{self, Log},
 };
+use messages::log::EntryId;
 use proto::etcdserverpb as pb;
 use std::sync::Arc;
 

@@ -6,9 +6,10 @@ use member::{
     Cause, Fault, Part,
     restart::{
         self, Layout,
-        restored::{self, EntryId, Log},
+        restored::{self, Log},
     },
 };
+use messages::log::EntryId;
 use server::{Config, Driver, Output, Server, inline::InlineDriver};
 use std::sync::Arc;
 use upkeep::ScrubConfig;

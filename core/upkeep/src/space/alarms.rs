@@ -5,10 +5,8 @@
 //! over the quota raises the alarm again. CORRUPT alarms are left to the operator.
 
 use super::{SpaceNotice, notify};
-use crate::{
-    Context, Outputs, Response,
-    status::{self, Status},
-};
+use crate::{Context, Outputs, Response, status};
+use messages::process::Status;
 use proto::etcdserverpb::AlarmType;
 use state::space::{NEARLY_FULL_PERCENT, reaches};
 use std::collections::BTreeMap;
@@ -124,8 +122,14 @@ impl Alarm {
         match cx.member.state().members().get(id).filter(|_| id != settings.member_id) {
             Some(peer) => {
                 let timeout_ms = settings.request_timeout_ms;
-                self.question =
-                    Some(status::get(&peer.peer_urls, status::PATH, String::new(), timeout_ms, cx, out));
+                self.question = Some(status::get(
+                    &peer.peer_urls,
+                    messages::process::PATH,
+                    String::new(),
+                    timeout_ms,
+                    cx,
+                    out,
+                ));
             }
             None if disarms => {}
             None => notify(SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff }, out),

@@ -1,8 +1,9 @@
 //! Passes the requests for the routes under `/quorate/` to the server, and keeps those whose response comes later.
 
 use super::http::Headers;
-use auto::{StopAction, Verdict};
+use auto::Verdict;
 use call::{CallId, HttpRequest, HttpResponse, Origin, Outbox, http::with_headers};
+use messages::stoppable::StopAction;
 use server::{Route, RouteReply, RouteRequest, Server};
 use std::collections::HashMap;
 

@@ -9,8 +9,9 @@ use crate::{
     schedule::{MS, Micros},
     simulation::Simulation,
 };
-use auto::{StopAction, Verdict};
+use auto::Verdict;
 use bytes::Bytes;
+use messages::stoppable::StopAction;
 use proto::{Message, etcdserverpb as pb};
 use std::{collections::BTreeMap, sync::LazyLock};
 

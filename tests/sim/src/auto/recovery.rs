@@ -7,7 +7,8 @@ use super::{
 };
 use crate::{boot, exemption::Exemption, schedule::SECOND, simulation::Simulation};
 use disk::Disk;
-use member::restart::recover::{self, Recovered, Survivor};
+use member::restart::recover::{self, Recovered};
+use messages::log::Survivor;
 use std::{error::Error, sync::Arc};
 
 /// Exceeds the number of writes in a run.

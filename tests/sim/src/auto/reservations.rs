@@ -6,7 +6,7 @@ use super::{
     safety::ensure,
 };
 use crate::{schedule::Micros, simulation::Simulation};
-use auto::StopAction::{self, Cancel, CancelLeaving, DryRun, Leave, Reserve};
+use messages::stoppable::StopAction::{self, Cancel, CancelLeaving, DryRun, Leave, Reserve};
 
 /// The time in which a request gets its verdict, and in which a member that may stop finds that out.
 const VERDICT_WITHIN: Micros = 10 * ELECTION;

@@ -10,8 +10,9 @@ use crate::{boot, schedule::MS, simulation::Simulation};
 use disk::{Disk, OpenMode, sim::Crash};
 use member::restart::{
     InitialMember, NewCluster,
-    restored::{self, EntryId, Log},
+    restored::{self, Log},
 };
+use messages::log::EntryId;
 use state::State;
 use std::error::Error;
 

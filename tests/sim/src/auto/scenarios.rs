@@ -3,7 +3,8 @@
 
 use super::{AutoWorld, Bug, Count, ELECTION, Fault, hosts::Presence, recovery::Recovery, safety::ensure};
 use crate::{listed::listed, schedule::Micros, simulation::Simulation};
-use auto::{StepKind, StopAction};
+use auto::StepKind;
+use messages::stoppable::StopAction;
 
 /// The time that a script waits for its next cue.
 const CUE_WITHIN: Micros = 60 * ELECTION;

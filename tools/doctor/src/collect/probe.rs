@@ -3,6 +3,10 @@
 use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
 use client::{CallOptions, Client, Config, Error, Login, method, metrics, probe::is_listening};
+use messages::{
+    log::{Peer, Survivor},
+    members::MemberNote,
+};
 use proto::etcdserverpb as pb;
 use serde::{Deserialize, de::DeserializeOwned};
 
@@ -27,30 +31,6 @@ pub struct Probe {
 pub struct Listing {
     pub cluster_id: u64,
     pub members: Vec<Member>,
-}
-
-/// A row of `/quorate/members`.
-#[derive(Deserialize)]
-pub struct Note {
-    /// `None` for a host that waits to join.
-    pub id: Option<u64>,
-    pub name: String,
-    pub note: String,
-}
-
-/// The part of `/quorate/log` that lists the members.
-#[derive(Deserialize)]
-struct LogPage {
-    cluster_id: u64,
-    members: Vec<LogPeer>,
-}
-
-#[derive(Deserialize)]
-struct LogPeer {
-    id: u64,
-    name: String,
-    peer_urls: Vec<String>,
-    is_voter: bool,
 }
 
 #[derive(Deserialize)]
@@ -251,8 +231,8 @@ impl Probe {
             Err(error) if call.require_leader => return Err(error),
             Err(error) => error,
         };
-        let page: LogPage = self.json("/quorate/log", call).await.map_err(|_| error)?;
-        let member = |it: LogPeer| Member {
+        let page: Survivor = self.json(messages::log::PATH, call).await.map_err(|_| error)?;
+        let member = |it: Peer| Member {
             id: it.id,
             name: it.name,
             peer_urls: it.peer_urls,
@@ -266,8 +246,8 @@ impl Probe {
         Ok(Listing { cluster_id: page.cluster_id, members: page.members.into_iter().map(member).collect() })
     }
 
-    pub async fn notes(&self, call: CallOptions) -> Option<Vec<Note>> {
-        self.json("/quorate/members", call).await.ok()
+    pub async fn notes(&self, call: CallOptions) -> Option<Vec<MemberNote>> {
+        self.json(messages::members::PATH, call).await.ok()
     }
 
     /// Counts one key without a token. A serializable read needs no leader.

@@ -11,7 +11,8 @@ use backend::{Bucket, ReadTx, row_key::RowKey};
 use client::{CallOptions, ServerStream, method};
 use disk::RealDisk;
 use follow::Scratch;
-use mvcc::{KeyValueRef, Sums};
+use messages::usage::Sums;
+use mvcc::KeyValueRef;
 use proto::etcdserverpb::SnapshotRequest;
 use tokio::time::timeout;
 

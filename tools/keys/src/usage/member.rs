@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use client::metrics;
-use mvcc::{Largest, Sums};
+use messages::usage::{Done, PATH, PREFIX_BYTES_MAX, Running};
+use mvcc::Largest;
 use notation::{quote, unquote};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use serde::Deserialize;
 use tokio::time::sleep;
 
 use super::{Question, Source, Usage};
@@ -29,21 +29,6 @@ pub enum Answer {
     Refused,
     /// No endpoint has the route.
     Unknown,
-}
-
-#[derive(Deserialize)]
-struct Running {
-    walk: String,
-    read_bytes: u64,
-    bytes_in_use: u64,
-}
-
-#[derive(Deserialize)]
-struct Done {
-    revision: i64,
-    groups: Vec<(String, Sums)>,
-    total: Sums,
-    exact: bool,
 }
 
 pub async fn ask(
@@ -71,7 +56,7 @@ async fn ask_one(
         format!("prefix={}&depth={depth}&limit={limit}", utf8_percent_encode(&literal, NON_ALPHANUMERIC));
     let (mut query, mut pause, mut attempts) = (first.clone(), POLL_PAUSE_MIN, 1);
     loop {
-        let path = format!("/quorate/usage?{query}");
+        let path = format!("{PATH}?{query}");
         let has_begun = query != first || attempts > 1;
         let page = match metrics::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await {
             Err(_) if !has_begun => return Ok(Answer::Unknown),
@@ -95,7 +80,7 @@ async fn ask_one(
                 (query, attempts) = (first.clone(), attempts + 1);
             }
             _ if has_begun => return Err(Error::Walk(page.body.trim().into())),
-            (400, ..) if page.body.starts_with("the prefix") => return Ok(Answer::Refused),
+            (400, ..) if question.prefix.len() > PREFIX_BYTES_MAX => return Ok(Answer::Refused),
             (401 | 403, ..) => return Ok(Answer::Refused),
             _ => return Ok(Answer::Unknown),
         }

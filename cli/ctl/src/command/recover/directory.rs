@@ -2,7 +2,8 @@
 
 use disk::{Disk, RealDisk, error::failed};
 use member::restart::Layout;
-use member::restart::recover::{self, Error, Recovered, Survivor};
+use member::restart::recover::{self, Error, Recovered};
+use messages::log::Survivor;
 use std::hash::{BuildHasher, RandomState};
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};

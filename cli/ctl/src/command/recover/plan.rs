@@ -1,7 +1,6 @@
 //! Decides which survivor is recovered, and whether recovery is safe. It does no I/O.
 
-use member::restart::recover::{Peer, Survivor};
-use member::restart::restored::EntryId;
+use messages::log::{EntryId, Peer, Survivor};
 
 use super::Claims;
 use crate::program;

@@ -2,7 +2,7 @@
 
 use cobra::flag::Flags;
 use member::restart::recover::Recovered;
-use member::restart::restored::EntryId;
+use messages::log::EntryId;
 
 use super::plan::{Plan, Row, Source, Status, place};
 use crate::program;

@@ -5,7 +5,8 @@
 use client::metrics::{self, Page};
 use client::{Client, Config, Login, probe};
 use cobra::complain;
-use member::restart::recover::{EMPTY_HOST, Peer, Survivor};
+use member::restart::recover::EMPTY_HOST;
+use messages::log::{Peer, Survivor};
 use tokio::task::JoinSet;
 
 use super::plan::{Listener, Occupant, Source, has_leader};
@@ -22,7 +23,7 @@ async fn get(session: &Session, url: &str, path: &str) -> Result<Page, client::E
 pub async fn running(session: &Session) -> Result<Vec<(Source, Survivor)>, String> {
     let request = |endpoint: &String| {
         let (session, endpoint) = (session.clone(), endpoint.clone());
-        tokio::spawn(async move { get(&session, &endpoint, Survivor::PATH).await })
+        tokio::spawn(async move { get(&session, &endpoint, messages::log::PATH).await })
     };
     let requests: Vec<_> = session.config.endpoints.iter().map(request).collect();
     let mut survivors = Vec::new();

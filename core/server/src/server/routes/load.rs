@@ -6,14 +6,12 @@ use call::{
     HttpResponse,
     http::{json, text_error},
 };
+use messages::usage::{Done, PREFIX_BYTES_MAX, Running};
 use mvcc::Tally;
 use notation::{path::query_values, quote, unquote};
-use serde_json::json;
 
 /// Limits the groups in a response, which the main loop encodes.
 const GROUPS_MAX: usize = 1000;
-/// Limits the prefix, which each group of a response repeats.
-const PREFIX_BYTES_MAX: usize = 1024;
 
 pub(super) fn top(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(json(&server.api.activity(&server.member, server.now_ms)))
@@ -28,7 +26,7 @@ pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteRep
     RouteReply::Now(match (walk, prefix, number("depth"), number("limit")) {
         (Some(id), None, None, None) => poll(server, id),
         (None, Some(prefix), ..) if prefix.len() > PREFIX_BYTES_MAX => {
-            text_error(400, "the prefix has more than 1024 bytes")
+            text_error(400, &format!("the prefix has more than {PREFIX_BYTES_MAX} bytes"))
         }
         (None, Some(prefix), Some(depth), Some(limit @ ..=GROUPS_MAX)) => {
             let tally = Tally::new(&prefix, depth, Tally::USUAL_BYTES);
@@ -52,15 +50,15 @@ fn poll(server: &mut Server, id: u64) -> HttpResponse {
         None => text_error(410, "this walk has ended"),
         Some(Progress::Compacted) => text_error(409, "a compaction has overtaken this walk"),
         Some(Progress::Reading { read_bytes }) => {
-            let bytes = server.member.state().read_tx().size_in_use();
-            let body = json!({ "walk": notation::hex(id), "read_bytes": read_bytes, "bytes_in_use": bytes });
-            HttpResponse { status: 202, ..json(&body) }
+            let bytes_in_use = server.member.state().read_tx().size_in_use();
+            HttpResponse {
+                status: 202,
+                ..json(&Running { walk: notation::hex(id), read_bytes, bytes_in_use })
+            }
         }
         Some(Progress::Done { revision, largest }) => {
-            let groups: Vec<_> = largest.groups.iter().map(|(name, sums)| (quote(name), sums)).collect();
-            json(
-                &json!({ "revision": revision, "groups": groups, "total": largest.total, "exact": largest.is_exact }),
-            )
+            let groups = largest.groups.iter().map(|(name, sums)| (quote(name), *sums)).collect();
+            json(&Done { revision, groups, total: largest.total, exact: largest.is_exact })
         }
     }
 }

@@ -1,12 +1,17 @@
 //! The handlers of the routes for operators: stop reservations, notes on members, rivals, and the end of the log.
 
 use super::{Port, RouteReply, RouteRequest, Server};
-use auto::{StopAction, Verdict};
+use auto::Verdict;
 use call::{
     HttpResponse,
     http::{json, text_error},
 };
-use member::restart::recover::Survivor;
+use member::restart::recover;
+use messages::{
+    keep::Kept,
+    log::Survivor,
+    stoppable::{Answer, StopAction},
+};
 use notation::path::query_values;
 
 /// Describes the member for `etcdctl cluster recover`. Only the client port, which also shows the command line, names the
@@ -18,7 +23,7 @@ pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply
     RouteReply::Now(json(&Survivor {
         data_dir: shown(&process.data_dir),
         wal_dir: shown(&process.wal_dir),
-        ..Survivor::running(
+        ..recover::describe_running(
             settings.cluster_id,
             settings.member_id,
             member.consensus().node(),
@@ -43,7 +48,7 @@ pub(super) fn keep(server: &mut Server, request: &RouteRequest<'_>) -> RouteRepl
         None => text_error(400, "the only parameter is cluster=ID, in hexadecimal"),
         Some(id) if id != own => text_error(409, &format!("this member belongs to cluster {own:x}")),
         Some(_) => match server.keep_cluster() {
-            Ok(losers) => json(&serde_json::json!({ "defeated": losers })),
+            Ok(defeated) => json(&Kept { defeated }),
             Err(reason) => text_error(412, &reason.to_string()),
         },
     })
@@ -67,9 +72,7 @@ pub fn verdict_response(action: StopAction, verdict: Verdict) -> HttpResponse {
         Verdict::No(reason) => (503, reason),
         Verdict::UnknownMember(reason) => (404, reason),
     };
-    let is_cancellation = matches!(action, StopAction::Cancel | StopAction::CancelLeaving);
-    let key = if is_cancellation { "cancelled" } else { "stoppable" };
-    HttpResponse { status, ..json(&serde_json::json!({ key: status == 200, "reason": reason })) }
+    HttpResponse { status, ..json(&Answer::new(action, status == 200, reason)) }
 }
 
 /// Returns the member and the action, or `None` if the query has any other part. A mistyped query must not get a yes that

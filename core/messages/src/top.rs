@@ -1,7 +1,10 @@
-//! The body of `GET /quorate/top`. Keys and prefixes are Go's string literals.
+//! A member's counters of calls. Keys and prefixes are Go's string literals.
 
 use serde::{Deserialize, Serialize};
-use std::{net::IpAddr, ops::AddAssign, sync::Arc};
+use std::{net::IpAddr, ops::AddAssign};
+
+/// `GET` returns a [`Report`].
+pub const PATH: &str = "/quorate/top";
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Report {
@@ -34,17 +37,6 @@ pub struct ClientName {
     pub address: Option<IpAddr>,
 }
 
-impl ClientName {
-    pub(super) fn of((user, address): &(Option<Arc<str>>, Option<IpAddr>)) -> ClientName {
-        /// A user's name may have 32 kB.
-        const CHARACTERS_MAX: usize = 128;
-        ClientName {
-            user: user.as_ref().map(|name| name.chars().take(CHARACTERS_MAX).collect()),
-            address: *address,
-        }
-    }
-}
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowEntry {
     pub method: String,
@@ -67,11 +59,11 @@ impl Counts {
     /// Rows are ranked as if a call cost a member as much as this many bytes.
     pub const BYTES_PER_CALL: u64 = 1000;
 
-    pub(super) fn load(&self) -> u64 {
+    pub fn load(&self) -> u64 {
         self.calls * Counts::BYTES_PER_CALL + self.bytes_in + self.bytes_out
     }
 
-    pub(super) fn times(self, weight: u64) -> Counts {
+    pub fn times(self, weight: u64) -> Counts {
         Counts {
             calls: self.calls * weight,
             bytes_in: self.bytes_in * weight,

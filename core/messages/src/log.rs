@@ -1,0 +1,58 @@
+//! The facts by which the survivors of a cluster are compared. Running and stopped members give the same report.
+
+use serde::{Deserialize, Serialize};
+
+/// `GET` returns a [`Survivor`].
+pub const PATH: &str = "/quorate/log";
+
+/// The term and index of a log entry. A log is more up to date than another if its last entry has a greater ID.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct EntryId {
+    pub term: u64,
+    pub index: u64,
+}
+
+impl EntryId {
+    /// The first entry of a new cluster's log.
+    pub const FIRST: EntryId = EntryId { term: 1, index: 1 };
+}
+
+/// A member of the cluster, as a survivor knows it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Peer {
+    pub id: u64,
+    /// Empty if the member has never started.
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    /// False for a learner, and for a member whose addition is not known to be committed.
+    pub is_voter: bool,
+}
+
+/// A member's identity, the end of its log, and its view of the cluster.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Survivor {
+    pub cluster_id: u64,
+    pub member_id: u64,
+    /// The last entry of the log, committed or not.
+    pub last: EntryId,
+    /// The highest index that the member knows to be committed.
+    pub commit: u64,
+    /// The revision without the entries after `commit`.
+    pub revision: i64,
+    /// The leader that a running member follows, or 0.
+    pub leader: u64,
+    pub members: Vec<Peer>,
+    /// True if the log holds a membership change that has not been applied.
+    pub has_pending_change: bool,
+    pub has_alarm: bool,
+    /// The member's `--data-dir`, if known.
+    pub data_dir: Option<String>,
+    /// The member's `--wal-dir`, if it has one.
+    pub wal_dir: Option<String>,
+}
+
+impl Survivor {
+    pub fn peer(&self, id: u64) -> Option<&Peer> {
+        self.members.iter().find(|peer| peer.id == id)
+    }
+}

@@ -1,0 +1,36 @@
+//! The description of a member's process and data, for its peers and for a member that joins.
+
+use serde::{Deserialize, Serialize};
+
+/// `GET` on the peer port returns a [`Status`].
+pub const PATH: &str = "/quorate/process";
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Status {
+    pub cluster_id: u64,
+    pub member_id: u64,
+    pub process: u64,
+    pub build: String,
+    pub has_corruption_checks: bool,
+    /// The last entry that `revision` and `counts` include.
+    pub index: u64,
+    pub revision: i64,
+    pub counts: Counts,
+    /// True while a compaction has rows left to delete.
+    pub is_compacting: bool,
+    /// True if the member ends its NOSPACE alarm by itself.
+    pub disarms: bool,
+    /// The size of the database file; 0 if the member does not say.
+    pub database_bytes: u64,
+    pub quota_bytes: Option<u64>,
+}
+
+/// Describes the leases and users, which the hash of the keys does not cover. It is equal on all members at one index.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Counts {
+    pub leases: usize,
+    pub auth_revision: u64,
+    pub is_auth_enabled: bool,
+}

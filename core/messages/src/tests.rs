@@ -1,0 +1,101 @@
+//! Pins the paths and the JSON of each route, which scripts and the tools of other builds read.
+
+use crate::{
+    stoppable::{Answer, StopAction},
+    *,
+};
+use serde::{Serialize, de::DeserializeOwned};
+
+/// Checks that a `T` keeps every byte of `json`, and adds none.
+#[track_caller]
+fn pin<T: Serialize + DeserializeOwned>(json: &str) -> T {
+    let json: String = json.split_whitespace().collect();
+    let message = serde_json::from_str(&json).unwrap();
+    assert_eq!(serde_json::to_string(&message).unwrap(), json);
+    message
+}
+
+#[test]
+fn paths() {
+    assert_eq!(
+        [
+            keep::PATH,
+            log::PATH,
+            members::PATH,
+            process::PATH,
+            rivals::PATH,
+            stoppable::PATH,
+            top::PATH,
+            usage::PATH
+        ],
+        ["keep", "log", "members", "process", "rivals", "stoppable", "top", "usage"]
+            .map(|name| format!("/quorate/{name}"))
+    );
+}
+
+#[test]
+fn recovery() {
+    pin::<log::Survivor>(
+        r#"{"cluster_id":1, "member_id":2, "last":{"term":3,"index":4}, "commit":5, "revision":6, "leader":7,
+            "members":[{"id":2, "name":"a", "peer_urls":["u"], "is_voter":true}],
+            "has_pending_change":false, "has_alarm":true, "data_dir":"d", "wal_dir":null}"#,
+    );
+    pin::<rivals::Side>(
+        r#"{"cluster_id":1, "answers":true, "has_leader":false, "is_recovered":true, "names":["a"],
+            "client_urls":["u"], "own_revisions":null}"#,
+    );
+    pin::<keep::Kept>(r#"{"defeated":[1,2]}"#);
+}
+
+#[test]
+fn notes() {
+    pin::<members::MemberNote>(r#"{"id":null, "name":"a", "peer_urls":["u"], "note":"n"}"#);
+}
+
+#[test]
+fn stopping() {
+    use StopAction::*;
+    let stoppable = [r#"{"reason":"r", "stoppable":true}"#, r#"{"reason":"r", "stoppable":false}"#];
+    let cancelled = [r#"{"cancelled":true, "reason":"r"}"#, r#"{"cancelled":false, "reason":"r"}"#];
+    for (action, name, [yes, no]) in [
+        (Reserve, "reserve", stoppable),
+        (Leave, "leave", stoppable),
+        (DryRun, "dry-run", stoppable),
+        (Cancel, "cancel", cancelled),
+        (CancelLeaving, "cancel-leaving", cancelled),
+    ] {
+        assert_eq!((action.name(), pin::<StopAction>(&format!("{name:?}"))), (name, action));
+        for (json, is_yes) in [(yes, true), (no, false)] {
+            let answer: Answer = pin(json);
+            assert_eq!(answer, Answer::new(action, is_yes, "r".into()));
+            assert_eq!(answer.is_yes(), is_yes);
+        }
+    }
+}
+
+#[test]
+fn load() {
+    pin::<top::Report>(
+        r#"{"member_id":1, "span_ms":2,
+            "clients":[{"name":{"user":"a","address":"10.0.0.1"}, "calls":3, "bytes_in":4, "bytes_out":5}],
+            "prefixes":[{"name":null, "calls":3, "bytes_in":4, "bytes_out":5}], "methods":[],
+            "watchers":6, "watch_streams":7, "leases":8,
+            "slowest":[{"method":"m", "client":{"user":null,"address":null}, "key":"k", "took_ms":9, "age_ms":10}]}"#,
+    );
+    pin::<usage::Running>(r#"{"bytes_in_use":1, "read_bytes":2, "walk":"f"}"#);
+    let sums = r#"{"history_bytes":1, "history_versions":2, "keys":3, "live_bytes":4}"#;
+    pin::<usage::Done>(&format!(
+        r#"{{"exact":true, "groups":[["p",{sums}]], "revision":5, "total":{sums}}}"#
+    ));
+}
+
+#[test]
+fn process() {
+    pin::<process::Status>(
+        r#"{"cluster_id":1, "member_id":2, "process":3, "build":"b", "has_corruption_checks":true, "index":4,
+            "revision":5, "counts":{"leases":6, "auth_revision":7, "is_auth_enabled":true}, "is_compacting":false,
+            "disarms":true, "database_bytes":8, "quota_bytes":null}"#,
+    );
+    let earlier: process::Status = serde_json::from_str(r#"{"cluster_id":1}"#).unwrap();
+    assert_eq!(earlier, process::Status { cluster_id: 1, ..Default::default() });
+}
