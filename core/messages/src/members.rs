@@ -12,4 +12,8 @@ pub struct MemberNote {
     pub name: String,
     pub peer_urls: Vec<String>,
     pub note: String,
+    /// True if the cluster replaces the member by itself, once the member stays unreachable and an empty host waits.
+    /// False during the member's repair, and from an earlier build.
+    #[serde(default)]
+    pub is_replaceable: bool,
 }

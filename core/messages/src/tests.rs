@@ -49,7 +49,11 @@ fn recovery() {
 
 #[test]
 fn notes() {
-    pin::<members::MemberNote>(r#"{"id":null, "name":"a", "peer_urls":["u"], "note":"n"}"#);
+    pin::<members::MemberNote>(
+        r#"{"id":null, "name":"a", "peer_urls":["u"], "note":"n", "is_replaceable":true}"#,
+    );
+    let earlier = r#"{"id":1, "name":"a", "peer_urls":[], "note":"n"}"#;
+    assert!(!serde_json::from_str::<members::MemberNote>(earlier).unwrap().is_replaceable);
 }
 
 #[test]

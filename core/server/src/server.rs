@@ -172,8 +172,13 @@ impl Server {
         for (id, step) in self.upkeep.repair_steps(&self.member) {
             let Some(member) = self.member.state().members().get(id) else { continue };
             notes.retain(|note| note.id != Some(id));
-            let (name, peer_urls) = (member.attributes.name.clone(), member.peer_urls.clone());
-            notes.push(MemberNote { id: Some(id), name, peer_urls, note: step.to_string() });
+            notes.push(MemberNote {
+                id: Some(id),
+                name: member.attributes.name.clone(),
+                peer_urls: member.peer_urls.clone(),
+                note: step.to_string(),
+                is_replaceable: false,
+            });
         }
         notes
     }

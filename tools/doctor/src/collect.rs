@@ -248,10 +248,13 @@ fn witness<'a>(survey: &Survey, answered: &'a [(Probe, Instant)]) -> Option<&'a 
     answered.iter().map(|(probe, _)| probe).find(|probe| probe.endpoint == led.1.endpoint)
 }
 
-fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
-    for MemberNote { id, name, note, .. } in notes {
+pub(crate) fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
+    for MemberNote { id, name, note, is_replaceable, .. } in notes {
         match survey.members.iter_mut().find(|member| id == Some(member.id)) {
-            Some(member) => member.note = Some(note),
+            Some(member) => {
+                member.note = Some(note);
+                member.is_replaceable = is_replaceable;
+            }
             None => survey.newcomers.push((name, note)),
         }
     }

@@ -46,6 +46,8 @@ pub struct Member {
     pub is_learner: bool,
     /// Quorate's note on a replacement, a repair or a reservation.
     pub note: Option<String>,
+    /// True if the cluster is known to replace the member by itself.
+    pub is_replaceable: bool,
     pub answer: Option<Answer>,
     /// Set if there is no answer.
     pub silence: Option<Silence>,

@@ -56,8 +56,13 @@ mod tests {
     fn only_notes_that_apply_change_the_table() {
         let members = [10, 11].map(|id| pb::Member { id, ..Default::default() }).into();
         let plain = pb::MemberListResponse { header: None, members }.table().unwrap();
-        let note =
-            |id| MemberNote { id, name: "x\x1by".into(), peer_urls: vec!["url".into()], note: "text".into() };
+        let note = |id| MemberNote {
+            id,
+            name: "x\x1by".into(),
+            peer_urls: vec!["url".into()],
+            note: "text".into(),
+            is_replaceable: false,
+        };
         let mut table = plain.clone();
         annotate(&mut table, &[note(Some(12))]);
         assert_eq!(table, plain);

@@ -41,8 +41,13 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
             parts.push("its successor has its address".into());
         }
         if !parts.is_empty() {
-            let (name, peer_urls) = (member.attributes.name.clone(), member.peer_urls.clone());
-            notes.push(MemberNote { id: Some(member.id), name, peer_urls, note: parts.join("; ") });
+            notes.push(MemberNote {
+                id: Some(member.id),
+                name: member.attributes.name.clone(),
+                peer_urls: member.peer_urls.clone(),
+                note: parts.join("; "),
+                is_replaceable: auto.is_some_and(|auto| auto.replace_after_ms.is_some()),
+            });
         }
     }
     notes.extend(seen.applicants().map(|host| MemberNote {
@@ -50,6 +55,7 @@ pub(super) fn list(config: &Config, local: &Member, seen: &Observations, now_ms:
         name: host.name.clone(),
         peer_urls: host.peer_urls.clone(),
         note: "waits for a place".into(),
+        is_replaceable: false,
     }));
     notes
 }

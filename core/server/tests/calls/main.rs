@@ -8,6 +8,7 @@ mod leases;
 mod lifecycle;
 mod load;
 mod next_leader;
+mod notes;
 mod overload;
 mod repeats;
 mod restored;

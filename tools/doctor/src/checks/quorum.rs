@@ -34,11 +34,6 @@ pub fn repair_step<'a>(survey: &'a Survey, member: &Member) -> Option<&'a str> {
     steps.find(|step| step.id("member_id") == Some(member.id)).map(|step| step.label("step"))
 }
 
-/// No metric tells. The note of `core/auto/src/caretaker/notes.rs` does.
-fn is_under_auto(member: &Member) -> bool {
-    member.note.as_ref().is_some_and(|note| note.contains("replaceable"))
-}
-
 fn revive(member: &Member) -> Step {
     if is_hanging(member) {
         Step::restart([member], Vec::new())
@@ -120,7 +115,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
             let remove =
                 shell.line(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints(), &[]);
             Step::offer("If it was added by mistake:", &remove)
-        } else if is_under_auto(member) {
+        } else if member.is_replaceable {
             Step::note(
                 "If its data is lost, start an empty host: the cluster replaces the member by itself (docs/auto.md).",
             )

@@ -1,9 +1,11 @@
 //! The checks, on surveys that are built by hand.
 
+use messages::members::MemberNote;
 use terminal::Palette;
 
 use super::*;
 use crate::{
+    collect::add_notes,
     examples::*,
     report::Severity::{self, Critical, Warning},
     survey::{Backup, Handshake, Presented},
@@ -60,6 +62,21 @@ fn a_silent_member_is_down_only_if_its_peers_agree() {
     silence(&mut survey, 3);
     set_metrics(&mut survey, &[1, 2, 4, 5], ONLY_2);
     has(&expect(&survey, &[("member-down", Warning)]), "1 more may fail");
+}
+
+#[test]
+fn an_empty_start_is_advised_if_the_cluster_replaces_the_member() {
+    for (note, is_replaceable, advice) in [
+        ("leaving, reserved until it is removed; unreachable for 9s", true, "start an empty host"),
+        ("unreachable for 9s", false, "never start it empty"),
+    ] {
+        let mut survey = cluster(3);
+        silence(&mut survey, 3);
+        set_metrics(&mut survey, &[1, 2], ONLY_2);
+        let note = MemberNote { id: Some(3), note: note.into(), is_replaceable, ..MemberNote::default() };
+        add_notes(&mut survey, vec![note]);
+        has(&expect(&survey, &[("member-down", Critical)]), advice);
+    }
 }
 
 #[test]
