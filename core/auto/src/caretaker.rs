@@ -349,6 +349,7 @@ impl Caretaker {
             uptime_ms: Some(now_ms - self.started_ms),
             disk_wait_ms: failing::disk_wait_ms(member),
             sender_is_removed: is_own_cluster && members.is_removed(query.member_id),
+            is_full: Some(matches!(obstacle, Some(Obstacle::Full { .. }))),
             obstacle: obstacle.map(|obstacle| obstacle.to_string()),
             quota_bytes: settings.quota_bytes,
             ..rivalry::report(&self.lookout.rivalry, member, &self.seen)

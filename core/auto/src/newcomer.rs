@@ -74,6 +74,8 @@ pub struct Newcomer {
     member_urls: Vec<Urls>,
     /// The last reason for waiting, and when it first applied.
     waiting: (String, u64),
+    /// True if the last reason for waiting is that the cluster has all its voters.
+    is_spare: bool,
 }
 
 #[derive(Debug, Default)]
@@ -100,6 +102,7 @@ impl Newcomer {
             target: 0,
             member_urls: Vec::new(),
             waiting: (String::new(), 0),
+            is_spare: false,
         };
         // A ticket with another name or address may have been copied with a machine image.
         let Newcomer { ticket, auto, .. } = &newcomer;
@@ -161,6 +164,7 @@ impl Newcomer {
             if self.ticket != before {
                 self.dir.write_ticket(&self.ticket)?;
             }
+            self.is_spare = decision.as_ref().is_err_and(Wait::is_spare);
             match decision.map_err(|wait| wait.to_string()) {
                 Ok(beginning) => return self.dir.clear_remains().map(|()| vec![Action::Begin(beginning)]),
                 Err(reason) if reason == self.waiting.0 => {}

@@ -19,9 +19,6 @@ pub const STOPPABLE_PATH: &str = stoppable::PATH;
 /// and reserve.
 pub const RESERVATION_PATH: &str = "/quorate/reservation";
 
-/// The end of [`MemberReport::obstacle`] if the cluster needs no further voter.
-pub(crate) const SPARE_TEXT: &str = "this host stays ready as a spare";
-
 /// A host without data.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Host {
@@ -168,6 +165,8 @@ pub struct MemberReport {
     pub sender_is_removed: bool,
     /// Why the leader has not admitted the applicant yet.
     pub obstacle: Option<String>,
+    /// True if the obstacle is that the cluster has all its voters; `None` from an earlier release.
+    pub is_full: Option<bool>,
     /// The member's quota; `None` if it has none, or does not say.
     pub quota_bytes: Option<u64>,
 }

@@ -1,6 +1,5 @@
 //! The reasons why a cluster does not admit an applicant. The applicant gets their text, and logs it.
 
-use crate::protocol::SPARE_TEXT;
 use state::space::QuotaTooLow;
 
 /// In the texts, "it" is the cluster and "this host" is the applicant.
@@ -36,7 +35,7 @@ pub(super) enum Obstacle {
     TooManyLearners,
     #[error("a member is about to stop")]
     MemberStopping,
-    #[error("it has its {voters} voters; {SPARE_TEXT}")]
+    #[error("it has its {voters} voters; this host stays ready as a spare")]
     Full { voters: usize },
     #[error("an operator has added {0}, which has not started yet")]
     Unstarted(String),

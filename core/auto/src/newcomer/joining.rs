@@ -9,6 +9,9 @@ use crate::{
 };
 use state::Version;
 
+/// The releases without [`MemberReport::is_full`] end their obstacle with these words instead.
+const EARLIER_FULL: &str = "this host stays ready as a spare";
+
 /// Drops the reports of a cluster that an operator has given up for another. Its members are about to become newcomers.
 pub(super) fn ignore_defeated_clusters(round: &mut Round) {
     let is_defeated = |report: &&MemberReport| {
@@ -83,7 +86,10 @@ pub(super) fn obstacle(report: &MemberReport, round: &Round) -> Wait {
     let leader = report.members.iter().find(|member| member.id == report.leader);
     let name = leader.map(|leader| leader.name.clone()).unwrap_or_default();
     let delay = match leader.and_then(|leader| round.answers.get(&leader.peer_urls)) {
-        Some(Answer::Member(MemberReport { obstacle: Some(text), .. })) => Delay::Stated(text.clone()),
+        Some(Answer::Member(MemberReport { obstacle: Some(text), is_full, .. })) => Delay::Stated {
+            text: text.clone(),
+            is_full: is_full.unwrap_or_else(|| text.ends_with(EARLIER_FULL)),
+        },
         Some(Answer::OtherToken) => Delay::OtherToken,
         Some(Answer::Foreign) => Delay::Foreign { leader: name },
         Some(Answer::NotEtcd) => Delay::NotEtcd { leader: name },
@@ -91,4 +97,34 @@ pub(super) fn obstacle(report: &MemberReport, round: &Round) -> Wait {
         _ => Delay::Asking,
     };
     Wait::NoPlace { cluster_id: report.cluster_id, delay }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use call::peer::Member;
+
+    #[test]
+    fn a_spare_is_known_by_the_field_or_by_the_words_of_an_earlier_release() {
+        let earlier = "it has its 3 voters; this host stays ready as a spare";
+        for (text, is_full, is_spare) in [
+            ("other words", Some(true), true),
+            (earlier, Some(false), false),
+            (earlier, None, true),
+            ("a member is about to stop", None, false),
+        ] {
+            let urls = vec!["http://leader:1".to_owned()];
+            let members = vec![Member { id: 1, peer_urls: urls.clone(), ..Member::default() }];
+            let report = MemberReport {
+                leader: 1,
+                members,
+                obstacle: Some(text.into()),
+                is_full,
+                ..MemberReport::default()
+            };
+            let mut round = Round::default();
+            round.answers.insert(urls, Answer::Member(report.clone()));
+            assert_eq!(obstacle(&report, &round).is_spare(), is_spare, "{text}");
+        }
+    }
 }

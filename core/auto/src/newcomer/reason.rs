@@ -77,6 +77,12 @@ pub(super) enum Wait {
     NoPlace { cluster_id: u64, delay: Delay },
 }
 
+impl Wait {
+    pub(super) fn is_spare(&self) -> bool {
+        matches!(self, Wait::NoPlace { delay: Delay::Stated { is_full: true, .. }, .. })
+    }
+}
+
 /// Why a listed address does not count as a founder.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Absence {
@@ -101,9 +107,9 @@ pub(super) enum Absence {
 /// Why a cluster with a leader has not admitted the local host.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Delay {
-    /// The text that the leader has sent.
-    #[error("{0}")]
-    Stated(String),
+    /// The reason that the leader has sent. `is_full` is true if the cluster has all its voters.
+    #[error("{text}")]
+    Stated { text: String, is_full: bool },
     #[error("it has another --initial-cluster-token")]
     OtherToken,
     #[error(

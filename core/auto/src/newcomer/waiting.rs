@@ -1,7 +1,6 @@
 //! Sorts a newcomer's reasons for waiting into the few kinds that monitoring tells apart.
 
 use super::Newcomer;
-use crate::protocol::SPARE_TEXT;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitKind {
@@ -34,8 +33,7 @@ impl Newcomer {
         match self.target {
             0 if self.ticket.joins_only => WaitKind::Cluster,
             0 => WaitKind::Founding,
-            // Leaders of all builds give their reason only as text.
-            _ if self.waiting.0.ends_with(SPARE_TEXT) => WaitKind::Spare,
+            _ if self.is_spare => WaitKind::Spare,
             _ => WaitKind::Admission,
         }
     }
