@@ -429,7 +429,7 @@ impl Node {
             },
             Task::Dialled { target: Target::Exchange(exchange), result, .. } => match result {
                 Ok(key) => exchange::send(cx, *exchange, key, false),
-                Err(error) => self.on_exchange_done(*exchange, Err(ExchangeError::Error(error))),
+                Err(error) => self.on_exchange_done(*exchange, Err(ExchangeError::Error(error.to_string()))),
             },
             Task::Exchange(exchange) => self.client.start(cx, exchange),
             Task::ExchangeDone(exchange, result) => self.on_exchange_done(exchange, result),

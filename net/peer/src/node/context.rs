@@ -5,7 +5,7 @@ use super::{
     outbox::Outbox,
     outgoing::{Exchange, ExchangeError, Target},
     peers::Peers,
-    role::{CloseReason, Role, Serving},
+    role::{CloseReason, OpenError, Role, Serving},
 };
 use crate::{
     Config, EventSink, ReceivedResponse, endpoint::Endpoint, identity::Identity, mailbox::Mailbox,
@@ -28,7 +28,7 @@ pub(super) enum Task {
     /// Opens a connection, and results in `Dialled`.
     Dial { target: Target, endpoint: Endpoint },
     /// Delivers the key of an established connection, or the dial error.
-    Dialled { target: Target, endpoint: Endpoint, result: Result<usize, String> },
+    Dialled { target: Target, endpoint: Endpoint, result: Result<usize, OpenError> },
     /// Sends a request on an idle or a new connection.
     Exchange(Exchange),
     /// Delivers the result of a request to the component that sent it.

@@ -5,7 +5,7 @@
 use super::{
     context::{Context, Task},
     outgoing::Target,
-    role::{Attempt, CloseReason, Dialling, Role},
+    role::{Attempt, CloseReason, Dialling, OpenError, Role},
 };
 use crate::{blocking, endpoint::Endpoint, mailbox::Command};
 use link::{Address, Handshake, HandshakeCallback, Handshakes, Side, Stream};
@@ -116,7 +116,7 @@ impl Dials {
                     };
                     connect(cx, attempt, addresses.into_iter().map(with_port).collect());
                 }
-                Err(error) => finish(cx, attempt, Err(error)),
+                Err(error) => finish(cx, attempt, Err(OpenError::Other(error))),
             }
         }
     }
@@ -126,7 +126,7 @@ impl Dials {
         let now = cx.now;
         for (host, waiting) in &mut self.lookups {
             for attempt in waiting.extract_if(.., |attempt| attempt.deadline <= now) {
-                finish(cx, attempt, Err(format!("dial tcp: lookup {host}: i/o timeout")));
+                finish(cx, attempt, Err(OpenError::Other(format!("dial tcp: lookup {host}: i/o timeout"))));
             }
             waiting.iter().for_each(|attempt| cx.wake_at(attempt.deadline));
         }
@@ -178,7 +178,7 @@ impl Dials {
             let key = cx.connections.insert(socket, address.tcp(), attempt.deadline);
             key.map_err(|error| blocking::error_text(&error))
         });
-        finish(cx, attempt, result);
+        finish(cx, attempt, result.map_err(OpenError::Other));
     }
 
     /// Drops the attempts for a member's streams, pipeline and probes, without reporting a result.
@@ -192,7 +192,8 @@ impl Dials {
 
 /// Starts connecting to the first address that does not fail immediately.
 fn connect(cx: &mut Context, attempt: Attempt, mut untried: VecDeque<Address>) {
-    let mut last_error = format!("dial tcp: lookup {}: no such host", attempt.endpoint.host);
+    let mut last_error =
+        OpenError::Other(format!("dial tcp: lookup {}: no such host", attempt.endpoint.host));
     while let Some(address) = untried.pop_front() {
         // The remaining addresses share the remaining time equally.
         let left = attempt.deadline.saturating_duration_since(cx.now);
@@ -203,13 +204,16 @@ fn connect(cx: &mut Context, attempt: Attempt, mut untried: VecDeque<Address>) {
                 cx.connections[key].role = Role::Dialling(Dialling { attempt, address, untried });
                 return cx.wake_at(deadline);
             }
-            Err(error) => last_error = blocking::dial_error(&address, &error),
+            Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
+                last_error = OpenError::Refused(blocking::dial_error(&address, &error))
+            }
+            Err(error) => last_error = OpenError::Other(blocking::dial_error(&address, &error)),
         }
     }
     finish(cx, attempt, Err(last_error));
 }
 
-fn finish(cx: &mut Context, attempt: Attempt, result: Result<usize, String>) {
+fn finish(cx: &mut Context, attempt: Attempt, result: Result<usize, OpenError>) {
     cx.queue(Task::Dialled { target: attempt.target, endpoint: attempt.endpoint, result });
 }
 
@@ -220,11 +224,14 @@ pub(super) fn on_closed(cx: &mut Context, dialling: Dialling, reason: &CloseReas
         return connect(cx, attempt, untried);
     }
     let network = address.network();
-    let text = match reason {
-        CloseReason::TimedOut | CloseReason::Eof => format!("dial {network} {address}: {reason}"),
-        CloseReason::Error(error) => format!("dial {network} {address}: connect: {error}"),
+    let error = match reason {
+        CloseReason::TimedOut | CloseReason::Eof => {
+            OpenError::Other(format!("dial {network} {address}: {reason}"))
+        }
+        CloseReason::Refused => OpenError::Refused(format!("dial {network} {address}: connect: {reason}")),
+        CloseReason::Error(_) => OpenError::Other(format!("dial {network} {address}: connect: {reason}")),
     };
-    finish(cx, attempt, Err(text));
+    finish(cx, attempt, Err(error));
 }
 
 #[cfg(test)]

@@ -116,7 +116,9 @@ pub(super) fn on_closed(cx: &mut Context, requesting: Requesting, reason: &Close
     }
     let error = match reason {
         CloseReason::TimedOut => ExchangeError::TimedOut,
-        CloseReason::Eof | CloseReason::Error(_) => ExchangeError::Error(reason.to_string()),
+        CloseReason::Eof | CloseReason::Refused | CloseReason::Error(_) => {
+            ExchangeError::Error(reason.to_string())
+        }
     };
     cx.queue(Task::ExchangeDone(requesting.exchange, Err(error)));
 }

@@ -5,7 +5,7 @@ use super::{
     context::{Context, Task},
     inbound, mismatch,
     outgoing::Target,
-    role::{CloseReason, Reading, Role, StreamState},
+    role::{CloseReason, OpenError, Reading, Role, StreamState},
     term_tags,
 };
 use crate::{
@@ -31,9 +31,6 @@ const REFUSAL_BYTES_MAX: usize = 64 << 10;
 /// A link heartbeat is the frame that keeps an idle stream alive. As in etcd, each one adds this many bytes to the
 /// metric of received bytes.
 const HEARTBEAT_BYTES: u64 = 2;
-/// The end of a dial error if nothing listens at the address.
-const REFUSED: &str = "connect: connection refused";
-const UNSUPPORTED: &str = "unsupported stream type";
 
 #[derive(Default)]
 pub(super) struct Readers {
@@ -54,7 +51,7 @@ enum Step {
     /// More input is needed.
     Wait,
     /// The stream could not be opened.
-    Failed(String),
+    Failed(OpenError),
     /// The open stream has ended.
     Closed(CloseReason),
 }
@@ -114,7 +111,13 @@ impl Readers {
     pub(super) fn on_closed(&mut self, cx: &mut Context, reading: &Reading, reason: &CloseReason) {
         let (id, kind) = (reading.peer, reading.kind);
         if !matches!(reading.state, StreamState::Open { .. }) {
-            return self.on_open_failed(cx, id, kind, &reading.endpoint, &reason.to_string());
+            return self.on_open_failed(
+                cx,
+                id,
+                kind,
+                &reading.endpoint,
+                &OpenError::Other(reason.to_string()),
+            );
         }
         log::warn!(
             "stream-reader-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),
@@ -136,15 +139,15 @@ impl Readers {
         id: u64,
         kind: StreamKind,
         endpoint: &Endpoint,
-        error: &str,
+        error: &OpenError,
     ) {
         cx.peers.endpoint_failed(id, endpoint);
         let is_connected = StreamKind::ALL.iter().any(|kind| self.open.contains(&(id, *kind)));
-        if error.ends_with(REFUSED) && !is_connected && self.closed.remove(&id) {
+        if matches!(error, OpenError::Refused(_)) && !is_connected && self.closed.remove(&id) {
             cx.outbox.push(Event::Refused(id));
         }
-        if error != UNSUPPORTED {
-            cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "dial", error);
+        if *error != OpenError::Unsupported {
+            cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "dial", &error.to_string());
         }
         self.schedule_dial(cx, id, kind);
     }
@@ -177,7 +180,7 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
         let head = match response_head(&mut connection.input) {
             Ok(Some(head)) => head,
             Ok(None) => return Step::Wait,
-            Err(error) => return Step::Failed(error.to_string()),
+            Err(error) => return Step::Failed(OpenError::Other(error.to_string())),
         };
         match on_response(cx, reading, head) {
             Ok(state) => reading.state = state,
@@ -189,12 +192,12 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
         StreamState::Requested => Step::Wait,
         StreamState::Refused { head, body, text } => {
             if let Err(error) = body.advance(input, text) {
-                return Step::Failed(error.to_string());
+                return Step::Failed(OpenError::Other(error.to_string()));
             }
             if !body.is_done() && text.len() <= REFUSAL_BYTES_MAX {
                 return Step::Wait;
             }
-            Step::Failed(explain_refusal(cx, reading.peer, head, text))
+            Step::Failed(OpenError::Other(explain_refusal(cx, reading.peer, head, text)))
         }
         StreamState::Open { body, frames, .. } => {
             if let Err(error) = body.advance(input, frames) {
@@ -210,11 +213,11 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
 }
 
 /// Returns the state of the stream after its response head.
-fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Result<StreamState, String> {
+fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Result<StreamState, OpenError> {
     let id = reading.peer;
     let version = link::http1::find(&head.headers, "X-Server-Version");
     if !cx.identity.supports_streams(version) {
-        return Err(UNSUPPORTED.to_owned());
+        return Err(OpenError::Unsupported);
     }
     match head.status {
         200 => {
@@ -229,11 +232,14 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
         }
         410 => {
             cx.outbox.local_member_removed();
-            Err(REMOVED.to_owned())
+            Err(OpenError::Other(REMOVED.to_owned()))
         }
-        404 => Err(format!("peer {id:x} failed to find local node {:x}", cx.identity.member_id)),
+        404 => Err(OpenError::Other(format!(
+            "peer {id:x} failed to find local node {:x}",
+            cx.identity.member_id
+        ))),
         412 => Ok(StreamState::Refused { body: head.body(), head, text: BytesMut::new() }),
-        status => Err(format!("unhandled http status {status}")),
+        status => Err(OpenError::Other(format!("unhandled http status {status}"))),
     }
 }
 

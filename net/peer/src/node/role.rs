@@ -60,6 +60,8 @@ impl Role {
 pub(super) enum CloseReason {
     Eof,
     TimedOut,
+    /// Nothing listens at the address.
+    Refused,
     Error(String),
 }
 
@@ -68,6 +70,7 @@ impl fmt::Display for CloseReason {
         f.write_str(match self {
             CloseReason::Eof => "EOF",
             CloseReason::TimedOut => "i/o timeout",
+            CloseReason::Refused => "connection refused",
             CloseReason::Error(error) => error,
         })
     }
@@ -75,7 +78,29 @@ impl fmt::Display for CloseReason {
 
 impl From<io::Error> for CloseReason {
     fn from(error: io::Error) -> CloseReason {
-        CloseReason::Error(crate::blocking::error_text(&error))
+        match error.kind() {
+            io::ErrorKind::ConnectionRefused => CloseReason::Refused,
+            _ => CloseReason::Error(crate::blocking::error_text(&error)),
+        }
+    }
+}
+
+/// Why a connection or a stream could not be opened.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum OpenError {
+    /// Nothing listens at the address.
+    Refused(String),
+    /// The member's release does not serve this kind of stream.
+    Unsupported,
+    Other(String),
+}
+
+impl fmt::Display for OpenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            OpenError::Refused(text) | OpenError::Other(text) => text,
+            OpenError::Unsupported => "unsupported stream type",
+        })
     }
 }
 
