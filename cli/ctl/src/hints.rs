@@ -14,13 +14,6 @@ use tokio::task::JoinSet;
 
 /// The timeout for probing an endpoint. The probes run concurrently, so they delay the exit by at most this long.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// The endpoints are probed if an error message contains one of these texts.
-const SYMPTOMS: [&str; 4] = [
-    "context deadline exceeded",
-    "code = DeadlineExceeded",
-    "etcdserver: request timed out",
-    "etcdserver: no leader",
-];
 
 /// The command's client configuration, saved for the probes. Building it from the flags again would repeat warnings,
 /// DNS discovery and the password prompt.
@@ -32,7 +25,7 @@ pub fn remember(config: &Config) {
 
 /// True if the failure is a timeout or a missing leader, which probing the endpoints may explain.
 pub fn may_explain(failure: &Failure) -> bool {
-    failure.message.as_ref().is_some_and(|message| SYMPTOMS.iter().any(|symptom| message.contains(symptom)))
+    failure.message.as_deref().is_some_and(client::Error::is_stall_quoted_in)
 }
 
 /// Prints the failure and then the hints, and returns the failure without its message. If no client can be created for

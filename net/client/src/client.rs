@@ -35,7 +35,7 @@ use crate::balancer::{Balancer, lock};
 use crate::call::CallOptions;
 use crate::config::{Config, Login, Tls};
 use crate::endpoint::{Endpoint, Security};
-use crate::error::Error;
+use crate::error::{Error, EtcdError};
 use crate::method::{self, Bidirectional, ServerStreaming, Unary};
 use crate::raw::Raw;
 use crate::stream::{Receiver, STREAM_QUEUE, Sender};
@@ -46,12 +46,6 @@ pub const MAX_ATTEMPTS: u32 = 100;
 /// The pause between rounds of retries. A round has as many attempts as a majority of the endpoints: two if there are
 /// three endpoints.
 const RETRY_PAUSE: Duration = Duration::from_millis(25);
-
-const NOT_SUPPORTED_FOR_LEARNER: &str = "etcdserver: rpc not supported for learner";
-const USER_EMPTY: &str = "etcdserver: user name is empty";
-const INVALID_AUTH_TOKEN: &str = "etcdserver: invalid auth token";
-const AUTH_OLD_REVISION: &str = "etcdserver: revision of auth store is old";
-const AUTH_NOT_ENABLED: &str = "etcdserver: authentication is not enabled";
 
 /// A boxed future, whose code is compiled once, in this crate. The future of an `async fn` would be compiled again in
 /// each crate that awaits it.
@@ -309,7 +303,7 @@ impl Client {
             self.log_in(call).await?;
             return Ok(true);
         }
-        if error.is(NOT_SUPPORTED_FOR_LEARNER) && self.endpoints().len() > 1 {
+        if error.is(EtcdError::NotForLearner) && self.endpoints().len() > 1 {
             return Ok(true);
         }
         Ok(retryable && error.code() == Some(Code::Unavailable))
@@ -319,10 +313,12 @@ impl Client {
         match self.inner.config.login {
             Login::Token(_) => false,
             Login::Password { .. } => {
-                error.is(USER_EMPTY) || error.is(INVALID_AUTH_TOKEN) || error.is(AUTH_OLD_REVISION)
+                error.is(EtcdError::UserEmpty)
+                    || error.is(EtcdError::InvalidToken)
+                    || error.is(EtcdError::OldAuthRevision)
             }
             // Retry without a new login: the user may be authenticated by a certificate, which needs no token.
-            Login::Anonymous => error.is(INVALID_AUTH_TOKEN) || error.is(AUTH_OLD_REVISION),
+            Login::Anonymous => error.is(EtcdError::InvalidToken) || error.is(EtcdError::OldAuthRevision),
         }
     }
 
@@ -343,7 +339,7 @@ impl Client {
                     Ok(response) => response.token,
                     Err(error) => {
                         self.log_failure(at, 0, &error);
-                        if !error.is(AUTH_NOT_ENABLED) {
+                        if !error.is(EtcdError::AuthNotEnabled) {
                             return Err(error);
                         }
                         String::new()

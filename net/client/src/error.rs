@@ -2,11 +2,17 @@
 //!
 //! A status with one of etcd's own messages prints only that message. Any other status prints in gRPC's format,
 //! `rpc error: code = … desc = …`. `contract/errors.tsv` marks etcd's own messages in the column `go_client_known`.
+//!
+//! Only this module compares an error's text. Its callers use [`Error::is`] and the other predicates.
+
+mod etcd;
 
 use std::collections::HashSet;
 use std::sync::LazyLock;
 
 use tonic::{Code, Status};
+
+pub use etcd::EtcdError;
 
 /// Why a call, or the construction of a client, failed.
 #[derive(Debug, Clone, thiserror::Error, PartialEq, Eq)]
@@ -35,10 +41,14 @@ pub enum Error {
     UnexpectedEof,
 }
 
+const CONTRACT: &str = include_str!("../../../contract/errors.tsv");
+
+/// The row `wire:no-password-user` of the contract. clientv3 does not know it, so it is no [`EtcdError`].
+const NO_PASSWORD_USER: &str = "auth: authentication failed, password was given for no password user";
+
 /// The messages that are printed without gRPC's prefix.
 static KNOWN: LazyLock<HashSet<&'static str>> = LazyLock::new(|| {
-    let table = include_str!("../../../contract/errors.tsv");
-    table
+    CONTRACT
         .lines()
         .skip(1)
         .filter_map(|line| {
@@ -52,6 +62,11 @@ impl Error {
     #[must_use]
     pub fn etcd(code: Code, message: &str) -> Error {
         Error::Etcd { code, message: message.to_owned() }
+    }
+
+    #[must_use]
+    pub fn of(error: EtcdError) -> Error {
+        Error::etcd(error.code(), error.message())
     }
 
     /// Returns grpc-go's error for a connection that breaks during a call.
@@ -98,10 +113,67 @@ impl Error {
         }
     }
 
-    /// True if this is the etcd error with exactly this message.
+    /// True if this is exactly that error, as clientv3 compares them.
     #[must_use]
-    pub fn is(&self, text: &str) -> bool {
-        matches!(self, Error::Etcd { message, .. } if message == text)
+    pub fn is(&self, error: EtcdError) -> bool {
+        matches!(self, Error::Etcd { message, .. } if message == error.message())
+    }
+
+    /// True if the user lacks the permission for the request.
+    #[must_use]
+    pub fn is_denied(&self) -> bool {
+        self.is_auth(EtcdError::PermissionDenied)
+    }
+
+    /// True if the request needs a user, and came from none.
+    #[must_use]
+    pub fn lacks_user(&self) -> bool {
+        self.is_auth(EtcdError::UserEmpty)
+    }
+
+    /// True if the member does not know the token. A stream meets that right after a login at another member of Go etcd.
+    #[must_use]
+    pub fn is_unknown_token(&self) -> bool {
+        self.is_auth(EtcdError::InvalidToken)
+    }
+
+    /// True if the user's name or password is wrong, or the user has no password.
+    #[must_use]
+    pub fn is_login_refused(&self) -> bool {
+        self.is_auth(EtcdError::AuthFailed)
+            || matches!(self, Error::Status { message, .. } if message == NO_PASSWORD_USER)
+    }
+
+    /// Like [`Error::is`], but accepts the other forms of an error of authentication. Before 3.6, some calls give it the
+    /// prefix `auth: ` and another code. The cancel reason of a watch has it inside the text of a status.
+    fn is_auth(&self, error: EtcdError) -> bool {
+        let (Error::Etcd { message, .. } | Error::Status { message, .. } | Error::Plain(message)) = self
+        else {
+            return false;
+        };
+        let message = message.rsplit_once(" desc = ").map_or(message.as_str(), |(_, inner)| inner);
+        message == error.message()
+            || message
+                .strip_prefix("auth: ")
+                .is_some_and(|rest| error.message().strip_prefix("etcdserver: ") == Some(rest))
+    }
+
+    /// True if a request or a response exceeds a limit in bytes, of the member or of the client.
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        self.is(EtcdError::RequestTooLarge) || self.to_string().contains("message larger than max")
+    }
+
+    /// True if `text` quotes an error that says that a call has timed out, or has found no leader.
+    #[must_use]
+    pub fn is_stall_quoted_in(text: &str) -> bool {
+        let symptoms = [
+            "context deadline exceeded",
+            "code = DeadlineExceeded",
+            EtcdError::Timeout.message(),
+            EtcdError::NoLeader.message(),
+        ];
+        symptoms.iter().any(|symptom| text.contains(symptom))
     }
 
     /// Formats the error with gRPC's prefix, for logs.
@@ -171,7 +243,24 @@ mod tests {
     }
 
     #[test]
+    fn a_denial_is_recognized_in_each_of_its_forms() {
+        let status = |code, message| Error::from_status(&Status::new(code, message));
+        let cancelled = "rpc error: code = PermissionDenied desc = etcdserver: permission denied";
+        for (error, is_denied) in [
+            (status(Code::PermissionDenied, "etcdserver: permission denied"), true),
+            (status(Code::Unknown, "auth: permission denied"), true),
+            (Error::from_reason(None, cancelled), true),
+            (status(Code::Unavailable, "dial unix s: connect: permission denied"), false),
+            (Error::Plain("permission denied".into()), false),
+            (Error::of(EtcdError::UserEmpty), false),
+        ] {
+            assert_eq!(error.is_denied(), is_denied, "{error}");
+        }
+    }
+
+    #[test]
     fn the_table_of_known_messages_is_read() {
         assert!(KNOWN.len() > 50, "{}", KNOWN.len());
+        assert!(CONTRACT.contains(NO_PASSWORD_USER));
     }
 }

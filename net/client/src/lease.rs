@@ -7,11 +7,10 @@ use std::time::Duration;
 
 use proto::etcdserverpb as pb;
 use tokio::time::Instant;
-use tonic::Code;
 
 use crate::call::CallOptions;
 use crate::client::Client;
-use crate::error::Error;
+use crate::error::{Error, EtcdError};
 use crate::method;
 use crate::stream::{Receiver, Sender};
 
@@ -20,12 +19,10 @@ const RETRY_WAIT: Duration = Duration::from_millis(500);
 /// The lease counts as expired if its first renewal takes longer than the dial timeout plus this time.
 const FIRST_RENEWAL_SLACK: Duration = Duration::from_secs(1);
 
-pub const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
-
 /// Renews a lease once, retrying after transient errors.
 ///
 /// # Errors
-/// [`LEASE_NOT_FOUND`] if the lease does not exist, or the error that ended the call.
+/// [`EtcdError::LeaseNotFound`] if the lease does not exist, or the error that ended the call.
 pub async fn keep_alive_once(
     client: &Client,
     call: CallOptions,
@@ -33,7 +30,7 @@ pub async fn keep_alive_once(
 ) -> Result<pb::LeaseKeepAliveResponse, Error> {
     loop {
         let error = match renew(client, call, id).await {
-            Ok(response) if response.ttl <= 0 => return Err(Error::etcd(Code::NotFound, LEASE_NOT_FOUND)),
+            Ok(response) if response.ttl <= 0 => return Err(Error::of(EtcdError::LeaseNotFound)),
             Ok(response) => return Ok(response),
             Err(error) => error,
         };

@@ -34,7 +34,7 @@ pub use call::CallOptions;
 pub use client::{Client, MAX_ATTEMPTS};
 pub use config::{Config, DEFAULT_LOGGER, Login, Tls};
 pub use dns::srv;
-pub use error::{Error, code_name};
+pub use error::{Error, EtcdError, code_name};
 pub use proto::method;
 pub use raw::Raw;
 pub use server_stream::ServerStream;

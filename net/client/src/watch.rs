@@ -18,7 +18,7 @@ use tonic::Code;
 
 use crate::call::CallOptions;
 use crate::client::Client;
-use crate::error::Error;
+use crate::error::{Error, EtcdError};
 use crate::method;
 use crate::stream::{Receiver, Sender};
 
@@ -30,10 +30,6 @@ const BACKOFF_FACTOR: f64 = 1.25;
 const BACKOFF_MAX: Duration = Duration::from_millis(100);
 /// The watch ID of responses that apply to every watch of the stream.
 const BROADCAST: i64 = -1;
-
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
-const NO_LEADER: &str = "etcdserver: no leader";
 
 /// A batch of events, a progress notification, or the start or end of a watch.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -83,13 +79,13 @@ impl Notification {
             return Some(error.clone());
         }
         if self.compact_revision != 0 {
-            return Some(Error::etcd(Code::OutOfRange, COMPACTED));
+            return Some(Error::of(EtcdError::Compacted));
         }
         if !self.canceled {
             return None;
         }
         if self.cancel_reason.is_empty() {
-            return Some(Error::etcd(Code::OutOfRange, FUTURE));
+            return Some(Error::of(EtcdError::FutureRevision));
         }
         Some(Error::from_reason(Some(Code::FailedPrecondition), &self.cancel_reason))
     }
@@ -277,7 +273,7 @@ impl Watcher {
                     self.stream = Some(stream);
                     return Ok(());
                 }
-                Err(error) if error.is_halt() || error.is(NO_LEADER) => return Err(error),
+                Err(error) if error.is_halt() || error.is(EtcdError::NoLeader) => return Err(error),
                 Err(_) => self.pause().await,
             }
         }
@@ -300,7 +296,7 @@ impl Watcher {
         self.stream = None;
         let active = std::mem::take(&mut self.active);
         self.waiting.extend(active.into_values());
-        if error.is_halt() || error.is(NO_LEADER) {
+        if error.is_halt() || error.is(EtcdError::NoLeader) {
             for number in std::mem::take(&mut self.waiting) {
                 self.ready.push_back((number, Notification::closed(error.clone())));
             }
@@ -319,8 +315,14 @@ mod tests {
     #[test]
     fn cancellation_errors() {
         check(Notification::default(), "");
-        check(Notification { compact_revision: 3, canceled: true, ..Notification::default() }, COMPACTED);
-        check(Notification { canceled: true, ..Notification::default() }, FUTURE);
+        check(
+            Notification { compact_revision: 3, canceled: true, ..Notification::default() },
+            EtcdError::Compacted.message(),
+        );
+        check(
+            Notification { canceled: true, ..Notification::default() },
+            EtcdError::FutureRevision.message(),
+        );
         check(
             Notification { canceled: true, cancel_reason: "x".into(), ..Notification::default() },
             "rpc error: code = FailedPrecondition desc = x",

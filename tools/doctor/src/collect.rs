@@ -10,13 +10,13 @@ mod probe;
 
 use std::time::Duration;
 
-use client::{CallOptions, Client, Code, Config, Login, endpoint::Endpoint, method};
+use client::{CallOptions, Client, Code, Config, EtcdError, Login, endpoint::Endpoint, method};
 use futures_util::future::{join_all, select_ok};
 use messages::members::MemberNote;
 use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 
-use crate::survey::{Answer, Hash, Member, Reading, Silence, Survey};
+use crate::survey::{Answer, CallError, Hash, Member, Reading, Silence, Survey};
 pub use observer::{Depth, Observer};
 use probe::{Listing, Probe, Probes};
 
@@ -131,9 +131,7 @@ async fn log_in(config: &mut Config, survey: &mut Survey) -> Result<(), LoginRef
         match client.call(&method::AUTHENTICATE, CallOptions { require_leader: true, ..call }, request).await
         {
             Ok(response) => (config.login, survey.needs_user) = (Login::Token(response.token), Some(true)),
-            Err(error) if error.is("etcdserver: authentication is not enabled") => {
-                survey.needs_user = Some(false)
-            }
+            Err(error) if error.is(EtcdError::AuthNotEnabled) => survey.needs_user = Some(false),
             Err(error) if error.code() == Some(Code::InvalidArgument) => return Err(LoginRefused(error)),
             Err(error) => {
                 survey.login_error = Some(format!("{error}; a login needs a leader"));
@@ -151,9 +149,9 @@ fn is_same_port(a: &str, b: &str) -> bool {
 }
 
 /// Returns the first list from a member with a leader, or else any. A member without a leader may have an old one.
-async fn list(probes: &[Probe], call: CallOptions) -> Result<Listing, String> {
+async fn list(probes: &[Probe], call: CallOptions) -> Result<Listing, CallError> {
     if probes.is_empty() {
-        return Err("no endpoint is usable".into());
+        return Err(CallError(client::Error::Plain("no endpoint is usable".into())));
     }
     let ask = |require_leader| {
         select_ok(

@@ -1,13 +1,12 @@
 //! The facts that the members have reported, without any judgement.
 
-use std::{ops::RangeInclusive, time::Duration};
+use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use notation::hex;
 use proto::etcdserverpb as pb;
 
 use crate::{arguments::Arguments, metrics::Metrics};
 
-pub(crate) const NEEDS_LOGIN: &str = "this needs a login (--user)";
 /// The quota of a member whose flag is 0.
 const QUOTA_BYTES_DEFAULT: i64 = 2 << 30;
 
@@ -19,7 +18,7 @@ pub struct Survey {
     /// Without the member list, only the members that answered.
     pub members: Vec<Member>,
     /// The reason if no member gave the member list.
-    pub list_error: Option<String>,
+    pub list_error: Option<CallError>,
     /// The reason if the login had no result.
     pub login_error: Option<String>,
     /// The given endpoints that do not answer and that no member advertises. They have the ID 0.
@@ -74,9 +73,24 @@ pub struct Answer {
 
 #[derive(Clone, Debug)]
 pub struct Reading {
-    pub status: Result<pb::StatusResponse, String>,
+    pub status: Result<pb::StatusResponse, CallError>,
     pub metrics: Result<Metrics, String>,
     pub variables: Result<Variables, String>,
+}
+
+/// Why a request has no answer. It prints in the words of a report.
+#[derive(Clone, Debug)]
+pub struct CallError(pub client::Error);
+
+impl fmt::Display for CallError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.0 {
+            client::Error::DeadlineExceeded => f.write_str("no answer in time"),
+            error if error.lacks_user() => f.write_str("this needs a login (--user)"),
+            error if error.is_denied() => f.write_str("this needs the role root"),
+            error => error.fmt(f),
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -144,8 +158,8 @@ impl Release {
     }
 }
 
-impl std::fmt::Display for Release {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+impl fmt::Display for Release {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{}", self.0, self.1)
     }
 }
@@ -354,7 +368,7 @@ impl Survey {
     #[must_use]
     pub fn lacks_login(&self) -> bool {
         let refusals = self.answering().filter_map(|(_, answer)| answer.last.status.as_ref().err());
-        self.login_error.is_none() && refusals.chain(&self.list_error).any(|reason| reason == NEEDS_LOGIN)
+        self.login_error.is_none() && refusals.chain(&self.list_error).any(|error| error.0.lacks_user())
     }
 
     /// True if the member answers, or if a member that answers has a connection to it. `None` if no metrics tell.

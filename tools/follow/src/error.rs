@@ -49,7 +49,9 @@ pub enum Lost {
 
 /// Adds the remedy to a refusal for lack of rights.
 pub(crate) fn explained(error: &client::Error) -> String {
-    let lacks_rights =
-        ["etcdserver: user name is empty", "etcdserver: permission denied"].iter().any(|text| error.is(text));
-    if lacks_rights { format!("{error}; pass a --user with the role root") } else { error.to_string() }
+    if error.lacks_user() || error.is_denied() {
+        format!("{error}; pass a --user with the role root")
+    } else {
+        error.to_string()
+    }
 }

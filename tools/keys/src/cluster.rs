@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::{CallOptions, Client, Config, method};
+use client::{CallOptions, Client, Config, EtcdError, method};
 use proto::{
     etcdserverpb::{
         LeaseTimeToLiveRequest, RangeRequest, RangeResponse, StatusRequest, StatusResponse, TxnRequest,
@@ -13,8 +13,6 @@ use proto::{
 
 use crate::error::Error;
 
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
-const FUTURE: &str = "etcdserver: mvcc: required revision is a future revision";
 /// The default limit on a response, in bytes. A page of keys that exceeds it is read again in smaller pages.
 const RESPONSE_BYTES_MAX: usize = 64 << 20;
 
@@ -51,8 +49,8 @@ impl Cluster {
         let revision = request.revision;
         let request = RangeRequest { serializable: self.allows_stale_reads, ..request };
         self.client.call(&method::RANGE, self.call(), request).await.map_err(|error| match error {
-            error if error.is(COMPACTED) => Error::Compacted(revision),
-            error if error.is(FUTURE) => Error::FutureRevision(revision),
+            error if error.is(EtcdError::Compacted) => Error::Compacted(revision),
+            error if error.is(EtcdError::FutureRevision) => Error::FutureRevision(revision),
             error => error.into(),
         })
     }

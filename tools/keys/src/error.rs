@@ -14,35 +14,38 @@ pub enum Error {
     Compacted(i64),
     #[error("the cluster has not reached revision {0}")]
     FutureRevision(i64),
-    #[error("the member ended the watch: {}", line(.0))]
-    WatchEnded(String),
+    #[error("the member ended the watch: {}", line(.0.to_string()))]
+    WatchEnded(client::Error),
     #[error("cannot read the copy of the backup: {}", line(.0.to_string()))]
     Copy(#[from] mvcc::Error),
     #[error("cannot read the snapshot {path:?}: {}", line(.source.to_string()))]
     Snapshot { path: std::path::PathBuf, source: backend::Error },
     #[error(transparent)]
     Scratch(#[from] follow::Error),
-    #[error("the member has stopped counting: {}", line(.0))]
-    Walk(String),
+    #[error("the member has stopped counting: {}", line(.0.to_string()))]
+    Walk(client::Error),
     #[error("interrupted")]
     Interrupted,
 }
 
 impl Error {
-    /// True if the member does not know the token. A stream meets that right after a login at another member of Go etcd.
+    /// The error that the member or the client has reported.
+    #[must_use]
+    pub fn reported(&self) -> Option<&client::Error> {
+        match self {
+            Error::Client(error) | Error::WatchEnded(error) | Error::Walk(error) => Some(error),
+            _ => None,
+        }
+    }
+
     #[must_use]
     pub fn is_unknown_token(&self) -> bool {
-        self.to_string().ends_with("etcdserver: invalid auth token")
+        self.reported().is_some_and(client::Error::is_unknown_token)
     }
 
-    /// True if the user lacks the permission for a request.
+    /// True if the user lacks the permission for a call.
     #[must_use]
     pub fn is_denied(&self) -> bool {
-        matches!(self, Error::Client(error) if error.is("etcdserver: permission denied"))
+        matches!(self, Error::Client(error) if error.is_denied())
     }
-}
-
-/// True if a request or a response exceeds a limit in bytes, of the member or of the client.
-pub fn is_too_large(error: &client::Error) -> bool {
-    error.is("etcdserver: request is too large") || error.to_string().contains("message larger than max")
 }

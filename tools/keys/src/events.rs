@@ -85,7 +85,7 @@ impl Events<'_> {
                 return Err(Error::Compacted(response.compact_revision));
             }
             if response.canceled {
-                return Err(Error::WatchEnded(response.cancel_reason));
+                return Err(Error::WatchEnded(client::Error::Plain(response.cancel_reason)));
             }
             let mut reached = 0;
             if response.created || !response.events.is_empty() {

@@ -4,7 +4,7 @@ use proto::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 
 use crate::{
     cluster::Cluster,
-    error::{Error, is_too_large},
+    error::Error,
     window::{Page, Span, Windows},
 };
 
@@ -47,7 +47,7 @@ impl<'a> Pages<'a> {
                 ..request(&window, self.revision)
             };
             let page = match self.cluster.range(request).await {
-                Err(Error::Client(error)) if is_too_large(&error) && limit > 1 => {
+                Err(Error::Client(error)) if error.is_too_large() && limit > 1 => {
                     self.fitting = limit.div_ceil(8);
                     continue;
                 }

@@ -1,6 +1,6 @@
 //! `auth enable`, `auth disable`, `auth status`.
 
-use client::{CallOptions, Client, Error, method};
+use client::{CallOptions, Client, Error, EtcdError, method};
 use proto::etcdserverpb as pb;
 
 use super::bad_args;
@@ -9,7 +9,6 @@ use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
 const ROOT: &str = "root";
-const ROOT_ROLE_MISSING: &str = "etcdserver: root user does not have root role";
 
 fn no_arguments(run: &Invocation, name: &str) -> Result<(), Failure> {
     if run.args.is_empty() {
@@ -35,7 +34,7 @@ pub async fn enable(run: &mut Invocation) -> Outcome {
 /// Enables authentication. If the root user lacks the root role, creates and grants the role and tries again.
 async fn enable_with_root_role(client: &Client, call: CallOptions) -> Result<(), Error> {
     match client.call(&method::AUTH_ENABLE, call, pb::AuthEnableRequest {}).await {
-        Err(error) if error.is(ROOT_ROLE_MISSING) => {}
+        Err(error) if error.is(EtcdError::RootRoleMissing) => {}
         other => return other.map(drop),
     }
     client.call(&method::ROLE_ADD, call, pb::AuthRoleAddRequest { name: ROOT.into() }).await?;

@@ -4,7 +4,7 @@
 use cobra::complain;
 use std::time::{Duration, Instant};
 
-use client::{CallOptions, Client, Config, method};
+use client::{CallOptions, Client, Config, EtcdError, method};
 use notation::GoDuration;
 use proto::etcdserverpb as pb;
 use proto::etcdserverpb::AlarmType;
@@ -16,7 +16,6 @@ use crate::print::{EndpointHash, EndpointStatus, Hashes, Health, HealthResults, 
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
-const PERMISSION_DENIED: &str = "etcdserver: permission denied";
 /// The key that a health check reads. It need not exist: any linearizable read shows that there is a quorum.
 const PROBE_KEY: &[u8] = b"health";
 
@@ -60,7 +59,7 @@ async fn check(config: Config, call: CallOptions, endpoint: String) -> Health {
     let took = go_time(start.elapsed());
     let error = match result {
         // "permission denied" counts as healthy, because that read went through consensus too.
-        Err(error) if !error.is(PERMISSION_DENIED) => error.to_string(),
+        Err(error) if !error.is(EtcdError::PermissionDenied) => error.to_string(),
         _ => match super::alarm::active(&client, call).await {
             Ok(alarms) => alarm_text(&alarms),
             Err(_) => "Unable to fetch the alarm list".to_owned(),

@@ -8,7 +8,7 @@
 mod liveness;
 mod plan;
 
-use client::{CallOptions, Client, method};
+use client::{CallOptions, Client, EtcdError, method};
 use proto::etcdserverpb as pb;
 use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
@@ -31,10 +31,7 @@ const LAG_ENTRIES_MAX: u64 = 5000;
 
 /// Errors after which a membership change is retried. The first lasts until the members have been connected for some
 /// seconds. The second lasts until the learner has caught up.
-const TRANSIENT_ERRORS: [&str; 2] = [
-    "etcdserver: unhealthy cluster",
-    "etcdserver: can only promote a learner member which is in sync with leader",
-];
+const TRANSIENT_ERRORS: [EtcdError; 2] = [EtcdError::Unhealthy, EtcdError::LearnerNotReady];
 /// A change is retried for this long after transient errors.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -238,7 +235,7 @@ impl Replacement {
             match self.client.call(method, self.session.call(), request.clone()).await {
                 Ok(response) => return Ok(response),
                 Err(error)
-                    if TRANSIENT_ERRORS.iter().any(|text| error.is(text))
+                    if TRANSIENT_ERRORS.iter().any(|transient| error.is(*transient))
                         && started.elapsed() < RETRY_TIMEOUT =>
                 {
                     tokio::time::sleep(POLL_INTERVAL).await;

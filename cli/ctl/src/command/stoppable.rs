@@ -80,8 +80,8 @@ async fn ask(
     action: Option<StopAction>,
 ) -> Result<String, (Refusal, String)> {
     let failed = |error: client::Error| {
-        let is_invalid = error.is("etcdserver: authentication failed, invalid user ID or password");
-        (if is_invalid { Refusal::Invalid } else { Refusal::Unreachable }, format!("{endpoint}: {error}"))
+        let kind = if error.is_login_refused() { Refusal::Invalid } else { Refusal::Unreachable };
+        (kind, format!("{endpoint}: {error}"))
     };
     // Log in at the same endpoint, so that it knows the token.
     let client = Client::connect(session.config_for(endpoint)).await.map_err(failed)?;

@@ -9,7 +9,7 @@ use crate::{
 };
 use bytes::Bytes;
 use cache::{Cache, Generation, Lookup, Query};
-use client::Raw;
+use client::{EtcdError, Raw};
 use prost::Message;
 use proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
@@ -17,8 +17,6 @@ use proto::etcdserverpb::{
 };
 use std::sync::Arc;
 use tonic::Status;
-
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
 #[derive(Debug)]
 pub struct Kv {
@@ -42,7 +40,7 @@ impl Kv {
                     metrics::CACHE_HITS.add(1);
                     return match found {
                         Lookup::Hit(cached) => Ok(Raw(cached)),
-                        _ => Err(Status::out_of_range(COMPACTED)),
+                        _ => Err(Status::out_of_range(EtcdError::Compacted.message())),
                     };
                 }
             }

@@ -5,7 +5,7 @@ use crate::{
     l7::{namespace::Namespace, upstream::Upstream},
     serve::grpc::Caller,
 };
-use client::{Error, method};
+use client::{Error, EtcdError, method};
 use proto::etcdserverpb::{
     CompactionRequest, CompactionResponse, DeleteRangeRequest, DeleteRangeResponse, PutRequest, PutResponse,
     RangeRequest, RangeResponse, TxnRequest, TxnResponse,
@@ -14,13 +14,11 @@ use std::sync::{
     Arc,
     atomic::{AtomicI64, Ordering::Relaxed},
 };
-use tonic::Code;
 
 /// Limit on a read's attempts per endpoint with `--experimental-serializable-ordering`. A read is repeated while its
 /// revision is below `Store::newest`. Attempts rotate over the members, so after this many rounds probably no member
 /// has that revision.
 const ROUNDS_MAX: usize = 5;
-const KEY_MISSING: &str = "etcdserver: key is not provided";
 const NO_HIGHER_REVISION: &str =
     "etcdclient: no cluster members have a revision higher than the previously received revision";
 
@@ -91,7 +89,7 @@ impl Store {
     /// Rejects an empty key, which the cluster cannot detect once the prefix is added.
     fn check_key(&self, key: &[u8]) -> Result<(), Error> {
         match key.is_empty() && !self.namespace.is_empty() {
-            true => Err(Error::etcd(Code::InvalidArgument, KEY_MISSING)),
+            true => Err(Error::of(EtcdError::EmptyKey)),
             false => Ok(()),
         }
     }

@@ -10,7 +10,7 @@ use super::store::Store;
 use crate::serve::grpc::{Caller, Outbox, Requests};
 use broadcast::Broadcasts;
 use bytes::Bytes;
-use client::Error;
+use client::{Error, EtcdError};
 use proto::etcdserverpb::{
     RangeRequest, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse,
     watch_request::RequestUnion,
@@ -21,7 +21,6 @@ use watcher::{Stream, Watcher};
 
 /// The watch ID in the response to a rejected create request.
 const NO_WATCH: i64 = -1;
-const COMPACTED: &str = "etcdserver: mvcc: required revision has been compacted";
 
 /// The key and range end of a watch.
 type Range = (Bytes, Bytes);
@@ -124,7 +123,7 @@ impl Session<'_> {
 
     async fn create(&mut self, request: WatchCreateRequest) {
         if request.start_revision < 0 {
-            return self.refuse(COMPACTED).await;
+            return self.refuse(EtcdError::Compacted.message()).await;
         }
         let range = (request.key.clone(), request.range_end.clone());
         if let Err(error) = self.watches.check_permission(&self.caller, &range).await {

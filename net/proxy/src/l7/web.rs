@@ -8,7 +8,7 @@ use crate::{
         http::{TEXT, error, respond},
     },
 };
-use client::{CallOptions, Client, method, watch::Watcher};
+use client::{CallOptions, Client, EtcdError, method, watch::Watcher};
 use http::{
     HeaderMap, HeaderValue, Method, StatusCode,
     header::{ACCEPT_ENCODING, ALLOW, CONTENT_ENCODING},
@@ -19,7 +19,6 @@ use serde_json::Value;
 use std::{sync::Arc, time::Duration};
 use tokio::{task::spawn_blocking, time::timeout};
 
-const PERMISSION_DENIED: &str = "etcdserver: permission denied";
 const METRICS_TYPE: &str = "text/plain; version=0.0.4";
 const OWN_METRICS_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8; escaping=underscores";
 /// The timeout of the Range request that a health check sends.
@@ -91,7 +90,7 @@ async fn metrics_page(content_type: &'static str, text: String, headers: &Header
 async fn get(client: &Client) -> Result<(), String> {
     let request = RangeRequest { key: "a".into(), ..RangeRequest::default() };
     match client.call(&method::RANGE, CallOptions::with_timeout(GET_TIMEOUT), request).await {
-        Err(error) if !error.is(PERMISSION_DENIED) => Err(format!("GET ERROR:{error}")),
+        Err(error) if !error.is(EtcdError::PermissionDenied) => Err(format!("GET ERROR:{error}")),
         _ => Ok(()),
     }
 }

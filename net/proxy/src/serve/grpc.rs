@@ -2,7 +2,7 @@
 
 use super::{Request, Response};
 use crate::metrics;
-use client::{CallOptions, Error, Raw};
+use client::{CallOptions, Error, EtcdError, Raw};
 use prost::Message;
 use std::{pin::Pin, sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -221,7 +221,7 @@ pub fn upstream_status(error: &Error) -> Status {
     match error {
         Error::Etcd { code, message } | Error::Status { code, message } => Status::new(*code, message),
         // Avoid `DEADLINE_EXCEEDED`, after which clientv3 would repeat a request that a member may have proposed.
-        Error::DeadlineExceeded => Status::unavailable("etcdserver: request timed out"),
+        Error::DeadlineExceeded => Status::unavailable(EtcdError::Timeout.message()),
         other => Status::unknown(other.to_string()),
     }
 }

@@ -227,14 +227,14 @@ fn events(before: &Survey, after: &Survey) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use doctor::survey::{Answer, Reading};
+    use doctor::survey::{Answer, CallError, Reading};
 
     use super::*;
 
     /// A cluster with the members a:1 and b:1, of which one answers.
     fn cluster(id: u64, answering: &str) -> Diagnosis {
         let reading = Reading {
-            status: Err(String::new()),
+            status: Err(CallError(client::Error::DeadlineExceeded)),
             metrics: Err(String::new()),
             variables: Err(String::new()),
         };

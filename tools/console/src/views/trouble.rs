@@ -1,6 +1,6 @@
 //! Explains why the cluster has not given what a view has asked for.
 
-use client::{Code, Login};
+use client::{Code, EtcdError, Login};
 use keys::Error;
 use maud::{Markup, html};
 
@@ -16,20 +16,18 @@ const RETRY_MS: u64 = 2000;
 /// True if the same call may succeed soon. A write may also have taken effect.
 pub fn is_passing(error: &Error) -> bool {
     let Error::Client(error) = error else { return false };
-    matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded))
-        || error.is("etcdserver: no leader")
+    matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded)) || error.is(EtcdError::NoLeader)
 }
 
 /// True if the console has a password, but no leader has given it a valid token for that.
 fn lacks_token(console: &Console, error: &Error) -> bool {
     matches!(console.settings.config.login, Login::Password { .. })
         && console.monitor.health().lacks_leader()
-        && ["user name is empty", "invalid auth token"].iter().any(|end| error.to_string().ends_with(end))
+        && error.reported().is_some_and(|error| error.lacks_user() || error.is_unknown_token())
 }
 
 pub fn explain(console: &Console, error: &Error) -> Markup {
     let overview = html! { a href="./" { "The overview" } " shows why." };
-    let says = |words| error.to_string().contains(words);
     match error {
         _ if error.is_denied() => {
             empty(Icon::LOCK, "Permission denied", html! { "This user's roles do not allow that." })
@@ -37,10 +35,10 @@ pub fn explain(console: &Console, error: &Error) -> Markup {
         _ if lacks_token(console, error) => {
             empty(Icon::CROSS, "The cluster has no leader", html! { "A login needs one. " (overview) })
         }
-        Error::Client(_) if says("user name is empty") => {
+        Error::Client(cause) if cause.lacks_user() => {
             empty(Icon::LOCK, "A login is needed", html! { "Start the console with " code { "--user" } "." })
         }
-        Error::Client(_) if says("authentication failed") || says("invalid auth token") => empty(
+        Error::Client(cause) if cause.is_login_refused() || cause.is_unknown_token() => empty(
             Icon::LOCK,
             "The login is refused",
             html! { (error) ". Start the console with other credentials." },
@@ -51,7 +49,7 @@ pub fn explain(console: &Console, error: &Error) -> Markup {
         _ if is_passing(error) => {
             empty(Icon::CROSS, "The cluster is unreachable", html! { (error) ". " (overview) })
         }
-        Error::Client(_) if says("database space exceeded") => empty(
+        Error::Client(cause) if cause.is(EtcdError::NoSpace) => empty(
             Icon::CROSS,
             "The database is full",
             html! { a href="./" { "The overview" } " says how to make room." },

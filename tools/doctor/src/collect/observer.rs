@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use client::{CallOptions, Code, Config, Login};
+use client::{CallOptions, Config, EtcdError, Login};
 use futures_util::future::join_all;
 use proto::etcdserverpb::StatusResponse;
 use tokio::time::Instant;
@@ -15,10 +15,8 @@ use super::{
     probe::{Probe, Probes},
     with_known, witness,
 };
-use crate::survey::{Answer, Member, NEEDS_LOGIN, Survey};
+use crate::survey::{Answer, CallError, Member, Survey};
 
-const INVALID_TOKEN: &str = "etcdserver: invalid auth token";
-const OLD_TOKEN: &str = "etcdserver: revision of auth store is old";
 /// The least time between two logins, or two thorough surveys, that nobody has asked for. Both cost the members much.
 const COSTLY_PAUSE: Duration = Duration::from_secs(20);
 
@@ -104,10 +102,10 @@ impl Observer {
             answered = discover(&mut survey, &self.probes, &known, self.options).await;
         }
         let is_refused = |(_, answer): (&Member, &Answer)| {
-            answer.first.status.as_ref().is_err_and(|it| it.ends_with(INVALID_TOKEN))
+            answer.first.status.as_ref().is_err_and(|it| it.0.is_unknown_token())
         };
         if !answered.is_empty() && !has_password(&self.config) && survey.answering().all(is_refused) {
-            return Err(LoginRefused(client::Error::etcd(Code::Unauthenticated, INVALID_TOKEN)));
+            return Err(LoginRefused(client::Error::of(EtcdError::InvalidToken)));
         }
         self.is_outdated |= survey.answering().any(|(member, _)| self.earlier(member).is_none());
         let is_rested =
@@ -199,7 +197,7 @@ fn has_password(config: &Config) -> bool {
 /// True if a new token would have given more answers.
 fn lacks_token(survey: &Survey) -> bool {
     let refusals = survey.answering().filter_map(|(_, answer)| answer.last.status.as_ref().err());
-    refusals
-        .chain(&survey.list_error)
-        .any(|it| [INVALID_TOKEN, OLD_TOKEN, NEEDS_LOGIN].iter().any(|end| it.ends_with(end)))
+    refusals.chain(&survey.list_error).any(|CallError(error)| {
+        error.is_unknown_token() || error.is(EtcdError::OldAuthRevision) || error.lacks_user()
+    })
 }

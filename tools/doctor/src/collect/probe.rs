@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
-use client::{CallOptions, Client, Config, Error, Login, method, metrics, probe::is_listening};
+use client::{CallOptions, Client, Config, Error, EtcdError, Login, method, metrics, probe::is_listening};
 use messages::{
     log::{Peer, Survivor},
     members::MemberNote,
@@ -13,14 +13,13 @@ use serde::{Deserialize, de::DeserializeOwned};
 use crate::{
     arguments::Arguments,
     metrics::Metrics,
-    survey::{Hash, Member, NEEDS_LOGIN, Reading, Silence, Variables},
+    survey::{CallError, Hash, Member, Reading, Silence, Variables},
 };
 
 /// How long a port that has not answered gets to accept one more connection: a round trip between continents.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
 /// A list that takes longer is worth a second connection, which shows whether the port is closed.
 const LIST_PATIENCE: Duration = Duration::from_millis(100);
-const USER_EMPTY: &str = "etcdserver: user name is empty";
 
 #[derive(Clone)]
 pub struct Probe {
@@ -52,18 +51,8 @@ struct Progress {
     matched: u64,
 }
 
-/// Before 3.6, some calls give this error another prefix and code.
-fn is_denied(error: &Error) -> bool {
-    error.to_string().ends_with(": permission denied") && error.code().is_some()
-}
-
 fn reason(error: Error) -> String {
-    match error {
-        Error::DeadlineExceeded => "no answer in time".into(),
-        error if error.is(USER_EMPTY) => NEEDS_LOGIN.into(),
-        error if is_denied(&error) => "this needs the role root".into(),
-        error => error.to_string(),
-    }
+    CallError(error).to_string()
 }
 
 /// Keeps one probe for each endpoint, and so its connection.
@@ -142,15 +131,15 @@ impl Probe {
         &self,
         call: impl Future<Output = Result<T, Error>>,
         has_failed: impl Future<Output = bool>,
-    ) -> Result<T, String> {
+    ) -> Result<T, CallError> {
         let closed = async {
             if !has_failed.await || self.accepts().await != Some(false) {
                 std::future::pending::<()>().await;
             }
         };
         tokio::select! {
-            response = call => response.map_err(reason),
-            () = closed => Err("the port is closed".into()),
+            response = call => response.map_err(CallError),
+            () = closed => Err(CallError(Error::Plain("the port is closed".into()))),
         }
     }
 
@@ -205,7 +194,7 @@ impl Probe {
 
     /// Reads the member list. If no leader is required, Quorate's `/quorate/log` stands in: it needs no login, but lacks
     /// the client URLs.
-    pub async fn list(&self, call: CallOptions) -> Result<Listing, String> {
+    pub async fn list(&self, call: CallOptions) -> Result<Listing, CallError> {
         let listed =
             self.client.call(&method::MEMBER_LIST, call, pb::MemberListRequest { linearizable: false });
         let has_failed = async {
@@ -262,7 +251,7 @@ impl Probe {
         };
         match Client::connect(config).await.ok()?.call(&method::RANGE, call, request).await {
             Ok(_) => Some(false),
-            Err(error) => (error.is(USER_EMPTY) || is_denied(&error)).then_some(true),
+            Err(error) => (error.lacks_user() || error.is_denied()).then_some(true),
         }
     }
 
@@ -270,9 +259,7 @@ impl Probe {
         let ask = |revision| self.client.call(&method::HASH_KV, call, pb::HashKvRequest { revision });
         let (response, revision) = match ask(revision).await {
             // Before 3.6, the revision of the last compaction can be hashed only as the current one.
-            Err(error) if error.is("etcdserver: mvcc: required revision has been compacted") => {
-                (ask(0).await, 0)
-            }
+            Err(error) if error.is(EtcdError::Compacted) => (ask(0).await, 0),
             response => (response, revision),
         };
         let response = response.map_err(reason)?;

@@ -2,7 +2,7 @@
 
 use std::{ops::ControlFlow, time::Duration};
 
-use client::Code;
+use client::{Code, EtcdError};
 use proto::etcdserverpb::{TxnRequest, response_op::Response};
 use serde::Serialize;
 use terminal::Raw;
@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     cluster::Cluster,
-    error::{Error, is_too_large},
+    error::Error,
     progress::{OnProgress, report},
 };
 
@@ -26,11 +26,6 @@ const BATCH_BYTES: usize = 1 << 20;
 /// A transaction is sent this many times while the cluster is unavailable. With the pauses, that outlasts an election.
 const ATTEMPTS_MAX: u32 = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-
-const TOO_MANY_OPERATIONS: &str = "etcdserver: too many operations in txn request";
-const TOO_MANY_REQUESTS: &str = "etcdserver: too many requests";
-const LEASE_NOT_FOUND: &str = "etcdserver: requested lease not found";
-const DENIED: &str = "etcdserver: permission denied";
 
 #[derive(Debug, Default, Serialize)]
 pub struct Applied {
@@ -154,16 +149,16 @@ impl Writer<'_> {
 
     /// Lowers the limit that `error` names. Returns the reason, if the error may be that of a single key.
     fn learn(&mut self, error: &client::Error, batch: &[Write]) -> Option<Reason> {
-        if error.is(TOO_MANY_OPERATIONS) {
+        if error.is(EtcdError::TooManyOperations) {
             self.keys_max = self.keys_max.min(batch.len().div_ceil(2));
-        } else if is_too_large(error) {
+        } else if error.is_too_large() {
             if batch.len() > 1 {
                 self.bytes_max = self.bytes_max.min(batch.iter().map(Write::bytes).sum::<usize>() / 2);
             }
             return Some(Reason::TooLarge);
-        } else if error.is(LEASE_NOT_FOUND) {
+        } else if error.is(EtcdError::LeaseNotFound) {
             return Some(Reason::LeaseEnded);
-        } else if error.is(DENIED) && batch.iter().any(|write| write.lease() != 0) {
+        } else if error.is_denied() && batch.iter().any(|write| write.lease() != 0) {
             return Some(Reason::LeaseDenied);
         }
         None
@@ -207,5 +202,6 @@ impl Writer<'_> {
 
 /// True if the same request may succeed later. It may also have been applied.
 fn is_transient(error: &client::Error) -> bool {
-    matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded)) || error.is(TOO_MANY_REQUESTS)
+    matches!(error.code(), Some(Code::Unavailable | Code::DeadlineExceeded))
+        || error.is(EtcdError::TooManyRequests)
 }

@@ -79,7 +79,7 @@ async fn ask_one(
                 sleep(ATTEMPT_PAUSE).await;
                 (query, attempts) = (first.clone(), attempts + 1);
             }
-            _ if has_begun => return Err(Error::Walk(page.body.trim().into())),
+            _ if has_begun => return Err(Error::Walk(client::Error::Plain(page.body.trim().into()))),
             (400, ..) if question.prefix.len() > PREFIX_BYTES_MAX => return Ok(Answer::Refused),
             (401 | 403, ..) => return Ok(Answer::Refused),
             _ => return Ok(Answer::Unknown),
