@@ -7,7 +7,11 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use client::{CallOptions, Client, Config, Login, metrics, probe};
+use client::{
+    CallOptions, Client, Config, Login,
+    metrics::{self, Metrics},
+    probe,
+};
 use cobra::complain;
 use cobra::exit::Failure;
 use tokio::task::JoinSet;
@@ -46,7 +50,7 @@ pub async fn report(failure: Failure) -> Failure {
 async fn hint(client: Client, endpoint: &str) -> Option<String> {
     let diagnosis = async {
         match metrics::fetch(&client, endpoint, CallOptions::default()).await {
-            Ok(page) => no_leader(&page).map(|text| format!("{text}; see docs/recovery.md")),
+            Ok(metrics) => no_leader(&metrics).map(|text| format!("{text}; see docs/recovery.md")),
             Err(_) => probe::lacks_tls(&client, endpoint).await.then(|| {
                 "this port speaks TLS; use https:// with --cacert, and --cert and --key if the member requires them; \
                  see docs/errors.md".to_owned()
@@ -60,21 +64,26 @@ async fn hint(client: Client, endpoint: &str) -> Option<String> {
     Some(format!("{endpoint}: {text}"))
 }
 
-/// Returns a hint if the metrics in `page` come from a member without a leader; a proxy's metrics give `None`. A
+/// Returns a hint if `metrics` come from a member without a leader; a proxy's metrics give `None`. A
 /// Quorate member reports why it has no leader, and the hint repeats that reason. For Go etcd, the hint is a general
 /// text.
-fn no_leader(page: &str) -> Option<String> {
-    let after = |prefix: &str| page.lines().find_map(|line| line.strip_prefix(prefix));
-    after("etcd_server_id{").and(after("etcd_server_has_leader 0"))?;
-    Some(match after("quorate_no_leader_info{reason=\"").and_then(|rest| rest.strip_suffix("\"} 1")) {
-        Some(reason) => format!("no leader: {}", reason.replace(char::is_control, " ")),
+fn no_leader(metrics: &Metrics) -> Option<String> {
+    if metrics.member_id().is_none() || metrics.has_leader()? {
+        return None;
+    }
+    Some(match metrics.raised("quorate_no_leader_info").next() {
+        Some(info) => format!("no leader: {}", info.label("reason").replace(char::is_control, " ")),
         None => "no leader: a majority of the voters must be running and connected".to_owned(),
     })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::no_leader;
+    use super::Metrics;
+
+    fn no_leader(page: &str) -> Option<String> {
+        super::no_leader(&Metrics::parse(page))
+    }
 
     #[test]
     fn only_a_member_without_a_leader_is_reported() {

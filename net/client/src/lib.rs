@@ -8,7 +8,8 @@
 //! Diagnostics go to the [`log`] facade under the target set in [`Config`]. A unary call makes at most [`MAX_ATTEMPTS`]
 //! attempts, and a stream queues at most [`STREAM_QUEUE`] unsent requests.
 //!
-//! Start at [`Client::connect`]. Streams are in [`watch`] and [`lease`], locks and elections in [`queue`].
+//! Start at [`Client::connect`]. Streams are in [`watch`] and [`lease`], locks and elections in [`queue`]. A member's
+//! plain pages are in [`http`], and its metrics in [`metrics`].
 
 mod attempt;
 mod balancer;
@@ -19,6 +20,7 @@ mod connect;
 pub mod dial;
 pub mod endpoint;
 mod error;
+pub mod http;
 mod http_proxy;
 pub mod lease;
 pub mod metrics;

@@ -1,104 +1,191 @@
-//! Fetches a member's `/metrics` and other plain HTTP pages, which hold information that the gRPC API lacks.
+//! Fetches a member's `/metrics`, and reads Prometheus' text format.
 
-use std::io;
-
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use std::collections::BTreeMap;
 
 use crate::call::CallOptions;
 use crate::client::Client;
-use crate::config::Tls;
-use crate::connect::{Protocol, open};
-use crate::endpoint::{Address, Endpoint, Security};
+use crate::endpoint::Endpoint;
 use crate::error::Error;
-use crate::http_proxy::HttpProxy;
+use crate::http::get_anonymously;
 
-/// Size limit for a response. With `--metrics=extensive` a response is about a megabyte.
-const RESPONSE_BYTES_MAX: u64 = 32 << 20;
+pub const PATH: &str = "/metrics";
 
-/// The metrics at `endpoint` in Prometheus's text format, fetched with the client's TLS settings.
+/// Fetches the metrics at `endpoint` with the client's TLS settings.
 ///
 /// # Errors
 /// The endpoint cannot be reached in time, or serves no metrics.
-pub async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<String, Error> {
-    let fetched = call.bound(scrape(client, Endpoint::parse(endpoint))).await?;
-    fetched
-        .and_then(|page| match page.status {
-            200 => Ok(page.body),
-            _ => Err(unexpected(&page.status_line)),
-        })
-        .map_err(|error| Error::Plain(format!("metrics of {endpoint}: {}", notation::os_error(&error))))
+pub async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<Metrics, Error> {
+    Ok(Metrics::parse(&fetch_text(client, endpoint, call).await?))
 }
 
-/// An HTTP response.
-#[derive(Debug)]
-pub struct Page {
-    pub status: u16,
-    status_line: String,
-    pub body: String,
-}
-
-/// Sends a request without a body to `endpoint`, with the client's TLS settings and token. Like a gRPC call, it ignores
-/// `HTTP_PROXY`.
+/// Like [`fetch`], for a caller that passes the page on.
 ///
 /// # Errors
-/// No HTTP response arrives in time.
-pub async fn request(
-    client: &Client,
-    method: &str,
-    endpoint: &str,
-    path: &str,
-    call: CallOptions,
-) -> Result<Page, Error> {
-    let endpoint = Endpoint::parse(endpoint);
-    let mut head = format!("{method} {path} HTTP/1.0\r\nContent-Length: 0\r\n");
-    head.extend(
-        client.token().and_then(|token| Some(format!("Authorization: {}\r\n", token.to_str().ok()?))),
-    );
-    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), &head)).await?;
-    fetched.map_err(|error| Error::Plain(notation::os_error(&error)))
+/// The endpoint cannot be reached in time, or serves no metrics.
+pub async fn fetch_text(client: &Client, endpoint: &str, call: CallOptions) -> Result<String, Error> {
+    let fetched = call.bound(get_anonymously(client, Endpoint::parse(endpoint), PATH)).await?;
+    fetched.map_err(|error| Error::Plain(format!("metrics of {endpoint}: {}", notation::os_error(&error))))
 }
 
-fn unexpected(status_line: &str) -> io::Error {
-    const SILENT: &str =
-        "the port gives no HTTP response; it may speak TLS, or the member has --listen-client-http-urls";
-    io::Error::other(if status_line.is_empty() {
-        SILENT.into()
-    } else {
-        format!("unexpected response {status_line:?}")
-    })
+/// The samples of one `/metrics` page, by the metric's name.
+#[derive(Clone, Debug, Default)]
+pub struct Metrics(BTreeMap<String, Vec<Sample>>);
+
+#[derive(Clone, Debug)]
+pub struct Sample {
+    labels: Vec<(String, String)>,
+    pub value: f64,
 }
 
-fn tls_for(client: &Client, endpoint: &Endpoint) -> Option<Tls> {
-    client.config().tls.clone().filter(|_| endpoint.security != Security::Disabled)
+impl Sample {
+    /// Empty if the sample lacks the label.
+    pub fn label(&self, name: &str) -> &str {
+        self.labels.iter().find(|(key, _)| key == name).map_or("", |(_, value)| value)
+    }
+
+    /// Reads a label that holds a member's ID.
+    pub fn id(&self, name: &str) -> Option<u64> {
+        u64::from_str_radix(self.label(name), 16).ok()
+    }
 }
 
-async fn scrape(client: &Client, endpoint: Endpoint) -> io::Result<Page> {
-    let proxy = match (&endpoint.address, tls_for(client, &endpoint)) {
-        (Address::Tcp(target), None) => HttpProxy::from_environment("HTTP_PROXY", target),
-        _ => None,
-    };
-    let host = &endpoint.server_name;
-    let (address, origin, authorization) = match proxy {
-        Some(proxy) => (Address::Tcp(proxy.address), format!("http://{host}"), proxy.authorization),
-        None => (endpoint.address.clone(), String::new(), String::new()),
-    };
-    exchange(client, &endpoint, address, &format!("GET {origin}/metrics HTTP/1.0\r\n{authorization}")).await
+impl Metrics {
+    /// Skips the lines that it cannot read.
+    #[must_use]
+    pub fn parse(page: &str) -> Metrics {
+        let mut metrics = Metrics::default();
+        for (name, sample) in page.lines().filter(|line| !line.starts_with('#')).filter_map(parse_line) {
+            metrics.0.entry(name.to_owned()).or_default().push(sample);
+        }
+        metrics
+    }
+
+    pub fn samples(&self, name: &str) -> impl Iterator<Item = &Sample> + use<'_> {
+        self.0.get(name).into_iter().flatten()
+    }
+
+    /// Returns the samples above zero, which is how a metric lists things.
+    pub fn raised(&self, name: &str) -> impl Iterator<Item = &Sample> + use<'_> {
+        self.samples(name).filter(|sample| sample.value > 0.0)
+    }
+
+    #[must_use]
+    pub fn value(&self, name: &str) -> Option<f64> {
+        self.samples(name).next().map(|sample| sample.value)
+    }
+
+    /// The ID of the member that has served the page; `None` for a proxy's own metrics.
+    #[must_use]
+    pub fn member_id(&self) -> Option<u64> {
+        self.raised("etcd_server_id").next()?.id("server_id")
+    }
+
+    #[must_use]
+    pub fn has_leader(&self) -> Option<bool> {
+        self.value("etcd_server_has_leader").map(|value| value > 0.0)
+    }
+
+    #[must_use]
+    pub fn is_connected_to(&self, peer: u64) -> bool {
+        self.raised("etcd_network_active_peers").any(|sample| sample.id("Remote") == Some(peer))
+    }
+
+    /// Reads the sum of the histograms whose buckets `is_wanted` selects.
+    pub fn histogram(&self, name: &str, is_wanted: impl Fn(&Sample) -> bool) -> Histogram {
+        let buckets = self.samples(&format!("{name}_bucket")).filter(|sample| is_wanted(sample));
+        let mut buckets: Vec<(f64, f64)> =
+            buckets.filter_map(|sample| Some((sample.label("le").parse().ok()?, sample.value))).collect();
+        buckets.sort_by(|a, b| a.0.total_cmp(&b.0));
+        let sum = |equal: &[(f64, f64)]| (equal[0].0, equal.iter().map(|(_, count)| count).sum());
+        Histogram(buckets.chunk_by(|a, b| a.0 == b.0).map(sum).collect())
+    }
 }
 
-/// Sends `head`, a request line and headers, to `address`: the endpoint itself or a proxy. Reads the whole response.
-async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: &str) -> io::Result<Page> {
-    let opened = open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await;
-    let mut stream = opened.map_err(tls::with_go_error_text)?;
-    // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
-    let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
-    stream.write_all(request.as_bytes()).await.map_err(tls::with_go_error_text)?;
-    stream.flush().await?;
-    let mut response = String::new();
-    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::with_go_error_text)?;
-    let status_line = response.lines().next().unwrap_or_default().to_owned();
-    let status = status_line.split(' ').nth(1).and_then(|code| code.parse().ok());
-    match (status, response.split_once("\r\n\r\n")) {
-        (Some(status), Some((_, body))) => Ok(Page { status, status_line, body: body.to_owned() }),
-        _ => Err(unexpected(&status_line)),
+fn parse_line(line: &str) -> Option<(&str, Sample)> {
+    let (name, mut rest) = line.split_at(line.find(['{', ' '])?);
+    let mut labels = Vec::new();
+    while let Some((key, quoted)) = rest.strip_prefix(['{', ',']).and_then(|rest| rest.split_once("=\"")) {
+        let (mut value, mut chars) = (String::new(), quoted.chars());
+        loop {
+            match chars.next()? {
+                '"' => break,
+                '\\' => value.push(chars.next().map(|c| if c == 'n' { '\n' } else { c })?),
+                c => value.push(c),
+            }
+        }
+        labels.push((key.to_owned(), value));
+        rest = chars.as_str();
+    }
+    let value: f64 = rest.trim_start_matches('}').split_whitespace().next()?.parse().ok()?;
+    value.is_finite().then_some((name, Sample { labels, value }))
+}
+
+/// Each bucket's upper bound in seconds, and the number of samples up to it. The bounds ascend.
+#[derive(Clone, Debug, Default)]
+pub struct Histogram(Vec<(f64, f64)>);
+
+impl Histogram {
+    #[must_use]
+    pub fn count(&self) -> f64 {
+        self.0.last().map_or(0.0, |(_, count)| *count)
+    }
+
+    /// Counts the samples that are certainly longer than `seconds`.
+    #[must_use]
+    pub fn count_above(&self, seconds: f64) -> f64 {
+        self.0.iter().find(|(bound, _)| *bound >= seconds).map_or(0.0, |(_, count)| self.count() - count)
+    }
+
+    /// Returns the highest bound that more than half of the samples exceed, or 0.
+    #[must_use]
+    pub fn median_floor(&self) -> f64 {
+        self.0.iter().rfind(|(_, count)| count * 2.0 < self.count()).map_or(0.0, |(bound, _)| *bound)
+    }
+
+    /// Returns the lowest bound that at least `share` of the samples do not exceed, or else the highest finite bound.
+    #[must_use]
+    pub fn quantile_ceiling(&self, share: f64) -> Option<f64> {
+        let mut finite = self.0.iter().filter(|(bound, _)| bound.is_finite() && self.count() > 0.0);
+        let found = finite.clone().find(|(_, count)| *count >= share * self.count());
+        Some(found.or(finite.next_back())?.0)
+    }
+
+    /// Returns the samples that `earlier` lacks.
+    #[must_use]
+    pub fn since(&self, earlier: &Histogram) -> Histogram {
+        Histogram(
+            self.0.iter().zip(&earlier.0).map(|((bound, now), (_, then))| (*bound, now - then)).collect(),
+        )
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn labels_may_hold_any_character() {
+        let metrics = Metrics::parse(
+            "# HELP a\na 2e+03\nb{file=\"x\\\"} 9,y=\\\\\\n\",id=\"1f\"} -1\nc{x=\"cut\nd NaN\n",
+        );
+        let sample = metrics.samples("b").next().unwrap();
+        assert_eq!((sample.label("file"), sample.id("id"), sample.value), ("x\"} 9,y=\\\n", Some(31), -1.0));
+        assert_eq!(["a", "c", "d"].map(|name| metrics.value(name)), [Some(2000.0), None, None]);
+    }
+
+    #[test]
+    fn a_histogram_claims_only_what_its_buckets_prove() {
+        let page = "h_bucket{le=\"0.1\"} 2\nh_bucket{le=\"0.2\"} 3\nh_bucket{le=\"0.4\"} 9\nh_bucket{le=\"+Inf\"} 10";
+        let histogram = Metrics::parse(page).histogram("h", |_| true);
+        assert_eq!([0.1, 0.15, 0.4, 5.0].map(|seconds| histogram.count_above(seconds)), [8.0, 7.0, 1.0, 0.0]);
+        assert_eq!(
+            [0.2, 0.5, 0.99].map(|share| histogram.quantile_ceiling(share)),
+            [0.1, 0.4, 0.4].map(Some)
+        );
+        assert_eq!(
+            Metrics::parse(&format!("{page}\n{page}")).histogram("h", |_| true).count_above(0.2),
+            14.0
+        );
+        assert_eq!((histogram.median_floor(), histogram.since(&histogram).count()), (0.2, 0.0));
     }
 }

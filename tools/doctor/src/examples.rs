@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use client::metrics::Metrics;
 use proto::etcdserverpb as pb;
 
 use crate::{
     arguments::Arguments,
-    metrics::Metrics,
     survey::{Answer, Hash, Member, Reading, Silence, Survey, Variables},
 };
 

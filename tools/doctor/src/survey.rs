@@ -2,10 +2,11 @@
 
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
+use client::metrics::Metrics;
 use notation::hex;
 use proto::etcdserverpb as pb;
 
-use crate::{arguments::Arguments, metrics::Metrics};
+use crate::arguments::Arguments;
 
 /// The quota of a member whose flag is 0.
 const QUOTA_BYTES_DEFAULT: i64 = 2 << 30;
@@ -185,7 +186,7 @@ impl Reading {
 
     #[must_use]
     pub fn id(&self) -> Option<u64> {
-        let from_metrics = || u64::from_str_radix(self.label("etcd_server_id", "server_id")?, 16).ok();
+        let from_metrics = || self.metrics.as_ref().ok()?.member_id();
         self.header().map(|header| header.member_id).or_else(from_metrics)
     }
 
@@ -374,9 +375,6 @@ impl Survey {
     /// True if the member answers, or if a member that answers has a connection to it. `None` if no metrics tell.
     #[must_use]
     pub fn is_running(&self, member: &Member) -> Option<bool> {
-        let is_connected = |metrics: &Metrics| {
-            metrics.raised("etcd_network_active_peers").any(|peer| peer.id("Remote") == Some(member.id))
-        };
         if member.answer.is_some() {
             return Some(true);
         }
@@ -384,7 +382,7 @@ impl Survey {
             .members
             .iter()
             .filter(|other| other.reading().is_some_and(|it| it.has_leader() || !self.has_leader()));
-        witnesses.filter_map(Member::metrics).map(is_connected).max()
+        witnesses.filter_map(Member::metrics).map(|metrics| metrics.is_connected_to(member.id)).max()
     }
 
     /// Returns the members for which any member reports the alarm `kind`. With a leader, only its view counts.

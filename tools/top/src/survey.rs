@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use client::{CallOptions, Client, Config, method, metrics};
+use client::{CallOptions, Client, Config, http, method};
 use futures_util::future::join_all;
 use messages::top::Report;
 use proto::etcdserverpb::{Member, MemberListRequest};
@@ -73,7 +73,7 @@ async fn fetch_member(
 }
 
 async fn fetch(client: &Client, endpoint: &str, call: CallOptions) -> Result<Report, String> {
-    let page = metrics::request(client, "GET", endpoint, messages::top::PATH, call)
+    let page = http::request(client, "GET", endpoint, messages::top::PATH, call)
         .await
         .map_err(|error| error.to_string())?;
     match page.status {

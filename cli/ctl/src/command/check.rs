@@ -162,11 +162,10 @@ impl Check {
     /// "after", for the error message.
     async fn resident_bytes(&self, when: &str) -> Result<f64, Failure> {
         const NAME: &str = "process_resident_memory_bytes";
-        let page = metrics::fetch(&self.client, &self.client.endpoints()[0], self.session.call()).await;
-        let bytes = page.map_err(|error| format!("fetch error: {error}")).and_then(|page| {
-            let value = page.lines().find_map(|line| line.strip_prefix(NAME)?.trim().parse().ok());
-            value.ok_or_else(|| format!("could not find: {NAME}"))
-        });
+        let metrics = metrics::fetch(&self.client, &self.client.endpoints()[0], self.session.call()).await;
+        let bytes = metrics
+            .map_err(|error| format!("fetch error: {error}"))
+            .and_then(|metrics| metrics.value(NAME).ok_or_else(|| format!("could not find: {NAME}")));
         bytes.map_err(|cause| {
             fail(&format!("{cause}\nFAIL: Could not read {NAME} {when} the put operations."))
         })

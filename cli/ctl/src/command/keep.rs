@@ -1,6 +1,6 @@
 //! `cluster keep`: compares the clusters that continue the same data after a recovery, and chooses the one that stays.
 
-use client::{Client, metrics};
+use client::{Client, http};
 use messages::{
     keep::{self, Kept},
     rivals::{self, Side},
@@ -56,7 +56,7 @@ async fn ask<T: DeserializeOwned>(
 ) -> Result<T, String> {
     // Log in at the same endpoint, since the two clusters do not know each other's tokens.
     let client = Client::connect(session.config_for(endpoint)).await.map_err(|error| error.to_string())?;
-    let page = metrics::request(&client, method, endpoint, path, session.call())
+    let page = http::request(&client, method, endpoint, path, session.call())
         .await
         .map_err(|error| error.to_string())?;
     let reason = page.body.trim();

@@ -1,6 +1,6 @@
 //! Adds Quorate's notes on replacements and stop reservations to the table of `member list`.
 
-use client::{CallOptions, Client, metrics};
+use client::{CallOptions, Client, http};
 use cobra::table::Table;
 use messages::members::{self, MemberNote};
 use std::time::Duration;
@@ -15,7 +15,7 @@ pub async fn fetch(client: &Client) -> Vec<MemberNote> {
     for endpoint in client.endpoints() {
         let (client, endpoint, call) = (client.clone(), endpoint.clone(), CallOptions::with_timeout(TIMEOUT));
         requests.spawn(async move {
-            let page = metrics::request(&client, "GET", &endpoint, members::PATH, call).await.ok()?;
+            let page = http::request(&client, "GET", &endpoint, members::PATH, call).await.ok()?;
             serde_json::from_str(&page.body).ok()
         });
     }

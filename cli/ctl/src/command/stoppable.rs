@@ -2,7 +2,7 @@
 //!
 //! Earlier builds refuse a query with the parameter `action`, so they never take another action for a reservation.
 
-use client::{Client, metrics};
+use client::{Client, http};
 use messages::stoppable::{self, Answer, StopAction};
 use std::time::{Duration, Instant};
 
@@ -92,7 +92,7 @@ async fn ask(
     ];
     let query = parameters.into_iter().flatten().collect::<Vec<_>>().join("&");
     let path = format!("{}{}{query}", stoppable::PATH, if query.is_empty() { "" } else { "?" });
-    let page = metrics::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
+    let page = http::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
     match (page.status, serde_json::from_str::<Answer>(&page.body).ok()) {
         (200, Some(answer)) if answer.is_yes() => Ok(answer.reason),
         (404, Some(answer)) => {

@@ -42,7 +42,7 @@ impl Web {
         match path {
             "/health" => health(method, self.members_health()).await,
             "/proxy/health" => health(method, self.own_health()).await,
-            "/metrics" => match client::metrics::fetch(
+            "/metrics" => match client::metrics::fetch_text(
                 &self.upstream.client(),
                 &self.member,
                 CallOptions::with_timeout(METRICS_TIMEOUT),

@@ -1,7 +1,8 @@
 //! The figures of the charts, since the console was opened, in bounded memory.
 
+use client::metrics::{Metrics, Sample};
 use doctor::{
-    Metrics, Sample, Survey,
+    Survey,
     survey::{Answer, Reading},
 };
 use jiff::Timestamp;

@@ -4,7 +4,6 @@ use notation::hex;
 use terminal::{argument, counted};
 
 use crate::{
-    metrics::Metrics,
     report::{Finding, Report, Severity, Step, labels},
     shell::Shell,
     survey::{Member, Survey},
@@ -223,11 +222,8 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
 
 /// In an idle cluster, a learner that is cut off has no backlog either. Its promotion could cost the quorum.
 fn follows(survey: &Survey, learner: &Member) -> bool {
-    let is_connected = |metrics: &Metrics| {
-        metrics.raised("etcd_network_active_peers").any(|peer| peer.id("Remote") == Some(learner.id))
-    };
     learner.reading().map_or(!is_hanging(learner), |reading| reading.has_leader())
-        && survey.leader().and_then(Member::metrics).is_none_or(is_connected)
+        && survey.leader().and_then(Member::metrics).is_none_or(|metrics| metrics.is_connected_to(learner.id))
 }
 
 pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {

@@ -3,12 +3,12 @@
 //! The members' histograms and counters begin at their start. A finding needs several bad samples, so that one slow
 //! moment is none.
 
+use client::metrics::Histogram;
 use notation::hex;
 use terminal::grouped;
 
 use super::span;
 use crate::{
-    metrics::Histogram,
     report::{Finding, Report, Severity, Step},
     shell::Shell,
     survey::{Answer, Member, Survey},

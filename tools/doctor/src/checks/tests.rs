@@ -215,7 +215,7 @@ fn a_few_slow_samples_are_no_finding() {
         expect(&survey, &[]);
     }
     // The samples between the readings count by themselves.
-    answer(&mut survey, 1).first.metrics = Ok(crate::Metrics::parse(&syncs([4990, 5])));
+    answer(&mut survey, 1).first.metrics = Ok(client::metrics::Metrics::parse(&syncs([4990, 5])));
     has(&expect(&survey, &[("slow-sync", Warning)]), "$ etcdctl move-leader 2 --endpoints localhost:1\n");
 
     let trips = |to: u64, counts| {

@@ -2,7 +2,11 @@
 
 use std::{cell::RefCell, collections::BTreeMap, time::Duration};
 
-use client::{CallOptions, Client, Config, Error, EtcdError, Login, method, metrics, probe::is_listening};
+use client::{
+    CallOptions, Client, Config, Error, EtcdError, Login, http, method,
+    metrics::{self, Metrics},
+    probe::is_listening,
+};
 use messages::{
     log::{Peer, Survivor},
     members::MemberNote,
@@ -12,7 +16,6 @@ use serde::{Deserialize, de::DeserializeOwned};
 
 use crate::{
     arguments::Arguments,
-    metrics::Metrics,
     survey::{CallError, Hash, Member, Reading, Silence, Variables},
 };
 
@@ -112,8 +115,8 @@ impl Probe {
         self.client.call(&method::STATUS, call, pb::StatusRequest {}).await
     }
 
-    async fn page(&self, path: &str, call: CallOptions) -> Result<metrics::Page, Error> {
-        metrics::request(&self.client, "GET", &self.endpoint, path, call).await
+    async fn page(&self, path: &str, call: CallOptions) -> Result<http::Page, Error> {
+        http::request(&self.client, "GET", &self.endpoint, path, call).await
     }
 
     async fn json<T: DeserializeOwned>(&self, path: &str, call: CallOptions) -> Result<T, String> {
@@ -149,7 +152,7 @@ impl Probe {
         let (status, page, variables) = tokio::join!(
             self.unless_closed(self.status(call), async { has_failed.await == Ok(true) }),
             async {
-                let page = self.page("/metrics", call).await;
+                let page = self.page(metrics::PATH, call).await;
                 let _finished = failed.send(page.is_err());
                 page
             },

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use client::metrics;
+use client::http;
 use messages::usage::{Done, PATH, PREFIX_BYTES_MAX, Running};
 use mvcc::Largest;
 use notation::{quote, unquote};
@@ -58,7 +58,7 @@ async fn ask_one(
     loop {
         let path = format!("{PATH}?{query}");
         let has_begun = query != first || attempts > 1;
-        let page = match metrics::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await {
+        let page = match http::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await {
             Err(_) if !has_begun => return Ok(Answer::Unknown),
             page => page?,
         };

@@ -2,7 +2,8 @@
 //!
 //! All requests are plain HTTP, because a member without a leader cannot authenticate a user.
 
-use client::metrics::{self, Page};
+use client::http::{self, Page};
+use client::metrics::{self, Metrics};
 use client::{Client, Config, Login, probe};
 use cobra::complain;
 use member::restart::recover::EMPTY_HOST;
@@ -15,7 +16,7 @@ use crate::session::Session;
 
 async fn get(session: &Session, url: &str, path: &str) -> Result<Page, client::Error> {
     let client = Client::connect(Config { login: Login::Anonymous, ..session.config_for(url) }).await?;
-    metrics::request(&client, "GET", url, path, session.call()).await
+    http::request(&client, "GET", url, path, session.call()).await
 }
 
 /// Returns the reports of the endpoints that respond. A silent endpoint only causes a warning: the plan requires that its
@@ -40,20 +41,20 @@ pub async fn running(session: &Session) -> Result<Vec<(Source, Survivor)>, Strin
 }
 
 async fn explain_missing_report(session: &Session, endpoint: &str) -> String {
-    let page = get(session, endpoint, "/metrics").await.map(|page| page.body).unwrap_or_default();
-    let has = |prefix| page.lines().any(|line| line.starts_with(prefix));
-    if !has("etcd_server_id{") {
+    let page = get(session, endpoint, metrics::PATH).await.map(|page| page.body).unwrap_or_default();
+    let metrics = Metrics::parse(&page);
+    if metrics.member_id().is_none() {
         return format!(
             "{endpoint} does not answer like a member.\nGive the members' own client URLs in --endpoints."
         );
     }
-    if has("quorate_member_repairing{") {
+    if metrics.value("quorate_member_repairing").is_some() {
         return format!(
             "{endpoint} is damaged and waits for a repair, so it is no survivor.\nLeave it out of --endpoints, and name \
              it in --lost. Its database may still be newer than the survivors'; see docs/recovery.md."
         );
     }
-    if has("etcd_server_has_leader 1") && !has("etcd_server_is_learner 1") {
+    if metrics.has_leader() == Some(true) && metrics.value("etcd_server_is_learner") != Some(1.0) {
         return has_leader(endpoint);
     }
     format!(

@@ -3,7 +3,10 @@
 //! A member that does not respond at its client URL may still be running, because that URL may be unreachable from this
 //! host. In that case the check reads the other members' metrics, which list their connected peers.
 
-use client::{CallOptions, Client, metrics};
+use client::{
+    CallOptions, Client,
+    metrics::{self, Metrics},
+};
 use proto::etcdserverpb as pb;
 use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
@@ -48,16 +51,12 @@ pub async fn is_running(
     }
 }
 
-/// Returns whether the metrics in `page` come from member `id` or show a connection to it. Only metrics from one of
+/// Returns whether `metrics` come from member `id` or show a connection to it. Only metrics from one of
 /// `members` count, and only while that member has a leader. Other metrics give `None`.
-fn is_connected(page: &str, id: u64, members: &[pb::Member]) -> Option<bool> {
-    let names = |family: &str, id: u64| {
-        let label = format!("\"{id:x}\"");
-        page.lines().any(|line| line.starts_with(family) && line.contains(&label) && !line.ends_with(" 0"))
-    };
-    let is_member = members.iter().any(|member| names("etcd_server_id{", member.id));
-    let has_leader = page.lines().any(|line| line == "etcd_server_has_leader 1");
-    (is_member && has_leader).then(|| names("etcd_server_id{", id) || names("etcd_network_active_peers{", id))
+fn is_connected(metrics: &Metrics, id: u64, members: &[pb::Member]) -> Option<bool> {
+    let witness = metrics.member_id()?;
+    let counts = members.iter().any(|member| member.id == witness) && metrics.has_leader()?;
+    counts.then(|| witness == id || metrics.is_connected_to(id))
 }
 
 #[cfg(test)]
@@ -73,10 +72,10 @@ etcd_server_id{server_id="a"} 1"#;
     fn only_metrics_of_a_member_with_a_leader_count() {
         let members = [0xa, 0xb, 0xc, 0xd].map(|id| pb::Member { id, ..Default::default() });
         assert_eq!(
-            [0xa, 0xb, 0xc, 0xd].map(|id| is_connected(PAGE, id, &members)),
+            [0xa, 0xb, 0xc, 0xd].map(|id| is_connected(&Metrics::parse(PAGE), id, &members)),
             [true, true, false, false].map(Some)
         );
-        assert_eq!(is_connected(PAGE, 0xc, &members[1..]), None);
-        assert_eq!(is_connected(&PAGE.replace("leader 1", "leader 0"), 0xc, &members), None);
+        assert_eq!(is_connected(&Metrics::parse(PAGE), 0xc, &members[1..]), None);
+        assert_eq!(is_connected(&Metrics::parse(&PAGE.replace("leader 1", "leader 0")), 0xc, &members), None);
     }
 }

@@ -1,0 +1,93 @@
+//! Fetches a member's plain HTTP pages, which hold information that the gRPC API lacks.
+
+use std::io;
+
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+
+use crate::call::CallOptions;
+use crate::client::Client;
+use crate::config::Tls;
+use crate::connect::{Protocol, open};
+use crate::endpoint::{Address, Endpoint, Security};
+use crate::error::Error;
+use crate::http_proxy::HttpProxy;
+
+/// Size limit for a response. With `--metrics=extensive` a response is about a megabyte.
+const RESPONSE_BYTES_MAX: u64 = 32 << 20;
+
+/// An HTTP response.
+#[derive(Debug)]
+pub struct Page {
+    pub status: u16,
+    status_line: String,
+    pub body: String,
+}
+
+/// Sends a request without a body to `endpoint`, with the client's TLS settings and token. Like a gRPC call, it ignores
+/// `HTTP_PROXY`.
+///
+/// # Errors
+/// No HTTP response arrives in time.
+pub async fn request(
+    client: &Client,
+    method: &str,
+    endpoint: &str,
+    path: &str,
+    call: CallOptions,
+) -> Result<Page, Error> {
+    let endpoint = Endpoint::parse(endpoint);
+    let mut head = format!("{method} {path} HTTP/1.0\r\nContent-Length: 0\r\n");
+    head.extend(
+        client.token().and_then(|token| Some(format!("Authorization: {}\r\n", token.to_str().ok()?))),
+    );
+    let fetched = call.bound(exchange(client, &endpoint, endpoint.address.clone(), &head)).await?;
+    fetched.map_err(|error| Error::Plain(notation::os_error(&error)))
+}
+
+fn unexpected(status_line: &str) -> io::Error {
+    const SILENT: &str =
+        "the port gives no HTTP response; it may speak TLS, or the member has --listen-client-http-urls";
+    io::Error::other(if status_line.is_empty() {
+        SILENT.into()
+    } else {
+        format!("unexpected response {status_line:?}")
+    })
+}
+
+fn tls_for(client: &Client, endpoint: &Endpoint) -> Option<Tls> {
+    client.config().tls.clone().filter(|_| endpoint.security != Security::Disabled)
+}
+
+/// Fetches a page without a token, through `HTTP_PROXY` if that applies. Any status but 200 is an error.
+pub(crate) async fn get_anonymously(client: &Client, endpoint: Endpoint, path: &str) -> io::Result<String> {
+    let proxy = match (&endpoint.address, tls_for(client, &endpoint)) {
+        (Address::Tcp(target), None) => HttpProxy::from_environment("HTTP_PROXY", target),
+        _ => None,
+    };
+    let host = &endpoint.server_name;
+    let (address, origin, authorization) = match proxy {
+        Some(proxy) => (Address::Tcp(proxy.address), format!("http://{host}"), proxy.authorization),
+        None => (endpoint.address.clone(), String::new(), String::new()),
+    };
+    let head = format!("GET {origin}{path} HTTP/1.0\r\n{authorization}");
+    let page = exchange(client, &endpoint, address, &head).await?;
+    if page.status == 200 { Ok(page.body) } else { Err(unexpected(&page.status_line)) }
+}
+
+/// Sends `head`, a request line and headers, to `address`: the endpoint itself or a proxy. Reads the whole response.
+async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: &str) -> io::Result<Page> {
+    let opened = open(address, endpoint.host().to_owned(), tls_for(client, endpoint), Protocol::Http1).await;
+    let mut stream = opened.map_err(tls::with_go_error_text)?;
+    // An HTTP/1.0 response has no chunked encoding, and ends when the connection closes.
+    let request = format!("{head}Host: {}\r\n\r\n", endpoint.server_name);
+    stream.write_all(request.as_bytes()).await.map_err(tls::with_go_error_text)?;
+    stream.flush().await?;
+    let mut response = String::new();
+    stream.take(RESPONSE_BYTES_MAX).read_to_string(&mut response).await.map_err(tls::with_go_error_text)?;
+    let status_line = response.lines().next().unwrap_or_default().to_owned();
+    let status = status_line.split(' ').nth(1).and_then(|code| code.parse().ok());
+    match (status, response.split_once("\r\n\r\n")) {
+        (Some(status), Some((_, body))) => Ok(Page { status, status_line, body: body.to_owned() }),
+        _ => Err(unexpected(&status_line)),
+    }
+}
