@@ -11,7 +11,6 @@
 
 pub mod auto_compaction;
 pub mod consensus;
-pub mod corruption;
 pub mod fault;
 pub mod log_writer;
 mod member;

@@ -1,7 +1,7 @@
 //! The settings of a server.
 
 use call::Budget;
-use member::{Settings, auto_compaction::Policy, corruption::Intervals, raft::NodeConfig};
+use member::{Settings, auto_compaction::Policy, raft::NodeConfig};
 
 #[derive(Debug)]
 pub struct Config {
@@ -11,7 +11,6 @@ pub struct Config {
     pub upkeep: upkeep::Config,
     pub raft: NodeConfig,
     pub auto_compaction: Option<Policy>,
-    pub corruption_checks: Intervals,
     /// `--initial-election-tick-advance`.
     pub advance_first_election: bool,
     /// Time between two [`crate::Output::Purge`] jobs.
@@ -74,7 +73,6 @@ impl Config {
             upkeep: upkeep::Config::default(),
             raft: NodeConfig { id: member_id, election_ticks: 10, pre_vote: true, seed: member_id },
             auto_compaction: None,
-            corruption_checks: Intervals::default(),
             advance_first_election: true,
             purge_interval_ms: 30_000,
             budget: Budget::new(1 << 30),

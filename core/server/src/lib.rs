@@ -1,4 +1,4 @@
-//! A whole member as one deterministic machine: the client API, raft and the state, the timers, the corruption checks
+//! A whole member as one deterministic machine: the client API, raft and the state, the timers, the upkeep
 //! and the requests to other members.
 //!
 //! A [`Driver`] connects a [`Server`] to the outside. `bin/etcd` drives it with threads and sockets, `tests/sim` with
@@ -15,7 +15,6 @@
 //! 6. When a turn returns an [`Exit`], let the queued log jobs and commits finish, then end the process.
 
 mod config;
-mod corruption_checks;
 pub mod inline;
 mod io;
 mod leaderless;

@@ -1,41 +1,26 @@
 //! HTTP requests to other members, and the routing of their responses.
 //!
-//! A *survey* asks every other member for its version or its hash. It is complete when each request has succeeded or
-//! failed. A new survey replaces an unfinished survey on the same topic.
+//! A *survey* asks every other member for its version. It is complete when each request has succeeded or
+//! failed. A new survey replaces an unfinished one.
 
 use bytes::Bytes;
-use call::peer::{HashKvResponse, ReceivedResponse, Request, RequestError, Versions};
-use member::{Member, corruption::PeerHashes};
-use mvcc::HashKv;
+use call::peer::{ReceivedResponse, Request, RequestError, Versions};
+use member::Member;
 use notation::hex;
 use rustc_hash::FxHashMap;
 use state::Version;
 use std::{collections::BTreeMap, time::Duration};
 
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
-/// The timeout of a hash request. It is long because the peer reads its whole database.
-const HASH_TIMEOUT: Duration = Duration::from_secs(30);
-/// Maximum bytes of a response to a survey. Versions and hashes are both JSON objects of about 100 bytes.
+/// Maximum bytes of a response to a survey. It is a JSON object of about 100 bytes.
 const RESPONSE_BYTES_MAX: usize = 4096;
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Topic {
-    Version,
-    Hash,
-}
 
 #[derive(Clone, Copy, Debug)]
 enum Purpose {
-    Survey { topic: Topic, peer: u64 },
+    Survey { peer: u64 },
     Api { token: u64 },
     Caretaker { token: u64 },
     Upkeep { token: u64 },
-}
-
-impl Purpose {
-    fn is_about(&self, wanted: Topic) -> bool {
-        matches!(self, Purpose::Survey { topic, .. } if *topic == wanted)
-    }
 }
 
 /// A complete survey, or the response to a single request. In a survey, `None` stands for a peer without a usable
@@ -43,7 +28,6 @@ impl Purpose {
 #[derive(Debug)]
 pub enum Completed {
     Versions(BTreeMap<u64, Option<Version>>),
-    Hashes(PeerHashes),
     Api { token: u64, result: Result<ReceivedResponse, RequestError> },
     Caretaker { token: u64, result: Result<ReceivedResponse, RequestError> },
     Upkeep { token: u64, result: Result<ReceivedResponse, RequestError> },
@@ -56,43 +40,28 @@ pub struct PeerRequests {
     pending: FxHashMap<u64, Purpose>,
     last_token: u64,
     versions: BTreeMap<u64, Option<Version>>,
-    hashes: PeerHashes,
 }
 
 impl PeerRequests {
     /// Asks every peer for its release. Returns false if there is no peer.
     pub fn survey_versions(&mut self, member: &Member) -> bool {
         self.versions.clear();
-        self.survey(Topic::Version, Bytes::new(), member)
-    }
-
-    /// Asks every peer for its hash at `revision`. Returns false if there is no peer.
-    pub fn survey_hashes(&mut self, revision: i64, member: &Member) -> bool {
-        self.hashes.clear();
-        self.survey(Topic::Hash, format!("{{\"revision\":{revision}}}").into(), member)
-    }
-
-    fn survey(&mut self, topic: Topic, body: Bytes, member: &Member) -> bool {
-        self.pending.retain(|_, purpose| !purpose.is_about(topic));
-        let (path, timeout) = match topic {
-            Topic::Version => ("/version", VERSION_TIMEOUT),
-            Topic::Hash => ("/members/hashkv", HASH_TIMEOUT),
-        };
+        self.pending.retain(|_, purpose| !matches!(purpose, Purpose::Survey { .. }));
         let settings = member.settings();
         for peer in member.state().members().iter().filter(|peer| peer.id != settings.member_id) {
             let request = Request {
                 token: 0,
                 urls: peer.peer_urls.clone(),
                 method: "GET",
-                path: path.to_owned(),
+                path: "/version".to_owned(),
                 headers: vec![("X-Etcd-Cluster-ID", hex(settings.cluster_id))],
-                body: body.clone(),
-                timeout,
+                body: Bytes::new(),
+                timeout: VERSION_TIMEOUT,
                 response_bytes_max: RESPONSE_BYTES_MAX,
             };
-            self.queue(Purpose::Survey { topic, peer: peer.id }, request);
+            self.queue(Purpose::Survey { peer: peer.id }, request);
         }
-        self.is_pending(topic)
+        self.is_surveying()
     }
 
     pub fn queue_for_api(&mut self, request: Request) {
@@ -117,8 +86,8 @@ impl PeerRequests {
         std::mem::take(&mut self.unsent)
     }
 
-    fn is_pending(&self, topic: Topic) -> bool {
-        self.pending.values().any(|purpose| purpose.is_about(topic))
+    fn is_surveying(&self) -> bool {
+        self.pending.values().any(|purpose| matches!(purpose, Purpose::Survey { .. }))
     }
 
     /// Records the end of the request with this token.
@@ -127,38 +96,19 @@ impl PeerRequests {
         token: u64,
         result: Result<ReceivedResponse, RequestError>,
     ) -> Option<Completed> {
-        let (topic, peer) = match self.pending.remove(&token)? {
+        let peer = match self.pending.remove(&token)? {
             Purpose::Api { token } => return Some(Completed::Api { token, result }),
             Purpose::Caretaker { token } => return Some(Completed::Caretaker { token, result }),
             Purpose::Upkeep { token } => return Some(Completed::Upkeep { token, result }),
-            Purpose::Survey { topic, peer } => (topic, peer),
+            Purpose::Survey { peer } => peer,
         };
         let body = result.ok().filter(|response| response.status == 200).map(|response| response.body);
-        let is_last = !self.is_pending(topic);
-        match topic {
-            Topic::Version => {
-                self.versions.insert(peer, body.and_then(parse_version));
-                is_last.then(|| Completed::Versions(std::mem::take(&mut self.versions)))
-            }
-            Topic::Hash => {
-                self.hashes.insert(peer, body.and_then(parse_hash));
-                is_last.then(|| Completed::Hashes(std::mem::take(&mut self.hashes)))
-            }
-        }
+        self.versions.insert(peer, body.and_then(parse_version));
+        (!self.is_surveying()).then(|| Completed::Versions(std::mem::take(&mut self.versions)))
     }
 }
 
 fn parse_version(body: Bytes) -> Option<Version> {
     let versions: Versions = serde_json::from_slice(&body).ok()?;
     Version::parse(&versions.server).ok()
-}
-
-fn parse_hash(body: Bytes) -> Option<HashKv> {
-    let response: HashKvResponse = serde_json::from_slice(&body).ok()?;
-    Some(HashKv {
-        hash: response.hash,
-        hash_revision: response.hash_revision,
-        compact_revision: response.compact_revision,
-        current_revision: response.header.revision,
-    })
 }

@@ -11,7 +11,6 @@ pub use routes::{Port, ROUTES, Route, RouteReply, RouteRequest, verdict_response
 
 use crate::{
     config::Config,
-    corruption_checks::CorruptionChecks,
     io::{Exit, Output, Phase},
     leaderless::LeaderMonitor,
     peer_requests::PeerRequests,
@@ -25,7 +24,6 @@ use member::{
     Fault, Member, Outputs,
     auto_compaction::AutoCompaction,
     consensus::Consensus,
-    corruption::Corruption,
     raft::{Node, NodeLog},
     request_id::RequestIds,
     restart,
@@ -43,7 +41,6 @@ pub struct Server {
     timers: Timers,
     leader_monitor: LeaderMonitor,
     requests: PeerRequests,
-    corruption: Corruption,
     caretaker: Caretaker,
     upkeep: Upkeep,
     /// True once the driver has been told to accept clients.
@@ -83,7 +80,6 @@ impl Server {
             timers,
             leader_monitor,
             requests: PeerRequests::default(),
-            corruption: Corruption::new(id, config.corruption_checks, now_ms),
             now_ms,
             has_more_results: false,
             caretaker,
@@ -230,11 +226,6 @@ impl Server {
         act(upkeep, &mut upkeep::Context { member, jobs: out, now_ms: *now_ms })
     }
 
-    fn corruption_checks(&mut self) -> CorruptionChecks<'_> {
-        let Server { corruption, member, requests, out, .. } = self;
-        CorruptionChecks { rounds: corruption, member, requests, out }
-    }
-
     fn read_clock(&mut self, driver: &impl Driver) {
         self.now_ms = driver.now_ms();
         self.member.set_time(self.now_ms);
@@ -284,7 +275,6 @@ impl Server {
         if let Some(reason) = self.caretaker.tick(&mut self.member, connected, now_ms) {
             self.departure.get_or_insert((now_ms, reason));
         }
-        self.corruption_checks().tick(now_ms);
         self.with_upkeep(Upkeep::tick)?;
         let connected = self.api.connected_mut().active_count();
         (0..self.timers.take_advance(connected, has_leader, now_ms)).for_each(|_| self.member.tick());
@@ -310,7 +300,6 @@ impl Server {
             self.read_clock(driver);
             self.member.long_entry_applied(applied, &mut self.out);
         }
-        self.corruption_checks().take_read();
         self.with_upkeep(Upkeep::after_apply)?;
         let applied_entries = self.member.applied_index() > index;
         let changed_keys = self.member.state().revision() > revision;

@@ -5,6 +5,7 @@
 
 mod clones;
 mod context;
+mod corruption;
 mod handover;
 mod hashes;
 pub mod repair;
@@ -15,6 +16,7 @@ mod status;
 mod survey;
 
 pub use context::{Context, Outputs, Response};
+pub use corruption::Intervals;
 pub use handover::{Handover, Reason};
 pub use scrub::ScrubConfig;
 pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usage, Volume};
@@ -22,6 +24,7 @@ pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
 use clones::CloneCheck;
+use corruption::CorruptionCheck;
 use hashes::HashCheck;
 use member::{Fault, Member};
 use messages::process::Status;
@@ -32,7 +35,7 @@ use restored::RestoreCheck;
 use scrub::Scrub;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
-pub const TOKENS: [u64; 2] = [(1 << 63) + 1, (1 << 63) + 2];
+pub const TOKENS: [u64; 3] = [(1 << 63) + 1, (1 << 63) + 2, (1 << 63) + 3];
 
 /// The settings of all policies.
 #[derive(Clone, Debug, Default)]
@@ -40,6 +43,7 @@ pub struct Config {
     pub process: Process,
     /// Time between two comparisons of the members' hashes. `None` disables them.
     pub hash_check_ms: Option<u64>,
+    pub corruption_checks: Intervals,
     /// Set if [`repair::open`] has found damage.
     pub repair: Option<repair::Plan>,
     /// `None` disables the background pass over the database.
@@ -69,6 +73,7 @@ pub enum Event {
 pub struct Upkeep {
     process: Process,
     clones: CloneCheck,
+    corruption: CorruptionCheck,
     hashes: Option<HashCheck>,
     /// Set until restored data is known to be the cluster's.
     restored: Option<RestoreCheck>,
@@ -90,6 +95,7 @@ impl Upkeep {
         Upkeep {
             process: config.process,
             clones: CloneCheck::default(),
+            corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(HashCheck::new),
             restored: repair.is_none().then(|| RestoreCheck::start(member)).flatten(),
             repair,
@@ -105,6 +111,7 @@ impl Upkeep {
     /// Call this in every turn, after entries were applied and before the API takes the member's outputs.
     #[inline]
     pub fn after_apply(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
+        self.corruption.take_read(cx, &mut self.out);
         if let Some(restored) = &mut self.restored
             && restored.advance(cx, &mut self.out)?
         {
@@ -115,6 +122,9 @@ impl Upkeep {
 
     /// Call this once per heartbeat interval.
     pub fn tick(&mut self, cx: &mut Context<'_>) -> Result<(), Fault> {
+        if self.repair.is_none() && !self.is_suspended(cx.member) {
+            self.corruption.tick(cx, &mut self.out);
+        }
         if let Some(urls) = self.repair.as_ref().and_then(|repair| repair.registered_urls(cx.member)) {
             self.clones.set_reported_urls(urls);
         }
@@ -216,6 +226,7 @@ impl Upkeep {
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+        self.corruption.on_response(token, response, cx, &mut self.out);
         self.space.on_response(token, response, &mut self.out);
         if let Some(repair) = &mut self.repair {
             repair.on_response(token, response, cx, &mut self.out);
@@ -229,7 +240,10 @@ impl Upkeep {
     }
 
     /// Takes the result of a reader job whose tag is one of the [`TOKENS`].
-    pub fn on_own_hash(&mut self, tag: u64, hash: HashKv) {
+    pub fn on_own_hash(&mut self, tag: u64, hash: HashKv, cx: &mut Context<'_>) {
+        if tag == corruption::TOKEN {
+            self.corruption.on_own_hash(hash, cx, &mut self.out);
+        }
         if let (hashes::TAG, Some(hashes)) = (tag, &mut self.hashes) {
             hashes.on_own_hash(hash);
         }

@@ -8,7 +8,6 @@ use disk::Disk;
 use member::{
     Settings,
     auto_compaction::Policy,
-    corruption::Intervals,
     raft::NodeConfig,
     restart::{self, Layout, Opened},
 };
@@ -122,6 +121,10 @@ pub fn server_config(
         upkeep: upkeep::Config {
             process: process(config)?,
             hash_check_ms: positive_ms(config.corruption.hash_check),
+            corruption_checks: upkeep::Intervals {
+                periodic_ms: positive_ms(config.corruption.periodic),
+                compaction_ms: config.corruption.compaction.and_then(positive_ms),
+            },
             repair: None,
             scrub: positive_ms(config.storage.scrub_interval).map(upkeep::ScrubConfig::every),
             space: upkeep::SpaceConfig {
@@ -143,10 +146,6 @@ pub fn server_config(
                 Some(Policy::Periodic { retention_ms: retention.as_millis() as u64 })
             }
             AutoCompaction::Revision(retention) => Some(Policy::Revision { retention }),
-        },
-        corruption_checks: Intervals {
-            periodic_ms: positive_ms(config.corruption.periodic),
-            compaction_ms: config.corruption.compaction.and_then(positive_ms),
         },
         advance_first_election: config.timing.initial_election_tick_advance,
         purge_interval_ms: PURGE_INTERVAL_MS,

@@ -5,11 +5,11 @@ use crate::{plan::Limits, users};
 use api::auth::tokens::Kind;
 use member::{
     auto_compaction::Policy,
-    corruption::Intervals,
     restart::{Bootstrap, Layout},
 };
 use server::Config;
 use std::{path::PathBuf, sync::Arc};
+use upkeep::Intervals;
 
 /// Limit on the bytes that a stream's client has not read yet. A few watch events reach it.
 pub const BACKLOG_BYTES_MAX: usize = 512;
@@ -106,12 +106,12 @@ impl Boot {
                         .is_some(),
                     ..upkeep::Process::default()
                 },
+                corruption_checks: self.corruption_checks,
                 repair: None,
                 space: self.features.space,
             },
             caretaker: self.caretaker.clone(),
             raft: member::raft::NodeConfig { seed, ..defaults.raft },
-            corruption_checks: self.corruption_checks,
             auto_compaction: self.features.auto_compaction,
             purge_interval_ms: 4000,
             ..defaults

@@ -6,7 +6,6 @@ use super::{
     routes::{Port, Route, RouteReply, RouteRequest},
 };
 use crate::{
-    corruption_checks,
     io::{JobResult, Output, PeerEvent},
     peer_requests::Completed,
 };
@@ -81,11 +80,8 @@ impl Server {
             ) => {
                 self.member.read_done(done, &mut self.out)?;
             }
-            JobResult::Read(ReadDone::HashKv { tag: corruption_checks::TOKEN, hash }) => {
-                self.corruption_checks().on_local_hash(hash);
-            }
             JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {
-                self.upkeep.on_own_hash(tag, hash)
+                self.with_upkeep(|upkeep, cx| upkeep.on_own_hash(tag, hash, cx))
             }
             JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice),
             JobResult::Read(ReadDone::Census(census)) => self.upkeep.on_census(census),
@@ -153,7 +149,6 @@ impl Server {
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
             PeerEvent::Response { token, result } => match self.requests.complete(token, result) {
                 Some(Completed::Versions(versions)) => self.member.versions_known(versions),
-                Some(Completed::Hashes(hashes)) => self.corruption_checks().on_peer_hashes(hashes),
                 Some(Completed::Api { token, result }) => {
                     self.with_api(|api, cx| api.peer_response(token, result, cx))
                 }

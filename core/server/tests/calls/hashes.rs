@@ -116,6 +116,13 @@ fn etcds_checks_on_any_member_decide_first() {
 }
 
 #[test]
+fn etcds_periodic_check_raises_an_alarm() {
+    let mut hosts =
+        diverged("abc", &[ODD], |config| config.upkeep.corruption_checks.periodic_ms = Some(5000));
+    hosts.until(|all| !all[0].member().state().alarms().is_empty());
+}
+
+#[test]
 fn one_member_is_repaired_at_a_time() {
     let mut hosts = diverged("abcde", &[3, 4], checking);
     hosts.pass_seconds(3 * INTERVAL_S);

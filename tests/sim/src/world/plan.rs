@@ -12,8 +12,8 @@ use crate::{
     simulation::fault::Fault,
     watcher,
 };
-use member::corruption::Intervals;
 use seeded::Rng;
+use upkeep::Intervals;
 
 #[derive(Clone, Debug)]
 pub struct Plan {

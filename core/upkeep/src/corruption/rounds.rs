@@ -1,4 +1,4 @@
-//! Corruption checks: the leader compares the members' hashes periodically and after compactions.
+//! The rules of etcd's corruption checks.
 //!
 //! One run of a check is a *round*, and one round runs at a time. Each step of a round either tells the caller which
 //! input to fetch next, or ends the round and lists the members that need a CORRUPT alarm. The rules and their order
@@ -66,7 +66,7 @@ pub struct Intervals {
 }
 
 #[derive(Debug)]
-pub struct Corruption {
+pub struct Rounds {
     /// This member's ID.
     own: u64,
     intervals: Intervals,
@@ -77,9 +77,9 @@ pub struct Corruption {
     agreed_revision: i64,
 }
 
-impl Corruption {
-    pub fn new(own: u64, intervals: Intervals, now_ms: u64) -> Corruption {
-        Corruption {
+impl Rounds {
+    pub fn new(own: u64, intervals: Intervals, now_ms: u64) -> Rounds {
+        Rounds {
             own,
             intervals,
             next_periodic_ms: now_ms + intervals.periodic_ms.unwrap_or(0),
@@ -246,7 +246,7 @@ mod tests {
 
     /// Runs a periodic round and returns the corrupt members.
     fn periodic(first: HashKv, second: HashKv, peers: PeerHashes) -> Vec<u64> {
-        let mut checks = Corruption::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
+        let mut checks = Rounds::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
         assert_eq!(checks.poll(99, true, &[]), None);
         assert_eq!(checks.poll(100, true, &[]), Some(Query::OwnHash));
         assert_eq!(checks.poll(500, true, &[]), None, "one round at a time");
@@ -273,7 +273,7 @@ mod tests {
     }
 
     fn compactions(peers: &[(u64, Option<u32>)]) -> Vec<u64> {
-        let mut checks = Corruption::new(1, Intervals { periodic_ms: None, compaction_ms: Some(100) }, 0);
+        let mut checks = Rounds::new(1, Intervals { periodic_ms: None, compaction_ms: Some(100) }, 0);
         let own = [compaction(7, 20), compaction(8, 40)];
         assert_eq!(checks.poll(100, true, &own), Some(Query::PeerHashes { revision: 40 }));
         let answer = |(id, value): &(u64, Option<u32>)| (*id, value.map(|value| hash(value, 40, 30)));
@@ -304,7 +304,7 @@ mod tests {
 
     #[test]
     fn rounds_keep_their_pace_and_may_be_given_up() {
-        let mut checks = Corruption::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
+        let mut checks = Rounds::new(1, Intervals { periodic_ms: Some(100), compaction_ms: None }, 0);
         let mut begun = Vec::new();
         for now_ms in (0..500).step_by(10) {
             if checks.poll(now_ms, true, &[]).is_some() {
@@ -318,8 +318,7 @@ mod tests {
 
     #[test]
     fn equal_intervals_starve_neither_kind() {
-        let mut checks =
-            Corruption::new(1, Intervals { periodic_ms: Some(100), compaction_ms: Some(100) }, 0);
+        let mut checks = Rounds::new(1, Intervals { periodic_ms: Some(100), compaction_ms: Some(100) }, 0);
         let asked = [100, 200, 300, 400].map(|now_ms| {
             checks.give_up();
             checks.poll(now_ms, true, &[compaction(7, 20)])
@@ -330,7 +329,7 @@ mod tests {
 
     #[test]
     fn it_says_how_many_it_compared() {
-        let mut checks = Corruption::new(1, Intervals { periodic_ms: None, compaction_ms: Some(1) }, 0);
+        let mut checks = Rounds::new(1, Intervals { periodic_ms: None, compaction_ms: Some(1) }, 0);
         checks.poll(1, true, &[compaction(7, 20), compaction(8, 40)]).unwrap();
         assert!(matches!(checks.peer_hashes(PeerHashes::from([(2, None)])), Some(Step::Next(_))));
         let over = Step::Over { corrupt: Vec::new(), checked: 2, kind: Kind::Compaction };
@@ -340,9 +339,9 @@ mod tests {
     #[test]
     fn only_a_leader_of_others_asks() {
         let intervals = Intervals { periodic_ms: Some(100), compaction_ms: Some(100) };
-        let mut checks = Corruption::new(1, intervals, 0);
+        let mut checks = Rounds::new(1, intervals, 0);
         assert_eq!(checks.poll(1000, false, &[compaction(1, 20)]), None);
-        let mut off = Corruption::new(1, Intervals::default(), 0);
+        let mut off = Rounds::new(1, Intervals::default(), 0);
         assert_eq!(off.poll(1000, true, &[compaction(1, 20)]), None);
     }
 }

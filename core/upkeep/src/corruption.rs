@@ -1,0 +1,131 @@
+//! etcd's corruption checks: the leader compares the members' hashes periodically and after compactions.
+//!
+//! This module fetches the hashes that [`rounds`] asks for, logs its verdicts and raises the alarms.
+
+mod rounds;
+
+pub use rounds::Intervals;
+
+use crate::{Context, Outputs, Response, TOKENS, survey};
+use member::{Member, reader::ReadJob};
+use mvcc::{HashJob, HashKv};
+use notation::hex;
+use rounds::{Kind, NOBODY, PeerHashes, Query, Rounds, Step};
+use std::{collections::BTreeMap, mem};
+
+/// Identifies a check's linearizable read and its hash job.
+pub const TOKEN: u64 = TOKENS[2];
+/// The timeout of a hash request. It is long because the peer reads its whole database.
+const HASH_TIMEOUT_MS: u64 = 30_000;
+
+#[derive(Debug)]
+pub struct CorruptionCheck {
+    rounds: Rounds,
+    /// The revision at which the peers were last asked for their hashes.
+    revision: i64,
+    /// The peers that have not responded, by the token of their request.
+    pending: BTreeMap<u64, u64>,
+    hashes: PeerHashes,
+}
+
+impl CorruptionCheck {
+    pub fn new(intervals: Intervals, member: &Member, now_ms: u64) -> CorruptionCheck {
+        let rounds = Rounds::new(member.settings().member_id, intervals, now_ms);
+        CorruptionCheck { rounds, revision: 0, pending: BTreeMap::new(), hashes: PeerHashes::new() }
+    }
+
+    /// Starts a check if one is due.
+    pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
+        let leads_others = cx.member.consensus().is_leader() && cx.member.state().members().len() > 1;
+        let compactions = cx.member.state().mvcc().compaction_hashes();
+        if let Some(ask) = self.rounds.poll(cx.now_ms, leads_others, compactions) {
+            self.fetch(ask, cx, out);
+        }
+    }
+
+    pub fn on_own_hash(&mut self, hash: HashKv, cx: &mut Context<'_>, out: &mut Outputs) {
+        let step = self.rounds.own_hash(hash);
+        self.advance(step, cx, out);
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>, out: &mut Outputs) {
+        let Some(peer) = self.pending.remove(&token) else { return };
+        self.hashes.insert(peer, survey::parse(response, self.revision));
+        if self.pending.is_empty() {
+            let step = self.rounds.peer_hashes(mem::take(&mut self.hashes));
+            self.advance(step, cx, out);
+        }
+    }
+
+    /// Handles the outcome of the check's linearizable read, if the member has reported it. The check continues if the
+    /// read is confirmed, and is abandoned if a leader change aborted the read.
+    ///
+    /// Call this before the API handles the member's outputs. It removes [`TOKEN`] from them, which belongs to no
+    /// client call.
+    pub fn take_read(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
+        let take = |tokens: &mut Vec<u64>| {
+            tokens.iter().position(|token| *token == TOKEN).map(|at| tokens.remove(at)).is_some()
+        };
+        if take(&mut cx.jobs.cut_off) {
+            self.rounds.give_up();
+        }
+        if take(&mut cx.jobs.readable) {
+            let step = self.rounds.read();
+            self.advance(step, cx, out);
+        }
+    }
+
+    fn fetch(&mut self, ask: Query, cx: &mut Context<'_>, out: &mut Outputs) {
+        match ask {
+            Query::PeerHashes { revision } => self.ask_peers(revision, cx, out),
+            Query::Read => cx.member.read(TOKEN),
+            Query::OwnHash => match cx.member.state_mut().hash_kv(0) {
+                Ok(HashJob::Done(hash)) => self.on_own_hash(hash, cx, out),
+                Ok(HashJob::Work(work)) => cx.jobs.reads.push(ReadJob::HashKv { tag: TOKEN, work }),
+                Err(_) => self.rounds.give_up(),
+            },
+        }
+    }
+
+    fn ask_peers(&mut self, revision: i64, cx: &Context<'_>, out: &mut Outputs) {
+        let own = cx.member.settings().member_id;
+        let peers = cx.member.state().members().iter().filter(|peer| peer.id != own);
+        self.pending = peers
+            .map(|peer| (survey::ask(&peer.peer_urls, revision, HASH_TIMEOUT_MS, cx, out), peer.id))
+            .collect();
+        self.revision = revision;
+        self.hashes.clear();
+        // The last peer may have been removed since the check started.
+        if self.pending.is_empty() {
+            self.rounds.give_up();
+        }
+    }
+
+    fn advance(&mut self, step: Option<Step>, cx: &mut Context<'_>, out: &mut Outputs) {
+        match step {
+            None => {}
+            Some(Step::Next(ask)) => self.fetch(ask, cx, out),
+            Some(Step::Over { corrupt, checked, kind }) => {
+                log_verdict(kind, checked, &corrupt);
+                corrupt.into_iter().for_each(|id| cx.member.raise_corrupt(id));
+            }
+        }
+    }
+}
+
+fn log_verdict(kind: Kind, checked: usize, corrupt: &[u64]) {
+    match kind {
+        Kind::Periodic => log::info!("number-of-peers-checked" = checked; "finished peer corruption check"),
+        Kind::Compaction => {
+            log::info!("number-of-hashes-checked" = checked; "finished compaction hash check")
+        }
+    }
+    for &id in corrupt {
+        match kind {
+            Kind::Periodic => log::warn!("peer-id":% = hex(id); "found hash mismatch"),
+            Kind::Compaction => log::error!(
+                "peer-ids":% = hex(id), "quorum-exist" = id != NOBODY; "Detected compaction hash mismatch"
+            ),
+        }
+    }
+}
