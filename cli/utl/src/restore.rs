@@ -89,7 +89,8 @@ pub fn run(run: &Invocation) -> Outcome {
 
 /// Builds the initial cluster from the flags, and checks that it includes this member.
 fn cluster(run: &Invocation) -> Result<NewCluster, String> {
-    let (flags, name) = (&run.flags, run.flags.string("name"));
+    let flags = &run.flags;
+    let name = run.flags.string("name");
     let advertised =
         parse_urls(flags.string("initial-advertise-peer-urls")).map_err(|error| error.to_string())?;
     let members =

@@ -168,7 +168,8 @@ impl Activity {
     fn count_ended(&mut self, mut call: Tracked, bytes: usize, tokens: &Tokens, now_ms: u64) {
         call.pending.bytes_out += bytes as u64;
         self.windows[1].add(&mut call, None, tokens);
-        let (took_ms, slowest) = (now_ms - call.since_ms, &mut self.slowest[1]);
+        let took_ms = now_ms - call.since_ms;
+        let slowest = &mut self.slowest[1];
         let to_beat_ms = slowest.get(SLOW_CALLS_MAX - 1).map_or(SLOW_MS_MIN - 1, |(_, last)| last.took_ms);
         if took_ms > to_beat_ms && !subject::waits_by_design(call.rpc) {
             let client = client_name(&(call.identity.name(tokens), call.address));

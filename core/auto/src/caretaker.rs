@@ -312,7 +312,8 @@ impl Caretaker {
 
     /// Answers the query of a newcomer or of another member.
     pub fn report(&mut self, query: Query, member: &Member, now_ms: u64) -> Report {
-        let (settings, members) = (member.settings(), member.state().members());
+        let settings = member.settings();
+        let members = member.state().members();
         let is_own_cluster = query.cluster_id == settings.cluster_id;
         let auto = self.config.auto.as_ref();
         let has_token = auto.is_some_and(|auto| auto.token == query.token);
@@ -359,7 +360,8 @@ impl Caretaker {
 
 /// Refuses a future voter whose quota cannot hold the database.
 fn check_quota(quota_bytes: Option<u64>, local: &Member) -> Result<(), Obstacle> {
-    let (size, running) = (local.state().read_tx().size(), local.settings().quota_bytes);
+    let size = local.state().read_tx().size();
+    let running = local.settings().quota_bytes;
     Ok(state::space::check_new_quota(quota_bytes, size, running)?)
 }
 

@@ -152,7 +152,8 @@ impl Newcomer {
 
     /// Call this after every input, and once per heartbeat interval. It may write the ticket; an error ends the process.
     pub fn turn(&mut self, now_ms: u64) -> io::Result<Vec<Action>> {
-        let (mut actions, election_ms) = (Vec::new(), self.auto.election_ms);
+        let mut actions = Vec::new();
+        let election_ms = self.auto.election_ms;
         if let Some((round, _)) = &mut self.round {
             round.identify_foreign(&mut self.requests, election_ms);
         }
@@ -197,7 +198,8 @@ impl Newcomer {
     }
 
     fn renew_identity(&mut self) {
-        let (name, peer_urls) = (self.auto.name.clone(), self.auto.peer_urls.clone());
+        let name = self.auto.name.clone();
+        let peer_urls = self.auto.peer_urls.clone();
         self.ticket.host = Some(Host { peer_urls, name, nonce: self.rng.number() });
         self.ticket.plans.clear();
     }
@@ -234,7 +236,8 @@ impl Newcomer {
             return Err(Wait::Foreign(urls.clone()));
         }
         if self.ticket.joins_only {
-            let (data_dir, ticket) = (self.dir.path.clone(), self.dir.ticket_path());
+            let data_dir = self.dir.path.clone();
+            let ticket = self.dir.ticket_path();
             return Err(Wait::ClusterGone { data_dir, ticket, may_found: self.may_found });
         }
         let addresses = addresses.map_err(Wait::Lookup)?;

@@ -41,7 +41,8 @@ pub struct Sums {
 impl Sums {
     /// The sums of one version of a key.
     pub fn of(bytes: usize, is_live: bool) -> Sums {
-        let (bytes, none) = (bytes as u64, Sums::default());
+        let bytes = bytes as u64;
+        let none = Sums::default();
         if is_live {
             Sums { keys: 1, live_bytes: bytes, ..none }
         } else {

@@ -71,7 +71,8 @@ impl Tally {
         let mut all: Vec<_> = self.groups.iter().map(|(name, sums)| worth(name, sums)).collect();
         let half = all.len() / 2;
         let (lower, median, _) = all.select_nth_unstable(half);
-        let (median, mut ties) = (*median, lower.iter().filter(|worth| **worth == *median).count() + 1);
+        let median = *median;
+        let mut ties = lower.iter().filter(|worth| **worth == median).count() + 1;
         self.groups.retain(|name, sums| {
             let is_tie = worth(name, sums) == median && ties > 0;
             ties -= usize::from(is_tie);
@@ -139,7 +140,8 @@ impl UsageWalk {
             self.result = Some(std::mem::take(&mut self.tally).finish(self.limit));
             return Ok(());
         };
-        let (mut rows, end) = (view.rows(next.main, next.sub)?, self.read_bytes + SLICE_BYTES_MAX as u64);
+        let mut rows = view.rows(next.main, next.sub)?;
+        let end = self.read_bytes + SLICE_BYTES_MAX as u64;
         while let Some((at, row)) = rows.next()?.filter(|(at, _)| at.main <= self.revision) {
             if self.read_bytes >= end || self.slice.len() == SLICE_KEYS_MAX {
                 self.next = Some(at.into());

@@ -56,8 +56,10 @@ pub struct Server {
 impl Server {
     /// Builds a server from the log and the state that [`member::restart`] has opened.
     pub fn new(config: Config, log: NodeLog, state: State, now_ms: u64) -> Result<Server, Fault> {
-        let (id, unix_ms) = (config.member.member_id, config.api.unix_origin_ms + now_ms);
-        let (snapshot_index, is_only_voter) = (log.index, log.conf_state.voters == [id]);
+        let id = config.member.member_id;
+        let unix_ms = config.api.unix_origin_ms + now_ms;
+        let snapshot_index = log.index;
+        let is_only_voter = log.conf_state.voters == [id];
         let timers = Timers::new(&config, now_ms);
         let leader_monitor = LeaderMonitor::new(id, config.member.election_ms, config.api.unix_origin_ms);
         let node = Node::new(&config.raft, log).map_err(restart::Error::from)?;
@@ -288,7 +290,8 @@ impl Server {
     /// Runs raft and applies committed entries.
     fn apply(&mut self, driver: &mut impl Driver) -> Result<(), Fault> {
         driver.observe(Phase::BeforeApply, self);
-        let (index, revision) = (self.member.applied_index(), self.member.state().revision());
+        let index = self.member.applied_index();
+        let revision = self.member.state().revision();
         self.member.turn(self.now_ms, &mut self.out)?;
         if self.member.has_long_entry() {
             self.dispatch(driver);

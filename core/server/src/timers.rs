@@ -56,7 +56,10 @@ impl Timers {
 
     /// Returns the extra ticks that shorten the first election timeout. At most one call returns more than 0.
     pub fn take_advance(&mut self, connected_peers: usize, has_leader: bool, now_ms: u64) -> usize {
-        let until_ms = self.advance_until_ms.take_if(|_| connected_peers >= ADVANCE_PEERS_MIN);
+        if connected_peers < ADVANCE_PEERS_MIN {
+            return 0;
+        }
+        let until_ms = self.advance_until_ms.take();
         let advances = until_ms.is_some_and(|until_ms| now_ms < until_ms) && !has_leader;
         if advances { self.election_ticks.saturating_sub(TICKS_LEFT_AFTER_ADVANCE) } else { 0 }
     }

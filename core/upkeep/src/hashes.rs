@@ -62,7 +62,8 @@ impl Round {
     /// Chooses a revision that this member and a majority have reached. A peer without a status has had a heartbeat
     /// interval to reach this member's.
     fn revision(&self, member: &Member) -> i64 {
-        let (state, reached) = (member.state(), |id| self.statuses.get(&id).unwrap_or(&self.own).revision);
+        let state = member.state();
+        let reached = |id| self.statuses.get(&id).unwrap_or(&self.own).revision;
         let mut revisions: Vec<i64> = state.members().voters().map(|voter| reached(voter.id)).collect();
         revisions.sort_unstable_by(|a, b| b.cmp(a));
         let common =
@@ -228,7 +229,8 @@ impl HashCheck {
             Some(hash) if was_outvoted => round.obstacle(&survey, hash, cx.member),
             _ => Some("no majority has agreed on other data twice"),
         };
-        let (peers, revision) = (survey::names(differing, cx.member), survey.revision);
+        let peers = survey::names(differing, cx.member);
+        let revision = survey.revision;
         let action = obstacle.map_or("none: this member replaces its database".to_owned(), |obstacle| {
             format!(
                 "this member keeps its data, because {obstacle}; if the mismatch lasts, find the odd member with \

@@ -135,7 +135,9 @@ impl Upkeep {
             let rests = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
             let progress = if rests { None } else { repair.tick(cx, &mut self.out)? };
             self.needs_restart |= matches!(progress, Some(Progress::Admitted(..)));
-            self.repair.take_if(|_| matches!(progress, Some(Progress::Repaired(_))));
+            if matches!(progress, Some(Progress::Repaired(_))) {
+                self.repair = None;
+            }
             self.out.events.extend(progress.map(Event::Repair));
             return Ok(());
         }

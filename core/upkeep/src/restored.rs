@@ -248,7 +248,8 @@ impl RestoreCheck {
         if let Some(peer) = self.peers.values_mut().find(|peer| peer.status_token == Some(token)) {
             (peer.status_token, peer.status) = (None, status::parse(response));
         }
-        let (next_ask_ms, reads_before) = (self.next_attempt_ms(cx), self.local.reads_begun);
+        let next_ask_ms = self.next_attempt_ms(cx);
+        let reads_before = self.local.reads_begun;
         let Some(peer) = self.peers.values_mut().find(|peer| peer.token == Some(token)) else { return };
         (peer.token, peer.next_ask_ms) = (None, next_ask_ms);
         peer.timeouts += u64::from(matches!(response, Err(RequestError::TimedOut)));
@@ -268,7 +269,8 @@ impl RestoreCheck {
     }
 
     fn ask_peers(&mut self, cx: &Context<'_>, out: &mut Outputs) {
-        let (members, own) = (cx.member.state().members(), cx.member.settings().member_id);
+        let members = cx.member.state().members();
+        let own = cx.member.settings().member_id;
         self.peers.retain(|id, _| members.get(*id).is_some());
         for voter in members.voters().filter(|voter| voter.id != own) {
             let peer = self.peers.entry(voter.id).or_default();

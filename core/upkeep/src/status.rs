@@ -34,7 +34,8 @@ pub fn counts(member: &Member) -> Counts {
 }
 
 pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
-    let (settings, state) = (cx.member.settings(), cx.member.state());
+    let settings = cx.member.settings();
+    let state = cx.member.state();
     Status {
         cluster_id: settings.cluster_id,
         member_id: settings.member_id,

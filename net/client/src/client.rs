@@ -288,7 +288,8 @@ impl Client {
     }
 
     fn check_size(&self, request: &Raw) -> Result<(), Error> {
-        let (size, limit) = (request.encoded_len(), self.inner.config.send_limit());
+        let size = request.encoded_len();
+        let limit = self.inner.config.send_limit();
         if size > limit {
             return Err(Error::Status {
                 code: Code::ResourceExhausted,

@@ -77,7 +77,8 @@ impl Error {
     /// Converts a gRPC status, recognizing etcd's defined errors.
     #[must_use]
     pub fn from_status(status: &Status) -> Error {
-        let (code, message) = (status.code(), status.message());
+        let code = status.code();
+        let message = status.message();
         if KNOWN.contains(message) {
             return Error::Etcd { code, message: message.to_owned() };
         }

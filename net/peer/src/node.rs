@@ -279,7 +279,9 @@ impl Node {
 
     /// Queues a message on a suitable open stream, or else on the pipeline, which sends it as a POST request.
     fn send(&mut self, message: Message) {
-        let (to, from, kind) = (message.to(), message.from(), message.r#type());
+        let to = message.to();
+        let from = message.from();
+        let kind = message.r#type();
         if to == 0 {
             return;
         }
@@ -439,7 +441,8 @@ impl Node {
     }
 
     fn on_exchange_done(&mut self, exchange: Exchange, result: Result<ReceivedResponse, ExchangeError>) {
-        let (cx, endpoint) = (&mut self.cx, &exchange.endpoint);
+        let cx = &mut self.cx;
+        let endpoint = &exchange.endpoint;
         match exchange.purpose {
             Purpose::Post(post) => self.pipelines.on_result(cx, &post, endpoint, result),
             Purpose::Probe(probe) => self.probes.on_result(cx.now, &probe, endpoint, result),

@@ -191,7 +191,8 @@ fn place(
         Err(silence) => {
             let mut owners = survey.members.iter_mut().filter(advertises).peekable();
             if owners.peek().is_none() {
-                let (name, client_urls) = (endpoint.clone(), vec![endpoint.clone()]);
+                let name = endpoint.clone();
+                let client_urls = vec![endpoint.clone()];
                 survey.silent.push(Member { name, client_urls, silence: Some(silence), ..Member::default() });
             } else {
                 owners
@@ -210,7 +211,8 @@ fn place(
     let id = reading.id()?;
     if is_given && survey.members.iter().all(|member| member.id != id) {
         let name = reading.variables.as_ref().ok().and_then(|variables| variables.arguments.value("name"));
-        let (name, is_learner) = (name.unwrap_or(&endpoint).to_owned(), reading.is_learner());
+        let name = name.unwrap_or(&endpoint).to_owned();
+        let is_learner = reading.is_learner();
         survey.members.push(Member { id, name, is_learner, ..Member::default() });
     }
     // A member may serve gRPC and HTTP on different ports, and the port with the status comes first.
@@ -218,7 +220,8 @@ fn place(
     if member.reading().is_some_and(|known| known.status.is_ok() || reading.status.is_err()) {
         return None;
     }
-    let (first, hash) = (reading.clone(), Err("no other member answers".to_owned()));
+    let first = reading.clone();
+    let hash = Err("no other member answers".to_owned());
     member.answer = Some(Answer { endpoint, first, last: reading, interval: Duration::ZERO, hash });
     member.silence = None;
     Some((probe, at))
@@ -261,7 +264,8 @@ pub(crate) fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
 /// Adds the second readings, the hashes, the handshakes, the notes, and whether a call needs a user.
 async fn complete(survey: &mut Survey, answered: &[(Probe, Instant)], config: &Config, options: Options) {
     let round = || CallOptions::with_timeout(options.timeout / 3);
-    let (known, call) = (&*survey, round());
+    let known = &*survey;
+    let call = round();
     let reread = async |(probe, at): &(Probe, Instant)| {
         tokio::time::sleep(options.observe).await;
         (probe.read(round()).await, at.elapsed())

@@ -294,8 +294,9 @@ impl Reading {
 impl Member {
     /// Returns only the member's row of the member list.
     pub(crate) fn as_listed(&self) -> Member {
-        let (name, client_urls, peer_urls) =
-            (self.name.clone(), self.client_urls.clone(), self.peer_urls.clone());
+        let name = self.name.clone();
+        let client_urls = self.client_urls.clone();
+        let peer_urls = self.peer_urls.clone();
         Member { id: self.id, name, client_urls, peer_urls, is_learner: self.is_learner, ..Member::default() }
     }
 

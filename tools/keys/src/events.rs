@@ -59,7 +59,8 @@ impl Events<'_> {
         cluster: &Cluster,
         mut take: impl FnMut(Event) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let (key, start_revision) = (self.key.to_vec().into(), self.first_revision);
+        let key = self.key.to_vec().into();
+        let start_revision = self.first_revision;
         let create =
             WatchCreateRequest { key, start_revision, fragment: true, ..WatchCreateRequest::default() };
         let call = CallOptions { deadline: None, require_leader: true };
@@ -67,7 +68,8 @@ impl Events<'_> {
         let (sender, mut receiver) =
             timeout(cluster.timeout, open).await.map_err(|_| client::Error::DeadlineExceeded)??;
         let pause = if self.end == End::UnorderedProgress { UNORDERED_PAUSE } else { POLL_INTERVAL };
-        let (mut heard, mut is_created) = (Instant::now(), false);
+        let mut heard = Instant::now();
+        let mut is_created = false;
         loop {
             let Ok(response) = timeout(pause, receiver.next()).await else {
                 if heard.elapsed() > SILENCE_MAX.max(cluster.timeout) {

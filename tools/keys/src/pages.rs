@@ -109,6 +109,7 @@ pub async fn count_keys(cluster: &Cluster, prefix: &[u8], revision: i64) -> Resu
 }
 
 fn request(span: &Span, revision: i64) -> RangeRequest {
-    let (key, range_end) = (span.start.clone().into(), span.range_end().into());
+    let key = span.start.clone().into();
+    let range_end = span.range_end().into();
     RangeRequest { key, range_end, revision, ..RangeRequest::default() }
 }

@@ -173,8 +173,9 @@ pub async fn of_listing(
     question: Question<'_>,
     on_progress: OnProgress<'_>,
 ) -> Result<Usage, Error> {
-    let (mut pages, mut tally, mut done) =
-        (Pages::with_values(cluster, Span::prefix(question.prefix), 0), question.tally(), 0);
+    let mut pages = Pages::with_values(cluster, Span::prefix(question.prefix), 0);
+    let mut tally = question.tally();
+    let mut done = 0;
     loop {
         let page = pages.next(PAGE_KEYS_MAX).await?;
         if page.is_empty() {

@@ -66,7 +66,8 @@ impl Rates {
     }
 
     fn load(&self) -> u64 {
-        let (calls, bytes) = (self.calls_per_second, self.bytes_in_per_second + self.bytes_out_per_second);
+        let calls = self.calls_per_second;
+        let bytes = self.bytes_in_per_second + self.bytes_out_per_second;
         (calls * Counts::BYTES_PER_CALL as f64 + bytes) as u64
     }
 }
@@ -74,8 +75,9 @@ impl Rates {
 impl Load {
     /// Each report comes with its member's name.
     pub(crate) fn sum(reports: Vec<(String, Report)>, unseen: Vec<Unseen>) -> Load {
-        let (all, mut total, mut slowest) =
-            (|| reports.iter().map(|(_, report)| report), Rates::default(), Vec::new());
+        let all = || reports.iter().map(|(_, report)| report);
+        let mut total = Rates::default();
+        let mut slowest = Vec::new();
         for (member, report) in &reports {
             report.methods.iter().for_each(|row| total.add(row.counts, report));
             slowest.extend(report.slowest.iter().cloned().map(|slow| SlowCall {

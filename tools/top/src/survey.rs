@@ -17,7 +17,8 @@ pub async fn survey(client: &Client, config: &Config, timeout: Duration) -> Load
     // This call also renews a token that has expired. Without its answer, only the endpoints are asked.
     let listed = client.call(&method::MEMBER_LIST, call(), MemberListRequest { linearizable: false }).await;
     let members = listed.map(|list| list.members).unwrap_or_default();
-    let (mut reports, mut unseen) = (Vec::<Report>::new(), Vec::new());
+    let mut reports = Vec::<Report>::new();
+    let mut unseen = Vec::new();
     let answers = join_all(client.endpoints().iter().map(|endpoint| fetch(client, endpoint, call()))).await;
     for (endpoint, answer) in client.endpoints().iter().zip(answers) {
         match answer {

@@ -87,7 +87,8 @@ pub fn client(client: &ClientName) -> String {
 }
 
 fn slow(call: &SlowCall) -> [String; 6] {
-    let (took, ago) = (format!("{} ms", grouped(call.took_ms)), format!("{} s", call.age_ms / 1000));
+    let took = format!("{} ms", grouped(call.took_ms));
+    let ago = format!("{} s", call.age_ms / 1000);
     let key = if call.key.0.is_empty() { String::new() } else { name(&call.key) };
     [took, ago, name(&call.member), name(&call.method), client(&call.client), key]
 }

@@ -90,7 +90,8 @@ impl Check {
     /// `mark` is printed on both sides of that command. As in Go, it is `'` for `check perf` and empty for
     /// `check datascale`.
     async fn begin(run: &mut Invocation, mark: &str) -> Result<Check, Failure> {
-        let (load, prefix) = (run.flags.string("load"), run.flags.string("prefix").to_owned());
+        let load = run.flags.string("load");
+        let prefix = run.flags.string("prefix").to_owned();
         let size = SIZES.iter().find(|size| size.names.contains(&load));
         let size =
             size.ok_or_else(|| Failure::new(exit::BAD_FEATURE, format!("unknown load option {load}")))?;

@@ -23,7 +23,8 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         _ => return Err(bad_args("at most one cluster ID is needed")),
     };
     let session = Session::open(run)?;
-    let (mut errors, mut calm) = (Vec::new(), None);
+    let mut errors = Vec::new();
+    let mut calm = None;
     for endpoint in &session.config.endpoints {
         let answer = match winner {
             Some(id) => {

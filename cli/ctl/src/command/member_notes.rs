@@ -13,7 +13,9 @@ const TIMEOUT: Duration = Duration::from_millis(500);
 pub async fn fetch(client: &Client) -> Vec<MemberNote> {
     let mut requests = JoinSet::new();
     for endpoint in client.endpoints() {
-        let (client, endpoint, call) = (client.clone(), endpoint.clone(), CallOptions::with_timeout(TIMEOUT));
+        let client = client.clone();
+        let endpoint = endpoint.clone();
+        let call = CallOptions::with_timeout(TIMEOUT);
         requests.spawn(async move {
             let page = http::request(&client, "GET", &endpoint, members::PATH, call).await.ok()?;
             serde_json::from_str(&page.body).ok()

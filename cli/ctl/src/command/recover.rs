@@ -32,8 +32,10 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {
         return Err(bad_args("no arguments are accepted; name the survivors with --endpoints or --data-dir"));
     }
-    let (claims, directories) = (claims(&run.flags)?, directories(&run.flags)?);
-    let (dry_run, bump) = (run.flags.bool("dry-run"), run.flags.int("bump-revision"));
+    let claims = claims(&run.flags)?;
+    let directories = directories(&run.flags)?;
+    let dry_run = run.flags.bool("dry-run");
+    let bump = run.flags.int("bump-revision");
     if bump <= 0 {
         return Err(bad_args("--bump-revision must be positive, so that watchers notice the recovery"));
     }
@@ -86,7 +88,8 @@ fn claims(flags: &Flags) -> Result<Claims, Failure> {
 }
 
 fn directories(flags: &Flags) -> Result<Vec<Directory>, Failure> {
-    let (data, wal) = (flags.strings("data-dir"), flags.strings("wal-dir"));
+    let data = flags.strings("data-dir");
+    let wal = flags.strings("wal-dir");
     if !wal.is_empty() && wal.len() != data.len() {
         return Err(bad_args(
             "give one --wal-dir for each --data-dir, in the same order; a member without one has DATA_DIR/member/wal",

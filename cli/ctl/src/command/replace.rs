@@ -37,7 +37,8 @@ const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     let [target] = run.args.as_slice() else { return Err(bad_args("one member ID or name is needed")) };
-    let (target, mut urls) = (text(target), peer_urls(run)?);
+    let target = text(target);
+    let mut urls = peer_urls(run)?;
     check_urls(&urls)?;
     urls.sort();
     let options =

@@ -41,7 +41,8 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         [true, true, _] => return Err(bad_args("--dry-run and --cancel cannot be combined")),
     };
     let failure = if run.flags.bool("cancel") { "cannot cancel the reservation of" } else { "do not stop" };
-    let (wait, started) = (run.flags.duration("wait").to_std(), Instant::now());
+    let wait = run.flags.duration("wait").to_std();
+    let started = Instant::now();
     let session = Session::open(run)?;
     let subject = match (&name, session.config.endpoints.as_slice()) {
         (Some(name), _) => name.clone(),

@@ -41,7 +41,8 @@ impl<K: Ord> Table<K> {
 
     /// Sums two tables, heaviest row first.
     pub fn rows_with<N>(&self, other: &Table<K>, show: impl Fn(&K) -> N) -> Vec<Row<N>> {
-        let (mut sums, mut others) = (BTreeMap::<&K, Counts>::new(), self.others);
+        let mut sums = BTreeMap::<&K, Counts>::new();
+        let mut others = self.others;
         self.rows
             .iter()
             .chain(&other.rows)

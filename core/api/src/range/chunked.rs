@@ -80,8 +80,10 @@ impl ChunkedResponses {
 
     pub fn release_old_views(&mut self, env: &mut Env<'_>) {
         self.responses.retain(|id, response| {
-            let is_old = env.now_ms >= response.started_ms + VIEW_MS_MAX;
-            let Some(mut rest) = response.rest.take_if(|_| is_old) else { return true };
+            if env.now_ms < response.started_ms + VIEW_MS_MAX {
+                return true;
+            }
+            let Some(mut rest) = response.rest.take() else { return true };
             let fits = response.charge.try_set(rest.remaining());
             if fits {
                 rest.disable_chunking();

@@ -85,7 +85,8 @@ pub(super) fn report(rivalry: &Rivalry, member: &Member, seen: &Observations) ->
 }
 
 fn position(member: &Member) -> Position {
-    let (node, state) = (member.consensus().node(), member.state());
+    let node = member.consensus().node();
+    let state = member.state();
     let applied = EntryId { term: state.consistent_term(), index: state.consistent_index() };
     let entry = |index| node.term_of(index).map_or(applied, |term| EntryId { term, index }.max(applied));
     Position {
@@ -164,7 +165,8 @@ impl Rivalry {
             if !self.is_related(own.cluster_id, id, &theirs) {
                 continue;
             }
-            let (won, lost) = (self.lineage.decision_against(id), theirs.decision_against(own.cluster_id));
+            let won = self.lineage.decision_against(id);
+            let lost = theirs.decision_against(own.cluster_id);
             if lost > won {
                 return Some(Rejoin::Defeated);
             }

@@ -52,7 +52,8 @@ impl StopRequests {
     }
 
     pub fn refuse_late(&mut self, cx: &mut Context<'_>) {
-        let (now_ms, timeout_ms) = (cx.now_ms, cx.member.settings().request_timeout_ms);
+        let now_ms = cx.now_ms;
+        let timeout_ms = cx.member.settings().request_timeout_ms;
         let is_late = |request: &mut StopRequest| now_ms >= request.arrived_ms + timeout_ms;
         self.answer(is_late, &Verdict::No("the leader could not decide in time".into()), cx.out);
     }
@@ -64,7 +65,8 @@ impl StopRequests {
         findings: &Findings<'_>,
         inspected_ms: u64,
     ) -> (Option<Step>, Vec<(Requester, Verdict)>) {
-        let (mut step, mut answers) = (None, Vec::new());
+        let mut step = None;
+        let mut answers = Vec::new();
         self.0.retain_mut(|request| {
             if request.arrived_ms > inspected_ms || step.is_some() {
                 return true;
@@ -84,8 +86,8 @@ impl StopRequests {
     }
 
     pub fn on_applied(&mut self, step: &Step, cx: &mut Context<'_>) {
-        let (name, lifetime) =
-            (&step.name, GoDuration::from(Duration::from_millis(cx.config.stop_reservation_ms)));
+        let name = &step.name;
+        let lifetime = GoDuration::from(Duration::from_millis(cx.config.stop_reservation_ms));
         let verdict = match step.kind {
             _ if !step.has_taken_effect(cx.member.state().members()) => {
                 Verdict::No(format!("{name} has restarted or left meanwhile"))
@@ -118,7 +120,8 @@ pub(super) fn expired_reservation(cx: &Context<'_>) -> Option<Step> {
 /// Returns the step that the action needs, or the answer if it needs none. `name` is a name or an ID in hex.
 fn judge(findings: &Findings<'_>, name: &str, action: StopAction) -> Result<Step, Verdict> {
     let found = find(findings, name)?;
-    let (target, name) = (found.member, found.member.name_or_id());
+    let target = found.member;
+    let name = found.member.name_or_id();
     if matches!(action, StopAction::Cancel | StopAction::CancelLeaving) {
         return cancel(findings, target, action);
     }
@@ -175,7 +178,8 @@ enum Hazard {
 
 /// Returns the reason why the member must not stop now, if there is one.
 fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), Hazard> {
-    let (id, name) = (target.member.id, target.member.name_or_id());
+    let id = target.member.id;
+    let name = target.member.name_or_id();
     if target.is_starting {
         return Err(Hazard::Starting(name));
     }
@@ -186,8 +190,8 @@ fn check_safe(findings: &Findings<'_>, target: &Finding<'_>) -> Result<(), Hazar
             false => Hazard::OtherStopped(other.name_or_id()),
         });
     }
-    let (others, voters) =
-        (|| findings.voters().filter(|found| found.member.id != id), findings.voters().count());
+    let others = || findings.voters().filter(|found| found.member.id != id);
+    let voters = findings.voters().count();
     let left = others().filter(|found| found.is_current).count();
     if left >= quorum(voters) {
         return Ok(());

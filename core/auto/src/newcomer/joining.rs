@@ -47,7 +47,8 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
         return Err(no_quorum(round));
     };
     if let Some(other) = with_leader().find(|other| other.cluster_id != report.cluster_id) {
-        let (low, high) = (report.cluster_id.min(other.cluster_id), report.cluster_id.max(other.cluster_id));
+        let low = report.cluster_id.min(other.cluster_id);
+        let high = report.cluster_id.max(other.cluster_id);
         let is_disputed = round.members().any(|member| {
             !member.disputes.is_empty() || member.former_cluster_ids.iter().any(|id| [low, high].contains(id))
         });
@@ -73,7 +74,9 @@ fn no_quorum(round: &Round) -> Wait {
     let latest = round.members().max_by_key(|report| report.applied_index).expect("a member has answered");
     let voters = || latest.members.iter().filter(|member| !member.is_learner);
     let survivors = || voters().filter(|voter| round.member(latest.cluster_id, voter.id).is_some());
-    let (cluster_id, answering, voters) = (latest.cluster_id, survivors().count(), voters().count());
+    let cluster_id = latest.cluster_id;
+    let answering = survivors().count();
+    let voters = voters().count();
     if answering >= quorum(voters) {
         return Wait::Election(cluster_id);
     }

@@ -96,7 +96,9 @@ impl Member {
 
     /// Applies a membership change, and any other entry as if it were empty.
     fn skip(&mut self, mut entry: raftpb::Entry, out: &mut Outputs) -> Result<(), state::Error> {
-        entry.data.take_if(|_| entry.r#type.unwrap_or(0) == raftpb::EntryType::EntryNormal as i32);
+        if entry.r#type.unwrap_or(0) == raftpb::EntryType::EntryNormal as i32 {
+            entry.data = None;
+        }
         let applied = self.state.apply(&entry, &self.context())?;
         self.queue.applied_index = entry.index();
         if let Some(state::Effect::ConfChange(change)) = applied.effect {

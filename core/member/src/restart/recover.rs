@@ -99,7 +99,8 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
     check_log(&**disk, layout)?;
     let backend = read_database(&**disk, &layout.backend())?;
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &backend)?;
-    let (mut database, mut read_tx) = (layout.backend(), backend.clone());
+    let mut database = layout.backend();
+    let mut read_tx = backend.clone();
     if consistent_index(&read_tx)? < snapshot.index() {
         database = layout.snap_dir.join(format!("{:016x}.snap.db", snapshot.index()));
         read_tx = read_database(&**disk, &database)?;

@@ -119,7 +119,8 @@ impl Log<'_> {
     /// a raft snapshot at the last entry.
     pub fn write(&self, disk: &Arc<dyn Disk>, members: &[Member], id: u64) -> wal::Result<()> {
         let ids = ids(members);
-        let (term, last) = (self.first.term, last_index(self.first, members));
+        let term = self.first.term;
+        let last = last_index(self.first, members);
         let metadata = etcdserverpb::Metadata { node_id: Some(id), cluster_id: Some(cluster_id(&ids)) };
         let mut log = Wal::create_sized(disk.clone(), self.dir, &metadata, self.segment_bytes)?;
         for (index, member) in (self.first.index..).zip(members) {

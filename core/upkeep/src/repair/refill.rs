@@ -28,7 +28,9 @@ impl Refill {
         let Some(lost) = self.lost else { return true };
         match message.r#type() {
             MessageType::MsgHeartbeat if message.term() >= lost.term => {
-                self.lost.take_if(|_| message.commit() <= member.consensus().node().last_index());
+                if message.commit() <= member.consensus().node().last_index() {
+                    self.lost = None;
+                }
                 true
             }
             // This leader would repeat a rejected append at once, without end.
@@ -51,7 +53,8 @@ impl Refill {
             leader.wish = Some(Wish::Forget);
             return Outcome::Pending(None);
         }
-        let (id, endpoints) = (leader.member.id, leader.member.client_urls.join(","));
+        let id = leader.member.id;
+        let endpoints = leader.member.client_urls.join(",");
         let is_voter = |contact: &&super::contacts::Contact| {
             let is_intact = contact.is_unaware() || contact.answer().is_some_and(|answer| answer.can_offer);
             contact.member.id != id && !contact.member.is_learner && is_intact

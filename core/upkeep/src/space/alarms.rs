@@ -98,7 +98,8 @@ impl Alarms {
 
 impl Alarm {
     fn disarm_if_due(&mut self, id: u64, after_ms: u64, cx: &mut Context<'_>, out: &mut Outputs) {
-        let (settings, state) = (cx.member.settings(), cx.member.state());
+        let settings = cx.member.settings();
+        let state = cx.member.state();
         let is_member = state.members().get(id).is_some();
         let (may_disarm, wait_ms) = if id == settings.member_id {
             (!reaches(state.read_tx().size(), NEARLY_FULL_PERCENT, settings.quota_bytes), after_ms)

@@ -61,7 +61,8 @@ impl Context {
         sink: EventSink,
         counts: Arc<Counts>,
     ) -> Context {
-        let (identity, now) = (Arc::new(Identity::new(&config)), Instant::now());
+        let identity = Arc::new(Identity::new(&config));
+        let now = Instant::now();
         Context {
             connections: Connections::new(poll, config.non_member_connections_max),
             peers: Peers::new(config.member_id),

@@ -85,7 +85,8 @@ impl Dials {
             return waiting.push(attempt);
         }
         self.lookups.insert(host.clone(), vec![attempt]);
-        let (mailbox, name) = (cx.mailbox.clone(), host.clone());
+        let mailbox = cx.mailbox.clone();
+        let name = host.clone();
         let spawned = thread::Builder::new()
             .name("peer-resolve".into())
             .spawn(move || {

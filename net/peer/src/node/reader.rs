@@ -109,7 +109,8 @@ impl Readers {
     }
 
     pub(super) fn on_closed(&mut self, cx: &mut Context, reading: &Reading, reason: &CloseReason) {
-        let (id, kind) = (reading.peer, reading.kind);
+        let id = reading.peer;
+        let kind = reading.kind;
         if !matches!(reading.state, StreamState::Open { .. }) {
             return self.on_open_failed(
                 cx,
@@ -280,7 +281,8 @@ fn read_frames(cx: &mut Context, reading: &mut Reading) -> Result<(), CloseReaso
     let StreamState::Open { frames, decoder, .. } = &mut reading.state else { unreachable!("it is open") };
     let Some(backlog) = cx.peers.backlog(reading.peer) else { return Ok(()) };
     let mut batch = Batch::new(backlog);
-    let (mut received, mut heartbeats) = (0, 0);
+    let mut received = 0;
+    let mut heartbeats = 0;
     let result = loop {
         let before = frames.len();
         match decoder.decode(frames) {

@@ -90,7 +90,8 @@ struct Registrations {
 
 impl Drop for Registrations {
     fn drop(&mut self) {
-        let (broadcasts, stream) = (Arc::clone(&self.broadcasts), self.stream);
+        let broadcasts = Arc::clone(&self.broadcasts);
+        let stream = self.stream;
         let ranges = std::mem::take(&mut self.ranges);
         crate::task::spawn(async move {
             for (id, range) in ranges {

@@ -25,7 +25,8 @@ impl Operator {
         server: &mut Server,
     ) {
         self.last_token += 1;
-        let (token, port) = (self.last_token, super::port(origin.listener_tag));
+        let token = self.last_token;
+        let port = super::port(origin.listener_tag);
         match server.serve_route(route, &RouteRequest { token, port, origin, http }) {
             RouteReply::Now(response) => server.outbox().http(call, with_headers(response, headers)),
             RouteReply::AfterVerdict(action) => _ = self.waiting.insert(token, (call, headers, action)),

@@ -123,7 +123,8 @@ impl Monitor {
             let pause = match observer.survey(depth).await {
                 Ok(mut survey) => {
                     survey.backup = store.and_then(|store| store.facts(survey.cluster_id?));
-                    let (pause, report) = (pause(&survey), diagnose(&survey, shell));
+                    let pause = pause(&survey);
+                    let report = diagnose(&survey, shell);
                     let mut record = self.record.borrow_mut();
                     record.add(Diagnosis { survey, report }, &config.endpoints);
                     record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();

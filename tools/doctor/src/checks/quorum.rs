@@ -92,7 +92,8 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
     let is_down =
         |member: &&Member| survey.is_running(member) == Some(false) && repair_step(survey, member).is_none();
     let down: Vec<&Member> = voters.iter().copied().filter(is_down).collect();
-    let (running, needed) = (voters.len() - down.len(), voters.len() / 2 + 1);
+    let running = voters.len() - down.len();
+    let needed = voters.len() / 2 + 1;
     let spare = running as f64 - needed as f64;
     // A leader that has lost its majority steps down only after an election timeout.
     if !survey.has_leader() || running < needed {
@@ -146,7 +147,8 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
 }
 
 fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) -> Finding {
-    let (running, needed) = (voters - down.len(), voters / 2 + 1);
+    let running = voters - down.len();
+    let needed = voters / 2 + 1;
     if running >= needed {
         let message =
             format!("{} answered, and had no leader", labels(survey.answering().map(|it| it.0)).join(", "));

@@ -53,7 +53,8 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
     };
     for (member, answer) in survey.answering() {
         let Some((share, bound, seconds)) = slow_syncs(member, answer, survey.now) else { continue };
-        let (name, percent) = (member.label(), share * 100.0);
+        let name = member.label();
+        let percent = share * 100.0;
         let message = format!(
             "{percent:.0} % of {name}'s log syncs in the last {} took over {:.0} ms",
             span(seconds),

@@ -89,7 +89,8 @@ pub async fn apply(
     limit: Option<usize>,
     on_progress: OnProgress<'_>,
 ) -> Applied {
-    let (listed_max, applied) = (limit.unwrap_or(usize::MAX), Applied::default());
+    let listed_max = limit.unwrap_or(usize::MAX);
+    let applied = Applied::default();
     let mut writer = Writer { cluster, keys_max: BATCH_KEYS, bytes_max: BATCH_BYTES, listed_max, applied };
     let error = writer.run(undo, plan, on_progress).await.err();
     Applied { error, ..writer.applied }
@@ -98,7 +99,8 @@ pub async fn apply(
 impl Writer<'_> {
     async fn run(&mut self, undo: Undo<'_>, plan: &Plan, on_progress: OnProgress<'_>) -> Result<(), Error> {
         let mut comparison = Comparison::begin(self.cluster, undo, plan.revision).await?;
-        let (mut batch, mut batch_bytes) = (Vec::new(), 0);
+        let mut batch = Vec::new();
+        let mut batch_bytes = 0;
         while let ControlFlow::Continue(mismatch) = comparison.step().await? {
             let done = self.applied.written + self.applied.already_written + self.applied.skipped;
             report(on_progress, done, plan.counts.writes() + plan.counts.lease_ended)?;
@@ -122,7 +124,8 @@ impl Writer<'_> {
 
     /// Writes or skips each key. A refused transaction is halved, until it passes or has only one key.
     async fn write(&mut self, batch: Vec<Write>) -> Result<(), Error> {
-        let (mut pending, mut attempts) = (vec![batch], 0);
+        let mut pending = vec![batch];
+        let mut attempts = 0;
         while let Some(mut batch) = pending.pop() {
             if batch.is_empty() {
                 continue;

@@ -37,11 +37,15 @@ const REPORT_ROWS: u64 = 1024;
 pub fn of_snapshot(path: &Path, question: Question<'_>, on_progress: OnProgress<'_>) -> Result<Usage, Error> {
     let unreadable = |source| Error::Snapshot { path: path.into(), source };
     let database = bolt::Store::read(&RealDisk, path, CACHE_BYTES).map_err(unreadable)?;
-    let (mut tally, mut revision, mut read_bytes) = (question.tally(), 1, 0);
+    let mut tally = question.tally();
+    let mut revision = 1;
+    let mut read_bytes = 0;
     // The number of each key's newest row, by a 64-bit hash of the key.
-    let (mut newest, hasher) = (HashMap::new(), RandomState::new());
+    let mut newest = HashMap::new();
+    let hasher = RandomState::new();
     for is_first_pass in [true, false] {
-        let (mut rows, mut number) = (Rows::new(&database).map_err(unreadable)?, 0);
+        let mut rows = Rows::new(&database).map_err(unreadable)?;
+        let mut number = 0;
         while let Some((at, row)) = rows.next().map_err(unreadable)? {
             let KeyValueRef { key, value, .. } = KeyValueRef::decode(&row).map_err(unreadable)?;
             (revision, number, read_bytes) =
@@ -95,7 +99,8 @@ async fn attempt(cluster: &Cluster, work_dir: &Path, on_progress: OnProgress<'_>
     let open =
         ServerStream::open(&cluster.client, &method::SNAPSHOT, CallOptions::default(), SnapshotRequest {});
     let mut stream = timeout(cluster.timeout, open).await.unwrap_or(Err(client::Error::DeadlineExceeded))?;
-    let (mut copy, mut done) = (Scratch::new(work_dir)?, 0);
+    let mut copy = Scratch::new(work_dir)?;
+    let mut done = 0;
     while let Some(piece) =
         timeout(PIECE_TIMEOUT, stream.next()).await.unwrap_or(Err(client::Error::DeadlineExceeded))?
     {

@@ -54,7 +54,9 @@ async fn ask_one(
     let (Question { depth, limit, .. }, literal) = (question, quote(question.prefix));
     let first =
         format!("prefix={}&depth={depth}&limit={limit}", utf8_percent_encode(&literal, NON_ALPHANUMERIC));
-    let (mut query, mut pause, mut attempts) = (first.clone(), POLL_PAUSE_MIN, 1);
+    let mut query = first.clone();
+    let mut pause = POLL_PAUSE_MIN;
+    let mut attempts = 1;
     loop {
         let path = format!("{PATH}?{query}");
         let has_begun = query != first || attempts > 1;

@@ -219,7 +219,8 @@ impl<'a> Plan<'a> {
 
     /// Refuses unless all members are accounted for, and the first `--data-dir` holds the best log.
     pub fn check_choice(&self) -> Result<(), String> {
-        let (missing, best) = (self.labels(|row| row.status == Status::Missing), self.best());
+        let missing = self.labels(|row| row.status == Status::Missing);
+        let best = self.best();
         match self.chosen {
             _ if !missing.is_empty() => Err(format!("--lost does not name {missing}")),
             None => Err(format!("recovery needs the data directory of {}", best.label)),

@@ -81,7 +81,8 @@ pub fn loss(plan: &Plan) -> String {
 
 /// The steps that lead to the recovery, with the exact command.
 pub fn steps_before(plan: &Plan, flags: &Flags) -> String {
-    let (best, lost) = (plan.best(), plan.labels(|row| row.last().is_none()));
+    let best = plan.best();
+    let lost = plan.labels(|row| row.last().is_none());
     let mut steps = vec![format!(
         "Make sure that {lost} will never start with the old data, which could form a second cluster.\n\
          If such data still exists, start that member instead, or compare it: --data-dir, or --survivor NAME=TERM:INDEX."
@@ -135,7 +136,8 @@ pub fn steps_after(plan: &Plan, recovered: &Recovered) -> String {
     }
     join += "Add one member at a time, start it empty with the printed settings, and run `etcdctl member promote ID`:";
     for row in plan.rows.iter().filter(|row| row.peer.id != peer.id) {
-        let (name, urls) = (terminal::argument(&row.label), terminal::argument(row.peer.peer_urls.join(",")));
+        let name = terminal::argument(&row.label);
+        let urls = terminal::argument(row.peer.peer_urls.join(","));
         join += &format!("\netcdctl member add {name} --learner --peer-urls {urls}");
     }
     steps.extend([join, "Save a backup: etcdctl snapshot save FILE".to_owned()]);

@@ -23,7 +23,8 @@ async fn get(session: &Session, url: &str, path: &str) -> Result<Page, client::E
 /// member is accounted for in another way.
 pub async fn running(session: &Session) -> Result<Vec<(Source, Survivor)>, String> {
     let request = |endpoint: &String| {
-        let (session, endpoint) = (session.clone(), endpoint.clone());
+        let session = session.clone();
+        let endpoint = endpoint.clone();
         tokio::spawn(async move { get(&session, &endpoint, messages::log::PATH).await })
     };
     let requests: Vec<_> = session.config.endpoints.iter().map(request).collect();

@@ -10,7 +10,8 @@ use state::{
 
 /// Describes a running member.
 pub fn describe_running(cluster_id: u64, member_id: u64, node: &Node, state: &State) -> Survivor {
-    let (status, index) = (node.status(), node.last_index());
+    let status = node.status();
+    let index = node.last_index();
     let unapplied = (state.consistent_index() + 1..=index).filter_map(|index| node.entry(index));
     Survivor {
         cluster_id,

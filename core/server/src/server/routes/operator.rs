@@ -18,7 +18,8 @@ use notation::path::query_values;
 /// directories.
 pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     let shown = |dir: &Option<String>| dir.clone().filter(|_| request.port == Port::Client);
-    let (member, process) = (&server.member, server.upkeep.process());
+    let member = &server.member;
+    let process = server.upkeep.process();
     let settings = member.settings();
     RouteReply::Now(json(&Survivor {
         data_dir: shown(&process.data_dir),
@@ -78,7 +79,8 @@ pub fn verdict_response(action: StopAction, verdict: Verdict) -> HttpResponse {
 /// Returns the member and the action, or `None` if the query has any other part. A mistyped query must not get a yes that
 /// is meant for the local member or for another action.
 fn parse_stop_query(query: &str) -> Option<(Option<String>, StopAction)> {
-    let (name, action) = (query_values(query, "member").pop(), query_values(query, "action").pop());
+    let name = query_values(query, "member").pop();
+    let action = query_values(query, "action").pop();
     let parts = if query.is_empty() { 0 } else { query.split('&').count() };
     if parts != name.iter().chain(&action).filter(|value| !value.is_empty()).count() {
         return None;

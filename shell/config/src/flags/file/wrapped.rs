@@ -22,7 +22,8 @@ struct Scanner {
 }
 
 pub fn indented(text: &str) -> String {
-    let (mut scanner, mut out) = (Scanner::default(), String::new());
+    let mut scanner = Scanner::default();
+    let mut out = String::new();
     for line in text.split_inclusive('\n') {
         let indent = line.len() - line.trim_start_matches(' ').len();
         if scanner.quote.is_some() || scanner.depth > 0 {
@@ -43,8 +44,11 @@ impl Scanner {
         while let Some((at, letter)) = letters.next() {
             if let Some(quote) = self.quote {
                 // An escaped quote (`''`) is scanned as closing and reopening the value.
-                self.quote.take_if(|_| letter == quote);
-                letters.next_if(|_| (quote, letter) == ('"', '\\'));
+                if letter == quote {
+                    self.quote = None;
+                } else if quote == '"' && letter == '\\' {
+                    letters.next();
+                }
                 continue;
             }
             let before_space = letters.peek().is_none_or(|(_, next)| next.is_whitespace());
