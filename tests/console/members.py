@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
 
 from kit import PATIENCE, Failure, until
-from tools.patient import Cluster, Member
+from kit.cluster import Cluster, Member
 
 # A page must show this as text.
 TAGS = "<marquee><script>alert(1)"

@@ -11,8 +11,8 @@ from pathlib import Path
 
 from browser import Console, Tab, chromium, require
 from kit import Members
+from kit.keys import SHAPES, fill, post
 from members import encoded
-from tools.million import SHAPES, fill, post
 
 SCALE = float(os.environ.get("QUORATE_SCALE", "1"))
 NESTED, FLAT = int(1_000_000 * SCALE), int(100_000 * SCALE)

@@ -49,7 +49,7 @@ run_case() {
     local dir=$target/console/$1 server=$oracle/etcd begun=$SECONDS
     [[ $1 = *-go ]] || server=$bin/etcd
     rm -rf "$dir" && mkdir -p "$dir"
-    if PATH=$bin:$PATH PYTHONPATH=tests:tests/conformance timeout -k 10 1800 \
+    if PATH=$bin:$PATH PYTHONPATH=tests/kit/python timeout -k 10 1800 \
         unshare --net --pid --fork --kill-child --mount-proc bash -ec 'ip link set lo up; "$@"' - \
         "$venv/bin/python" -Bu "tests/console/${1%-*}.py" "$server" "$dir" >"$dir/log" 2>&1; then
         [[ $1 = views-* ]] || head -n -1 "$dir/log"

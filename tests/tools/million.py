@@ -3,7 +3,6 @@
     million.py SERVER DIRECTORY
 """
 
-import base64
 import http.client
 import json
 import multiprocessing
@@ -13,29 +12,7 @@ import sys
 import time
 
 from kit import Failure, Members
-
-VALUE = base64.b64encode(b"v" * 256).decode()
-# Each has a million keys. The first has a tenth of them before the others exist.
-SHAPES = {
-    "/nested/": lambda n: f"{n // 1000:04}/{n:07}",
-    "/flat/": lambda n: f"{n:07}",
-    "/wide/": lambda n: f"{n // 10:06}/{n:07}",
-}
-
-
-def post(connection, path, request):
-    connection.request("POST", f"/v3/{path}", json.dumps(request))
-    response = connection.getresponse()
-    body = response.read()
-    if response.status != 200:
-        raise Failure(body.decode())
-
-
-def fill(address, prefix, numbers):
-    connection = http.client.HTTPConnection(address)
-    for first in range(0, len(numbers), 125):
-        keys = (base64.b64encode((prefix + SHAPES[prefix](n)).encode()).decode() for n in numbers[first : first + 125])
-        post(connection, "kv/txn", {"success": [{"request_put": {"key": key, "value": VALUE}} for key in keys]})
+from kit.keys import fill, post
 
 
 def probe(address, ends, worst):

@@ -22,7 +22,8 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from kit import until
-from patient import PASSWORD, Cluster, Member
+from kit.cluster import Member
+from patient import PASSWORD, Patient
 
 ORACLE = Path(os.environ["oracle"])
 # The cases mostly wait, so this many run at a time.
@@ -31,14 +32,14 @@ QUOTA = 4_000_000
 VALUE = "v" * 100_000
 
 
-def leader(cluster: Cluster) -> Member:
+def leader(cluster: Patient) -> Member:
     def find() -> list[Member]:
         members = json.loads(cluster.doctor("-w=json").text)["members"]
         return [cluster[member["name"]] for member in members if member["role"] == "leader"]
     return until("a leader", find)[0]
 
 
-def fill(cluster: Cluster, size: int, key: Callable[[int], str]) -> None:
+def fill(cluster: Patient, size: int, key: Callable[[int], str]) -> None:
     """Writes until the database file has `size` bytes, or the cluster refuses."""
     for count in range(1000):
         if not cluster.try_ctl("put", key(count), text=VALUE):
@@ -50,40 +51,40 @@ def fill(cluster: Cluster, size: int, key: Callable[[int], str]) -> None:
                 return
 
 
-def enable_users(cluster: Cluster) -> None:
+def enable_users(cluster: Patient) -> None:
     cluster.ctl("user", "add", f"root:{PASSWORD}")
     cluster.ctl("user", "add", f"guest:{PASSWORD}")
     cluster.ctl("auth", "enable")
     cluster.connection = [f"--user=root:{PASSWORD}"]
 
 
-def add_learner(cluster: Cluster) -> Member:
+def add_learner(cluster: Patient) -> Member:
     learner = Member(cluster, len(cluster.members) + 1)
     until("the learner is added",
           lambda: cluster.try_ctl("member", "add", learner.name, "--learner", f"--peer-urls={learner.peer_url}"))
     return learner
 
 
-def member_down(cluster: Cluster) -> None:
+def member_down(cluster: Patient) -> None:
     cluster.start(3)
     cluster["m3"].kill()
     assert "2 of 3 voters run" in cluster.cure("member-down", 2).text
 
 
-def member_frozen(cluster: Cluster) -> None:
+def member_frozen(cluster: Patient) -> None:
     cluster.start(3)
     os.kill(cluster["m2"].pid(), signal.SIGSTOP)
     assert cluster.cure("member-down", 2).seconds < 6
 
 
-def quorum_lost(cluster: Cluster) -> None:
+def quorum_lost(cluster: Patient) -> None:
     cluster.start(3)
     cluster["m2"].kill()
     cluster["m3"].kill()
     assert "missing: m2, m3" in cluster.cure("quorum-lost", 2).text
 
 
-def quorum_lost_with_users(cluster: Cluster) -> None:
+def quorum_lost_with_users(cluster: Patient) -> None:
     cluster.start(3, "bcrypt-cost=4")
     enable_users(cluster)
     cluster["m2"].kill()
@@ -95,28 +96,28 @@ def quorum_lost_with_users(cluster: Cluster) -> None:
     cluster.await_health()
 
 
-def full_of_history(cluster: Cluster) -> None:
+def full_of_history(cluster: Patient) -> None:
     cluster.start(3, f"quota-backend-bytes={QUOTA}")
     fill(cluster, QUOTA, lambda _: "key")
     cluster.cure("alarm-nospace", 2)
     cluster.ctl("put", "key", "value")
 
 
-def full_of_keys(cluster: Cluster) -> None:
+def full_of_keys(cluster: Patient) -> None:
     cluster.start(1, f"quota-backend-bytes={QUOTA}")
     fill(cluster, QUOTA, lambda count: f"key{count}")
     cluster.cure("alarm-nospace", 2)
     cluster.ctl("put", "key", "value")
 
 
-def nearly_full(cluster: Cluster) -> None:
+def nearly_full(cluster: Patient) -> None:
     cluster.start(1, f"quota-backend-bytes={QUOTA}", "bcrypt-cost=4")
     fill(cluster, QUOTA * 81 // 100, lambda _: "key")
     enable_users(cluster)
     assert "--user root" in cluster.cure("quota-near", 1).text
 
 
-def unequal_quotas(cluster: Cluster) -> None:
+def unequal_quotas(cluster: Patient) -> None:
     cluster.plan(3)[1].set(f"quota-backend-bytes={QUOTA}")
     cluster.launch()
     fill(cluster, QUOTA, lambda count: f"key{count}")
@@ -124,7 +125,7 @@ def unequal_quotas(cluster: Cluster) -> None:
     cluster.ctl("put", "key", "value")
 
 
-def no_compaction(cluster: Cluster) -> None:
+def no_compaction(cluster: Patient) -> None:
     cluster.start(1, f"quota-backend-bytes={QUOTA}")
     # The finding depends on the bytes in use, which the file's size does not tell.
     for _ in range(QUOTA * 30 // 100 // len(VALUE)):
@@ -133,13 +134,13 @@ def no_compaction(cluster: Cluster) -> None:
     assert cluster["m1"].flags["auto-compaction-retention"] == "1h"
 
 
-def learner_never_started(cluster: Cluster) -> None:
+def learner_never_started(cluster: Patient) -> None:
     cluster.start(1)
     add_learner(cluster)
     cluster.cure("learner-down", 1)
 
 
-def learner_not_promoted(cluster: Cluster) -> None:
+def learner_not_promoted(cluster: Patient) -> None:
     cluster.start(2)
     learner = cluster.members["m3"] = add_learner(cluster)
     learner.set(f"initial-cluster={cluster.initial()}", "initial-cluster-state=existing")
@@ -147,7 +148,7 @@ def learner_not_promoted(cluster: Cluster) -> None:
     cluster.cure("learner-waiting", 1)
 
 
-def mixed_versions(cluster: Cluster) -> None:
+def mixed_versions(cluster: Patient) -> None:
     def install(note: str) -> None:
         if found := re.fullmatch(r"Install etcd 3\.7 on (.*)\.", note):
             for name in found[1].split(", "):
@@ -162,7 +163,7 @@ def mixed_versions(cluster: Cluster) -> None:
     cluster.cure("mixed-versions", 1, install)
 
 
-def false_corruption_alarm(cluster: Cluster) -> None:
+def false_corruption_alarm(cluster: Patient) -> None:
     cluster.start(3)
     member = json.loads(cluster.ctl("member", "list", "-w=json"))["members"][0]["ID"]
     alarm = json.dumps({"action": "ACTIVATE", "alarm": "CORRUPT", "memberID": str(member)})
@@ -171,7 +172,7 @@ def false_corruption_alarm(cluster: Cluster) -> None:
     cluster.ctl("put", "key", "value")
 
 
-def different_data(cluster: Cluster) -> None:
+def different_data(cluster: Patient) -> None:
     # Quorate would notice a changed page by its checksum, and repair it. The pages of Go etcd have none.
     for member in cluster.plan(3):
         member.program, member.variables = ORACLE / "etcd", {"ETCD_QUORATE_HASH_CHECK_INTERVAL": "0"}
@@ -199,7 +200,7 @@ def different_data(cluster: Cluster) -> None:
     assert cluster.must(["etcdctl", *cluster.flags("m3"), "get", "key", "--print-value-only"]) == "right\n"
 
 
-def issue(cluster: Cluster, path: Path, days: int, bits: int = 0) -> None:
+def issue(cluster: Patient, path: Path, days: int, bits: int = 0) -> None:
     """Writes a certificate for all members. The CA and the key are made only once."""
     key = ["-newkey", f"rsa:{bits}"] if bits else ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
     if not (cluster.directory / "ca.crt").exists():
@@ -214,7 +215,7 @@ def issue(cluster: Cluster, path: Path, days: int, bits: int = 0) -> None:
                   "-days", str(days), "-out", str(path)], signing)
 
 
-def plan_tls(cluster: Cluster, size: int) -> list[Member]:
+def plan_tls(cluster: Patient, size: int) -> list[Member]:
     cluster.scheme = "https"
     good, ca = cluster.directory / "good one.crt", cluster.directory / "ca.crt"
     files = [f"cert-file={good}", f"key-file={good.with_suffix('.key')}", f"trusted-ca-file={ca}"]
@@ -224,7 +225,7 @@ def plan_tls(cluster: Cluster, size: int) -> list[Member]:
     return list(cluster.members.values())
 
 
-def certificate_expires(cluster: Cluster) -> None:
+def certificate_expires(cluster: Patient) -> None:
     plan_tls(cluster, 3)
     old = cluster.directory / "old.crt"
     issue(cluster, old, 3)
@@ -237,7 +238,7 @@ def certificate_expires(cluster: Cluster) -> None:
     cluster.cure("learner-down", 1)
 
 
-def open_port(cluster: Cluster) -> None:
+def open_port(cluster: Patient) -> None:
     member = cluster.plan(1, "bcrypt-cost=4")[0]
     member.set(f"listen-client-urls={member.url},http://0.0.0.0:{3000 + cluster.number}")
     cluster.launch()
@@ -245,7 +246,7 @@ def open_port(cluster: Cluster) -> None:
     assert not cluster.try_ctl("get", "key")
 
 
-def certificate_expired(cluster: Cluster) -> None:
+def certificate_expired(cluster: Patient) -> None:
     member = plan_tls(cluster, 1)[0]
     old = cluster.directory / "old.crt"
     issue(cluster, old, 1)
@@ -257,7 +258,7 @@ def certificate_expired(cluster: Cluster) -> None:
     assert "has expired" in found.text, found
 
 
-def leader_pauses(cluster: Cluster) -> None:
+def leader_pauses(cluster: Patient) -> None:
     cluster.start(3, "heartbeat-interval=50", "election-timeout=500")
 
     def pause() -> bool:
@@ -271,7 +272,7 @@ def leader_pauses(cluster: Cluster) -> None:
     cluster.cure("leader-changes", 1)
 
 
-def backup_stops(cluster: Cluster) -> None:
+def backup_stops(cluster: Patient) -> None:
     cluster.start(1)
     flag = f"--backup={cluster.directory / 'the store'}"
     (cluster.directory / "the store").mkdir()
@@ -283,7 +284,7 @@ def backup_stops(cluster: Cluster) -> None:
         os.killpg(writer.pid, signal.SIGKILL)
 
 
-def disk_fills(cluster: Cluster) -> None:
+def disk_fills(cluster: Patient) -> None:
     member = cluster.plan(1)[0]
     member.data.mkdir()
     cluster.must(["mount", "-t", "tmpfs", "-o", "size=160m,mode=700", "tmpfs", str(member.data)])
@@ -316,7 +317,7 @@ def delay(listener: socket.socket, target: tuple[str, int]) -> None:
             threading.Thread(target=relay, args=ends, daemon=True).start()
 
 
-def slow_network(cluster: Cluster) -> None:
+def slow_network(cluster: Patient) -> None:
     for member in cluster.plan(3, "heartbeat-interval=25", "election-timeout=2000"):
         member.set(f"listen-peer-urls=http://{member.host}:2381")
         listener = socket.create_server((member.host, 2380))
@@ -325,7 +326,7 @@ def slow_network(cluster: Cluster) -> None:
     cluster.cure("slow-peer", 1, pause=5)
 
 
-def slow_disk(cluster: Cluster) -> None:
+def slow_disk(cluster: Patient) -> None:
     cluster.start(3)
     slow = leader(cluster)
     cluster.spawn(f"exec strace -f -o /dev/null -e trace=fdatasync -e inject=fdatasync:delay_enter=80000 -p {slow.pid()}",
@@ -342,7 +343,7 @@ def slow_disk(cluster: Cluster) -> None:
     assert f"% of {slow.name}'s log syncs" in cluster.cure("slow-sync", 1).text
 
 
-def healthy(cluster: Cluster) -> None:
+def healthy(cluster: Patient) -> None:
     """Nothing is found, also just after the start and under load. That takes under 2 s, and the doctor adds no entry to the log."""
     older = [ORACLE / release / "etcd" for release in ["3.4", "3.5", "last-release"]]
     for program in [*(older if cluster.is_go else []), cluster.program]:
@@ -372,7 +373,7 @@ def healthy(cluster: Cluster) -> None:
             shutil.rmtree(member.data)
 
 
-def partial_view(cluster: Cluster) -> None:
+def partial_view(cluster: Patient) -> None:
     """An unreachable client URL and a user without the role root are gaps, and no findings."""
     cluster.plan(3, "bcrypt-cost=4")[2].set(f"advertise-client-urls=http://{cluster['m3'].host}:9")
     cluster.launch()
@@ -388,7 +389,7 @@ def partial_view(cluster: Cluster) -> None:
     assert refused.returncode == 2 and "cannot log in" in refused.stderr, refused
 
 
-def migration(cluster: Cluster) -> None:
+def migration(cluster: Patient) -> None:
     """Follows --migrate from Go etcd 3.5 to the end."""
     def read(note: str) -> None:
         if found := re.match(r"On the host of (m\d), install Quorate.* variable (\w+)=([\d.]+)\.$", note):
@@ -439,9 +440,9 @@ TROUBLES = [backup_stops, slow_network, leader_pauses, different_data, member_fr
 CASES = [healthy, migration, *TROUBLES, partial_view]
 
 
-def attempt(case: Callable[[Cluster], None]) -> str:
+def attempt(case: Callable[[Patient], None]) -> str:
     """Returns `ok`, `skipped` or `FAILED`."""
-    begun, cluster = time.monotonic(), Cluster(sys.argv[1], Path(sys.argv[2], case.__name__), CASES.index(case) + 1)
+    begun, cluster = time.monotonic(), Patient(sys.argv[1], Path(sys.argv[2], case.__name__), CASES.index(case) + 1)
     outcome = "ok"
     try:
         # Go etcd does not report its disk.

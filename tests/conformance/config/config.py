@@ -18,7 +18,7 @@ import shutil
 import sys
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../kit/python"))
 from kit import Exact  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))

@@ -17,7 +17,7 @@ import socket
 import struct
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../kit/python"))
 from kit import Members  # noqa: E402
 
 HERE = os.path.dirname(os.path.abspath(__file__))

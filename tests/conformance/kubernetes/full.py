@@ -18,7 +18,7 @@ import time
 import urllib.error
 from pathlib import Path
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../kit/python"))
 from kit import Failure, Members, until
 from kubernetes import OBJECTS, ControlPlane
 

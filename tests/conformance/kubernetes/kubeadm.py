@@ -14,7 +14,7 @@ import sys
 import urllib.request
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "kit/python"))
 from kit import PATIENCE, Exact, Failure, until
 
 ROOT = Path(__file__).resolve().parents[3]

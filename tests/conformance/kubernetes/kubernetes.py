@@ -19,7 +19,7 @@ import time
 import urllib.error
 import urllib.request
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../kit/python"))
 from kit import Failure, Members, until  # noqa: E402
 
 TOKEN = "of-no-importance"

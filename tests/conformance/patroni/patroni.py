@@ -22,7 +22,7 @@ import urllib.request
 import psycopg
 import yaml
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../kit/python"))
 from kit import PATIENCE, Failure, Members, until  # noqa: E402
 
 # The time to live of the primary's leader lock.

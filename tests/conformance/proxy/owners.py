@@ -14,7 +14,7 @@ import sys
 import threading
 import time
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."))
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../kit/python"))
 from kit import Exact, Members  # noqa: E402
 
 ORACLE, OURS, PORT = sys.argv[1], sys.argv[2], int(sys.argv[3])
