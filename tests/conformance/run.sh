@@ -111,8 +111,8 @@ exchange() {
     if [ -x "$(dirname "$to")/etcdutl" ]; then etcdutl=$(dirname "$to")/etcdutl; fi
     local held=()
     if [ -n "${hold:-}" ]; then held=(--server-flag "--quorate-cluster-version-max=$hold"); fi
-    step "$name" 300 "$bin/e2e" --server "$from" "${held[@]}" --other "$to" --etcdutl "$etcdutl" --port "$port" \
-        --dir '{}' "${@/#/tests/e2e/exchange/}"
+    step "$name" 300 "$bin/recorded" --server "$from" "${held[@]}" --other "$to" --etcdutl "$etcdutl" --port "$port" \
+        --dir '{}' "${@/#/tests/recorded/exchange/}"
 }
 
 # under_kit NAME SECONDS ETCD OPTION... -- COMMAND...: a step that runs under `kit up`, with members of the given program.
@@ -265,7 +265,7 @@ tools() {
 clients() {
     # Both proxies, in front of Go's server.
     if [ -x "$oracle/etcd" ]; then
-        step proxy 900 "$here/proxy/run.sh" "$oracle" "$bin/etcd" "$bin/e2e" "$port" '{}'
+        step proxy 900 "$here/proxy/run.sh" "$oracle" "$bin/etcd" "$bin/recorded" "$port" '{}'
     else
         skip proxy "no Go etcd"
     fi

@@ -1,14 +1,14 @@
 #!/bin/bash
 # Compares our proxies with Go's, both in front of the same members:
 #
-#   run.sh <directory with Go's etcd> <our etcd> <e2e> <first of a hundred free ports> <directory>
+#   run.sh <directory with Go's etcd> <our etcd> <recorded> <first of a hundred free ports> <directory>
 #
 # First it compares exit codes and output, except help texts, for the command lines of lines.txt. Then it records the
-# responses to the scripts of tests/e2e through Go's proxy, and expects them through ours. Last, it runs owners.py.
+# responses to the scripts of tests/recorded through Go's proxy, and expects them through ours. Last, it runs owners.py.
 set -u
-oracle=$1/etcd ours=$2 e2e=$3 port=$4 work=$5
+oracle=$1/etcd ours=$2 recorded=$3 port=$4 work=$5
 here=$(cd "$(dirname "$0")" && pwd)
-scripts=$here/../../e2e/scripts
+scripts=$here/../../recorded/scripts
 mkdir -p "$work/scripts"
 status=0
 
@@ -37,7 +37,7 @@ for name in put range txn compact lease auth maintenance; do
     # Go's proxy crashes on a transaction with an empty operation, so those requests are left out.
     awk -v RS= -v ORS='\n\n' '!/KV\/Txn success \{ (request_txn \{ success \{ \} \} )?\}/' "$scripts/$name.txt" >"$work/scripts/$name.txt"
 done
-run() { "$e2e" --server "$here/behind.sh" --port "$port" --dir "$work/data" "$@" "$work"/scripts/*.txt; }
+run() { "$recorded" --server "$here/behind.sh" --port "$port" --dir "$work/data" "$@" "$work"/scripts/*.txt; }
 QUORATE_PROXY_ETCD=$oracle
 run --rewrite >"$work/recorded.log" 2>&1 || { cat "$work/recorded.log"; exit 1; }
 QUORATE_PROXY_ETCD=$ours

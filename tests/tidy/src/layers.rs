@@ -260,7 +260,11 @@ const LAYERS: &[Layer] = &[
             "rpc", "state", "tls",
         ],
     ),
-    layer("e2e", "tests/e2e", &["arguments", "kit", "call", "seeded", "client", "tls", "proto", "history"]),
+    layer(
+        "recorded",
+        "tests/recorded",
+        &["arguments", "kit", "call", "seeded", "client", "tls", "proto", "history"],
+    ),
     layer("cluster", "tests/cluster", &["arguments", "kit", "seeded", "client", "proto", "history"]),
     layer("hostile", "tests/hostile", &["arguments", "kit", "link", "tls", "proto"]),
     layer("bench", "bench", &["arguments", "kit", "notation", "seeded", "link", "tls", "proto"]),

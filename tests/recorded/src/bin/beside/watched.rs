@@ -5,9 +5,9 @@
 //! full. A newer watcher may be reading past events in batches that depend on timing, so only its events are compared.
 //! Only the last periodic progress notification is compared.
 
-use e2e::transport::Item;
 use prost::Message;
 use proto::{etcdserverpb as pb, mvccpb};
+use recorded::transport::Item;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -97,7 +97,7 @@ fn try_clients(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [boo
     let ports = [options.port, options.port + 10];
     let start = |index: usize| {
         let data = options.dir.join(format!("data-{index}"));
-        let mut server = Member::on_loopback(&options.servers[index], "e2e", &data, ports[index]);
+        let mut server = Member::on_loopback(&options.servers[index], "secure", &data, ports[index]);
         cell.configure(&mut server, ports[index]);
         server.erase().and_then(|()| server.start()).map(|()| server)
     };

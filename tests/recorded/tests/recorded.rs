@@ -1,13 +1,13 @@
 //! Runs the recorded scripts against this build's `target/PROFILE/etcd`, or against `$QUORATE_ETCD`.
 
-use e2e::{schema::Schema, script, session};
+use recorded::{schema::Schema, script, session};
 use std::path::{Path, PathBuf};
 
 fn binary() -> PathBuf {
     if let Some(path) = std::env::var_os("QUORATE_ETCD") {
         return path.into();
     }
-    // This test runs as target/PROFILE/deps/e2e-HASH.
+    // This test runs as target/PROFILE/deps/recorded-HASH.
     let test = std::env::current_exe().expect("a path");
     let path = test.parent().and_then(Path::parent).expect("two directories up").join("etcd");
     assert!(path.exists(), "{} is missing: build it first (cargo build -p etcd)", path.display());

@@ -1,11 +1,11 @@
 //! Runs each step on two servers and compares their responses.
 
 use crate::watched::WatchLog;
-use e2e::allowance::Allowance;
-use e2e::schema::Schema;
-use e2e::script::Script;
-use e2e::session::{Session, Setup};
-use e2e::transport::Failure;
+use recorded::allowance::Allowance;
+use recorded::schema::Schema;
+use recorded::script::Script;
+use recorded::session::{Session, Setup};
+use recorded::transport::Failure;
 use std::time::{Duration, Instant};
 
 /// The name of a step that this program adds to the script language. The step waits until both servers have sent the

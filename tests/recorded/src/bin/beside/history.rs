@@ -6,8 +6,8 @@
 use crate::pair::QUIESCE;
 use crate::request::Generator;
 use crate::users;
-use e2e::schema::Schema;
 use prost_reflect::{DynamicMessage, prost::Message};
+use recorded::schema::Schema;
 use std::collections::VecDeque;
 use std::ops::Range;
 

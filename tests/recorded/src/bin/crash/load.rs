@@ -2,9 +2,9 @@
 
 use crate::model::{Kind, Operation, Stored, value};
 use bytes::Bytes;
-use e2e::transport::{Failure, unary};
 use prost::Message;
 use proto::etcdserverpb as pb;
+use recorded::transport::{Failure, unary};
 use std::collections::BTreeMap;
 use tonic::transport::Channel;
 

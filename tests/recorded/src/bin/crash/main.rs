@@ -7,10 +7,10 @@ mod load;
 mod model;
 
 use arguments::Syntax;
-use e2e::session::{ready, start};
-use e2e::transport::Failure;
 use kit::Member;
 use model::Model;
+use recorded::session::{ready, start};
+use recorded::transport::Failure;
 use seeded::Rng;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};

@@ -1,16 +1,16 @@
 //! Runs the scripts against server binaries and shows where their responses differ from the recorded ones.
 
 use arguments::Syntax;
-use e2e::schema::Schema;
-use e2e::{script, session};
+use recorded::schema::Schema;
+use recorded::{script, session};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 const HELP: &str = "\
-e2e --server ETCD [--server ETCD ...] [--server-flag FLAG ...] [--other ETCD] [--etcdutl ETCDUTL] [--rewrite] [--port P]
+recorded --server ETCD [--server ETCD ...] [--server-flag FLAG ...] [--other ETCD] [--etcdutl ETCDUTL] [--rewrite] [--port P]
     [--dir D] [SCRIPT ...]
 
-Runs tests/e2e/scripts (or SCRIPTs) against each server and compares with the recorded responses.
+Runs tests/recorded/scripts (or SCRIPTs) against each server and compares with the recorded responses.
 --server-flag applies to each --server, but not to --other.
 --other takes over the data in scripts that `switch` or `restore`.
 --rewrite records the server's responses; use it only with the reference release of Go etcd.
@@ -116,7 +116,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Arguments, String> {
         etcdutl: given.value("etcdutl")?,
         rewrite: given.has("rewrite"),
         port: given.value_or("port", 21_400)?,
-        directory: given.value_or("dir", "target/e2e".into())?,
+        directory: given.value_or("dir", "target/recorded".into())?,
         scripts: given.operands().iter().map(PathBuf::from).collect(),
     };
     if parsed.scripts.is_empty() {

@@ -14,7 +14,7 @@
 //!   orders unspecified.
 //! - How past events are batched for a new watcher, which depends on timing.
 //! - The storage version in a server's first seconds, since Go sets it asynchronously.
-//! - Leases in keys-only ranges, which Go omits, and implied sort orders. See [`e2e::allowance`].
+//! - Leases in keys-only ranges, which Go omits, and implied sort orders. See [`recorded::allowance`].
 
 mod history;
 mod pair;
@@ -24,12 +24,12 @@ mod users;
 mod watched;
 
 use arguments::Syntax;
-use e2e::schema::Schema;
-use e2e::script::Script;
-use e2e::session::Setup;
-use e2e::transport::Failure;
 use history::History;
 use pair::{Difference, FLAGS, Pair};
+use recorded::schema::Schema;
+use recorded::script::Script;
+use recorded::session::Setup;
+use recorded::transport::Failure;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

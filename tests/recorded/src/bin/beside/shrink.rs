@@ -1,7 +1,7 @@
 //! Minimizes a history by removing steps for as long as a difference remains.
 
 use crate::{Runner, steps_of};
-use e2e::transport::Failure;
+use recorded::transport::Failure;
 use std::path::Path;
 use std::time::Duration;
 
