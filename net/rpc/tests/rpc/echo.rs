@@ -51,7 +51,7 @@ pub fn limits() -> Limits {
         keepalive_timeout: Duration::from_secs(20),
         stall_timeout: Duration::from_secs(30),
         ping_interval_min: Duration::from_secs(5),
-        worker_threads: crate::WORKER_THREADS,
+        worker_threads: crate::threads::worker_threads(),
         budget: Budget::new(usize::MAX),
         connections_max: 1000,
         certificates_name_clients: false,

@@ -1,4 +1,4 @@
-//! Tests over real sockets, with tonic's client and with raw bytes. The caller's thread serves the connections.
+//! Tests over real sockets, with tonic's client and with raw bytes. See [`threads`] for their two modes.
 
 mod calls;
 mod connection_errors;
@@ -8,7 +8,5 @@ mod frames;
 mod greedy;
 mod http;
 mod secure;
+mod threads;
 mod wire;
-
-/// See [`rpc::Limits::worker_threads`].
-const WORKER_THREADS: usize = 0;
