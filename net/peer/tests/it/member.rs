@@ -60,7 +60,7 @@ impl Member {
             cluster_id: CLUSTER,
             server_version: "3.7.1".into(),
             peer_urls: vec![url.clone()],
-            dial_timeout: Duration::from_secs(2),
+            dial_timeout: TIMEOUT,
             snap_dir: directory.path().to_owned(),
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
             mode: peer::Mode::Manual,

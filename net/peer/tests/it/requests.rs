@@ -5,6 +5,9 @@ use bytes::Bytes;
 use peer::{Event, HttpResponse, ReceivedResponse, Request, RequestError};
 use std::{net::TcpListener, time::Duration};
 
+/// An address without a listener: port 1 is privileged, and no test binds it.
+const DEAD: &str = "127.0.0.1:1";
+
 pub fn request(token: u64, urls: Vec<String>, path: &str) -> Request {
     Request {
         token,
@@ -39,9 +42,8 @@ pub fn respond(member: &Member, status: u16, body: Vec<u8>) -> peer::HttpRequest
 #[test]
 fn urls_are_tried_in_turn_and_any_status_counts() {
     let (client, other) = (Member::start(1), Member::start(2));
-    let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     for token in 1..=3 {
-        let urls = vec!["nonsense".into(), format!("http://{gone}"), other.url()];
+        let urls = vec!["nonsense".into(), format!("http://{DEAD}"), other.url()];
         client.transport.request(request(token, urls, "/leases?x=y"));
         let got = respond(&other, 404, b"lease not found\n".to_vec());
         assert_eq!((got.method.as_str(), got.path.as_str(), got.query.as_str()), ("POST", "/leases", "x=y"));
@@ -59,9 +61,8 @@ fn every_request_gets_a_result() {
     let (client, other) = (Member::start(1), Member::start(2));
     client.transport.request(request(1, Vec::new(), "/"));
     assert_eq!(response(&client), (1, Err(RequestError::Failed("no valid urls given".into()))));
-    let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    client.transport.request(request(2, vec![format!("http://{gone}")], "/"));
-    let refused = format!("dial tcp {gone}: connect: connection refused");
+    client.transport.request(request(2, vec![format!("http://{DEAD}")], "/"));
+    let refused = format!("dial tcp {DEAD}: connect: connection refused");
     assert_eq!(response(&client), (2, Err(RequestError::Failed(refused))));
     client.transport.request(Request {
         timeout: Duration::from_millis(50),
@@ -73,11 +74,15 @@ fn every_request_gets_a_result() {
         .request(Request { response_bytes_max: 10, ..request(4, vec![other.url(); 2], "/large") });
     while respond(&other, 200, vec![0; 1000]).path != "/large" {}
     assert_eq!(response(&client), (4, Err(RequestError::TooLarge)));
+    // A listener that accepts nothing keeps the requests in flight until it is closed.
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}", silent.local_addr().unwrap());
     for token in 0..peer::REQUESTS_MAX as u64 + 1 {
-        let silent = request(token, vec![other.url()], "/never-answered");
-        client.transport.request(Request { timeout: Duration::from_millis(200), ..silent });
+        client.transport.request(request(token, vec![url.clone()], "/never-answered"));
     }
-    let mut ends: Vec<_> = (0..=peer::REQUESTS_MAX).map(|_| response(&client)).collect();
+    let mut ends = vec![response(&client)];
+    drop(silent);
+    ends.extend((0..peer::REQUESTS_MAX).map(|_| response(&client)));
     ends.sort_by_key(|(token, _)| *token);
     assert!(ends.iter().enumerate().all(|(index, (token, _))| index as u64 == *token));
     assert_eq!(ends.last().unwrap().1, Err(RequestError::TooMany));

@@ -28,19 +28,21 @@ impl Harness {
         Harness { worker, other_memory: budget.charge(0), budget, clients: Vec::new(), start: Instant::now() }
     }
 
-    /// Connects a client `second` seconds after the start, and reads its request.
-    fn request(&mut self, second: u64) -> CallId {
+    /// Connects a client `second` seconds after the start, and reads what it has sent.
+    fn connect(&mut self, protocols: Protocols, bytes: &[u8], second: u64) {
         let now = self.start + Duration::from_secs(second);
         let (mut client, server) = UnixStream::pair().unwrap();
-        client.write_all(b"GET / HTTP/1.1\r\nHost: x\r\n\r\n").unwrap();
+        client.write_all(bytes).unwrap();
         self.clients.push(client);
         let slot = self.worker.connections.vacant_key();
         self.worker.service.opened();
-        self.worker.add(
-            Accepted { stream: server.into(), peer: None, protocols: Protocols::Http, listener_tag: 0 },
-            now,
-        );
+        self.worker.add(Accepted { stream: server.into(), peer: None, protocols, listener_tag: 0 }, now);
         self.worker.read(slot, now);
+    }
+
+    /// Adds a client that has sent a request.
+    fn request(&mut self, second: u64) -> CallId {
+        self.connect(Protocols::Http, b"GET / HTTP/1.1\r\nHost: x\r\n\r\n", second);
         let Some(Event::Http { id, .. }) = self.worker.events.pop() else { panic!("no request") };
         id
     }
@@ -133,6 +135,33 @@ fn idle_time_does_not_count_towards_the_timeout_of_the_next_request() {
     assert_eq!(harness.worker.service.open(), 1);
     harness.sweep_at(720_000);
     assert_eq!(harness.worker.service.open(), 0);
+}
+
+#[test]
+fn an_answered_ping_keeps_the_connection_and_an_unanswered_one_ends_it() {
+    const PING: &[u8] = b"\0\0\x08\x06\0\0\0\0\0\0\0\0\0\0\0\0\0";
+    const PING_ACK: &[u8] = b"\0\0\x08\x06\x01\0\0\0\0\0\0\0\0\0\0\0\0";
+    let output_at = |harness: &mut Harness, second: u64| {
+        harness.sweep_at(1000 * second);
+        harness.worker.flush();
+        let mut output = Vec::new();
+        // The read ends with `WouldBlock` while the connection is open.
+        _ = io::Read::read_to_end(&mut harness.clients[0], &mut output);
+        output
+    };
+    // The interval is 7200 seconds, and the timeout 20.
+    let mut harness = Harness::new();
+    harness.connect(Protocols::Grpc, b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0", 0);
+    assert!(!output_at(&mut harness, 7199).ends_with(PING));
+    assert_eq!(output_at(&mut harness, 7200), PING);
+    harness.clients[0].write_all(PING_ACK).unwrap();
+    harness.worker.connections[0].flags.readable = true;
+    harness.worker.read(0, harness.start + Duration::from_secs(7219));
+    for (second, output, open) in [(7220, &[][..], 1), (14_419, PING, 1), (14_438, &[], 1), (14_439, &[], 0)]
+    {
+        assert_eq!(output_at(&mut harness, second), output, "{second}");
+        assert_eq!(harness.worker.service.open(), open, "{second}");
+    }
 }
 
 #[test]

@@ -196,13 +196,16 @@ async fn a_thousand_chats_at_once() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn cancelled_calls_are_reported_closed() {
     let echo = Echo::start();
-    let mut client = connect(&echo).await;
-    let mut request = Request::new(noise(10));
-    request.set_timeout(Duration::from_millis(30));
-    let error = unary(&mut client, "Never", request).await.unwrap_err();
-    assert!(matches!(error.code(), Code::Cancelled | Code::DeadlineExceeded), "{error:?}");
+    let client = connect(&echo).await;
+    // At its deadline, tonic drops a call. The test does that itself, once the server has the call.
+    let (mut request, mut caller) = (Request::new(noise(10)), client.clone());
+    request.set_timeout(Duration::from_secs(3600));
+    let expiring = tokio::spawn(async move { unary(&mut caller, "Never", request).await });
+    echo.wait("the first call", |seen| seen.metadata.len() == 1);
+    expiring.abort();
+    assert!(expiring.await.unwrap_err().is_cancelled());
     echo.wait("one call gone", |seen| seen.closed.len() == 1);
-    assert_eq!(echo.seen.lock().unwrap().metadata[0].timeout, Some(Duration::from_millis(30)));
+    assert_eq!(echo.seen.lock().unwrap().metadata[0].timeout, Some(Duration::from_secs(3600)));
 
     let never = tokio::spawn({
         let mut client = client.clone();
@@ -213,6 +216,15 @@ async fn cancelled_calls_are_reported_closed() {
     never.abort();
     echo.wait("the second call gone", |seen| seen.closed.len() == 2);
     echo.wait("no connection", |seen| seen.connections == 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_unanswered_call_ends_at_its_deadline() {
+    let echo = Echo::start();
+    let mut request = Request::new(noise(10));
+    request.set_timeout(Duration::from_millis(30));
+    let error = unary(&mut connect(&echo).await, "Never", request).await.unwrap_err();
+    assert!(matches!(error.code(), Code::Cancelled | Code::DeadlineExceeded), "{error:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

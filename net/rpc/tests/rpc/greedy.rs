@@ -38,19 +38,22 @@ fn pings_too_often_are_three_strikes() {
     }
 }
 
+/// No timer of the server runs while it waits for this test. The worker's own tests check the exact times.
 #[test]
 fn an_idle_client_is_pinged_and_times_out() {
-    let quick = Limits {
-        keepalive_interval: Duration::from_millis(80),
-        keepalive_timeout: Duration::from_millis(80),
-        ..limits()
-    };
-    let echo = Echo::with(quick, |_| {});
+    const KEEPALIVE: &str = "PING \0\0\0\0\0\0\0\0";
+    let (short, long) = (Duration::from_millis(80), Duration::from_secs(3600));
+    let echo = Echo::with(Limits { keepalive_interval: short, keepalive_timeout: long, ..limits() }, |_| {});
     let mut wire = Wire::handshake(echo.address, &[]);
-    assert_eq!(wire.frame().unwrap(), "PING \0\0\0\0\0\0\0\0");
+    assert_eq!(wire.frame().unwrap(), KEEPALIVE);
     wire.write(&frame(PING, ACK, 0, &[0; 8]));
-    assert_eq!(wire.frame().unwrap(), "PING \0\0\0\0\0\0\0\0", "answered, so it goes on");
-    assert_eq!(wire.frame(), None);
+    assert_eq!(wire.frame().unwrap(), KEEPALIVE, "answered, so it goes on");
+
+    let echo = Echo::with(Limits { keepalive_interval: short, keepalive_timeout: short, ..limits() }, |_| {});
+    let mut wire = Wire::connect(echo.address);
+    wire.write(&[PREFACE, &settings(&[])].concat());
+    let frames: Vec<String> = std::iter::from_fn(|| wire.frame()).collect();
+    assert_eq!(frames[2..], ["SETTINGS ack", KEEPALIVE]);
     echo.wait("no connection", |seen| seen.connections == 0);
 }
 
@@ -93,7 +96,8 @@ fn a_peer_that_does_not_read_is_not_read_from() {
     let call = |id: u32| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
     let (mut sent, mut calls, mut full) = (0, 0, 0);
     let mut pending = Vec::new();
-    while full < 200 {
+    while full < 200 || budget.used() < limits().output_bytes_max {
+        assert!(full < 30_000, "only {} bytes are accounted for", budget.used());
         if pending.is_empty() {
             pending = call(2 * calls + 1);
             calls += 1;
@@ -113,7 +117,6 @@ fn a_peer_that_does_not_read_is_not_read_from() {
         assert!(sent < 256 << 20, "the server takes requests without end");
     }
     wire.stream.set_nonblocking(false).unwrap();
-    assert!(budget.used() >= limits().output_bytes_max, "{} bytes are accounted for", budget.used());
     let mut reader = Wire { stream: wire.stream.try_clone().unwrap(), ..Wire::connect(echo.address) };
     let responses = std::thread::spawn(move || {
         let mut ended = 0;
