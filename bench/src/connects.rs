@@ -1,9 +1,9 @@
 //! The `connect` load: opens connections at a fixed rate and closes each once the server's SETTINGS arrive.
 
-use crate::cluster::Cluster;
 use crate::connection::Connection;
 use crate::driver::{Measurement, Meter};
 use crate::request::PATHS;
+use crate::subject::Subject;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::mpsc;
@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 const THREADS: usize = 32;
 
 /// Opens `rate` connections per second. Latency is measured from each connection's scheduled time.
-pub fn run(server: &Cluster, rate: u32, length: Duration) -> io::Result<Measurement> {
+pub fn run(server: &Subject, rate: u32, length: Duration) -> io::Result<Measurement> {
     let mut meter = Meter::new(server, length);
     let (target, stop, next, first) =
         (server.target(), AtomicBool::new(false), AtomicU64::new(0), Instant::now());

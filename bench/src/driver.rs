@@ -2,11 +2,11 @@
 //!
 //! The clock is read once per iteration of the loop (a turn), so latencies are accurate to the length of a turn.
 
-use crate::cluster::Cluster;
 use crate::connection::{Connection, Done};
 use crate::histogram::Histogram;
 use crate::process::{self, Target, Usage};
 use crate::request::{self, PATHS, path};
+use crate::subject::Subject;
 use mio::{Events, Interest, Poll, Token, unix::SourceFd};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use std::io;
@@ -131,10 +131,10 @@ pub struct Measurement {
 /// Counts operations from the end of the warm-up to the end of the run, and samples resource usage at both points.
 #[derive(Debug)]
 pub struct Meter<'a> {
-    server: &'a Cluster,
+    server: &'a Subject,
     begin: Instant,
     end: Instant,
-    /// The samples from the end of the warm-up: the time, the result of [`Cluster::usage`], and this process's usage.
+    /// The samples from the end of the warm-up: the time, the result of [`Subject::usage`], and this process's usage.
     before: Option<(Instant, (Usage, Duration), Usage)>,
     operations: u64,
     failures: u64,
@@ -142,7 +142,7 @@ pub struct Meter<'a> {
 }
 
 impl Meter<'_> {
-    pub fn new(server: &Cluster, length: Duration) -> Meter<'_> {
+    pub fn new(server: &Subject, length: Duration) -> Meter<'_> {
         let begin = Instant::now() + WARM_UP;
         let latency = Histogram::default();
         Meter { server, begin, end: begin + length, before: None, operations: 0, failures: 0, latency }
@@ -210,7 +210,7 @@ impl Request {
 }
 
 /// Puts each key in `numbers` once, with a value of `value_bytes` bytes.
-pub fn fill(server: &Cluster, mut numbers: Range<u64>, value_bytes: usize) -> io::Result<()> {
+pub fn fill(server: &Subject, mut numbers: Range<u64>, value_bytes: usize) -> io::Result<()> {
     let mut driver = Driver::connect(&server.target(), FILL.0)?;
     let count = numbers.end - numbers.start;
     complete(&mut driver, FILL.1, count, &mut |body| {

@@ -1,10 +1,10 @@
 //! The `held` load: measures the server's memory for large and unread responses, and how watchers slow down puts.
 
-use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measurement, Request};
 use crate::load::WRITE_KEYS;
 use crate::report::{Better, Figure, Figures, MIB};
 use crate::request::{self, path};
+use crate::subject::Subject;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread;
@@ -31,7 +31,7 @@ const SAMPLE: Duration = Duration::from_millis(10);
 const TURN: Duration = Duration::from_secs(1);
 
 /// Runs the load. The callback `puts` must measure puts to the first [`WRITE_KEYS`] keys.
-pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measurement>) -> io::Result<Figures> {
+pub fn run(server: &Subject, puts: &dyn Fn() -> io::Result<Measurement>) -> io::Result<Figures> {
     let alone = puts()?;
     let watched = {
         let _unread = watch(server, UNREAD_WATCHERS, 0)?;
@@ -79,7 +79,7 @@ pub fn run(server: &Cluster, puts: &dyn Fn() -> io::Result<Measurement>) -> io::
 
 /// Creates `watchers` watchers on `streams` streams, then stops reading. If `first` is 0, every watcher covers all
 /// [`WRITE_KEYS`] keys. Otherwise watcher `n` covers only key number `first + n`.
-fn watch(server: &Cluster, (watchers, streams): (usize, usize), first: u64) -> io::Result<Driver> {
+fn watch(server: &Subject, (watchers, streams): (usize, usize), first: u64) -> io::Result<Driver> {
     let mut driver = Driver::connect(&server.target(), streams)?;
     let opened: Vec<u32> = driver.connections.iter_mut().map(|c| c.open(path::WATCH, 0)).collect();
     for watcher in 0..watchers {
@@ -96,7 +96,7 @@ fn watch(server: &Cluster, (watchers, streams): (usize, usize), first: u64) -> i
 }
 
 /// Reads all keys from [`LISTS`] clients at once.
-fn list(server: &Cluster) -> io::Result<()> {
+fn list(server: &Subject) -> io::Result<()> {
     let mut driver = Driver::connect(&server.target(), LISTS)?;
     driver::complete(&mut driver, LISTS, LISTS as u64, &mut |body| {
         request::range(0, LISTED_KEYS, body);
@@ -105,12 +105,12 @@ fn list(server: &Cluster) -> io::Result<()> {
 }
 
 /// Returns the leader's resident memory in MiB.
-fn resident(server: &Cluster) -> io::Result<f64> {
+fn resident(server: &Subject) -> io::Result<f64> {
     Ok(server.usage()?.0.resident as f64 / MIB)
 }
 
 /// Returns the leader's peak resident memory while `act` runs, in MiB.
-fn peak(server: &Cluster, act: impl FnOnce() -> io::Result<()>) -> io::Result<f64> {
+fn peak(server: &Subject, act: impl FnOnce() -> io::Result<()>) -> io::Result<f64> {
     let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let sampler = scope.spawn(|| {

@@ -13,9 +13,9 @@ mod watcher;
 
 pub use model::Model;
 
-use crate::cluster::Cluster;
 use crate::process::Setup;
 use crate::report::{Better, Figure, Figures};
+use crate::subject::Subject;
 use generator::Generator;
 use kit::Member;
 use monitor::Monitor;
@@ -54,19 +54,19 @@ pub fn run(setup: &Setup, model: &Model, length: Duration, logs_steps: bool) -> 
     if logs_steps {
         setup.flags.insert(0, format!("--warning-unary-request-duration={}ms", slow::LIMIT.as_millis() / 2));
     }
-    measure(&setup, &Cluster::start(&setup, crate::run::ready)?, model, length)
+    measure(&setup, &Subject::new(&setup, crate::run::ready)?, model, length)
 }
 
-fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) -> io::Result<Outcome> {
-    let mut generator = Generator::connect(cluster, model, length)?;
+fn measure(setup: &Setup, subject: &Subject, model: &Model, length: Duration) -> io::Result<Outcome> {
+    let mut generator = Generator::connect(subject, model, length)?;
     generator.create_objects()?;
     let list_start = Instant::now();
     generator.list_and_watch()?;
     let listing = list_start.elapsed();
-    let pids = cluster.members().iter().map(Member::pid).collect::<Result<Vec<u32>, _>>()?;
-    eprintln!("  measuring {}: processes {pids:?}, leader {}", setup.binary.display(), cluster.pid()?);
+    let pids = subject.cluster.members.iter().map(Member::pid).collect::<Result<Vec<u32>, _>>()?;
+    eprintln!("  measuring {}: processes {pids:?}, leader {}", setup.binary.display(), subject.pid()?);
 
-    let mut monitor = Monitor::start(setup, cluster)?;
+    let mut monitor = Monitor::start(setup, subject)?;
     let start = generator.start()?;
     let mut drive = || loop {
         let elapsed = generator.turn()?;
@@ -78,9 +78,9 @@ fn measure(setup: &Setup, cluster: &Cluster, model: &Model, length: Duration) ->
     let ended = drive().inspect_err(|error| eprintln!("  the run ended early: {error}"));
 
     let tally = generator.finish();
-    let finished = cluster.finished_compactions();
+    let finished = subject.finished_compactions();
     let mut explained = 0;
-    for (member, writes) in cluster.members().iter().zip(&tally.slow_writes) {
+    for (member, writes) in subject.cluster.members.iter().zip(&tally.slow_writes) {
         let log = io::BufReader::new(fs::File::open(&member.log)?);
         explained += slow::SyncWaits::read(log, start)?.explain(writes);
     }

@@ -1,9 +1,9 @@
 //! The `logins` load: many users authenticate at once. Each first login costs a deliberately slow password hash.
 
-use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Request};
 use crate::process::Target;
 use crate::request::path;
+use crate::subject::Subject;
 use prost::Message;
 use proto::etcdserverpb as pb;
 use std::io;
@@ -17,7 +17,7 @@ const TURN: Duration = Duration::from_millis(10);
 const USER_ADD_CLIENTS: usize = 8;
 
 /// Creates `users` users and enables authentication. Returns a target that carries root's token.
-pub fn enable(server: &Cluster, users: u32) -> io::Result<Target> {
+pub fn enable(server: &Subject, users: u32) -> io::Result<Target> {
     let mut target = server.target();
     let mut driver = Driver::connect(&target, 1)?;
     let root = pb::AuthUserAddRequest { name: ROOT.into(), password: ROOT.into(), ..Default::default() };

@@ -4,7 +4,6 @@
 //! the measured process is verified to own its port. `bench --help` lists the loads. Start at [`run::run`].
 
 mod capacity;
-mod cluster;
 mod connection;
 mod connects;
 mod driver;
@@ -23,6 +22,7 @@ mod run;
 mod secure;
 mod storm;
 mod streams;
+mod subject;
 
 use arguments::Syntax;
 use capacity::Capacity;

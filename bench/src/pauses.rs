@@ -2,11 +2,11 @@
 //!
 //! Latency is measured from each call's scheduled time, so a stall of the server counts in full.
 
-use crate::cluster::{Cluster, Turns};
 use crate::driver::{self, Driver, Meter, Request, SETTLE};
 use crate::process::Target;
 use crate::report::{Better, Figure, Figures};
 use crate::request::{self, path};
+use crate::subject::{Subject, Turns};
 use seeded::Xorshift;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -46,7 +46,7 @@ const PHASES: &[(Background, [&str; 2])] = &[
 
 /// Writes `keys` keys and runs each phase for `length`. Also reports the iterations (turns) of the server's main loop
 /// during the phases.
-pub fn run(server: &Cluster, keys: u32, length: Duration) -> io::Result<Figures> {
+pub fn run(server: &Subject, keys: u32, length: Duration) -> io::Result<Figures> {
     let keys = u64::from(keys);
     let mut revision = 1 + keys;
     driver::fill(server, 0..keys, VALUE_BYTES)?;
@@ -80,7 +80,7 @@ pub fn run(server: &Cluster, keys: u32, length: Duration) -> io::Result<Figures>
 
 /// Returns the worst put and get latency, in milliseconds.
 fn phase(
-    server: &Cluster,
+    server: &Subject,
     background: Background,
     keys: u64,
     revision: u64,
@@ -98,7 +98,7 @@ fn phase(
     })
 }
 
-fn worst(server: &Cluster, length: Duration, keys: u64, puts: bool) -> io::Result<f64> {
+fn worst(server: &Subject, length: Duration, keys: u64, puts: bool) -> io::Result<f64> {
     let mut driver = Driver::connect(&server.target(), CONNECTIONS)?;
     let mut numbers = Xorshift::default();
     let measured = driver::open_loop(&mut driver, CLIENTS, RATE, Meter::new(server, length), &mut |body| {

@@ -20,7 +20,7 @@ pub struct Setup {
     /// The first member's client port. Member `n` serves clients on `port + 2 * n`, and peers on the port after that.
     pub port: u16,
     pub members: u16,
-    /// Extra server flags, passed after those that [`crate::cluster::Cluster::start`] always sets.
+    /// Extra server flags, passed after those that [`crate::subject::Subject::new`] always sets.
     pub flags: Vec<String>,
     /// Set if clients connect over TLS.
     pub secure: Option<TlsSetup>,

@@ -1,6 +1,5 @@
 //! Runs one load against one server on a fresh data directory. For a read load, it first writes keys and restarts.
 
-use crate::cluster::Cluster;
 use crate::connects;
 use crate::driver::{self, Driver, Measurement, Meter, Request, SETTLE};
 use crate::held;
@@ -12,6 +11,7 @@ use crate::report::{Better, Figure, Figures, MIB};
 use crate::request::{self, RANGE_KEYS, VALUE_BYTES, path};
 use crate::storm::{self, Storm};
 use crate::streams;
+use crate::subject::Subject;
 use kit::Member;
 use seeded::Xorshift;
 use std::io;
@@ -29,13 +29,13 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
         setup.flags.push("--metrics=extensive".into());
     }
     let setup = &setup;
-    let mut server = Cluster::start(setup, ready)?;
+    let mut server = Subject::new(setup, ready)?;
     let figures = if let Kind::Memory { keys, value_bytes } = load.kind {
         memory(server, (u64::from(keys), value_bytes as usize), length)?
     } else {
         if load.needs_keys() {
             driver::fill(&server, 0..READ_KEYS, VALUE_BYTES)?;
-            server.stop()?;
+            server.cluster.stop_all()?;
             server.start_again()?;
         }
         eprintln!("  {load}: {} is process {}", setup.binary.display(), server.pid()?);
@@ -56,7 +56,7 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
             Kind::Held => held::run(&server, &|| measure(&server, PUTS, length))?,
             _ => figures(&measure(&server, load, length)?),
         };
-        server.stop()?;
+        server.cluster.stop_all()?;
         figures
     };
     Ok(figures)
@@ -84,7 +84,7 @@ pub fn ready(server: &mut Member, target: &Target) -> io::Result<()> {
     }
 }
 
-fn measure(server: &Cluster, load: Load, length: Duration) -> io::Result<Measurement> {
+fn measure(server: &Subject, load: Load, length: Duration) -> io::Result<Measurement> {
     let unary = match load.kind {
         Kind::Connect { rate } => return connects::run(server, rate, length),
         Kind::Lease => return streams::lease(server, load.connections, load.clients, length),
@@ -163,7 +163,7 @@ fn figures(measured: &Measurement) -> Figures {
 /// Measures puts alone, and then while `background` runs. `background` returns the connections or logins that it made
 /// per second, which are reported under `rate_name`.
 fn storm(
-    server: &Cluster,
+    server: &Subject,
     load: Load,
     target: &Target,
     length: Duration,
@@ -189,21 +189,21 @@ fn storm(
 }
 
 /// Loads keys, measures idle memory, restarts, and then measures puts and gets. `data` is (keys, bytes per value).
-fn memory(mut server: Cluster, data: (u64, usize), length: Duration) -> io::Result<Figures> {
+fn memory(mut server: Subject, data: (u64, usize), length: Duration) -> io::Result<Figures> {
     let keys = data.0;
     let start_time = Instant::now();
     driver::fill(&server, 0..keys, data.1)?;
     let rate = keys as f64 / start_time.elapsed().as_secs_f64();
     std::thread::sleep(SETTLE);
     let (filled, _) = server.usage()?;
-    server.stop()?;
+    server.cluster.stop_all()?;
     let start_time = Instant::now();
     server.start_again()?;
     let restart = start_time.elapsed();
     let (restarted, _) = server.usage()?;
     let put = measure_existing_keys(&server, data, true, length)?;
     let get = measure_existing_keys(&server, data, false, length)?;
-    server.stop()?;
+    server.cluster.stop_all()?;
     let figure = |name, value, better| Figure { name, value, better };
     let cpu = |measured: &Measurement| measured.cpu.as_secs_f64() * 1e6 / measured.operations as f64;
     Ok(vec![
@@ -223,7 +223,7 @@ fn memory(mut server: Cluster, data: (u64, usize), length: Duration) -> io::Resu
 
 /// Measures puts or gets of random existing keys.
 fn measure_existing_keys(
-    server: &Cluster,
+    server: &Subject,
     (keys, value_bytes): (u64, usize),
     puts: bool,
     length: Duration,

@@ -1,9 +1,9 @@
 //! The `storm` load: the latency of fixed-rate puts on open connections, alone and during bursts of new connections.
 //! With TLS, each new connection costs the server a handshake.
 
-use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measurement, Meter, Next};
 use crate::process::Target;
+use crate::subject::Subject;
 use link::{Handshake, HandshakeCallback, Handshakes, Side, Stream};
 use mio::net::TcpStream;
 use std::io;
@@ -25,7 +25,7 @@ pub struct Storm {
 /// Measures the puts from `next` twice: alone, and then while `background` runs. `background` must run until its
 /// `AtomicBool` is set, and return the connections or logins that it made per second.
 pub fn run(
-    server: &Cluster,
+    server: &Subject,
     driver: &mut Driver,
     clients: usize,
     length: Duration,

@@ -1,9 +1,9 @@
 //! The streaming loads. In `lease`, each client has its own keep-alive stream. In `watch`, each connection has one
 //! stream, and the watchers are spread evenly over the streams.
 
-use crate::cluster::Cluster;
 use crate::driver::{self, Driver, Measurement, Meter, Request};
 use crate::request::{self, path};
+use crate::subject::Subject;
 use prost::Message;
 use proto::etcdserverpb::LeaseKeepAliveResponse;
 use std::io;
@@ -20,7 +20,7 @@ const GRANT_CLIENTS: usize = 100;
 
 /// Each client renews its own lease on its own stream, one request in flight.
 pub fn lease(
-    server: &Cluster,
+    server: &Subject,
     connections: usize,
     clients: usize,
     length: Duration,
@@ -65,7 +65,7 @@ pub fn lease(
 /// Runs the `watch` load: all watchers watch one key, and a separate connection puts that key in rounds of
 /// [`PUTS_PER_ROUND`] puts.
 pub fn watch(
-    server: &Cluster,
+    server: &Subject,
     connections: usize,
     watchers: usize,
     length: Duration,

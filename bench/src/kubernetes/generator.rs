@@ -5,11 +5,11 @@
 
 use super::model::{EVENTS, FALL, Flow, Kind, Model, RESOURCES};
 use super::{resource::Resource, tally::Tally, watcher::Watcher};
-use crate::cluster::Cluster;
 use crate::connection::Done;
 use crate::driver::{self, Driver, Request, SETTLE, STALL_TIMEOUT};
 use crate::request::path;
 use crate::response::{self, KeyValue, field};
+use crate::subject::Subject;
 use prost::Message;
 use proto::etcdserverpb as pb;
 use seeded::Xorshift;
@@ -89,8 +89,8 @@ pub struct Generator {
 }
 
 impl Generator {
-    pub fn connect(cluster: &Cluster, model: &Model, length: Duration) -> io::Result<Generator> {
-        let targets = cluster.targets();
+    pub fn connect(subject: &Subject, model: &Model, length: Duration) -> io::Result<Generator> {
+        let targets = subject.targets();
         let (resources, interval) = (model.resources(), model.compaction_interval);
         Ok(Generator {
             driver: Driver::connect_each(targets.iter().flat_map(|target| [target; RESOURCES]))?,

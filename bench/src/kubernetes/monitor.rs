@@ -1,9 +1,9 @@
 //! Samples the CPU time, memory and disk use of all members during a run, and prints its progress.
 
 use super::tally::Tally;
-use crate::cluster::Cluster;
 use crate::process::{self, Setup};
 use crate::report::{Better, Figure, Figures, MIB};
+use crate::subject::Subject;
 use std::{fs, io, time::Duration};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(2);
@@ -23,7 +23,7 @@ struct Sample {
 #[derive(Debug)]
 pub struct Monitor<'a> {
     setup: &'a Setup,
-    cluster: &'a Cluster,
+    subject: &'a Subject,
     first: Sample,
     last: Sample,
     /// The time of `last`, from the start of the run.
@@ -33,11 +33,11 @@ pub struct Monitor<'a> {
 }
 
 impl<'a> Monitor<'a> {
-    pub fn start(setup: &'a Setup, cluster: &'a Cluster) -> io::Result<Monitor<'a>> {
-        let first = read(cluster)?;
+    pub fn start(setup: &'a Setup, subject: &'a Subject) -> io::Result<Monitor<'a>> {
+        let first = read(subject)?;
         Ok(Monitor {
             setup,
-            cluster,
+            subject,
             first,
             last: first,
             elapsed: Duration::ZERO,
@@ -64,7 +64,7 @@ impl<'a> Monitor<'a> {
     }
 
     pub fn sample(&mut self, elapsed: Duration) -> io::Result<()> {
-        (self.last, self.elapsed) = (read(self.cluster)?, elapsed);
+        (self.last, self.elapsed) = (read(self.subject)?, elapsed);
         self.peak_sizes = std::array::from_fn(|n| self.peak_sizes[n].max(self.last.sizes[n]));
         if free_bytes(self.setup)? < FREE_BYTES_MIN {
             return Err(io::Error::other("the disk is almost full"));
@@ -101,9 +101,9 @@ impl<'a> Monitor<'a> {
     }
 }
 
-fn read(cluster: &Cluster) -> io::Result<Sample> {
+fn read(subject: &Subject) -> io::Result<Sample> {
     let mut sample = Sample { generator_cpu: process::usage(std::process::id())?.cpu, ..Sample::default() };
-    for member in cluster.members() {
+    for member in &subject.cluster.members {
         let usage = process::usage(member.pid()?)?;
         sample.cpu += usage.cpu;
         sample.written += usage.written;

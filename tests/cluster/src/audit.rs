@@ -1,9 +1,9 @@
 //! Collects the operations, watch events and hashes of one cluster, and verifies them with the `history` crate.
 
 use crate::Failure;
-use crate::cluster::{Cluster, POLL, WAIT_MAX, hash};
 use crate::load::watchers::{Event, Watcher, history};
 use crate::load::{Clock, Recorded, lease_of_key};
+use crate::testbed::{POLL, Testbed, WAIT_MAX, hash};
 use history::watch::Received;
 use history::{
     Change, Hashes, Keys, Operation, Revisions, Timestamp, Violation, lease, linear, order, watch,
@@ -46,7 +46,7 @@ impl Audit {
     ///
     /// # Errors
     /// A checker found a violation, or a member did not respond.
-    pub async fn check(&mut self, cluster: &mut Cluster, done: Recorded) -> Result<(), Failure> {
+    pub async fn check(&mut self, testbed: &mut Testbed, done: Recorded) -> Result<(), Failure> {
         let text = |violation: Violation| violation.to_string();
         if linear::check(&done.operations).map_err(text)? == linear::Verdict::Undecided {
             self.undecided += 1;
@@ -54,7 +54,7 @@ impl Audit {
         self.operations.extend(done.operations);
         self.leases.extend(done.leases.into_iter().map(|lease| (lease.id, lease)));
         let first = self.revisions.last() + 1;
-        let last = self.gather(cluster, first).await?;
+        let last = self.gather(testbed, first).await?;
         order::check(&self.operations, &self.revisions).map_err(text)?;
         self.check_watchers(first, last).await?;
         for lease in self.leases.values() {
@@ -72,10 +72,10 @@ impl Audit {
     ///
     /// # Errors
     /// A key remains after [`WAIT_MAX`], or verification fails.
-    pub async fn check_lease_expiry(&mut self, cluster: &mut Cluster) -> Result<(), Failure> {
+    pub async fn check_lease_expiry(&mut self, testbed: &mut Testbed) -> Result<(), Failure> {
         let deadline = Instant::now() + WAIT_MAX;
         loop {
-            self.check(cluster, Recorded::default()).await?;
+            self.check(testbed, Recorded::default()).await?;
             let Some(id) = self.overdue() else { return Ok(()) };
             if Instant::now() > deadline {
                 return Err(format!("the key of lease {id:x}, which has ended, is still there"));
@@ -103,12 +103,12 @@ impl Audit {
 
     /// Records every member's events, starting at revision `first`, and compares the members' hashes. Returns the last
     /// revision read.
-    async fn gather(&mut self, cluster: &mut Cluster, first: i64) -> Result<i64, Failure> {
+    async fn gather(&mut self, testbed: &mut Testbed, first: i64) -> Result<i64, Failure> {
         let mut last = first - 1;
-        for number in cluster.numbers() {
-            last = last.max(cluster.wait_serving(number).await?);
+        for number in testbed.numbers() {
+            last = last.max(testbed.wait_serving(number).await?);
         }
-        for number in cluster.numbers() {
+        for number in testbed.numbers() {
             let source = format!("member {number}");
             let events = history(number, first, last, self.clock).await?;
             for (revision, changes) in by_revision(&events) {

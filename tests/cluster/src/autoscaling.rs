@@ -10,8 +10,8 @@ mod writer;
 
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::{WAIT_MAX, hash, revision, status};
 use crate::load::CALL_TIMEOUT;
+use crate::testbed::{WAIT_MAX, hash, revision, status};
 use arguments::Arguments;
 use client::method;
 use kit::network::{Network, address, client_url, namespace, run};

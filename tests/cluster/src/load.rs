@@ -8,7 +8,7 @@ pub use leases::of_key as lease_of_key;
 
 use crate::Failure;
 use crate::api::CallError;
-use crate::cluster::{POLL, WAIT_MAX};
+use crate::testbed::{POLL, WAIT_MAX};
 use history::{Operation, Outcome, Timestamp, lease};
 use seeded::XorshiftStar;
 use std::sync::Arc;

@@ -2,16 +2,16 @@
 //! so they can be Go etcd, Quorate or a mix of both.
 //!
 //! Everything runs in a [`sandbox`], which the kernel cleans up even if this program crashes. Each of the [`plans`] is
-//! a subcommand that builds a [`cluster`], runs a scenario and reports the result. This needs root; see `run.sh`.
+//! a subcommand that builds a [`testbed`], runs a scenario and reports the result. This needs root; see `run.sh`.
 
 mod api;
 mod audit;
 mod autoscaling;
-mod cluster;
 mod load;
 mod member;
 mod plans;
 mod release;
+mod testbed;
 
 use kit::sandbox;
 use std::path::{Path, PathBuf};

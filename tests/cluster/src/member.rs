@@ -6,8 +6,8 @@
 //! The waits here poll without blocking, because the load runs on the same thread.
 
 use crate::Failure;
-use kit::Signal;
 use kit::network::{self, client_url, namespace, peer_url, run};
+use kit::{Signal, Timing};
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::{Seek, SeekFrom, Write};
@@ -44,20 +44,28 @@ pub struct Launch {
     pub flags: Vec<String>,
 }
 
+/// The disk and the run-book's settings of one member. Its process must have ended before the host is dropped.
 #[derive(Debug)]
-pub struct Member {
-    pub number: usize,
-    /// Its flags and its `--initial-cluster` are set from `launch` at each start.
-    pub process: kit::Member,
-    pub launch: Launch,
+pub struct Host {
+    launch: Launch,
     /// The member's directory, which its process sees as `/mnt`.
     root: PathBuf,
     /// Whether `root` is a tmpfs that must be unmounted.
     mounted: bool,
 }
 
-impl Member {
-    /// Creates a member with an empty directory of its own under `directory`. If `size` is given, the new directory is
+/// A member's process together with its host.
+#[derive(Debug)]
+pub struct Member<'a> {
+    pub number: usize,
+    /// Its flags and its `--initial-cluster` are set from `launch` at each start.
+    pub process: &'a mut kit::Member,
+    pub launch: &'a mut Launch,
+    root: &'a Path,
+}
+
+impl Host {
+    /// Creates an empty directory under `directory`, and describes the member that uses it. If `size` is given, the new directory is
     /// a tmpfs of that many MiB.
     ///
     /// # Errors
@@ -68,7 +76,7 @@ impl Member {
         launch: Launch,
         directory: &Path,
         size: Option<u32>,
-    ) -> Result<Member, Failure> {
+    ) -> Result<(Host, kit::Member), Failure> {
         let root = directory.join(namespace(number));
         let error = |e: std::io::Error| format!("{}: {e}", root.display());
         std::fs::create_dir_all(&root).map_err(error)?;
@@ -81,12 +89,19 @@ impl Member {
         // The log lies beside the member's directory, which may be full.
         let mut process =
             kit::Member::new(server, &name(number), &root, client_url(number), peer_url(number));
+        process.timing = Timing::Etcd;
         process.data = root.join(DATA);
         process.environment.push(("ETCD_DATA_DIR".to_owned(), format!("/mnt/{DATA}")));
         process.wrapper = network::enter(number);
         process.wrapper.extend(["sh", "-c", START, "sh"].map(OsString::from));
         process.wrapper.push(root.clone().into());
-        Ok(Member { number, process, launch, root, mounted: size.is_some() })
+        Ok((Host { launch, root, mounted: size.is_some() }, process))
+    }
+}
+
+impl<'a> Member<'a> {
+    pub fn new(number: usize, host: &'a mut Host, process: &'a mut kit::Member) -> Member<'a> {
+        Member { number, process, launch: &mut host.launch, root: &host.root }
     }
 
     /// Starts the server on its current data directory.
@@ -94,7 +109,7 @@ impl Member {
     /// # Errors
     /// The process could not be spawned.
     pub fn start(&mut self) -> Result<(), Failure> {
-        let Launch { initial, existing, flags } = &self.launch;
+        let Launch { initial, existing, flags } = &*self.launch;
         let state = if *existing { "existing" } else { "new" };
         let always = [
             "--initial-cluster-token",
@@ -157,7 +172,7 @@ impl Member {
     ) -> Result<T, Failure> {
         let deadline = tokio::time::Instant::now() + END_WAIT;
         while tokio::time::Instant::now() < deadline {
-            if let Some(value) = done(&mut self.process) {
+            if let Some(value) = done(self.process) {
                 return Ok(value);
             }
             tokio::time::sleep(END_POLL).await;
@@ -257,9 +272,8 @@ impl Member {
     }
 }
 
-impl Drop for Member {
+impl Drop for Host {
     fn drop(&mut self) {
-        self.process.kill();
         if self.mounted {
             // If this fails, the mount disappears with the sandbox.
             let _ = run(&format!("umount {}", self.root.display()));

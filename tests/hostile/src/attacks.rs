@@ -8,17 +8,17 @@ mod records;
 mod slow_readers;
 mod streams;
 
-use crate::cluster::Cluster;
+use crate::target::Target;
 use std::{thread, time::Duration};
 
 pub struct Attack {
     pub name: &'static str,
     /// Keys to write before the attack: their prefix, their number, and the size of each value in bytes.
     keys: Option<(&'static str, usize, usize)>,
-    pub run: fn(&Cluster, usize) -> Result<(), String>,
+    pub run: fn(&Target, usize) -> Result<(), String>,
 }
 
-const fn attack(name: &'static str, run: fn(&Cluster, usize) -> Result<(), String>) -> Attack {
+const fn attack(name: &'static str, run: fn(&Target, usize) -> Result<(), String>) -> Attack {
     Attack { name, keys: None, run }
 }
 
@@ -28,9 +28,9 @@ impl Attack {
         self
     }
 
-    pub fn prepare(&self, cluster: &Cluster, leader: usize) -> Result<(), String> {
+    pub fn prepare(&self, target: &Target, leader: usize) -> Result<(), String> {
         let Some((prefix, keys, value_bytes)) = self.keys else { return Ok(()) };
-        calls::fill(cluster.client(leader), prefix, keys, value_bytes)
+        calls::fill(target.client(leader), prefix, keys, value_bytes)
     }
 }
 
@@ -68,7 +68,7 @@ pub const ALL: [Attack; 30] = [
 ];
 
 /// Measures the latency on this machine without an attack, as a baseline for the others.
-fn baseline(_: &Cluster, _: usize) -> Result<(), String> {
+fn baseline(_: &Target, _: usize) -> Result<(), String> {
     thread::sleep(Duration::from_secs(8));
     Ok(())
 }

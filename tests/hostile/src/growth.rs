@@ -6,7 +6,7 @@
 mod client;
 mod loads;
 
-use crate::{WRITE_MAX, cluster::Cluster, probe::Probe};
+use crate::{WRITE_MAX, probe::Probe, target::Target};
 use client::Client;
 pub use loads::ALL;
 use std::{io, time::Duration};
@@ -33,12 +33,12 @@ struct Cost {
 
 impl Load {
     /// Returns the figures as text, and whether they are within the limits.
-    pub fn check(&self, cluster: &Cluster) -> Result<(String, bool), String> {
-        let (leader, _) = cluster.leader()?;
-        let prepared = Client::connect(cluster, leader).and_then(|mut client| (self.prepare)(&mut client));
+    pub fn check(&self, target: &Target) -> Result<(String, bool), String> {
+        let (leader, _) = target.leadership()?;
+        let prepared = Client::connect(target, leader).and_then(|mut client| (self.prepare)(&mut client));
         prepared.map_err(|error| format!("preparing: {error}"))?;
-        let small = self.measure(cluster, leader, self.count)?;
-        let large = self.measure(cluster, leader, 10 * self.count)?;
+        let small = self.measure(target, leader, self.count)?;
+        let large = self.measure(target, leader, 10 * self.count)?;
         let figures = format!(
             "N {:>5}: CPU {:>4} ms, stall {:>3} ms; 10 N: CPU {:>5} ms, stall {:>3} ms",
             self.count,
@@ -51,14 +51,14 @@ impl Load {
         Ok((figures, is_linear && small.stall.max(large.stall) <= WRITE_MAX))
     }
 
-    fn measure(&self, cluster: &Cluster, leader: usize, count: usize) -> Result<Cost, String> {
-        let probe = Probe::start(cluster, leader)?;
-        let before = cluster.cpu_time(leader)?;
-        let done = Client::connect(cluster, leader).and_then(|mut client| {
+    fn measure(&self, target: &Target, leader: usize, count: usize) -> Result<Cost, String> {
+        let probe = Probe::start(target, leader)?;
+        let before = target.cpu_time(leader)?;
+        let done = Client::connect(target, leader).and_then(|mut client| {
             (self.run)(&mut client, count)?;
             client.disconnect()
         });
-        let (after, report) = (cluster.cpu_time(leader), probe.stop());
+        let (after, report) = (target.cpu_time(leader), probe.stop());
         done.map_err(|error| format!("with {count} items: {error}"))?;
         Ok(Cost { cpu: after?.saturating_sub(before), stall: report.write?.slowest })
     }

@@ -8,17 +8,17 @@
 //! Usage: `hostile --server PATH --dir DIR [--port N] [--only NAME] [--descriptors N]`.
 
 mod attacks;
-mod cluster;
 mod growth;
 mod http2;
 mod identity;
 mod probe;
 mod record;
+mod target;
 
 use arguments::{Arguments, Syntax};
-use cluster::{Cluster, Setup};
 use probe::Probe;
 use std::{process::ExitCode, time::Duration};
+use target::{Setup, Target};
 
 /// Resident memory that no member may exceed, in bytes.
 const RESIDENT_BYTES_MAX: u64 = 1536 << 20;
@@ -74,16 +74,16 @@ fn main() -> ExitCode {
 
 /// Runs the selected attacks and returns how many the cluster did not withstand.
 fn run(options: &Options) -> Result<usize, String> {
-    let mut cluster = Cluster::start(options.setup.clone())?;
+    let mut target = Target::new(options.setup.clone())?;
     let mut failed = 0;
     for attack in attacks::ALL.iter().filter(|attack| options.selects(attack.name)) {
-        let (leader, term) = cluster.leader()?;
-        let prepared = attack.prepare(&cluster, leader);
-        let probe = Probe::start(&cluster, leader)?;
-        let done = prepared.and_then(|()| (attack.run)(&cluster, leader));
+        let (leader, term) = target.leadership()?;
+        let prepared = attack.prepare(&target, leader);
+        let probe = Probe::start(&target, leader)?;
+        let done = prepared.and_then(|()| (attack.run)(&target, leader));
         let report = probe.stop();
         let mut problems: Vec<String> = done.err().into_iter().collect();
-        problems.extend(cluster.problems(RESIDENT_BYTES_MAX));
+        problems.extend(target.problems(RESIDENT_BYTES_MAX));
         for (what, latency, max) in
             [("write", &report.write, WRITE_MAX), ("connect", &report.connect, CONNECT_MAX)]
         {
@@ -95,7 +95,7 @@ fn run(options: &Options) -> Result<usize, String> {
                 Ok(_) => {}
             }
         }
-        match cluster.leader() {
+        match target.leadership() {
             Ok(now) if now == (leader, term) => {}
             Ok(now) => problems.push(format!("the leader changed: {:?} to {now:?}", (leader, term))),
             Err(error) => problems.push(error),
@@ -107,7 +107,7 @@ fn run(options: &Options) -> Result<usize, String> {
             ms(write.map(|w| w.median)),
             ms(write.map(|w| w.slowest)),
             ms(connect.map(|e| e.slowest)),
-            cluster.resident_peak() >> 20
+            target.resident_peak() >> 20
         );
         if problems.is_empty() {
             println!("ok      {:<18} {figures}", attack.name);
@@ -115,7 +115,7 @@ fn run(options: &Options) -> Result<usize, String> {
             failed += 1;
             println!("FAILED  {:<18} {figures}: {}", attack.name, problems.join("; "));
             // The next attack needs a healthy cluster.
-            cluster = cluster.recreate()?;
+            target = target.recreate()?;
         }
     }
     Ok(failed)
@@ -125,8 +125,8 @@ fn run(options: &Options) -> Result<usize, String> {
 fn run_growth(options: &Options) -> Result<usize, String> {
     let mut failed = 0;
     for load in growth::ALL.iter().filter(|load| options.selects(load.name)) {
-        let cluster = Cluster::start(options.setup.clone())?;
-        let (figures, is_ok) = load.check(&cluster).unwrap_or_else(|error| (error, false));
+        let target = Target::new(options.setup.clone())?;
+        let (figures, is_ok) = load.check(&target).unwrap_or_else(|error| (error, false));
         println!("{:<7} {:<18} {figures}", if is_ok { "ok" } else { "FAILED" }, load.name);
         failed += usize::from(!is_ok);
     }

@@ -4,11 +4,12 @@
 //! They run in a separate process. In the attacker's address space they would be delayed by its memory management, and
 //! the delay would be attributed to the server.
 
-use crate::{cluster::Cluster, http2::Connection, identity::Identity};
+use crate::{http2::Connection, identity::Identity, target::Target};
+use kit::http::Endpoint;
 use proto::{Message, etcdserverpb::PutRequest};
 use std::{
-    io::{self, BufRead, BufReader, Read, Write},
-    net::{SocketAddr, TcpStream},
+    io::{self, BufRead, BufReader, Read},
+    net::SocketAddr,
     path::Path,
     process::{Child, Command, Stdio},
     sync::{
@@ -46,14 +47,12 @@ pub struct Report {
 
 impl Probe {
     /// Starts the probe process and waits until it has connected.
-    pub fn start(cluster: &Cluster, leader: usize) -> Result<Probe, String> {
+    pub fn start(target: &Target, leader: usize) -> Result<Probe, String> {
         let start = || {
             let mut process = Command::new(std::env::current_exe()?)
                 .arg(SUBCOMMAND)
-                .args(
-                    [cluster.client(leader), cluster.secure_peer(leader)].map(|address| address.to_string()),
-                )
-                .arg(cluster.directory())
+                .args([target.client(leader), target.secure_peer(leader)].map(|address| address.to_string()))
+                .arg(target.directory())
                 .stdin(Stdio::piped())
                 .stdout(Stdio::piped())
                 .spawn()?;
@@ -158,14 +157,9 @@ fn put(connection: &mut Connection) -> io::Result<()> {
 
 /// Requests `/version` on the peer port, as other members do.
 fn version(address: SocketAddr, connector: &Connector) -> io::Result<()> {
-    let socket = link::Blocking::from(TcpStream::connect_timeout(&address, TIMEOUT)?);
-    let socket = socket.secure(connector, "127.0.0.1", Instant::now() + TIMEOUT);
-    let mut socket = socket.map_err(io::Error::other)?;
-    socket.set_timeout(TIMEOUT)?;
-    socket.write_all(b"GET /version HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
-    let mut response = String::new();
-    socket.read_to_string(&mut response)?;
-    match response.contains("etcdserver") {
+    let endpoint = Endpoint::new(address).with_tls(connector.config()).with_timeout(TIMEOUT);
+    let response = endpoint.request("GET /version")?;
+    match response.text().contains("etcdserver") {
         true => Ok(()),
         false => Err(io::Error::other(format!("the peer port responded with {response:?}"))),
     }

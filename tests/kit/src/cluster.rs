@@ -1,6 +1,6 @@
 //! Members that found a cluster together.
 
-use crate::{Certificates, Error, Member, Network, Result, Side, network, ports};
+use crate::{Certificates, Error, Member, Network, Result, Side, Timing, election, network, ports};
 use std::path::{Path, PathBuf};
 
 /// The description of a new cluster.
@@ -18,6 +18,7 @@ pub struct Setup {
     /// See [`Certificates::generate`].
     pub common_name: Option<String>,
     /// See the fields of [`Member`] for this and the following.
+    pub timing: Timing,
     pub flags: Vec<String>,
     pub environment: Vec<(String, String)>,
     pub descriptors: Option<usize>,
@@ -35,7 +36,7 @@ pub enum Addresses {
 }
 
 /// Dropping a cluster kills its members, and keeps their data and logs.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Cluster {
     pub members: Vec<Member>,
     /// Set if clients or peers use TLS.
@@ -54,6 +55,7 @@ impl Setup {
             has_client_tls: false,
             has_peer_tls: false,
             common_name: None,
+            timing: Timing::default(),
             flags: Vec::new(),
             environment: Vec::new(),
             descriptors: None,
@@ -86,9 +88,18 @@ impl Cluster {
     /// Starts a cluster without data, and waits until every member is healthy.
     pub fn start(setup: &Setup) -> Result<Cluster> {
         let mut cluster = Cluster::new(setup)?;
-        cluster.start_all()?;
-        cluster.wait_healthy()?;
+        cluster.found()?;
         Ok(cluster)
+    }
+
+    /// Starts members that have no data, and waits until all are healthy. With [`Timing::Patient`], the first member
+    /// campaigns at once; that needs a fixed `--initial-cluster`.
+    pub fn found(&mut self) -> Result<()> {
+        self.start_all()?;
+        if self.members.len() > 1 && self.members.iter().all(|member| member.timing == Timing::Patient) {
+            election::start_first(&mut self.members)?;
+        }
+        self.wait_healthy()
     }
 
     /// Describes the members, and removes the data and logs of an earlier run. Starts nothing, so that the caller can
@@ -117,6 +128,7 @@ impl Cluster {
             let (client, peer) = (url(setup.has_client_tls, client), url(setup.has_peer_tls, peer));
             let name = format!("m{n}");
             let mut member = Member::new(program, &name, &setup.directory.join(&name), client, peer);
+            member.timing = setup.timing;
             member.flags.clone_from(&flags);
             member.environment.clone_from(&setup.environment);
             member.certificates.clone_from(&certificates);
@@ -156,10 +168,8 @@ impl Cluster {
     /// Waits until a running member leads, and returns its index. No member may be paused.
     pub fn leader(&mut self) -> Result<usize> {
         let leads = |member: &mut Member| {
-            let says_so = |metrics: crate::http::Response| {
-                metrics.body.lines().any(|line| line == "etcd_server_is_leader 1")
-            };
-            member.is_running() && member.request("GET /metrics").is_ok_and(says_so)
+            member.is_running()
+                && member.metrics().is_ok_and(|page| page.value("etcd_server_is_leader") == Some(1.0))
         };
         crate::wait::until(|| self.members.iter_mut().position(leads).ok_or("no member leads"))
     }

@@ -6,6 +6,8 @@
 //! | members that serve | [`Cluster`], from a [`Setup`] |
 //! | one member, or its own names and URLs | [`Member`] |
 //! | an exact command line | [`Invocation`] |
+//! | elections, or etcd's own timeouts | [`Timing::Etcd`] |
+//! | a request, or a metric | [`http`], [`Member::metrics`] |
 //! | cut, lossy or slow links | [`Network`], inside the [`sandbox`] |
 //! | options of its own | the crate `arguments` |
 //!
@@ -14,10 +16,12 @@
 
 mod certificates;
 mod cluster;
+mod election;
 mod error;
 pub mod http;
 mod invocation;
 mod member;
+mod metrics;
 pub mod network;
 pub mod ports;
 mod process;
@@ -29,7 +33,8 @@ pub use certificates::{Certificates, Side};
 pub use cluster::{Addresses, Cluster, Setup};
 pub use error::{Error, Result};
 pub use invocation::{Finished, Invocation};
-pub use member::Member;
+pub use member::{Member, Timing};
+pub use metrics::{Family, Metrics};
 pub use network::Network;
 pub use nix::sys::signal::Signal;
 pub use process::Process;

@@ -1,10 +1,7 @@
 //! One member: its settings, its process and its log.
 
 use crate::{
-    Certificates, Error, Process, Result, Signal,
-    error::About,
-    http::{self, Response},
-    process::SHELL,
+    Certificates, Error, Metrics, Process, Result, Signal, error::About, http::Endpoint, process::SHELL,
     usage, wait,
 };
 use std::{
@@ -19,6 +16,23 @@ use std::{
 
 /// The number of log lines in a failure message.
 const TAIL_LINES: usize = 12;
+
+/// The election timeout of [`Timing::Patient`], in milliseconds. No busy machine delays a process for so long, and an
+/// election that a test has not foreseen still ends well within [`wait::PATIENCE`].
+const PATIENT_ELECTION_MS: &str = "10000";
+
+/// A member's election timeout. An `--election-timeout` among its flags or variables overrides either kind.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Timing {
+    /// Ten seconds, so that a busy machine causes no election and no timeout of a request. Quorate still replaces a
+    /// killed leader at once. All that a member counts in election timeouts takes ten times as long, and a lease lasts
+    /// at least 15 seconds.
+    #[default]
+    Patient,
+    /// The program's default of one second: for a test that waits for an election or a timer, that measures, or that
+    /// compares with Go etcd.
+    Etcd,
+}
 
 /// A member that runs or not. Dropping it kills the process, and keeps the data and the log.
 ///
@@ -36,6 +50,7 @@ pub struct Member {
     pub peer_urls: Vec<String>,
     /// The `NAME=URL` entries of `--initial-cluster`. If empty, the member founds a cluster alone.
     pub initial_cluster: Vec<String>,
+    pub timing: Timing,
     /// More flags. They follow those of the fields above, and so override them.
     pub flags: Vec<String>,
     /// More variables. One such as `ETCD_DATA_DIR` replaces the flag of its field, because etcd refuses to get both.
@@ -46,7 +61,7 @@ pub struct Member {
     pub wrapper: Vec<OsString>,
     /// The base of relative paths in flags and `unix://` URLs. By default it is that of this process.
     pub working_directory: Option<PathBuf>,
-    /// The files with which [`Member::request`] calls an `https` URL.
+    /// The files with which [`Member::endpoint`] calls an `https` URL.
     pub certificates: Option<Certificates>,
     process: Option<Process>,
 }
@@ -64,6 +79,7 @@ impl Member {
             client_urls: vec![client_url],
             peer_urls: vec![peer_url],
             initial_cluster: Vec::new(),
+            timing: Timing::default(),
             flags: Vec::new(),
             environment: Vec::new(),
             descriptors: None,
@@ -142,7 +158,9 @@ impl Member {
             ("initial-advertise-peer-urls", self.peer_url().into()),
             ("initial-cluster", initial.into()),
         ];
-        for (flag, value) in settings {
+        let timeout =
+            (self.timing == Timing::Patient).then(|| ("election-timeout", PATIENT_ELECTION_MS.into()));
+        for (flag, value) in settings.into_iter().chain(timeout) {
             let variable = format!("ETCD_{}", flag.to_uppercase().replace('-', "_"));
             if self.environment.iter().all(|(name, _)| *name != variable) {
                 command.arg(format!("--{flag}")).arg(value);
@@ -235,10 +253,9 @@ impl Member {
     pub fn wait_healthy(&mut self) -> Result<()> {
         self.wait_for(|member| {
             member.check_owns_port()?;
-            let Response { status, body } = member.request("GET /health")?;
-            body.contains(r#""health":"true""#)
-                .then_some(())
-                .ok_or(Error(format!("/health: {status} {body}")))
+            let response = member.endpoint()?.request("GET /health")?;
+            let is_healthy = response.text().contains(r#""health":"true""#);
+            is_healthy.then_some(()).ok_or(Error(format!("/health: {response:?}")))
         })
     }
 
@@ -255,14 +272,28 @@ impl Member {
         }
     }
 
-    /// Sends a request such as `GET /metrics` to the advertised client URL.
-    pub fn request(&self, request: &str) -> Result<Response> {
-        match self.client_url().strip_prefix("unix://") {
-            Some(name) => {
-                http::request_unix(self.working_directory.as_deref().unwrap_or(Path::new(".")), name, request)
-            }
-            None => http::request(self.client_url(), request, self.certificates.as_ref()),
+    /// The advertised client URL, for HTTP requests.
+    pub fn endpoint(&self) -> Result<Endpoint> {
+        self.endpoint_at(self.client_url())
+    }
+
+    /// The advertised peer URL, for HTTP requests.
+    pub fn peer_endpoint(&self) -> Result<Endpoint> {
+        self.endpoint_at(self.peer_url())
+    }
+
+    fn endpoint_at(&self, url: &str) -> Result<Endpoint> {
+        let directory = self.working_directory.as_deref().unwrap_or(Path::new("."));
+        match (url.split_once("://"), &self.certificates) {
+            (Some(("http", address)), _) => Ok(Endpoint::new(address)),
+            (Some(("https", address)), Some(files)) => Endpoint::new(address).with_certificates(files),
+            (Some(("unix", name)), _) => Ok(Endpoint::unix(directory, name)),
+            _ => Err(Error(format!("{url}: neither http, nor unix, nor https with certificates"))),
         }
+    }
+
+    pub fn metrics(&self) -> Result<Metrics> {
+        self.endpoint()?.metrics()
     }
 
     /// Waits until the log, of this start or an earlier one, contains `text`.
@@ -337,8 +368,21 @@ mod tests {
         assert!(member.wait_for_exit().unwrap().success());
         let expected = "elsewhere --name a --listen-client-urls http://127.0.0.1:1,unix://b:1 \
             --advertise-client-urls http://127.0.0.1:1 --listen-peer-urls http://127.0.0.1:2 \
-            --initial-advertise-peer-urls http://127.0.0.1:2 --initial-cluster a=http://127.0.0.1:2 --name=b";
+            --initial-advertise-peer-urls http://127.0.0.1:2 --initial-cluster a=http://127.0.0.1:2 \
+            --election-timeout 10000 --name=b";
         assert_eq!(member.tail(), expected);
+    }
+
+    #[test]
+    fn the_long_election_timeout_gives_way_to_a_variable_and_to_etcds_timing() {
+        let directory = tempfile::tempdir().unwrap();
+        for (timing, variable) in [(Timing::Patient, "ETCD_ELECTION_TIMEOUT"), (Timing::Etcd, "OTHER")] {
+            let mut member = scripted(directory.path(), r#"echo "$@""#);
+            member.timing = timing;
+            member.environment.push((variable.into(), "500".into()));
+            member.start().and_then(|()| member.wait_for_exit()).unwrap();
+            assert!(member.has_logged("--name") && !member.has_logged("--election-timeout"));
+        }
     }
 
     #[test]

@@ -60,7 +60,7 @@ fn a_command_reaches_the_cluster_and_its_exit_code_is_passed_on() {
 
 #[test]
 fn members_restart_on_their_data_and_the_options_of_a_start_do_not_last() {
-    let script = "etcdctl put a b
+    let script = "until etcdctl put a b; do :; done
         kit stop 0 1
         kit kill 2
         kit start 0 1 2 --program ./other --flag --quota-backend-bytes=5000000

@@ -6,7 +6,7 @@ use crate::schema::{Method, Schema};
 use crate::script::Script;
 use crate::transport::{Failure, Item, RESPONSE_TIMEOUT, Raw, Requests, client, path, pump, request, unary};
 use bytes::Bytes;
-use kit::{Member, Signal};
+use kit::{Member, Signal, Timing};
 use prost_reflect::text_format::FormatOptions;
 use prost_reflect::{DynamicMessage, Value};
 use sha2::{Digest, Sha256};
@@ -101,6 +101,8 @@ pub async fn run(script: &Script, schema: &Schema, setup: &Setup<'_>) -> Result<
 /// Starts `binary` on an empty data directory. It listens for clients on `port` and for peers on `port + 1`.
 pub fn start(binary: &Path, flags: &[String], data: &Path, port: u16) -> Result<Member, Failure> {
     let mut server = Member::on_loopback(binary, "e2e", data, port);
+    // The shortest TTL of a lease follows from the election timeout.
+    server.timing = Timing::Etcd;
     server.flags = flags.to_vec();
     wait_until_released(port)?;
     server.erase()?;

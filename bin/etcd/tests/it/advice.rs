@@ -2,7 +2,7 @@
 
 use crate::{
     Logged, Start, etcd, flags, free_ports,
-    node::{Node, eventually, response, send},
+    node::{Node, eventually},
     url,
 };
 use std::{
@@ -11,10 +11,6 @@ use std::{
 };
 
 const READY: &str = "ready to serve client requests";
-
-fn metrics(node: &Node) -> String {
-    response(send(node.ports[0], "GET /metrics", ""))
-}
 
 fn kill(node: &mut Node) {
     node.member.process.kill();
@@ -49,6 +45,8 @@ fn a_wrong_token_is_explained_once_and_only_its_member_is_told_to_move_its_data(
         ("request cluster ID mismatch", 1, 2),
         ("request sent was ignored by remote peer due to cluster ID mismatch", 1, 2),
     ] {
+        right.await_log(text, on_right);
+        wrong.await_log(text, on_wrong);
         let counts = [&right, &wrong].map(|node| node.log().matches(text).count());
         assert_eq!(counts, [on_right, on_wrong], "{text}");
     }
@@ -78,13 +76,17 @@ fn a_lost_quorum_names_the_silent_voters_until_there_is_a_leader() {
     kill(&mut second);
     kill(&mut third);
     survivor.await_log("no leader: 1 of 3 voters answers (quorum1 ", 1);
-    let page = metrics(&survivor);
+    let page = survivor.metrics();
     assert!(
-        page.contains("\nquorate_no_leader_info{reason=\"1 of 3") && page.contains("quorum2 silent since ")
+        page.mentions("quorate_no_leader_info{reason=\"1 of 3") && page.mentions("quorum2 silent since ")
     );
     restart(&mut second, &[]);
     eventually(|| {
-        Some(metrics(&survivor)).filter(|page| page.contains("no_leader_info")).map_or(Ok(()), Err)
+        survivor
+            .metrics()
+            .matching("no_leader_info")
+            .next()
+            .map_or(Ok(()), |(series, _)| Err(series.to_owned()))
     });
 }
 
@@ -105,7 +107,7 @@ fn certificate_files_have_a_metric_and_warnings() {
         ],
     );
     node.await_log("certificate revocation list cannot be used", 1);
-    assert!(metrics(&node).contains("\nquorate_certificate_days_left{file=\"peer.pem\"} 5\n"));
+    assert_eq!(node.metrics().value(r#"quorate_certificate_days_left{file="peer.pem"}"#), Some(5.0));
     assert_eq!(node.log().matches("certificate expires within 7 days").count(), 1);
 }
 

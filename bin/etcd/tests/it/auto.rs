@@ -2,7 +2,7 @@
 
 use crate::{
     Start, etcd, free_ports,
-    node::{Node, eventually, response, send},
+    node::{Node, eventually},
 };
 use kit::{
     Invocation,
@@ -72,9 +72,10 @@ fn await_voter(node: &Node) -> Value {
     range["header"]["member_id"].clone()
 }
 
-fn await_metric(nodes: [&Node; 2], line: &str) {
-    let has_line = |node: &&Node| response(send(node.ports[0], "GET /metrics", "")).contains(line);
-    eventually(|| nodes.iter().any(has_line).then_some(()).ok_or(line.to_owned()));
+/// Waits until `series` is 1 on one of the nodes.
+fn await_metric(nodes: [&Node; 2], series: &str) {
+    let has_it = |node: &&Node| node.metrics().value(series) == Some(1.0);
+    eventually(|| nodes.iter().any(has_it).then_some(()).ok_or(series.to_owned()));
 }
 
 #[test]
@@ -83,7 +84,7 @@ fn a_host_that_lost_its_disk_replaces_its_member_over_tls() {
     let before = await_voter(&c);
     restart_empty(&mut c);
     assert_ne!(await_voter(&c), before);
-    await_metric([&a, &b], "quorate_auto_steps_total{step=\"promote\"} 1");
+    await_metric([&a, &b], "quorate_auto_steps_total{step=\"promote\"}");
 }
 
 #[test]
@@ -96,7 +97,7 @@ fn a_replaced_member_sets_its_data_aside_and_becomes_a_spare() {
     c.member = c.call.start();
     c.await_log("set this member's data aside", 1);
     c.await_log("waiting to found or join", 1);
-    await_metric([&a, &b], "quorate_auto_newcomers_waiting 1");
+    await_metric([&a, &b], "quorate_auto_newcomers_waiting");
     drop(successor);
     await_voter(&c);
     assert_eq!(fs::read_dir(c.call.dir.join("d/aside")).expect("it exists").count(), 1);

@@ -1,7 +1,7 @@
 //! A member whose stderr nobody reads.
 
-use crate::{Member, etcd, flags, free_ports, node::eventually, url};
-use kit::{Invocation, Signal::SIGTERM};
+use crate::{Member, etcd, flags, free_ports, node::eventually};
+use kit::{Invocation, Signal::SIGTERM, http::Endpoint};
 use std::{
     io::{BufRead, BufReader, Write},
     os::{fd::OwnedFd, unix::net::UnixStream},
@@ -19,19 +19,18 @@ fn start_blocked(invocation: &mut Invocation) -> (Member, UnixStream) {
     (Member { process, log: BufReader::new(stdout.into()).lines() }, reader)
 }
 
-fn get(port: u16, path: &str) -> Result<String, String> {
-    let response = kit::http::request(&url(port), &format!("GET {path}"), None)?;
-    if response.status == 200 { Ok(response.body) } else { Err(format!("{response:?}")) }
-}
-
 #[test]
 fn a_member_serves_and_stops() {
     let ports = free_ports();
     let line = format!("{} --log-outputs stderr,stdout", flags("a", ports, ""));
     let mut invocation = etcd(&line);
     let (member, _unread) = start_blocked(&mut invocation);
-    eventually(|| get(ports[0], "/readyz"));
-    assert!(get(ports[0], "/metrics").unwrap().contains("\nquorate_log_lines_dropped_total 0\n"));
+    let endpoint = Endpoint::loopback(ports[0]);
+    eventually(|| match endpoint.request("GET /readyz")? {
+        response if response.status == 200 => Ok(()),
+        response => Err(format!("{response:?}")),
+    });
+    assert_eq!(endpoint.metrics().unwrap().value("quorate_log_lines_dropped_total"), Some(0.0));
     member.signal(SIGTERM);
     assert!(member.end().0.iter().any(|message| message == "closed etcd server"));
 }

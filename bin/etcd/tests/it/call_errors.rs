@@ -2,7 +2,7 @@
 
 use crate::{
     free_ports,
-    node::{Node, response, send},
+    node::{Node, gateway},
 };
 use kit::Signal::SIGTERM;
 use std::io::{BufRead, BufReader, Write};
@@ -32,8 +32,8 @@ fn a_lock_that_runs_out_of_time_is_a_gateway_timeout() {
     let node = Node::start("deadline", free_ports(), "");
     let lock = r#"{"name":"YQ=="}"#;
     node.post("lock/lock", lock);
-    let late = response(send(node.ports[0], "POST /v3/lock/lock\r\nGrpc-Timeout: 200m\r\n", lock));
-    assert!(late.starts_with("HTTP/1.1 504"), "{late}");
+    let late = node.endpoint().request(gateway("lock/lock", lock).header("Grpc-Timeout", "200m")).unwrap();
+    assert_eq!(late.status, 504, "{late:?}");
 }
 
 #[test]
@@ -41,5 +41,5 @@ fn a_name_that_the_database_cannot_store_is_not_logged() {
     let node = Node::start("long-name", free_ports(), "");
     let refused = node.try_post("auth/role/add", &format!(r#"{{"name":"{}"}}"#, "n".repeat(32_769)));
     assert!(refused.is_err_and(|text| text.contains("at most 32768 bytes")));
-    assert!(!response(send(node.ports[0], "GET /metrics", "")).contains("AuthRoleAdd"));
+    assert!(!node.metrics().mentions("AuthRoleAdd"));
 }

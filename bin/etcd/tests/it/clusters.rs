@@ -1,13 +1,17 @@
-//! A cluster with TLS for clients and peers, through each of the kit's faults of a process.
+//! The kit's clusters: their first election, and each fault of a process.
 
 use crate::ETCD;
-use kit::{Cluster, Setup};
+use kit::{Cluster, Setup, Timing};
 
 #[test]
 fn a_cluster_with_tls_outlives_a_paused_a_killed_and_a_stopped_leader() {
     let dir = tempfile::tempdir().unwrap();
-    let setup =
-        Setup { has_client_tls: true, has_peer_tls: true, ..Setup::new(ETCD.as_ref(), 3, dir.path()) };
+    let setup = Setup {
+        has_client_tls: true,
+        has_peer_tls: true,
+        timing: Timing::Etcd,
+        ..Setup::new(ETCD.as_ref(), 3, dir.path())
+    };
     let mut cluster = Cluster::start(&setup).unwrap();
 
     let paused = cluster.leader().unwrap();
@@ -24,4 +28,15 @@ fn a_cluster_with_tls_outlives_a_paused_a_killed_and_a_stopped_leader() {
     cluster.members[stopped].restart().unwrap();
     cluster.wait_healthy().unwrap();
     assert!(cluster.members[stopped].has_logged("closed etcd server"));
+}
+
+/// With the long election timeout, only the kit's message makes the first member the leader.
+#[test]
+fn the_kit_starts_the_first_election() {
+    for (size, has_peer_tls) in [(2, false), (3, true)] {
+        let dir = tempfile::tempdir().unwrap();
+        let mut cluster =
+            Cluster::start(&Setup { has_peer_tls, ..Setup::new(ETCD.as_ref(), size, dir.path()) }).unwrap();
+        assert_eq!(cluster.leader().unwrap(), 0);
+    }
 }

@@ -1,20 +1,14 @@
 //! Output and exit codes for various command lines and environments, and the log of a member's start and stop. The
 //! expected values come from etcd 3.7.4.
 
-use crate::{Logged, Start, etcd, flags, free_ports, line, url};
+use crate::{Logged, Start, etcd, flags, free_ports, get, line, url};
 use kit::{
     Invocation,
     Signal::{SIGPIPE, SIGTERM},
+    http::Endpoint,
 };
 use serde_json::Value;
-use std::{
-    fs,
-    io::{Read, Write},
-    net::TcpStream,
-    os::unix::process::ExitStatusExt,
-    thread,
-    time::Duration,
-};
+use std::{fs, os::unix::process::ExitStatusExt};
 
 const SINGLE_PORT: &str =
     "warn Running http and grpc server on single port. This is not recommended for production.";
@@ -184,42 +178,27 @@ fn deprecated_flags_are_warned_of() {
     );
 }
 
-/// Sends a `GET` and returns the status line and body.
-fn get(port: u16, path: &str) -> (String, String) {
-    const TRIES_MAX: usize = 600;
-    let mut stream = (0..TRIES_MAX)
-        .find_map(|_| match TcpStream::connect(("127.0.0.1", port)) {
-            Ok(stream) => Some(stream),
-            Err(_) => {
-                thread::sleep(Duration::from_millis(50));
-                None
-            }
-        })
-        .expect("somebody listens");
-    write!(stream, "GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").expect("sent");
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).expect("an answer");
-    let (head, body) = answer.split_once("\r\n\r\n").expect("a head");
-    (head.lines().next().expect("a status line").to_string(), body.to_string())
-}
-
 #[test]
 fn metrics_and_health_are_served_on_their_urls_while_there_is_no_leader() {
     let [client, peer, other, metrics] = free_ports();
     let line = flags("a", [client, peer], &format!(",b={}", url(other)));
     let mut call = etcd(&format!("{line} --listen-metrics-urls {}", url(metrics)));
     let member = call.start();
+    let page = kit::wait::until(|| Endpoint::loopback(metrics).metrics()).expect("it serves");
+    assert_eq!(page.value("etcd_server_has_leader"), Some(0.0));
     for (path, status, body) in [
         ("/health", "503 Service Unavailable", "{\"health\":\"false\",\"reason\":\"RAFT NO LEADER\"}\n"),
         ("/livez", "200 OK", "ok\n"),
         ("/readyz/data_corruption", "200 OK", "ok\n"),
         ("/version", "404 Not Found", "404 page not found\n"),
     ] {
-        assert_eq!(get(metrics, path), (format!("HTTP/1.1 {status}"), body.to_string()), "{path}");
+        let response = get(metrics, path);
+        assert_eq!(
+            (&response.status_line, &*response.text()),
+            (&format!("HTTP/1.1 {status}"), body),
+            "{path}"
+        );
     }
-    let (status, body) = get(metrics, "/metrics");
-    assert_eq!(status, "HTTP/1.1 200 OK");
-    assert!(body.contains("\netcd_server_has_leader 0\n"), "{body}");
     drop(member);
 }
 

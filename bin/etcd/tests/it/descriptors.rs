@@ -5,25 +5,7 @@ use crate::{ETCD, Start, diagnostics::runtime, etcd, flags, free_ports, url};
 use client::{Client, Config, method};
 use kit::Member;
 use proto::etcdserverpb::{DefragmentRequest, PutRequest};
-use std::{
-    fs,
-    io::{Read, Write},
-    net::TcpStream,
-    time::Duration,
-};
-
-/// Requests `/health` and reads the whole response, leaving the connection open.
-fn health(stream: &mut TcpStream) -> String {
-    stream.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit");
-    stream.write_all(b"GET /health HTTP/1.1\r\nHost: a\r\n\r\n").expect("it takes a request");
-    let mut answer = Vec::new();
-    while answer.last() != Some(&b'}') {
-        let mut byte = [0];
-        stream.read_exact(&mut byte).expect("an answer");
-        answer.extend(byte);
-    }
-    String::from_utf8(answer).expect("text")
-}
+use std::{fs, time::Duration};
 
 #[test]
 fn idle_connections_leave_descriptors_for_the_data() {
@@ -32,17 +14,21 @@ fn idle_connections_leave_descriptors_for_the_data() {
     member.descriptors = Some(300);
     member.start().unwrap();
     member.wait_for_log("serving client traffic insecurely; this is strongly discouraged!").unwrap();
-    let connect = || TcpStream::connect(("127.0.0.1", client)).expect("the kernel takes the connection");
-    let mut idle: Vec<TcpStream> = (0..600).map(|_| connect()).collect();
-    // The first connection is within the limit, so it is served. The 20 requests give the member time to accept as many
-    // connections as its limit allows.
+    let endpoint = member.endpoint().unwrap();
+    let connect = || endpoint.connect().expect("the kernel takes the connection");
+    let mut idle: Vec<_> = (0..600).map(|_| connect()).collect();
+    let count =
+        |member: &Member| fs::read_dir(format!("/proc/{}/fd", member.pid().unwrap())).unwrap().count();
+    member.wait_for(|member| (count(member) >= 150).then_some(()).ok_or("it accepts too few")).unwrap();
+    // The first connection is within the limit, so it is served. In the turns of these requests, the member could accept
+    // more connections than its limit allows.
     for _ in 0..20 {
-        assert!(health(&mut idle[0]).starts_with("HTTP/1.1 200 OK"));
+        assert_eq!(idle[0].request("GET /health").unwrap().status, 200);
     }
-    let open = std::fs::read_dir(format!("/proc/{}/fd", member.pid().unwrap())).expect("it lives").count();
+    let open = count(&member);
     assert!((150..250).contains(&open), "{open} of 300 descriptors are in use");
     drop(idle);
-    assert!(health(&mut connect()).starts_with("HTTP/1.1 200 OK"));
+    assert_eq!(connect().request("GET /health").unwrap().status, 200);
 }
 
 /// The file must be closed even though no further commit happens.

@@ -1,6 +1,6 @@
 //! Diagnostics of a running member: profiles, `/debug/requests` and exported spans.
 
-use crate::{Start, etcd, flags, free_ports, scrape::get, scrape::work, url};
+use crate::{Start, etcd, flags, free_ports, get, scrape::work, url};
 use call::{Budget, Event, Method, Outbox};
 use client::{Client, Config, method};
 use kit::Signal::SIGTERM;
@@ -25,11 +25,11 @@ pub fn runtime() -> tokio::runtime::Runtime {
 
 /// Fetches a profile and returns it decompressed, as lossy text.
 fn profile(port: u16, path: &str) -> String {
-    let (status, headers, body) = get(port, path);
-    assert_eq!(status, "HTTP/1.1 200 OK", "{path}: {}", String::from_utf8_lossy(&body));
-    assert!(headers.contains("content-type: application/octet-stream"), "{headers}");
+    let response = get(port, path);
+    assert_eq!(response.status, 200, "{path}: {response:?}");
+    assert_eq!(response.header("Content-Type"), Some("application/octet-stream"));
     let mut unpacked = Vec::new();
-    flate2::read::GzDecoder::new(&body[..]).read_to_end(&mut unpacked).expect("gzip");
+    flate2::read::GzDecoder::new(&response.body[..]).read_to_end(&mut unpacked).expect("gzip");
     String::from_utf8_lossy(&unpacked).into_owned()
 }
 
@@ -63,8 +63,7 @@ fn profiles_name_who_uses_time_and_memory() {
         }
     });
     assert!(profile(ports[0], "/debug/pprof/heap").contains("src/server.rs"));
-    let (_, _, threads) = get(ports[0], "/debug/pprof/goroutine?debug=1");
-    let threads = String::from_utf8(threads).expect("text");
+    let threads = get(ports[0], "/debug/pprof/goroutine?debug=1").text().into_owned();
     assert!(
         ["state", "wal", "commit"].iter().all(|name| threads.contains(&format!(" {name}\n"))),
         "{threads}"
@@ -78,7 +77,7 @@ fn the_last_requests_are_shown_while_debugging() {
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(ports[0]));
-    let page = |path: &str| String::from_utf8(get(ports[0], path).2).expect("text");
+    let page = |path: &str| get(ports[0], path).text().into_owned();
     let link = "<a href=\"?fam=grpc.Recv.etcdserverpb.KV&b=0\">";
     assert!(page("/debug/requests").contains(link));
     let failed = page("/debug/requests?fam=grpc.Recv.etcdserverpb.KV&b=8&exp=1");

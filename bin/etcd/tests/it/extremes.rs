@@ -2,7 +2,7 @@
 
 use crate::{
     Start, etcd, flags, free_ports,
-    node::{Node, eventually, response, send},
+    node::{Node, eventually, gateway},
 };
 
 /// Runs a command line that must be refused with `reason`.
@@ -67,7 +67,8 @@ fn the_largest_limits_do_not_overflow() {
     node.post("auth/user/grant", r#"{"user":"root","role":"root"}"#);
     node.post("auth/enable", "{}");
     let login = node.post("auth/authenticate", root);
-    let head = format!("POST /v3/kv/put\r\nAuthorization: {}\r\n", login["token"].as_str().unwrap());
-    let answer = response(send(node.ports[0], &head, r#"{"key":"aw=="}"#));
-    assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    let put =
+        gateway("kv/put", r#"{"key":"aw=="}"#).header("Authorization", login["token"].as_str().unwrap());
+    let response = node.endpoint().request(put).unwrap();
+    assert_eq!(response.status, 200, "{response:?}");
 }

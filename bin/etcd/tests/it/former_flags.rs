@@ -5,10 +5,10 @@ use crate::{
     ETCD, Start,
     diagnostics::{collector, runtime, text},
     etcd, flags, free_ports, line,
-    scrape::{get, work},
+    scrape::work,
     url,
 };
-use kit::{Invocation, Signal::SIGTERM};
+use kit::{Invocation, Signal::SIGTERM, http::Endpoint};
 use serde_json::Value;
 use std::{collections::BTreeSet, fs};
 
@@ -59,7 +59,7 @@ fn every_renamed_flag_of_etcd_3_5_takes_effect() {
     let mut member = call.start();
     member.until("ready to serve client requests");
     runtime().block_on(work(client));
-    let metrics = String::from_utf8(get(client, "/metrics").2).expect("text");
+    let metrics = Endpoint::loopback(client).metrics().expect("it answers");
     member.until("apply request took too long");
     member.signal(SIGTERM);
     member.end();
@@ -81,6 +81,9 @@ fn every_renamed_flag_of_etcd_3_5_takes_effect() {
     assert_eq!(summary["downgrade-check-interval"], "9s");
     assert_eq!(logged("Skipping defragmentation")["bootstrap-defrag-threshold-bytes"], 7 << 20);
     logged("adjusting watch progress notify interval to minimum period");
+    let feature = |name: &str, stage: &str| {
+        metrics.value(&format!("etcd_server_feature_enabled{{name=\"{name}\",stage=\"{stage}\"}}"))
+    };
     for gate in [
         "CompactHashCheck",
         "InitialCorruptCheck",
@@ -88,9 +91,9 @@ fn every_renamed_flag_of_etcd_3_5_takes_effect() {
         "LeaseCheckpointPersist",
         "StopGRPCServiceOnDefrag",
     ] {
-        assert!(metrics.contains(&format!("feature_enabled{{name=\"{gate}\",stage=\"ALPHA\"}} 1")), "{gate}");
+        assert_eq!(feature(gate, "ALPHA"), Some(1.0), "{gate}");
     }
-    assert!(metrics.contains("feature_enabled{name=\"TxnModeWriteWithSharedBuffer\",stage=\"BETA\"} 0"));
+    assert_eq!(feature("TxnModeWriteWithSharedBuffer", "BETA"), Some(0.0));
     let spans = exported.try_iter().flat_map(|request| request.resource_spans).next().expect("spans");
     let attributes = spans.resource.expect("a resource").attributes;
     assert_eq!(

@@ -17,7 +17,11 @@ mod node;
 mod restarts;
 mod scrape;
 
-use kit::{Finished, Invocation, Process, Signal, ports::free as free_ports};
+use kit::{
+    Finished, Invocation, Process, Signal,
+    http::{Endpoint, Response},
+    ports::free as free_ports,
+};
 use serde_json::Value;
 use std::{
     io::{BufRead, BufReader, Lines},
@@ -106,6 +110,11 @@ impl Member {
 
 fn url(port: u16) -> String {
     format!("http://127.0.0.1:{port}")
+}
+
+#[track_caller]
+fn get(port: u16, path: &str) -> Response {
+    Endpoint::loopback(port).request(format!("GET {path}")).expect("it answers")
 }
 
 /// Returns the flags of a member whose data directory is named `d`. `others` is appended to `--initial-cluster`, for

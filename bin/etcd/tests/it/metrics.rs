@@ -3,17 +3,17 @@
 //! A `parts` argument selects families: it is a whitespace-separated list of substrings of their names.
 
 use crate::{
-    free_ports,
-    node::{Node, eventually, response, send},
+    free_ports, get,
+    node::{Node, eventually, gateway},
     url,
 };
-use kit::Signal::{SIGCONT, SIGKILL, SIGSTOP};
-use proto::{Message as _, raftpb};
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    thread,
-    time::Duration,
+use kit::{
+    Family,
+    Signal::{SIGCONT, SIGKILL},
+    http::{Endpoint, Request},
 };
+use proto::{Message as _, raftpb};
+use std::{collections::BTreeSet, thread, time::Duration};
 
 const CONTRACT: &str = include_str!("../../../../contract/metrics.tsv");
 
@@ -26,31 +26,19 @@ const MOMENTARY: [&str; 2] = ["etcd_disk_defrag_inflight", "etcd_server_snapshot
 const FLAGS: &str = " --metrics=extensive --snapshot-count=10 --snapshot-catchup-entries=1 --warning-apply-duration=1ns \
                      --watch-progress-notify-interval=100ms --strict-reconfig-check=false";
 
-/// The series of each family, as text.
-type Scrape = BTreeMap<String, String>;
-
-fn scrape(node: &Node) -> Scrape {
-    let page = response(send(node.ports[0], "GET /metrics", ""));
-    let family = |text: &str| {
-        let series = text.lines().skip(1).filter(|line| !line.starts_with('#'));
-        Some((text.split_once(' ')?.0.to_owned(), series.map(|line| format!("{line}\n")).collect()))
-    };
-    page.split("# TYPE ").skip(1).filter_map(family).collect()
-}
-
 /// The families that the test has not yet seen change.
 struct Unmoved(BTreeSet<&'static str>);
 
 impl Unmoved {
     /// Waits until `moved` is true for each family selected by `parts`, and removes those families from the set.
     #[track_caller]
-    fn expect(&mut self, node: &Node, parts: &str, moved: impl Fn(&str, &String) -> bool) {
+    fn expect(&mut self, node: &Node, parts: &str, moved: impl Fn(&str, &Family) -> bool) {
         let mut waiting = self.0.clone();
         waiting.retain(|name| parts.split_whitespace().any(|part| name.contains(part)));
         self.0.retain(|name| !waiting.contains(name));
         eventually(|| {
-            let now = scrape(node);
-            waiting.retain(|name| !now.get(*name).is_some_and(|series| moved(name, series)));
+            let now = node.metrics().families;
+            waiting.retain(|name| !now.get(*name).is_some_and(|family| moved(name, family)));
             waiting.is_empty().then_some(()).ok_or(format!("{waiting:?} move"))
         });
     }
@@ -58,15 +46,15 @@ impl Unmoved {
     /// Expects the families to have become nonzero since the member started.
     #[track_caller]
     fn since_start(&mut self, node: &Node, parts: &str) {
-        self.expect(node, parts, |_, series| series.lines().any(|line| !line.ends_with(" 0")));
+        self.expect(node, parts, |_, family| family.series.values().any(|value| *value != 0.0));
     }
 
     /// Runs `event`, and expects it to change the families selected by `parts`.
     #[track_caller]
     fn by<T>(&mut self, node: &Node, parts: &str, event: impl FnOnce() -> T) -> T {
-        let before = scrape(node);
+        let before = node.metrics().families;
         let result = event();
-        self.expect(node, parts, |name, series| before.get(name) != Some(series));
+        self.expect(node, parts, |name, family| before.get(name) != Some(family));
         result
     }
 }
@@ -110,21 +98,18 @@ fn keys(left: &mut Unmoved, a: &Node) {
 
 fn watches(left: &mut Unmoved, a: &Node) {
     let watch = |key: &str| {
-        send(
-            a.ports[0],
-            "POST /v3/watch",
-            &format!(r#"{{"create_request":{{"key":"{key}","progress_notify":true}}}}"#),
-        )
+        let create = format!(r#"{{"create_request":{{"key":"{key}","progress_notify":true}}}}"#);
+        a.endpoint().send(gateway("watch", &create))
     };
-    let _unread = left.by(a, "mvcc_watch control_stream loop_progress", || watch("YQ=="));
+    let _unread = left.by(a, "mvcc_watch control_stream loop_progress", || watch("YQ==").unwrap());
     left.by(a, "mvcc_events loop_watch_stream", || put(a, 1, 4));
     // Write more than the socket buffers hold.
     left.by(a, "pending_events slow_watcher", || put(a, 40, 1 << 20));
-    left.by(a, "stream_failures", || watch(&"A".repeat(3 << 20)));
+    left.by(a, "stream_failures", || watch(&"A".repeat(3 << 20)).unwrap());
 }
 
 fn maintenance(left: &mut Unmoved, a: &Node) {
-    let get = |path: &str| response(send(a.ports[0], &format!("GET {path}"), ""));
+    let get = |path: &str| get(a.ports[0], path);
     let alarm =
         |action: &str| a.post("maintenance/alarm", &format!(r#"{{"action":"{action}","alarm":"NOSPACE"}}"#));
     left.by(a, "mvcc_hash", || ["maintenance/hash", "maintenance/hashkv"].map(|path| a.post(path, "")));
@@ -132,10 +117,10 @@ fn maintenance(left: &mut Unmoved, a: &Node) {
     left.by(a, "health_success healthcheck", || ["/health", "/livez"].map(get));
     left.by(a, "alarms health_failures", || (alarm("ACTIVATE"), get("/health")));
     alarm("DEACTIVATE");
-    let _unread_backup = send(a.ports[0], "POST /v3/maintenance/snapshot", "");
-    left.expect(a, "open_read", |_, series| {
+    let _unread_backup = a.endpoint().send(gateway("maintenance/snapshot", "")).unwrap();
+    left.expect(a, "open_read", |_, family| {
         put(a, 1, 4);
-        !series.ends_with(" 1\n")
+        family.series.values().any(|value| *value != 1.0)
     });
 }
 
@@ -153,9 +138,9 @@ fn learner(left: &mut Unmoved, a: &Node) -> Node {
     let b = left.by(a, joined, || Node::start("metrics-b", ports, &others));
     left.since_start(&b, "is_learner receive_success receive_total snap_db");
     // The gauge is back at 0 by now. Check only that its series exists: receiving a snapshot creates the series.
-    left.expect(&b, "receive_inflights", |_, series| !series.is_empty());
+    left.expect(&b, "receive_inflights", |_, family| !family.series.is_empty());
     left.by(a, "heartbeat_send", || {
-        a.member.signal(SIGSTOP);
+        a.member.process.pause().unwrap();
         thread::sleep(Duration::from_millis(300));
         a.member.signal(SIGCONT);
     });
@@ -169,10 +154,13 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
     let [cluster, to, term, from] =
         ["/header/cluster_id", "/header/member_id", "/header/raft_term", "/member/ID"]
             .map(|path| number(path).expect(path));
-    let headers =
-        format!("X-Etcd-Cluster-ID: {cluster:x}\r\nX-Server-From: {from:x}\r\nX-Server-Version: 3.7.0\r\n");
-    let post =
-        |path: &str, body: &[u8]| response(send(a.ports[1], &format!("POST {path}\r\n{headers}"), body));
+    let post = |path: &str, body: &[u8]| {
+        let request = Request::from(format!("POST {path}"))
+            .header("X-Etcd-Cluster-ID", format_args!("{cluster:x}"))
+            .header("X-Server-From", format_args!("{from:x}"))
+            .header("X-Server-Version", "3.7.0");
+        Endpoint::loopback(a.ports[1]).request(request.body(body)).unwrap()
+    };
     left.by(a, "peer_received_failures", || post("/raft", b"no message"));
     left.by(a, "snapshot_receive_failures", || post("/raft/snapshot", b"no message"));
     // A heartbeat response makes the leader send a snapshot.
@@ -190,10 +178,9 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
 /// Pauses member `b`, so that `a` loses its quorum, and sends `a` a write and two reads. The first read is aborted; the
 /// second finds no leader. Then kills `b`.
 fn silence(left: &mut Unmoved, a: &Node, b: &Node) {
-    let ask = |path: &str| send(a.ports[0], &format!("POST /v3/kv/{path}"), r#"{"key":"YQ=="}"#);
+    let ask = |path: &str| a.endpoint().send(gateway(&format!("kv/{path}"), r#"{"key":"YQ=="}"#)).unwrap();
     let _open = left.by(a, "proposals_pending proposals_failed read_indexes_failed", || {
-        b.member.signal(SIGSTOP);
-        thread::sleep(Duration::from_millis(100));
+        b.member.process.pause().unwrap();
         (ask("put"), ask("range"))
     });
     left.by(a, "slow_read_indexes", || ask("range"));

@@ -1,13 +1,12 @@
 //! A member that tests call through the JSON gateway. It logs to a file, so that a long test need not drain a pipe.
 
 use crate::{Member, Start, etcd, flags};
-use kit::Invocation;
-use serde_json::Value;
-use std::{
-    fs,
-    io::{Read, Write},
-    net::TcpStream,
+use kit::{
+    Invocation, Metrics,
+    http::{Endpoint, Request},
 };
+use serde_json::Value;
+use std::fs;
 
 /// Waits until `attempt` succeeds; its error says what is missing.
 #[track_caller]
@@ -15,21 +14,9 @@ pub fn eventually<T>(attempt: impl FnMut() -> Result<T, String>) -> T {
     kit::wait::until(attempt).expect("it comes true in the end")
 }
 
-/// Sends an HTTP/1.0 request, so the server closes the connection after the response. `head` is the method and path,
-/// optionally followed by header lines.
-pub fn send(port: u16, head: &str, body: &(impl AsRef<[u8]> + ?Sized)) -> TcpStream {
-    let body = body.as_ref();
-    let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
-    let (line, headers) = head.split_once("\r\n").unwrap_or((head, ""));
-    let request = format!("{line} HTTP/1.0\r\n{headers}Content-Length: {}\r\n\r\n", body.len());
-    socket.write_all(&[request.as_bytes(), body].concat()).expect("it reads");
-    socket
-}
-
-pub fn response(mut socket: impl Read) -> String {
-    let mut text = String::new();
-    socket.read_to_string(&mut text).expect("it answers");
-    text
+/// Prepares a call of the JSON gateway, such as `kv/put`.
+pub fn gateway(path: &str, body: &str) -> Request {
+    Request::from(format!("POST /v3/{path}")).body(body)
 }
 
 pub struct Node {
@@ -58,10 +45,19 @@ impl Node {
         });
     }
 
+    pub fn endpoint(&self) -> Endpoint {
+        Endpoint::loopback(self.ports[0])
+    }
+
+    #[track_caller]
+    pub fn metrics(&self) -> Metrics {
+        self.endpoint().metrics().expect("it answers")
+    }
+
     pub fn try_post(&self, path: &str, body: &str) -> Result<Value, String> {
-        let text = response(send(self.ports[0], &format!("POST /v3/{path}"), body));
-        let body = text.strip_prefix("HTTP/1.1 200").and_then(|rest| rest.split_once("\r\n\r\n"));
-        body.and_then(|(_, body)| serde_json::from_str(body).ok()).ok_or(text)
+        let response = self.endpoint().request(gateway(path, body))?;
+        let value = serde_json::from_slice(&response.body).ok().filter(|_| response.status == 200);
+        value.ok_or_else(|| format!("{response:?}"))
     }
 
     #[track_caller]

@@ -1,8 +1,8 @@
 //! Tests restarting a member after files were lost, and on ports that were just in use.
 
 use crate::{
-    Start, free_ports,
-    node::{Node, eventually, response, send},
+    Start, free_ports, get,
+    node::{Node, eventually},
 };
 use kit::Signal::SIGTERM;
 use std::{fs, path::PathBuf};
@@ -65,7 +65,7 @@ fn ports_with_connections_in_time_wait_are_reused() {
         put(&node, 1);
         // The member closes these connections first, so its side stays in TIME_WAIT.
         for port in node.ports {
-            assert!(response(send(port, "GET /version", "")).contains("etcdserver"));
+            assert!(get(port, "/version").text().contains("etcdserver"));
         }
         stop(&mut node);
         node.member = node.call.start();

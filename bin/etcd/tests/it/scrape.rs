@@ -2,65 +2,34 @@
 //! Grafana dashboard (`contrib/mixin`). It omits one counter, which appears only after a send to a peer has failed.
 
 use crate::{
-    Start, etcd, flags, free_ports,
-    node::{response, send},
+    ETCD, Start, etcd, flags, free_ports,
+    node::{eventually, gateway},
     url,
 };
 use client::{Client, Config, method};
+use kit::{
+    Addresses, Cluster, Metrics, Setup,
+    http::{Endpoint, Request},
+};
 use proto::{
     etcdserverpb::{DeleteRangeRequest, LeaseGrantRequest, PutRequest, RangeRequest},
     v3lockpb::LockRequest,
 };
-use std::{
-    collections::BTreeMap,
-    io::{Read, Write},
-    net::TcpStream,
-    thread,
-    time::Duration,
-};
+use std::{io, time::Duration};
 
 const WATCHED: &str = include_str!("watched.txt");
 
-/// Sends a `GET` and returns the status line, lowercased headers and body.
-pub fn get(port: u16, path: &str) -> (String, String, Vec<u8>) {
-    let mut socket = TcpStream::connect(("127.0.0.1", port)).expect("it listens");
-    write!(socket, "GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n").expect("it reads");
-    let mut response = Vec::new();
-    socket.read_to_end(&mut response).expect("it answers");
-    let end = response.windows(4).position(|four| four == b"\r\n\r\n").expect("headers end");
-    let body = response.split_off(end + 4);
-    let head = String::from_utf8(response).expect("text");
-    let (status, headers) = head.split_once("\r\n").expect("a status line");
-    (status.to_owned(), headers.to_lowercase(), body)
+/// Returns the value of a series, or 0 before its first use.
+fn value(metrics: &Metrics, series: &str) -> f64 {
+    metrics.value(series).unwrap_or_default()
 }
 
-/// A parsed `/metrics` page: the type of each metric family, and the value of each series.
-#[derive(Debug, Default)]
-struct Scrape {
-    types: BTreeMap<String, String>,
-    values: BTreeMap<String, f64>,
-}
-
-impl Scrape {
-    fn take(port: u16) -> Scrape {
-        let (status, _, body) = get(port, "/metrics");
-        assert_eq!(status, "HTTP/1.1 200 OK");
-        let mut scrape = Scrape::default();
-        for line in String::from_utf8(body).expect("text").lines() {
-            if let Some(family) = line.strip_prefix("# TYPE ") {
-                let (name, kind) = family.split_once(' ').expect("a name and a type");
-                scrape.types.insert(name.to_owned(), kind.to_owned());
-            } else if !line.starts_with('#') {
-                let (series, value) = line.rsplit_once(' ').expect("a series and its value");
-                scrape.values.insert(series.to_owned(), value.parse().expect("a number"));
-            }
-        }
-        scrape
-    }
-
-    fn value(&self, series: &str) -> f64 {
-        self.values.get(series).copied().unwrap_or_default()
-    }
+/// Waits until the cluster has set its version, which is the last entry that it writes by itself.
+fn await_version(endpoint: &Endpoint) -> Metrics {
+    let series = r#"etcd_cluster_version{cluster_version="3.7"}"#;
+    eventually(|| {
+        Some(endpoint.metrics()?).filter(|page| value(page, series) == 1.0).ok_or(series.to_owned())
+    })
 }
 
 /// Sends 11 puts (the last is refused), 5 gets, 2 deletions and a lease grant.
@@ -103,18 +72,20 @@ async fn lock(port: u16) {
 
 #[test]
 fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
-    let (ports, other_ports) = (free_ports(), free_ports());
-    let line = flags("a", ports, &format!(",b={}", url(other_ports[1]))) + " --metrics=extensive";
-    let mut call = etcd(&line);
-    let mut other_call = etcd(&flags("b", other_ports, &format!(",a={}", url(ports[1]))));
-    let (mut member, mut other) = (call.start(), other_call.start());
-    member.until("ready to serve client requests");
-    other.until("ready to serve client requests");
+    let (dir, port) = (tempfile::tempdir().unwrap(), kit::ports::free_range(4));
+    let setup = Setup {
+        addresses: Addresses::Ports(port),
+        flags: vec!["--metrics=extensive".into()],
+        ..Setup::new(ETCD.as_ref(), 2, dir.path())
+    };
+    let mut cluster = Cluster::start(&setup).unwrap();
+    // The second member follows, so its writes pass through the leader.
+    let (member, port) = (&mut cluster.members[1], port + 2);
 
-    let before = Scrape::take(ports[0]);
+    let before = await_version(&member.endpoint().unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    runtime.block_on(work(ports[0]));
-    let after = Scrape::take(ports[0]);
+    runtime.block_on(work(port));
+    let after = member.metrics().unwrap();
     let ok = "success=\"true\"";
     for (series, more) in [
         ("etcd_mvcc_put_total".to_owned(), 10.0),
@@ -136,7 +107,7 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
             10.0,
         ),
     ] {
-        assert_eq!(after.value(&series) - before.value(&series), more, "{series}");
+        assert_eq!(value(&after, &series) - value(&before, &series), more, "{series}");
     }
     for series in [
         "etcd_disk_wal_fsync_duration_seconds_count",
@@ -148,27 +119,33 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
         "etcd_server_proposals_applied_total",
         "etcd_server_proposals_committed_total",
     ] {
-        assert!(after.value(series) > before.value(series), "{series}");
+        assert!(value(&after, series) > value(&before, series), "{series}");
     }
-    assert_eq!(after.value("etcd_cluster_version{cluster_version=\"3.7\"}"), 1.0);
+    assert_eq!(value(&after, "etcd_cluster_version{cluster_version=\"3.7\"}"), 1.0);
 
-    assert!(!after.values.keys().any(|series| series.contains("v3lockpb")), "shown when used");
-    runtime.block_on(lock(ports[0]));
-    let mut scrape = Scrape::take(ports[0]);
+    assert!(!after.mentions("v3lockpb"), "shown when used");
+    runtime.block_on(lock(port));
+    let scrape = member.metrics().unwrap();
     let locks = "grpc_server_handled_total{grpc_code=\"OK\",grpc_method=\"Lock\",\
                  grpc_service=\"v3lockpb.Lock\",grpc_type=\"unary\"}";
-    assert_eq!(scrape.value(locks), 1.0);
+    assert_eq!(value(&scrape, locks), 1.0);
     // A lock's internal KV requests are counted like client requests.
-    assert!(scrape.value(&format!("etcd_server_request_duration_seconds_count{{{ok},type=\"Txn\"}}")) > 0.0);
+    assert!(
+        value(&scrape, &format!("etcd_server_request_duration_seconds_count{{{ok},type=\"Txn\"}}")) > 0.0
+    );
 
+    expect_watched_families(member);
+}
+
+fn expect_watched_families(member: &kit::Member) {
     // Wait for the round-trip metric, which appears after the first probe of a peer. Probes run every few seconds.
-    while !scrape.types.contains_key("etcd_network_peer_round_trip_time_seconds") {
-        thread::sleep(Duration::from_millis(200));
-        scrape = Scrape::take(ports[0]);
-    }
+    let probed = "etcd_network_peer_round_trip_time_seconds";
+    let scrape = eventually(|| {
+        Some(member.metrics()?).filter(|page| page.families.contains_key(probed)).ok_or(probed.to_owned())
+    });
     for family in WATCHED.lines() {
         let (name, kind) = family.split_once(' ').expect("a name and a type");
-        assert_eq!(scrape.types.get(name).map(String::as_str), Some(kind), "{name}");
+        assert_eq!(scrape.families.get(name).map(|family| family.kind.as_str()), Some(kind), "{name}");
     }
 }
 
@@ -178,10 +155,11 @@ fn auth_status_has_its_own_label() {
     let mut call = etcd(&flags("a", ports, ""));
     let mut member = call.start();
     member.until("ready to serve client requests");
-    response(send(ports[0], "POST /v3/auth/status", "{}"));
+    let endpoint = Endpoint::loopback(ports[0]);
+    endpoint.request(gateway("auth/status", "{}")).unwrap();
     let series =
         "etcd_server_apply_duration_seconds_count{op=\"AuthStatus\",success=\"true\",version=\"v3\"}";
-    assert_eq!(Scrape::take(ports[0]).value(series), 1.0);
+    assert_eq!(endpoint.metrics().unwrap().value(series), Some(1.0));
 }
 
 #[test]
@@ -191,6 +169,7 @@ fn slow_requests_say_where_their_time_went() {
     let mut call = etcd(&line);
     let mut member = call.start();
     member.until("ready to serve client requests");
+    await_version(&Endpoint::loopback(ports[0]));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     runtime.block_on(work(ports[0]));
     let mut requests = std::iter::repeat_with(|| member.until("apply request took too long"));
@@ -217,15 +196,19 @@ fn metrics_are_compressed_on_request_by_members_and_proxies() {
     running.until("started gRPC proxy");
     let pages = [client, metrics, proxy, proxy_metrics].map(|port| (port, "/metrics"));
     for (port, path) in pages.into_iter().chain([(proxy, "/proxy/metrics")]) {
-        let ask = |coding: &str| send(port, &format!("GET {path}\r\nAccept-Encoding: {coding}\r\n"), "");
-        let plain = response(ask("gzip;q=0"));
-        assert!(plain.contains("\n# TYPE ") && !plain.to_lowercase().contains("content-encoding"), "{plain}");
+        let ask = |coding: &str| {
+            let request = Request::from(format!("GET {path}")).header("Accept-Encoding", coding);
+            Endpoint::loopback(port).request(request).expect("it answers")
+        };
+        let plain = ask("gzip;q=0");
+        assert!(
+            plain.text().contains("\n# TYPE ") && plain.header("Content-Encoding").is_none(),
+            "{plain:?}"
+        );
 
-        let mut packed = Vec::new();
-        ask("gzip").read_to_end(&mut packed).expect("it answers");
-        let end = packed.windows(4).position(|four| four == b"\r\n\r\n").expect("headers end") + 4;
-        let head = String::from_utf8_lossy(&packed[..end]).to_lowercase();
-        assert!(head.contains("\r\ncontent-encoding: gzip\r\n"), "{head}");
-        assert!(response(flate2::read::GzDecoder::new(&packed[end..])).contains("\n# TYPE "));
+        let packed = ask("gzip");
+        assert_eq!(packed.header("Content-Encoding"), Some("gzip"));
+        let text = io::read_to_string(flate2::read::GzDecoder::new(&packed.body[..])).expect("gzip");
+        assert!(text.contains("\n# TYPE "));
     }
 }

@@ -2,14 +2,15 @@
 
 use std::{fs, process::Command};
 
+use kit::http::Request;
 use serde_json::{Value, json};
 
-use crate::{Cluster, stoppable::exchange};
+use crate::Site;
 
 /// Returns the lines of all audit files, oldest first, without their times.
-fn lines(cluster: &Cluster) -> Vec<Value> {
+fn lines(site: &Site) -> Vec<Value> {
     let mut paths: Vec<_> =
-        fs::read_dir(cluster.dir().join("audit")).unwrap().map(|entry| entry.unwrap().path()).collect();
+        fs::read_dir(site.dir().join("audit")).unwrap().map(|entry| entry.unwrap().path()).collect();
     paths.sort();
     let text: String = paths.iter().map(|path| fs::read_to_string(path).unwrap()).collect();
     assert!(
@@ -23,23 +24,18 @@ fn lines(cluster: &Cluster) -> Vec<Value> {
     text.lines().map(parse).collect()
 }
 
-fn stop(cluster: &mut Cluster) {
-    cluster.terminate(1);
-    cluster.await_exit(1);
-}
-
-fn post(cluster: &Cluster, path: &str, body: &Value) -> u16 {
-    exchange(cluster, 11, &format!("POST {path}\n{body}")).status
+fn post(site: &Site, path: &str, body: &Value) -> u16 {
+    site.endpoint(11).request(Request::from(format!("POST {path}")).body(body.to_string())).unwrap().status
 }
 
 #[test]
 fn writes_logins_refusals_and_administration_have_a_line_each() {
-    let mut cluster =
-        Cluster::new(1, "--quorate-audit-log audit/log --quorate-audit-exclude /noise/, --bcrypt-cost 4");
+    let mut site =
+        Site::new(1, "--quorate-audit-log audit/log --quorate-audit-exclude /noise/, --bcrypt-cost 4");
     for line in
         ["user add root:SECRET", "user grant-role root root", "user add al\x1bice:SECRET", "auth enable"]
     {
-        cluster.expect(&format!("{line} @1"), 0, "");
+        site.expect(&format!("{line} @1"), 0, "");
     }
     for (user, line, code) in [
         ("root:SECRET", "put /a/1 SECRET", 0),
@@ -51,13 +47,13 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
         ("al\x1bice:SECRET", "watch /a/1", 5),
         ("root:WRONG-SECRET", "get /a/1", 2),
     ] {
-        cluster.expect(&format!("{line} --user {user} @1"), code, "");
+        site.expect(&format!("{line} --user {user} @1"), code, "");
     }
-    assert_eq!(post(&cluster, "/quorate/keep?cluster=1", &json!({})), 401);
-    assert_eq!(post(&cluster, "/v3/kv/put", &json!({"key": "/w=="})), 400);
-    stop(&mut cluster);
+    assert_eq!(post(&site, "/quorate/keep?cluster=1", &json!({})), 401);
+    assert_eq!(post(&site, "/v3/kv/put", &json!({"key": "/w=="})), 400);
+    site.member(1).stop().unwrap();
 
-    let all = lines(&cluster);
+    let all = lines(&site);
     let (logins, others): (Vec<_>, Vec<_>) = all.iter().partition(|line| line["method"] == "Authenticate");
     let failed: Vec<_> =
         logins.iter().filter(|line| line["result"] != "OK").map(|line| &line["user"]).collect();
@@ -86,20 +82,20 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
 }
 
 /// Puts long keys, each in a transaction of its own with 100 more, so that a line has 400 kB.
-fn write_much(cluster: &Cluster, count: usize) {
+fn write_much(site: &Site, count: usize) {
     let operation = |n: usize| json!({"request_put": {"key": format!("{n:04}{}", "a2tr".repeat(1333))}});
     let txn = json!({"success": (0..100).map(operation).collect::<Vec<_>>()});
-    (0..count).for_each(|_| assert_eq!(post(cluster, "/v3/kv/txn", &txn), 200));
+    (0..count).for_each(|_| assert_eq!(post(site, "/v3/kv/txn", &txn), 200));
 }
 
 #[test]
 fn reads_are_an_option_and_the_file_rotates() {
     let flags = r#"--quorate-audit-log audit/log.json --quorate-audit-reads --log-rotation-config-json {"maxsize":2}"#;
-    let mut cluster = Cluster::new(1, flags);
-    write_much(&cluster, 9);
-    cluster.expect("get wanted @1", 0, "");
-    stop(&mut cluster);
-    let all = lines(&cluster);
+    let mut site = Site::new(1, flags);
+    write_much(&site, 9);
+    site.expect("get wanted @1", 0, "");
+    site.member(1).stop().unwrap();
+    let all = lines(&site);
     let revisions: Vec<_> = all
         .iter()
         .filter(|line| line["method"] == "Txn")
@@ -107,24 +103,26 @@ fn reads_are_an_option_and_the_file_rotates() {
         .collect();
     assert_eq!(revisions, Vec::from_iter(2..=10));
     assert_eq!(all.last().unwrap()["keys"], json!([{"op": "get", "key": "wanted"}]));
-    assert!(fs::read_dir(cluster.dir().join("audit")).unwrap().count() > 1);
+    assert!(fs::read_dir(site.dir().join("audit")).unwrap().count() > 1);
 }
 
 #[test]
 fn a_blocked_file_holds_up_no_write_and_each_line_is_written_or_counted() {
     const WRITES: usize = 60;
-    let mut cluster = Cluster::stopped(1);
-    let pipe = cluster.dir().join("pipe");
+    let mut site = Site::stopped(1);
+    let pipe = site.dir().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());
-    cluster.start(1, "--quorate-audit-log pipe");
-    cluster.until("endpoint health @1", 0, "is healthy");
-    write_much(&cluster, WRITES);
-    let metrics = exchange(&cluster, 11, "GET /metrics").body;
-    let dropped = metrics
-        .lines()
-        .find_map(|line| line.strip_prefix("quorate_audit_lines_dropped_total ")?.parse().ok());
+    site.start(1, "--quorate-audit-log pipe");
+    site.until("endpoint health @1", 0, "is healthy");
+    write_much(&site, WRITES);
+    let dropped = site
+        .member(1)
+        .metrics()
+        .unwrap()
+        .value("quorate_audit_lines_dropped_total")
+        .map(|lines| lines as u64);
     let reader = std::thread::spawn(move || fs::read_to_string(pipe).unwrap());
-    stop(&mut cluster);
+    site.member(1).stop().unwrap();
     let text = reader.join().unwrap();
     let last: Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
     assert!(dropped > Some(0) && last["dropped"].as_u64() == dropped, "{dropped:?} {last}");
@@ -133,12 +131,12 @@ fn a_blocked_file_holds_up_no_write_and_each_line_is_written_or_counted() {
 
 #[test]
 fn bad_settings_end_the_start() {
-    let cluster = Cluster::stopped(1);
+    let site = Site::stopped(1);
     for (flags, part) in [
         ("--quorate-audit-reads", "need --quorate-audit-log"),
         ("--quorate-audit-log .", "open --quorate-audit-log"),
         ("--quorate-audit-log a --log-rotation-config-json {", "improperly formatted"),
     ] {
-        assert!(cluster.fail_to_start(1, flags).contains(part), "{flags}");
+        assert!(site.fail_to_start(1, flags).contains(part), "{flags}");
     }
 }

@@ -1,14 +1,17 @@
 //! `quorate console` on real members, through plain HTTP. `tests/console` drives a browser.
 
 use std::{
-    io::{BufRead as _, BufReader, Read as _, Write as _},
-    net::TcpStream,
+    io::{BufRead as _, BufReader},
     process::Stdio,
 };
 
-use kit::{Process, wait};
+use kit::{
+    Process,
+    http::{Endpoint, Request},
+    wait,
+};
 
-use crate::{Cluster, command, tools};
+use crate::{Site, command, tools};
 
 struct Console {
     host: String,
@@ -17,35 +20,28 @@ struct Console {
 }
 
 impl Console {
-    fn start(cluster: &Cluster, flags: &str) -> Console {
+    fn start(site: &Site, flags: &str) -> Console {
         let line =
             format!("console --endpoints=unix://localhost:11 --command-timeout=1m --dial-timeout=1m {flags}");
-        let mut process =
-            command("quorate", cluster.dir(), &line).spawn(Stdio::piped(), Stdio::null()).unwrap();
+        let mut process = command("quorate", site.dir(), &line).spawn(Stdio::piped(), Stdio::null()).unwrap();
         let url = BufReader::new(process.take_stdout().unwrap()).lines().next().unwrap().unwrap();
         let [_, _, host, secret, ""] = url.split('/').collect::<Vec<_>>()[..] else { panic!("{url}") };
         Console { host: host.into(), secret: secret.into(), _process: process }
     }
 
     /// Returns the whole response.
-    fn send(&self, method: &str, path: &str, headers: &str, form: &str) -> String {
-        let (mut stream, mut response) = (TcpStream::connect(&self.host).unwrap(), String::new());
-        let head = format!(
-            "{method} /{}/{path} HTTP/1.0\r\nContent-Length: {}\r\n{headers}",
-            self.secret,
-            form.len()
-        );
-        stream.write_all(format!("{head}\r\n\r\n{form}").as_bytes()).unwrap();
-        stream.read_to_string(&mut response).unwrap();
-        response
+    fn send(&self, method: &str, path: &str, (name, value): (&str, &str), form: &str) -> String {
+        let request =
+            Request::from(format!("{method} /{}/{path}", self.secret)).header(name, value).body(form);
+        format!("{:?}", Endpoint::new(&self.host).request(request).unwrap())
     }
 
     fn get(&self, path: &str) -> String {
-        self.send("GET", path, &format!("Host: {}", self.host), "")
+        self.send("GET", path, ("Host", &self.host), "")
     }
 
     fn post(&self, path: &str, form: &str) -> String {
-        self.send("POST", path, &format!("Host: {0}\r\nOrigin: http://{0}", self.host), form)
+        self.send("POST", path, ("Origin", &format!("http://{}", self.host)), form)
     }
 
     #[track_caller]
@@ -60,24 +56,17 @@ fn has(page: &str, part: &str) {
     assert!(page.contains(part), "no {part:?} in {page}");
 }
 
-fn write(cluster: &Cluster, lines: &[&str]) {
-    lines.iter().for_each(|line| _ = cluster.expect(&format!("{line} @1"), 0, ""));
-}
-
 #[test]
 fn keys_are_text_and_secrets_are_hidden() {
-    let cluster = Cluster::new(1, "");
-    write(
-        &cluster,
-        &[
-            "put /a/<i>\x1b <b>old",
-            "put /a/<i>\x1b <b>new",
-            "put /registry/secrets/n/s hunter2",
-            "put /gone 1",
-            "del /gone",
-        ],
-    );
-    let (console, key) = (Console::start(&cluster, ""), "key=%22/a/%3Ci%3E%5Cx1b%22");
+    let site = Site::new(1, "");
+    site.prepare(&[
+        "put /a/<i>\x1b <b>old",
+        "put /a/<i>\x1b <b>new",
+        "put /registry/secrets/n/s hunter2",
+        "put /gone 1",
+        "del /gone",
+    ]);
+    let (console, key) = (Console::start(&site, ""), "key=%22/a/%3Ci%3E%5Cx1b%22");
     for (path, part) in [
         ("level.part?prefix=/a/", r"&lt;i&gt;\x1b"),
         (&format!("key.part?{key}"), "&lt;b&gt;new"),
@@ -97,77 +86,71 @@ fn keys_are_text_and_secrets_are_hidden() {
     }
     assert!(!console.get("keys?key=/registry/secrets/n/s&secrets=show").contains("secrets=show"));
     has(&console.get("key.part?key=/registry/secrets/n/s&secrets=show"), "hunter2");
-    write(&cluster, &["compaction 3"]);
+    site.prepare(&["compaction 3"]);
     has(&console.get(&format!("key.part?{key}&tab=history")), "have been compacted");
     has(&console.get("level.part?rev=2"), "Revision 2 has been compacted");
 }
 
 #[test]
 fn a_write_needs_the_flag_the_origin_and_an_unchanged_key() {
-    let cluster = Cluster::new(1, "");
-    write(&cluster, &["put k first"]);
+    let site = Site::new(1, "");
+    site.prepare(&["put k first"]);
     let (reader, writer, form) =
-        (Console::start(&cluster, ""), Console::start(&cluster, "--write"), "key=k&base=2&value=second");
+        (Console::start(&site, ""), Console::start(&site, "--write"), "key=k&base=2&value=second");
     has(&reader.post("write", form), " 403 ");
     has(&reader.post("undo", "key=k&to=1&since=2"), " 403 ");
-    has(
-        &writer.send("POST", "write", &format!("Host: {}\r\nOrigin: http://example.test", writer.host), form),
-        " 403 ",
-    );
-    has(&writer.send("GET", "keys", "Host: example.test", ""), " 403 ");
+    has(&writer.send("POST", "write", ("Origin", "http://example.test"), form), " 403 ");
+    has(&writer.send("GET", "keys", ("Host", "example.test"), ""), " 403 ");
     has(&writer.post("review", form), "<mark>second</mark>");
-    cluster.expect("get k @1", 0, "first");
+    site.expect("get k @1", 0, "first");
     has(&writer.post("write", form), " 303 ");
     for stale in ["key=k&base=2&value=third", "key=k&base=0&value=third", "key=k&base=2&delete=yes"] {
         has(&writer.post("write", stale), "Nothing was written");
     }
-    cluster.expect("get k @1", 0, "second");
+    site.expect("get k @1", 0, "second");
     has(&writer.post("undo", "key=k&to=2&since=3"), "Wrote 1 key");
     has(&writer.post("undo", "key=k&to=1&since=3"), "it has changed meanwhile");
-    cluster.expect("get k @1", 0, "first");
+    site.expect("get k @1", 0, "first");
 }
 
 #[test]
 fn the_overview_outlasts_its_endpoint_and_the_quorum() {
-    let mut cluster = Cluster::new(3, "--bcrypt-cost 4");
-    write(&cluster, &["put k v", "user add root:x", "user grant-role root root", "auth enable"]);
-    let console = Console::start(&cluster, "--user root:x");
+    let mut site = Site::electing(3, "--bcrypt-cost 4");
+    site.prepare(&["put k v", "user add root:x", "user grant-role root root", "auth enable"]);
+    let console = Console::start(&site, "--user root:x");
     console.until("", "3 of 3 members answer");
-    cluster.kill(&[1]);
+    site.kill(&[1]);
     has(&console.until("", "m1 has stopped answering"), "2 of 3 members answer");
     console.until("key.part?key=k", "Changed at revision");
-    cluster.kill(&[2]);
+    site.kill(&[2]);
     console.until("", "The quorum is lost");
     console.until("key.part?key=k", "may be out of date");
 }
 
 #[test]
 fn keys_outlast_the_removal_of_the_given_member() {
-    let mut cluster = Cluster::new(3, "--strict-reconfig-check=false");
-    write(&cluster, &["put k v"]);
-    let console = Console::start(&cluster, "");
+    let mut site = Site::new(3, "--strict-reconfig-check=false");
+    site.prepare(&["put k v"]);
+    let console = Console::start(&site, "");
     console.until("", "3 of 3 members answer");
-    let list = cluster.expect("member list @2", 0, "m1");
+    let list = site.expect("member list @2", 0, "m1");
     let id = list.lines().find(|line| line.contains(" m1,")).and_then(|line| line.split(',').next()).unwrap();
-    cluster.kill(&[1]);
-    cluster.until("put other v @2", 0, "OK");
-    cluster.expect(&format!("member remove {id} @2"), 0, "removed");
+    site.kill(&[1]);
+    site.until("put other v @2", 0, "OK");
+    site.expect(&format!("member remove {id} @2"), 0, "removed");
     console.until("", "m1 has been removed");
     console.until("key.part?key=k", "Changed at revision");
 }
 
 #[test]
 fn connections_without_the_secret_give_way() {
-    let cluster = Cluster::new(1, "");
-    let console = Console::start(&cluster, "");
-    let strangers: Vec<_> = (0..128).map(|_| TcpStream::connect(&console.host).unwrap()).collect();
+    let site = Site::new(1, "");
+    let console = Console::start(&site, "");
+    let mut strangers: Vec<_> = (0..128).map(|_| Endpoint::new(&console.host).connect().unwrap()).collect();
     has(&console.get(""), "200 OK");
     // Had the page waited for their idle timeout, the newest would have ended like the oldest.
-    assert_eq!((&strangers[0]).read(&mut [0]).unwrap(), 0);
-    let (mut newest, mut status) = (&strangers[127], [0; 12]);
-    newest.write_all(b"GET / HTTP/1.1\r\n\r\n").unwrap();
-    newest.read_exact(&mut status).unwrap();
-    assert_eq!(&status, b"HTTP/1.1 403");
+    strangers[0].wait_for_close().unwrap();
+    assert_eq!(strangers[127].request("GET /").unwrap().status, 403);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! `quorate doctor` with real members. `tests/tools/troubles.py` stages more troubles, also on Go etcd.
 
-use crate::{cluster::Cluster, command};
+use crate::{command, site::Site};
 use kit::wait;
 
 /// With a small quota, a gigabyte of free disk is no finding.
@@ -8,10 +8,10 @@ const SMALL: &str = "--quota-backend-bytes 10000000";
 
 /// Repeats the tool until it exits with `code` and prints `part`. In `line`, `@N` adds member N to the endpoints.
 #[track_caller]
-fn until(cluster: &Cluster, line: &str, code: i32, part: &str) -> String {
+fn until(site: &Site, line: &str, code: i32, part: &str) -> String {
     let line = format!("doctor {}", line.replace('@', "--endpoints=unix://localhost:1"));
     let attempt = || {
-        let finished = command("quorate", cluster.dir(), &line).run();
+        let finished = command("quorate", site.dir(), &line).run();
         let text = finished.stdout + &finished.stderr;
         if finished.code == Some(code) && text.contains(part) { Ok(text) } else { Err(text) }
     };
@@ -20,56 +20,54 @@ fn until(cluster: &Cluster, line: &str, code: i32, part: &str) -> String {
 
 #[test]
 fn it_follows_a_cluster_until_no_member_is_left() {
-    let mut cluster = Cluster::new(3, SMALL);
-    until(&cluster, "@1", 0, "No findings. 3 of 3 members answered");
-    until(&cluster, "@1 --migrate -w json", 0, r#""stage":"done""#);
-    until(&cluster, "@1 --backup .", 2, "critical backup-missing");
-    cluster.kill(&[3]);
-    until(&cluster, "@3 @1", 2, "critical member-down: m3 is down");
-    cluster.kill(&[2]);
-    until(&cluster, "@1 -w json", 2, r#"{"id":"quorum-lost","severity":"critical","members":["m2","m3"]"#);
-    cluster.kill(&[1]);
-    until(&cluster, "@1", 2, "critical no-answer");
+    let mut site = Site::electing(3, SMALL);
+    until(&site, "@1", 0, "No findings. 3 of 3 members answered");
+    until(&site, "@1 --migrate -w json", 0, r#""stage":"done""#);
+    until(&site, "@1 --backup .", 2, "critical backup-missing");
+    site.kill(&[3]);
+    until(&site, "@3 @1", 2, "critical member-down: m3 is down");
+    site.kill(&[2]);
+    until(&site, "@1 -w json", 2, r#"{"id":"quorum-lost","severity":"critical","members":["m2","m3"]"#);
+    site.kill(&[1]);
+    until(&site, "@1", 2, "critical no-answer");
 }
 
 #[test]
 fn the_printed_command_removes_a_learner_that_never_started() {
-    let cluster = Cluster::new(1, SMALL);
-    cluster.until("member add m2 --learner --peer-urls unix://localhost:22 @1", 0, "added");
-    let text = until(&cluster, "@1", 1, "warning learner-down");
+    let site = Site::new(1, SMALL);
+    site.until("member add m2 --learner --peer-urls unix://localhost:22 @1", 0, "added");
+    let text = until(&site, "@1", 1, "warning learner-down");
     let fix = text.lines().find_map(|line| line.strip_prefix("    $ etcdctl ")).expect("a command");
-    cluster.expect(fix, 0, "removed");
-    until(&cluster, "@1", 0, "No findings.");
+    site.expect(fix, 0, "removed");
+    until(&site, "@1", 0, "No findings.");
 }
 
 #[test]
 fn settings_are_checked_without_opening_their_log() {
-    let cluster = Cluster::stopped(0);
-    until(&cluster, "--migrate -- etcd --log-outputs own.log --debug", 0, "--debug is deprecated");
-    assert!(!cluster.dir().join("own.log").exists());
-    std::fs::write(cluster.dir().join("old.yaml"), "enable-v2: true\n").expect("a file");
-    until(&cluster, "--migrate -- --config-file old.yaml", 2, "critical migrate-setting");
-    until(&cluster, "--migrate -- --cert-file none --key-file none", 2, "critical migrate-certificate");
-    until(&cluster, "--migrate --pid 99999999", 128, "no process has the ID");
-    until(&cluster, "-- --name m1", 128, "need --migrate");
+    let site = Site::stopped(0);
+    until(&site, "--migrate -- etcd --log-outputs own.log --debug", 0, "--debug is deprecated");
+    assert!(!site.dir().join("own.log").exists());
+    std::fs::write(site.dir().join("old.yaml"), "enable-v2: true\n").expect("a file");
+    until(&site, "--migrate -- --config-file old.yaml", 2, "critical migrate-setting");
+    until(&site, "--migrate -- --cert-file none --key-file none", 2, "critical migrate-certificate");
+    until(&site, "--migrate --pid 99999999", 128, "no process has the ID");
+    until(&site, "-- --name m1", 128, "need --migrate");
 }
 
 #[test]
 fn the_first_endpoint_chooses_between_two_clusters() {
-    let mut cluster = Cluster::new(1, SMALL);
-    cluster.start(2, &format!("{SMALL} --initial-cluster m2=unix://localhost:22"));
-    cluster.until("endpoint health @2", 0, "is healthy");
+    let mut site = Site::new(1, SMALL);
+    site.start(2, &format!("{SMALL} --initial-cluster m2=unix://localhost:22"));
+    site.until("endpoint health @2", 0, "is healthy");
     for (line, foreign) in [("@1 @2", 2), ("@2 @1", 1)].repeat(3) {
-        let text = until(&cluster, line, 2, "other-cluster");
+        let text = until(&site, line, 2, "other-cluster");
         assert!(text.contains(&format!("other-cluster: unix://localhost:1{foreign} belongs")), "{text}");
     }
 }
 
 #[test]
 fn a_bad_token_is_no_healthy_cluster() {
-    let cluster = Cluster::new(1, &format!("{SMALL} --bcrypt-cost 4"));
-    for line in ["user add root:x", "user grant-role root root", "auth enable"] {
-        cluster.expect(&format!("{line} @1"), 0, "");
-    }
-    until(&cluster, "@1 --auth-jwt-token bad", 2, "cannot log in: etcdserver: invalid auth token");
+    let site = Site::new(1, &format!("{SMALL} --bcrypt-cost 4"));
+    site.prepare(&["user add root:x", "user grant-role root root", "auth enable"]);
+    until(&site, "@1 --auth-jwt-token bad", 2, "cannot log in: etcdserver: invalid auth token");
 }

@@ -2,53 +2,44 @@
 
 use serde_json::{Value, json};
 
-use crate::{Cluster, command, tools};
+use crate::{Site, command, tools};
 
 #[track_caller]
-fn quorate(cluster: &Cluster, line: &str, code: i32, part: &str) -> String {
+fn quorate(site: &Site, line: &str, code: i32, part: &str) -> String {
     let line = format!("{line} --endpoints=unix://localhost:11 --command-timeout=1m --dial-timeout=1m");
-    let text = tools::expect(command("quorate", cluster.dir(), &line).run(), code, part);
+    let text = tools::expect(command("quorate", site.dir(), &line).run(), code, part);
     assert!(!text.contains('\x1b'), "{text:?}");
     text
 }
 
-fn parsed(cluster: &Cluster, line: &str) -> Value {
-    serde_json::from_str(&quorate(cluster, &format!("{line} -w json"), 0, "")).unwrap()
-}
-
-fn write(cluster: &Cluster, lines: &[&str]) {
-    lines.iter().for_each(|line| _ = cluster.expect(&format!("{line} @1"), 0, ""));
+fn parsed(site: &Site, line: &str) -> Value {
+    serde_json::from_str(&quorate(site, &format!("{line} -w json"), 0, "")).unwrap()
 }
 
 /// `alice` may read `/app/a/`.
-fn enable_authentication(cluster: &Cluster) {
+fn enable_authentication(site: &Site) {
     let users = ["user add root:x", "user grant-role root root", "user add al\x1bice:x", "role add a"];
-    write(cluster, &users);
-    write(
-        cluster,
-        &["role grant-permission a read /app/a/ --prefix", "user grant-role al\x1bice a", "auth enable"],
-    );
+    site.prepare(&users);
+    site.prepare(&[
+        "role grant-permission a read /app/a/ --prefix",
+        "user grant-role al\x1bice a",
+        "auth enable",
+    ]);
 }
 
 #[test]
 fn the_member_a_snapshot_and_a_listing_agree() {
-    let cluster = Cluster::new(1, "--bcrypt-cost 4");
-    write(
-        &cluster,
-        &[
-            "put /app/a/1 old",
-            "put /app/a/1 newer",
-            "put /app/\x1b[2J/1 x",
-            "put gone x",
-            "del gone",
-            "snapshot save db",
-        ],
-    );
-    let (member, file, listing) = (
-        parsed(&cluster, "usage"),
-        parsed(&cluster, "usage --snapshot db"),
-        parsed(&cluster, "usage --live-only"),
-    );
+    let site = Site::new(1, "--bcrypt-cost 4");
+    site.prepare(&[
+        "put /app/a/1 old",
+        "put /app/a/1 newer",
+        "put /app/\x1b[2J/1 x",
+        "put gone x",
+        "del gone",
+        "snapshot save db",
+    ]);
+    let (member, file, listing) =
+        (parsed(&site, "usage"), parsed(&site, "usage --snapshot db"), parsed(&site, "usage --live-only"));
     assert_eq!(
         [&member, &file, &listing].map(|usage| usage["source"].clone()),
         ["member", "snapshot", "listing"]
@@ -65,38 +56,38 @@ fn the_member_a_snapshot_and_a_listing_agree() {
         [&member["groups"], &member["total"], &member["revision"]],
         [&file["groups"], &file["total"], &file["revision"]]
     );
-    let text = quorate(&cluster, "usage /app --limit 1", 0, "13 B     11 B             1  /app/a/\n");
+    let text = quorate(&site, "usage /app --limit 1", 0, "13 B     11 B             1  /app/a/\n");
     assert!(text.contains("12 B      0 B             0  (all others)\n"), "{text}");
-    quorate(&cluster, "usage", 0, r#""/app/\x1b[2J/""#);
-    quorate(&cluster, "usage --snapshot m1.log", 1, "cannot read the snapshot \"m1.log\"");
-    quorate(&cluster, "usage --depth 0", 128, "--depth must be at least 1");
+    quorate(&site, "usage", 0, r#""/app/\x1b[2J/""#);
+    quorate(&site, "usage --snapshot m1.log", 1, "cannot read the snapshot \"m1.log\"");
+    quorate(&site, "usage --depth 0", 128, "--depth must be at least 1");
 
-    enable_authentication(&cluster);
-    let own = quorate(&cluster, "usage /app/a --user al\x1bice:x", 0, "Only the role root sees the history");
+    enable_authentication(&site);
+    let own = quorate(&site, "usage /app/a --user al\x1bice:x", 0, "Only the role root sees the history");
     assert!(own.contains("/app/a/1") && !own.contains("2J") && !own.contains("retrying"), "{own}");
-    quorate(&cluster, "usage --user al\x1bice:x", 1, "permission denied; give a prefix");
-    assert_eq!(parsed(&cluster, "usage --user root:x")["total"], member["total"]);
+    quorate(&site, "usage --user al\x1bice:x", 1, "permission denied; give a prefix");
+    assert_eq!(parsed(&site, "usage --user root:x")["total"], member["total"]);
 }
 
 #[test]
 fn top_sums_all_members_for_root_alone() {
-    let mut cluster = Cluster::new(3, "--bcrypt-cost 4");
-    enable_authentication(&cluster);
+    let mut site = Site::new(3, "--bcrypt-cost 4");
+    enable_authentication(&site);
     // The counters forget a call after five seconds, which a slow machine may need for one command.
-    let shows_the_call = |cluster: &Cluster| {
-        cluster.expect("get /app/a/1 --user al\x1bice:x @2", 0, "");
-        let text = quorate(cluster, "top --user root:x", 0, " on m1, m");
+    let shows_the_call = |site: &Site| {
+        site.expect("get /app/a/1 --user al\x1bice:x @2", 0, "");
+        let text = quorate(site, "top --user root:x", 0, " on m1, m");
         if text.contains(r#""al\x1bice" at (socket)"#) && text.contains("/app/a/\n") {
             Ok(())
         } else {
             Err(text)
         }
     };
-    kit::wait::until(|| shows_the_call(&cluster)).unwrap();
-    let refusal = quorate(&cluster, "top --user al\x1bice:x", 1, "only the role root sees the counters");
+    kit::wait::until(|| shows_the_call(&site)).unwrap();
+    let refusal = quorate(&site, "top --user al\x1bice:x", 1, "only the role root sees the counters");
     assert!(!refusal.contains("/app"), "{refusal}");
-    cluster.kill(&[3]);
-    cluster.until("put a b --user root:x @1", 0, "OK");
-    let load = parsed(&cluster, "top --user root:x");
+    site.kill(&[3]);
+    site.until("put a b --user root:x @1", 0, "OK");
+    let load = parsed(&site, "top --user root:x");
     assert_eq!((&load["members"], &load["unseen"][0]["member"]), (&json!(["m1", "m2"]), &json!("m3")));
 }

@@ -4,7 +4,6 @@ mod audit;
 mod auto;
 mod backup;
 mod cloned;
-mod cluster;
 mod console;
 mod doctor;
 mod keys;
@@ -12,12 +11,13 @@ mod load;
 mod quota;
 mod recover;
 mod repair;
+mod site;
 mod spare;
 mod stoppable;
 mod tools;
 
-use cluster::Cluster;
 use kit::{Invocation, wait};
+use site::Site;
 use std::{
     os::unix::{fs::symlink, process::CommandExt},
     path::Path,
@@ -49,10 +49,10 @@ fn command(name: &str, dir: &Path, line: &str) -> Invocation {
 }
 
 /// Repeats `etcdctl get` until it fails with this hint. The hint must follow the usual warning line and error line.
-fn expect_hint(cluster: &Cluster, hint: &str) {
+fn expect_hint(site: &Site, hint: &str) {
     let expected = format!("Error: context deadline exceeded\nHint: unix://localhost:11: {hint}");
     let mut get =
-        command("etcdctl", cluster.dir(), "get key --command-timeout=500ms --endpoints=unix://localhost:11");
+        command("etcdctl", site.dir(), "get key --command-timeout=500ms --endpoints=unix://localhost:11");
     let attempt = || match get.run() {
         finished if finished.stderr.contains(&expected) => Ok(finished),
         finished => Err(finished.stderr),
@@ -63,23 +63,23 @@ fn expect_hint(cluster: &Cluster, hint: &str) {
 
 #[test]
 fn a_port_that_speaks_tls_is_named_once() {
-    let cluster = Cluster::stopped(1);
-    let mut member = cluster.member(1, "--auto-tls");
+    let site = Site::stopped(1);
+    let mut member = site.describe(1, "--auto-tls");
     member.client_urls = vec!["unixs://localhost:11".to_owned()];
     member.start().expect("it runs");
-    expect_hint(&cluster, "this port speaks TLS");
+    expect_hint(&site, "this port speaks TLS");
 }
 
 #[test]
 fn a_lost_quorum_is_explained() {
-    let cluster = Cluster::new(1, "");
-    cluster.expect("member add absent --peer-urls=unix://localhost:22 @1", 0, "");
-    expect_hint(&cluster, "no leader: 1 of 2 voters answers (");
+    let site = Site::electing(1, "");
+    site.expect("member add absent --peer-urls=unix://localhost:22 @1", 0, "");
+    expect_hint(&site, "no leader: 1 of 2 voters answers (");
 }
 
 #[test]
 fn a_member_that_waits_for_its_first_quorum_is_explained() {
-    let mut cluster = Cluster::stopped(2);
-    cluster.start(1, "");
-    expect_hint(&cluster, "no answer; ");
+    let mut site = Site::stopped(2);
+    site.start(1, "");
+    expect_hint(&site, "no answer; ");
 }

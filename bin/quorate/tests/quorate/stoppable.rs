@@ -1,75 +1,67 @@
 //! `etcdctl member stoppable`, its HTTP endpoint and the notes of `member list`, on real members.
+//!
+//! The leader takes half an election timeout for each decision, so these tests use etcd's short one.
 
-use super::cluster::Cluster;
-use kit::http::{self, Response};
+use super::site::Site;
 
-/// Sends a request without credentials to the socket `localhost:PORT`, and returns the response.
-pub fn exchange(cluster: &Cluster, port: u16, request: &str) -> Response {
-    http::request_unix(cluster.dir(), &format!("localhost:{port}"), request).expect("it answers")
-}
-
-fn status(cluster: &Cluster, port: u16, request: &str) -> u16 {
-    exchange(cluster, port, request).status
+/// Sends a request without credentials to the socket `localhost:PORT`.
+fn status(site: &Site, port: u16, request: &str) -> u16 {
+    site.endpoint(port).request(request).expect("it answers").status
 }
 
 #[test]
 fn one_member_at_a_time_may_stop() {
-    let mut cluster = Cluster::new(3, "");
-    assert!(!cluster.until("member list -w table @1", 0, "m3").contains("NOTE"));
-    cluster.expect("member stoppable m1 --wait 2m @9 @2", 0, "m1 is safe to stop");
+    let mut site = Site::electing(3, "");
+    assert!(!site.until("member list -w table @1", 0, "m3").contains("NOTE"));
+    site.expect("member stoppable m1 --wait 2m @9 @2", 0, "m1 is safe to stop");
     for n in 1..=3 {
-        cluster.until(&format!("member stoppable m2 @{n}"), 1, "m1 was allowed to stop");
+        site.until(&format!("member stoppable m2 @{n}"), 1, "m1 was allowed to stop");
     }
-    assert_eq!(status(&cluster, 13, "POST /quorate/stoppable"), 503);
-    cluster.until("member list -w table @9 @3", 0, "may stop");
-    cluster.expect("member stoppable a&b --wait 2m @1", 1, "no member \"a&b\"");
-    cluster.kill(&[1]);
-    cluster.expect("member stoppable m2 @1 @2", 1, "do not stop m2");
-    cluster.start(1, "");
-    cluster.expect("member stoppable m2 --wait 2m @2", 0, "m2 is safe to stop");
-    cluster.expect("member stoppable --wait 2m @2", 0, "m2 is safe to stop");
-    cluster.expect("member stoppable @1 @2", 128, "exactly one endpoint");
+    assert_eq!(status(&site, 13, "POST /quorate/stoppable"), 503);
+    site.until("member list -w table @9 @3", 0, "may stop");
+    site.expect("member stoppable a&b --wait 2m @1", 1, "no member \"a&b\"");
+    site.kill(&[1]);
+    site.expect("member stoppable m2 @1 @2", 1, "do not stop m2");
+    site.start(1, "");
+    site.expect("member stoppable m2 --wait 2m @2", 0, "m2 is safe to stop");
+    site.expect("member stoppable --wait 2m @2", 0, "m2 is safe to stop");
+    site.expect("member stoppable @1 @2", 128, "exactly one endpoint");
 }
 
 #[test]
 fn a_leaving_member_stays_reserved_until_that_is_cancelled() {
-    let mut cluster = Cluster::new(3, "");
+    let mut site = Site::electing(3, "");
     for n in 1..=3 {
-        cluster.expect(&format!("member stoppable --dry-run --wait 2m @{n}"), 0, "nothing was reserved");
+        site.expect(&format!("member stoppable --dry-run --wait 2m @{n}"), 0, "nothing was reserved");
     }
-    cluster.expect("member stoppable m1 --leaving --wait 2m @2", 0, "m1 is safe to stop for good");
-    cluster.kill(&[1]);
-    cluster.start(1, "");
-    cluster.until("member list -w table @1", 0, "leaving");
-    cluster.until("member stoppable m2 --dry-run @1", 1, "m1 was allowed to leave");
-    cluster.expect("member stoppable --cancel --leaving --wait 2m @1", 0, "m1");
-    cluster.expect("member stoppable m2 --wait 2m @3", 0, "m2 is safe to stop");
-    cluster.expect("member stoppable m2 --cancel --leaving --wait 2m @3", 0, "m2 is not leaving");
-    cluster.expect("member stoppable m2 --cancel --wait 2m @3", 0, "m2");
-    cluster.expect("member stoppable m3 --wait 2m @1", 0, "m3 is safe to stop");
-    cluster.expect("member stoppable m3 --cancel --dry-run @1", 128, "cannot be combined");
+    site.expect("member stoppable m1 --leaving --wait 2m @2", 0, "m1 is safe to stop for good");
+    site.kill(&[1]);
+    site.start(1, "");
+    site.until("member list -w table @1", 0, "leaving");
+    site.until("member stoppable m2 --dry-run @1", 1, "m1 was allowed to leave");
+    site.expect("member stoppable --cancel --leaving --wait 2m @1", 0, "m1");
+    site.expect("member stoppable m2 --wait 2m @3", 0, "m2 is safe to stop");
+    site.expect("member stoppable m2 --cancel --leaving --wait 2m @3", 0, "m2 is not leaving");
+    site.expect("member stoppable m2 --cancel --wait 2m @3", 0, "m2");
+    site.expect("member stoppable m3 --wait 2m @1", 0, "m3 is safe to stop");
+    site.expect("member stoppable m3 --cancel --dry-run @1", 128, "cannot be combined");
 }
 
 #[test]
 fn a_signalled_member_reserves_its_stop_without_credentials() {
-    let mut cluster = Cluster::new(3, "--bcrypt-cost 4 --quorate-stop-wait 1h");
-    for line in ["user add root:secret @1", "auth enable @1"] {
-        cluster.expect(line, 0, "");
-    }
-    cluster.terminate(1);
-    cluster.await_exit(1);
-    cluster.until("member stoppable m2 --user root:secret @2", 1, "m1 was allowed to stop");
-    cluster.terminate(2);
-    cluster.until("put still serving --user root:secret @2", 0, "OK");
-    cluster.terminate(2);
-    cluster.await_exit(2);
-    cluster.terminate(3);
-    cluster.await_exit(3);
+    let mut site = Site::electing(3, "--bcrypt-cost 4 --quorate-stop-wait 1h");
+    site.prepare(&["user add root:secret", "auth enable"]);
+    site.member(1).stop().expect("it stops");
+    site.until("member stoppable m2 --user root:secret @2", 1, "m1 was allowed to stop");
+    site.member(2).signal(kit::Signal::SIGTERM).expect("it runs");
+    site.until("put still serving --user root:secret @2", 0, "OK");
+    site.member(2).stop().expect("it stops");
+    site.member(3).stop().expect("it stops");
 }
 
 #[test]
 fn requests_are_validated_and_authorized() {
-    let cluster = Cluster::new(1, "--bcrypt-cost 4 --listen-metrics-urls unix://localhost:19");
+    let site = Site::electing(1, "--bcrypt-cost 4 --listen-metrics-urls unix://localhost:19");
     for (port, request, expected) in [
         (11, "GET /quorate/stoppable", 405),
         (11, "POST /quorate/stoppable?name=m1", 400),
@@ -81,15 +73,15 @@ fn requests_are_validated_and_authorized() {
         (19, "GET /quorate/members", 404),
         (19, "POST /quorate/stoppable", 404),
     ] {
-        assert_eq!(status(&cluster, port, request), expected, "{port} {request}");
+        assert_eq!(status(&site, port, request), expected, "{port} {request}");
     }
-    cluster.expect("member stoppable m1 --wait 2m @9", 1, "add a Quorate member");
+    site.expect("member stoppable m1 --wait 2m @9", 1, "add a Quorate member");
     for line in ["user add root:secret @1", "user add guest:secret @1", "auth enable @1"] {
-        cluster.expect(line, 0, "");
+        site.expect(line, 0, "");
     }
-    assert_eq!(status(&cluster, 11, "POST /quorate/stoppable"), 401);
-    assert_eq!(status(&cluster, 11, "GET /quorate/members"), 401);
-    cluster.expect("member stoppable m1 --user guest:secret @1", 1, "permission denied");
-    cluster.expect("member stoppable m1 --auth-jwt-token wrong @1", 1, "invalid auth token");
-    cluster.until("member stoppable m1 --user root:secret @1", 1, "a quorum needs 1");
+    assert_eq!(status(&site, 11, "POST /quorate/stoppable"), 401);
+    assert_eq!(status(&site, 11, "GET /quorate/members"), 401);
+    site.expect("member stoppable m1 --user guest:secret @1", 1, "permission denied");
+    site.expect("member stoppable m1 --auth-jwt-token wrong @1", 1, "invalid auth token");
+    site.until("member stoppable m1 --user root:secret @1", 1, "a quorum needs 1");
 }

@@ -5,15 +5,12 @@ use super::{
     start,
 };
 use client::{Client, Config, Login, method, watch::Watcher};
+use kit::{Metrics, http::Endpoint};
 use proto::{
     etcdserverpb as pb,
     mvccpb::{Event, KeyValue},
 };
-use std::{
-    io::{Read, Write},
-    net::{SocketAddr, TcpStream},
-    time::Duration,
-};
+use std::{net::SocketAddr, time::Duration};
 use tonic::Status;
 
 const RANGE: &str = "/etcdserverpb.KV/Range";
@@ -167,23 +164,16 @@ async fn a_watch_resumes_without_repeating_events() {
 #[tokio::test]
 async fn plain_http_is_answered_on_the_same_address() {
     let (_member, proxy) = proxy(&[]).await;
-    let get = |path: &'static str| {
-        tokio::task::spawn_blocking(move || {
-            let mut stream = TcpStream::connect(proxy).unwrap();
-            write!(stream, "GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").unwrap();
-            let mut response = String::new();
-            stream.read_to_string(&mut response).unwrap();
-            response
-        })
+    let get = async |path: &'static str| {
+        let request = move || Endpoint::new(proxy).request(format!("GET {path}")).unwrap();
+        tokio::task::spawn_blocking(request).await.unwrap()
     };
-    let healthy = get("/health").await.unwrap();
-    assert!(
-        healthy.starts_with("HTTP/1.1 200 OK\r\n")
-            && healthy.ends_with("{\"health\":\"true\",\"reason\":\"\"}"),
-        "{healthy}"
-    );
-    assert!(get("/proxy/metrics").await.unwrap().contains("\netcd_grpc_proxy_cache_hits_total "));
-    assert!(get("/version").await.unwrap().ends_with("404 page not found\n"));
+    let healthy = get("/health").await;
+    assert_eq!(healthy.status_line, "HTTP/1.1 200 OK");
+    assert_eq!(healthy.text(), r#"{"health":"true","reason":""}"#);
+    let metrics: Metrics = get("/proxy/metrics").await.text().parse().unwrap();
+    assert!(metrics.value("etcd_grpc_proxy_cache_hits_total").is_some());
+    assert_eq!(get("/version").await.text(), "404 page not found\n");
 }
 
 #[tokio::test]

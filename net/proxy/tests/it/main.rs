@@ -6,19 +6,16 @@ mod gateway;
 mod grpc_proxy;
 
 use std::{
-    net::{SocketAddr, TcpListener, TcpStream},
+    net::{SocketAddr, TcpStream},
     thread,
 };
 
 /// Starts a proxy on a free port, and returns its address once it accepts connections. It runs until the tests exit.
 fn start(command: &str, flags: &[&str]) -> SocketAddr {
-    let free =
-        TcpListener::bind("127.0.0.1:0").and_then(|listener| listener.local_addr()).expect("a free port");
+    let free = SocketAddr::from(([127, 0, 0, 1], kit::ports::free_range(1)));
     let words = ["etcd", command, "start", &format!("--listen-addr={free}")];
     let arguments: Vec<String> = words.iter().chain(flags).map(|word| (*word).to_owned()).collect();
     thread::spawn(move || proxy::run(&arguments, proxy::Process { ready: || {}, debug: || {} }));
-    while TcpStream::connect(free).is_err() {
-        thread::yield_now();
-    }
+    kit::wait::until(|| TcpStream::connect(free)).expect("the proxy listens");
     free
 }

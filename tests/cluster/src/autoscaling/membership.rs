@@ -3,8 +3,8 @@
 use super::{Group, list_members, peer_url};
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::status;
 use crate::load::CALL_TIMEOUT;
+use crate::testbed::status;
 use client::method;
 use proto::etcdserverpb as pb;
 

@@ -2,8 +2,8 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::WAIT_MAX;
 use crate::load::CALL_TIMEOUT;
+use crate::testbed::WAIT_MAX;
 use client::method;
 use proto::etcdserverpb as pb;
 use std::collections::BTreeSet;

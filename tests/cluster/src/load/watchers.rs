@@ -3,7 +3,7 @@
 use super::{CALL_TIMEOUT, Clock};
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::{POLL, WAIT_MAX};
+use crate::testbed::{POLL, WAIT_MAX};
 use history::{Change, Timestamp};
 use proto::etcdserverpb as pb;
 use proto::mvccpb::{Event as Wire, event::EventType};

@@ -3,7 +3,7 @@
 
 use crate::Failure;
 use crate::autoscaling::Group;
-use crate::cluster::{http_get, revision, status};
+use crate::testbed::{metrics, revision, status};
 use arguments::Arguments;
 use kit::network::Network;
 use std::path::Path;
@@ -59,10 +59,11 @@ async fn cluster_id(number: usize) -> Option<u64> {
 }
 
 async fn await_rivals(group: &Group, count: usize) -> Result<(), Failure> {
-    let line = format!("\nquorate_rival_clusters {count}\n");
     for number in HOSTS {
-        let has_line = async || http_get(number, "/metrics").await.ok()?.contains(&line).then_some(());
-        group.wait(&format!("host {number} reports {count} rivals"), has_line).await?;
+        let has_count = async || {
+            (metrics(number).await.ok()?.value("quorate_rival_clusters")? == count as f64).then_some(())
+        };
+        group.wait(&format!("host {number} reports {count} rivals"), has_count).await?;
     }
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::{Cluster, POLL, Setup, WAIT_MAX, status};
+use crate::testbed::{POLL, Setup, Testbed, WAIT_MAX, status};
 use arguments::Arguments;
 use client::method;
 use proto::etcdserverpb as pb;
@@ -24,48 +24,48 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         ("periodic", flags(&["--corrupt-check-time=1s"])),
         ("compaction", flags(&["--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=1s"])),
     ];
-    let mut cluster: Option<Cluster> = None;
+    let mut testbed: Option<Testbed> = None;
     for (name, flags) in checks {
         let setup = Setup { servers: vec![(server.clone(), flags.clone()); 3], ..Setup::default() };
-        let cluster = match &mut cluster {
-            Some(cluster) => {
-                cluster.recreate(&setup)?;
-                cluster
+        let testbed = match &mut testbed {
+            Some(testbed) => {
+                testbed.recreate(&setup)?;
+                testbed
             }
-            none => none.insert(Cluster::new(directory, &setup)?),
+            none => none.insert(Testbed::new(directory, &setup)?),
         };
-        corrupt_and_detect(cluster, name == "compaction", flags)
+        corrupt_and_detect(testbed, name == "compaction", flags)
             .await
             .map_err(|text| format!("{name} check: {text}"))?;
     }
-    if let Some(cluster) = cluster {
-        cluster.remove_files();
+    if let Some(testbed) = testbed {
+        testbed.remove_files();
     }
     Ok("a changed value kept its member from starting, and was found by the periodic check and by a compaction's"
         .to_owned())
 }
 
-async fn corrupt_and_detect(cluster: &mut Cluster, compact: bool, flags: Vec<String>) -> Result<(), Failure> {
-    cluster.start().await?;
+async fn corrupt_and_detect(testbed: &mut Testbed, compact: bool, flags: Vec<String>) -> Result<(), Failure> {
+    testbed.boot().await?;
     let put = pb::PutRequest { key: "k".into(), value: RIGHT.into(), ..Default::default() };
     call(1, &method::PUT, put).await?;
-    cluster.compare_hashes().await?;
-    let leader = cluster.leader().await?;
-    let victim = cluster.numbers().into_iter().find(|number| *number != leader).expect("three members");
+    testbed.compare_hashes().await?;
+    let leader = testbed.agreed_leader().await?;
+    let victim = testbed.numbers().into_iter().find(|number| *number != leader).expect("three members");
     let id = status(victim).await?.header.unwrap_or_default().member_id;
-    cluster.member(victim).stop().await?;
-    cluster.member(victim).replace_in_database(RIGHT, WRONG)?;
+    testbed.member(victim).stop().await?;
+    testbed.member(victim).replace_in_database(RIGHT, WRONG)?;
 
-    cluster.member(victim).launch.flags = vec![AT_START.to_owned()];
-    cluster.member(victim).start()?;
-    let ended = cluster.member(victim).wait_for_exit().await?;
-    if ended.success() || !cluster.member(victim).process.has_logged("found data inconsistency with peers") {
+    testbed.member(victim).launch.flags = vec![AT_START.to_owned()];
+    testbed.member(victim).start()?;
+    let ended = testbed.member(victim).wait_for_exit().await?;
+    if ended.success() || !testbed.member(victim).process.has_logged("found data inconsistency with peers") {
         return Err(format!("the corrupt member started, or did not log the cause ({ended})"));
     }
 
-    cluster.member(victim).launch.flags = flags;
-    cluster.member(victim).start()?;
-    let revision = cluster.wait_serving(victim).await?;
+    testbed.member(victim).launch.flags = flags;
+    testbed.member(victim).start()?;
+    let revision = testbed.wait_serving(victim).await?;
     if compact {
         call(leader, &method::COMPACT, pb::CompactionRequest { revision, physical: true }).await?;
     }

@@ -8,9 +8,9 @@ mod round;
 
 use crate::Failure;
 use crate::audit::Audit;
-use crate::cluster::{Cluster, Setup};
 use crate::load::{Clock, Load};
 use crate::release::Release;
+use crate::testbed::{Setup, Testbed};
 use arguments::Arguments;
 use files::Damage;
 use repair::Outcome;
@@ -66,16 +66,16 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     println!("cluster damage: seed {seed}");
     let (etcdctl, random) = (arguments.file("etcdctl")?, XorshiftStar::new(seed));
     let mut drill = Drill { etcdctl, random, waiting: Vec::new(), reports: Vec::new(), succeeded: 0 };
-    let mut cluster =
-        Cluster::new(directory, &Setup { spare: MEMBERS, disk_size: Some(DISK_SIZE), ..Setup::default() })?;
+    let mut testbed =
+        Testbed::new(directory, &Setup { spare: MEMBERS, disk_size: Some(DISK_SIZE), ..Setup::default() })?;
     let first = drill.random.below(2);
     for (index, stage) in stages.iter().enumerate().filter(|(_, stage)| stage.rounds > 0) {
-        cluster.recreate(&stage.setup(&server, [SHORT_LOG, LONG_LOG][(first + index) % 2])?)?;
-        let passed = drill.run_stage(&mut cluster, stage).await;
+        testbed.recreate(&stage.setup(&server, [SHORT_LOG, LONG_LOG][(first + index) % 2])?)?;
+        let passed = drill.run_stage(&mut testbed, stage).await;
         passed.map_err(|text| format!("{text}\n(seed {seed}, logs in {})", directory.display()))?;
     }
     let summary = drill.summary(beside_go)?;
-    cluster.remove_files();
+    testbed.remove_files();
     Ok(summary)
 }
 
@@ -119,10 +119,10 @@ impl Stage {
 }
 
 impl Drill {
-    async fn run_stage(&mut self, cluster: &mut Cluster, stage: &Stage) -> Result<(), Failure> {
-        cluster.start().await?;
+    async fn run_stage(&mut self, testbed: &mut Testbed, stage: &Stage) -> Result<(), Failure> {
+        testbed.boot().await?;
         let (clock, ours, etcdctl) = (Clock::start(), stage.ours(), self.etcdctl.clone());
-        let mut audit = Audit::start(&cluster.numbers(), clock);
+        let mut audit = Audit::start(&testbed.numbers(), clock);
         for index in 0..stage.rounds {
             let number = self.reports.len();
             let is_held_up = number == 0 && stage.go.is_empty();
@@ -131,23 +131,23 @@ impl Drill {
             let victim = ours[self.random.below(ours.len())];
             // The victim leads in every third round. Otherwise a Go member does, if there is one.
             let follower_of = if stage.go.is_empty() { victim % MEMBERS + 1 } else { MEMBERS };
-            cluster.make_leader(if index % 3 == 2 { victim } else { follower_of }).await?;
+            testbed.make_leader(if index % 3 == 2 { victim } else { follower_of }).await?;
             let round = Round { damage, moment, victim, ours: &ours, etcdctl: &etcdctl, is_held_up };
             let title = format!("round {number}: {damage:?}, member {victim} {moment:?}");
-            let load = Load::start(&cluster.numbers(), number as u64, clock, &mut self.random);
+            let load = Load::start(&testbed.numbers(), number as u64, clock, &mut self.random);
             // The round has a generator of its own, because the number of its draws depends on timing.
-            let report = round.run(cluster, &load, &mut self.random.fork()).await;
+            let report = round.run(testbed, &load, &mut self.random.fork()).await;
             let done = load.stop().await?;
             let report = report.map_err(|text| format!("{title}: {text}"))?;
             let Report { place, was_leader, outcome, took, commands } = &report;
             let role = if *was_leader { "leader" } else { "follower" };
             let advice = if *commands > 0 { ", after move-leader" } else { "" };
             println!("{title} as {role}, {place}: {outcome:?} in {} ms{advice}", took.as_millis());
-            audit.check(cluster, done).await.map_err(|text| format!("{title}: {text}"))?;
+            audit.check(testbed, done).await.map_err(|text| format!("{title}: {text}"))?;
             self.reports.push(report);
         }
-        audit.check_lease_expiry(cluster).await?;
-        cluster.compare_hashes().await?;
+        audit.check_lease_expiry(testbed).await?;
+        testbed.compare_hashes().await?;
         self.succeeded += audit.succeeded();
         Ok(())
     }

@@ -4,8 +4,8 @@
 //! no call and keep the limits on the slowest one, which hold only on an idle machine.
 
 use crate::Failure;
-use crate::cluster::{Cluster, Setup};
 use crate::release::Release;
+use crate::testbed::{Setup, Testbed};
 use arguments::Arguments;
 use kit::Signal;
 use kit::network::client_url;
@@ -44,17 +44,17 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         return Err("--rounds must be at least 1".to_owned());
     }
     let client = arguments.file("client")?;
-    let mut cluster = Cluster::new(directory, &Setup { spare: MEMBERS, ..Setup::default() })?;
+    let mut testbed = Testbed::new(directory, &Setup { spare: MEMBERS, ..Setup::default() })?;
     let mut misses = Vec::new();
     for server in arguments.files("server")? {
         let is_ours = Release::of(&server)?.is_ours();
-        cluster
+        testbed
             .recreate(&Setup { servers: vec![(server.clone(), Vec::new()); MEMBERS], ..Setup::default() })?;
-        cluster.start().await?;
+        testbed.boot().await?;
         for fault in [Fault::Killed, Fault::Paused] {
             let mut rounds = Vec::new();
             for number in 0..count {
-                rounds.push(round(&mut cluster, &client, fault, &format!("{fault:?}-{number}")).await?);
+                rounds.push(round(&mut testbed, &client, fault, &format!("{fault:?}-{number}")).await?);
             }
             let title = format!("{}, leader {}", server.display(), format!("{fault:?}").to_lowercase());
             println!("{title}: {}", describe(&rounds));
@@ -62,21 +62,21 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
                 misses.extend(judge(fault, &rounds).err().map(|miss| format!("{title}: {miss}")));
             }
         }
-        cluster.compare_hashes().await?;
+        testbed.compare_hashes().await?;
         // The next server would replace the logs.
         if !misses.is_empty() {
             return Err(misses.join("; "));
         }
     }
-    cluster.remove_files();
+    testbed.remove_files();
     Ok(format!("{count} kills and {count} pauses of each server's leader; no write was lost or made twice"))
 }
 
 /// Injects the fault while the client runs, and leaves all members serving.
-async fn round(cluster: &mut Cluster, client: &Path, fault: Fault, name: &str) -> Result<Round, Failure> {
-    let leader = cluster.leader().await?;
+async fn round(testbed: &mut Testbed, client: &Path, fault: Fault, name: &str) -> Result<Round, Failure> {
+    let leader = testbed.agreed_leader().await?;
     let followers: Vec<String> =
-        cluster.numbers().into_iter().filter(|n| *n != leader).map(client_url).collect();
+        testbed.numbers().into_iter().filter(|n| *n != leader).map(client_url).collect();
     let error = |error: std::io::Error| format!("{}: {error}", client.display());
     let mut command = Command::new(client);
     command.args(["-endpoints", &followers.join(","), "-round", name]);
@@ -86,23 +86,23 @@ async fn round(cluster: &mut Cluster, client: &Path, fault: Fault, name: &str) -
     lines.next_line().await.map_err(error)?.ok_or("the client cannot connect")?;
     sleep(MARGIN).await;
     match fault {
-        Fault::Killed => cluster.member(leader).kill()?,
+        Fault::Killed => testbed.member(leader).kill()?,
         Fault::Paused => {
-            cluster.member(leader).pause().await?;
+            testbed.member(leader).pause().await?;
             sleep(PAUSE).await;
-            cluster.member(leader).signal(Signal::SIGCONT)?;
+            testbed.member(leader).signal(Signal::SIGCONT)?;
         }
     }
-    cluster.leader().await?;
+    testbed.agreed_leader().await?;
     sleep(MARGIN).await;
     // Waiting closes the client's standard input, which ends its load.
     child.wait().await.map_err(error)?;
     let line = lines.next_line().await.map_err(error)?.unwrap_or_default();
     let round = parse(&line).map_err(|text| format!("round {name}: {text}"))?;
     if matches!(fault, Fault::Killed) {
-        cluster.member(leader).start()?;
+        testbed.member(leader).start()?;
     }
-    cluster.wait_all_serving().await?;
+    testbed.wait_all_serving().await?;
     Ok(round)
 }
 

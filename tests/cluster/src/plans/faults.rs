@@ -3,9 +3,9 @@
 use crate::Failure;
 use crate::api::Api;
 use crate::audit::Audit;
-use crate::cluster::{Cluster, POLL, Setup, WAIT_MAX, status};
 use crate::load::{CALL_TIMEOUT, Clock, Load};
 use crate::release::Release;
+use crate::testbed::{POLL, Setup, Testbed, WAIT_MAX, status};
 use arguments::Arguments;
 use client::method;
 use kit::{Network, Signal};
@@ -131,7 +131,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     println!("cluster faults: seed {seed}");
     let mut random = XorshiftStar::new(seed);
     let setup = Setup { servers: with_flags(servers)?, spare: 0, disk_size: Some(DISK_SIZE) };
-    let mut cluster = Cluster::new(directory, &setup)?;
+    let mut testbed = Testbed::new(directory, &setup)?;
     let etcdctl = arguments.text("etcdctl").map(|_| arguments.file("etcdctl")).transpose()?;
     let mut plan = Plan {
         faults: selected_faults(arguments)?,
@@ -141,14 +141,14 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let mut totals = Totals::default();
     for first in (0..rounds).step_by(usize::try_from(ROUNDS_PER_CLUSTER).expect("a small number")) {
         if first > 0 {
-            cluster.recreate(&setup)?;
+            testbed.recreate(&setup)?;
         }
         let last = rounds.min(first + ROUNDS_PER_CLUSTER);
-        one_cluster(&mut cluster, first..last, &mut plan, &mut random, &mut totals)
+        one_cluster(&mut testbed, first..last, &mut plan, &mut random, &mut totals)
             .await
             .map_err(|text| format!("{text}\n(seed {seed}, logs in {})", directory.display()))?;
     }
-    cluster.remove_files();
+    testbed.remove_files();
     Ok(format!(
         "{rounds} faults, {} successful operations, no violation; undecided searches: {}",
         totals.succeeded, totals.undecided
@@ -217,23 +217,23 @@ struct Totals {
 }
 
 async fn one_cluster(
-    cluster: &mut Cluster,
+    testbed: &mut Testbed,
     rounds: std::ops::Range<u64>,
     plan: &mut Plan,
     random: &mut XorshiftStar,
     totals: &mut Totals,
 ) -> Result<(), Failure> {
-    cluster.start().await?;
+    testbed.boot().await?;
     let clock = Clock::start();
-    let mut audit = Audit::start(&cluster.numbers(), clock);
+    let mut audit = Audit::start(&testbed.numbers(), clock);
     for round in rounds {
         let fault = plan.next(random);
         let began = Instant::now();
-        let load = Load::start(&cluster.numbers(), round, clock, random);
-        let injected = inject(cluster, &load, fault, &plan.etcdctl, random).await;
+        let load = Load::start(&testbed.numbers(), round, clock, random);
+        let injected = inject(testbed, &load, fault, &plan.etcdctl, random).await;
         let done = load.stop().await?;
         let checked = match injected {
-            Ok(()) => audit.check(cluster, done).await,
+            Ok(()) => audit.check(testbed, done).await,
             Err(text) => Err(text),
         };
         checked.map_err(|text| format!("round {round}, {fault:?}: {text}"))?;
@@ -246,7 +246,7 @@ async fn one_cluster(
             began.elapsed().as_millis()
         );
     }
-    audit.check_lease_expiry(cluster).await?;
+    audit.check_lease_expiry(testbed).await?;
     totals.succeeded += audit.succeeded();
     totals.undecided += audit.undecided;
     Ok(())
@@ -260,43 +260,43 @@ async fn compact(revision: i64, random: &mut XorshiftStar) -> Result<(), Failure
 
 /// Injects a fault under load, heals it, and waits until operations succeed again.
 async fn inject(
-    cluster: &mut Cluster,
+    testbed: &mut Testbed,
     load: &Load,
     fault: Fault,
     etcdctl: &Path,
     random: &mut XorshiftStar,
 ) -> Result<(), Failure> {
     tokio::time::sleep(Duration::from_millis(BEFORE_MS)).await;
-    let leader = cluster.leader().await?;
+    let leader = testbed.agreed_leader().await?;
     let mut followers: Vec<usize> =
-        cluster.numbers().into_iter().filter(|number| *number != leader).collect();
+        testbed.numbers().into_iter().filter(|number| *number != leader).collect();
     random.shuffle(&mut followers);
     let mut during_ms = DURING_MS.start + random.number() % (DURING_MS.end - DURING_MS.start);
     if random.below(LONG_ONE_IN) == 0 {
         during_ms += LONG_MS;
     }
     match fault {
-        Fault::LoseHostOfLeader => cluster.lose_host(leader, followers[0], etcdctl).await?,
-        Fault::LoseHostOfFollower => cluster.lose_host(followers[0], followers[1], etcdctl).await?,
+        Fault::LoseHostOfLeader => testbed.lose_host(leader, followers[0], etcdctl).await?,
+        Fault::LoseHostOfFollower => testbed.lose_host(followers[0], followers[1], etcdctl).await?,
         Fault::LostHostReturns => {
-            cluster.lose_host(followers[0], leader, etcdctl).await?;
-            cluster.host_returns(followers[0]).await?;
+            testbed.lose_host(followers[0], leader, etcdctl).await?;
+            testbed.host_returns(followers[0]).await?;
         }
-        fault => begin(cluster, fault, leader, &followers, random).await?,
+        fault => begin(testbed, fault, leader, &followers, random).await?,
     }
     if let Some(full) = full_disk(fault, leader, &followers) {
-        until_ended(cluster, full).await;
-        cluster.member(full).free_disk()?;
+        until_ended(testbed, full).await;
+        testbed.member(full).free_disk()?;
     } else {
         tokio::time::sleep(Duration::from_millis(during_ms)).await;
     }
-    heal(cluster, fault)?;
-    cluster.wait_all_serving().await?;
+    heal(testbed, fault)?;
+    testbed.wait_all_serving().await?;
     load.wait_for_operations(OPERATIONS_AFTER).await
 }
 
 async fn begin(
-    cluster: &mut Cluster,
+    testbed: &mut Testbed,
     fault: Fault,
     leader: usize,
     followers: &[usize],
@@ -304,17 +304,17 @@ async fn begin(
 ) -> Result<(), Failure> {
     let follower = followers[0];
     let others = [leader, followers[1]];
-    let network = &mut cluster.network;
+    let network = testbed.network();
     match fault {
-        Fault::KillLeader => cluster.member(leader).kill(),
-        Fault::KillFollower => cluster.member(follower).kill(),
-        Fault::KillMajority => cluster.member(leader).kill().and_then(|()| cluster.member(follower).kill()),
-        Fault::KillAll => cluster.numbers().into_iter().try_for_each(|number| cluster.member(number).kill()),
-        Fault::KillCatchingUp => kill_catching_up(cluster, follower, random).await,
-        Fault::StopLeader => cluster.member(leader).stop().await,
-        Fault::PauseLeader => cluster.member(leader).signal(Signal::SIGSTOP),
-        Fault::PauseFollower => cluster.member(follower).signal(Signal::SIGSTOP),
-        Fault::PauseAll => cluster.members.iter_mut().try_for_each(|member| member.signal(Signal::SIGSTOP)),
+        Fault::KillLeader => testbed.member(leader).kill(),
+        Fault::KillFollower => testbed.member(follower).kill(),
+        Fault::KillMajority => testbed.member(leader).kill().and_then(|()| testbed.member(follower).kill()),
+        Fault::KillAll => testbed.numbers().into_iter().try_for_each(|number| testbed.member(number).kill()),
+        Fault::KillCatchingUp => kill_catching_up(testbed, follower, random).await,
+        Fault::StopLeader => testbed.member(leader).stop().await,
+        Fault::PauseLeader => testbed.member(leader).signal(Signal::SIGSTOP),
+        Fault::PauseFollower => testbed.member(follower).signal(Signal::SIGSTOP),
+        Fault::PauseAll => testbed.members().try_for_each(|member| member.signal(Signal::SIGSTOP)),
         Fault::IsolateLeader => {
             cut(network, &[leader], followers).and_then(|()| cut(network, followers, &[leader]))
         }
@@ -329,18 +329,18 @@ async fn begin(
         Fault::SlowLeader => Ok(network.slow_down(leader)?),
         Fault::SlowAll => Ok((1..=MEMBERS).try_for_each(|number| network.slow_down(number))?),
         Fault::SlowCatchingUp => {
-            fall_behind(cluster, follower).await?;
-            cluster.network.slow_down(follower)?;
-            cluster.member(follower).start()
+            fall_behind(testbed, follower).await?;
+            testbed.network().slow_down(follower)?;
+            testbed.member(follower).start()
         }
         Fault::LossyLeader => Ok(network.lose(leader, 25)?),
         Fault::LossyAll => Ok((1..=MEMBERS).try_for_each(|number| network.lose(number, 5))?),
-        Fault::FillDiskOfLeader => cluster.member(leader).fill_disk(),
-        Fault::FillDiskOfFollower => cluster.member(follower).fill_disk(),
+        Fault::FillDiskOfLeader => testbed.member(leader).fill_disk(),
+        Fault::FillDiskOfFollower => testbed.member(follower).fill_disk(),
         Fault::MoveLeader => move_leader(leader, follower).await,
-        Fault::ReplaceLeader => cluster.replace(leader, follower).await,
-        Fault::ReplaceFollower => cluster.replace(follower, followers[1]).await,
-        Fault::DefragmentAll => defragment(&cluster.numbers()).await,
+        Fault::ReplaceLeader => testbed.replace(leader, follower).await,
+        Fault::ReplaceFollower => testbed.replace(follower, followers[1]).await,
+        Fault::DefragmentAll => defragment(&testbed.numbers()).await,
         Fault::LoseHostOfLeader | Fault::LoseHostOfFollower | Fault::LostHostReturns => {
             unreachable!("an operator is needed")
         }
@@ -353,21 +353,21 @@ fn cut(network: &mut Network, sources: &[usize], destinations: &[usize]) -> Resu
 }
 
 /// Kills a member and waits long enough for the others to compact the log entries that it misses.
-async fn fall_behind(cluster: &mut Cluster, number: usize) -> Result<(), Failure> {
-    cluster.member(number).kill()?;
+async fn fall_behind(testbed: &mut Testbed, number: usize) -> Result<(), Failure> {
+    testbed.member(number).kill()?;
     tokio::time::sleep(AWAY).await;
     Ok(())
 }
 
 async fn kill_catching_up(
-    cluster: &mut Cluster,
+    testbed: &mut Testbed,
     number: usize,
     random: &mut XorshiftStar,
 ) -> Result<(), Failure> {
-    fall_behind(cluster, number).await?;
-    cluster.member(number).start()?;
+    fall_behind(testbed, number).await?;
+    testbed.member(number).start()?;
     tokio::time::sleep(Duration::from_millis(random.below(CATCHING_UP_MS) as u64)).await;
-    cluster.member(number).kill()
+    testbed.member(number).kill()
 }
 
 async fn move_leader(leader: usize, to: usize) -> Result<(), Failure> {
@@ -393,16 +393,16 @@ fn full_disk(fault: Fault, leader: usize, followers: &[usize]) -> Option<usize> 
     }
 }
 
-async fn until_ended(cluster: &mut Cluster, number: usize) {
+async fn until_ended(testbed: &mut Testbed, number: usize) {
     let deadline = Instant::now() + FULL_DISK_WAIT;
-    while cluster.member(number).process.is_running() && Instant::now() < deadline {
+    while testbed.member(number).process.is_running() && Instant::now() < deadline {
         tokio::time::sleep(POLL).await;
     }
 }
 
 /// Ends the fault and restarts stopped members. Fails if a member has exited during a fault that should stop no member.
-fn heal(cluster: &mut Cluster, fault: Fault) -> Result<(), Failure> {
-    cluster.network.heal()?;
+fn heal(testbed: &mut Testbed, fault: Fault) -> Result<(), Failure> {
+    testbed.network().heal()?;
     let explained = matches!(
         fault,
         Fault::KillLeader
@@ -414,7 +414,7 @@ fn heal(cluster: &mut Cluster, fault: Fault) -> Result<(), Failure> {
             | Fault::FillDiskOfLeader
             | Fault::FillDiskOfFollower
     );
-    for member in &mut cluster.members {
+    for mut member in testbed.members() {
         if member.process.is_running() {
             // Resumes a paused member, and has no effect on the others.
             member.signal(Signal::SIGCONT)?;

@@ -3,7 +3,7 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::{Cluster, Setup, WAIT_MAX, status};
+use crate::testbed::{Setup, Testbed, WAIT_MAX, status};
 use arguments::Arguments;
 use client::method;
 use proto::etcdserverpb as pb;
@@ -38,22 +38,22 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let server = arguments.file("server")?;
     let writes = arguments.value_or::<u64>("writes", 1_000_000)?;
     let setup = Setup { servers: vec![(server, Vec::new()); MEMBERS], ..Setup::default() };
-    let mut cluster = Cluster::new(directory, &setup)?;
-    cluster.start().await?;
-    let leader = cluster.leader().await?;
-    let away = cluster.numbers().into_iter().find(|number| *number != leader).expect("three members");
-    let serving: Vec<usize> = cluster.numbers().into_iter().filter(|number| *number != away).collect();
-    cluster.member(away).stop().await?;
+    let mut testbed = Testbed::new(directory, &setup)?;
+    testbed.boot().await?;
+    let leader = testbed.agreed_leader().await?;
+    let away = testbed.numbers().into_iter().find(|number| *number != leader).expect("three members");
+    let serving: Vec<usize> = testbed.numbers().into_iter().filter(|number| *number != away).collect();
+    testbed.member(away).stop().await?;
     let began = Instant::now();
-    let while_away = load(&mut cluster, &serving, &Arc::new(Writers::up_to(writes)), None).await?;
+    let while_away = load(&mut testbed, &serving, &Arc::new(Writers::up_to(writes)), None).await?;
     println!("{writes} writes in {:.1} s, member {away} away: {while_away}", began.elapsed().as_secs_f64());
-    let target = cluster.wait_serving(leader).await?;
-    cluster.member(away).start()?;
+    let target = testbed.wait_serving(leader).await?;
+    testbed.member(away).start()?;
     let while_catching_up =
-        load(&mut cluster, &serving, &Arc::new(Writers::up_to(u64::MAX)), Some((away, target))).await?;
+        load(&mut testbed, &serving, &Arc::new(Writers::up_to(u64::MAX)), Some((away, target))).await?;
     println!("member {away} catches up: {while_catching_up}");
-    cluster.compare_hashes().await?;
-    cluster.remove_files();
+    testbed.compare_hashes().await?;
+    testbed.remove_files();
     Ok(format!("caught up with {writes} writes, equal hashes"))
 }
 
@@ -66,7 +66,7 @@ impl Writers {
 /// Writes to the `serving` members, and returns a summary of latency and memory. Stops after `writers.last` writes. If
 /// `until` names a member and a revision, stops once the member has reached the revision and [`AFTER`] has passed.
 async fn load(
-    cluster: &mut Cluster,
+    testbed: &mut Testbed,
     serving: &[usize],
     writers: &Arc<Writers>,
     until: Option<(usize, i64)>,
@@ -80,7 +80,7 @@ async fn load(
     let mut caught_up = None;
     while !tasks.is_empty() && caught_up.is_none_or(|at: Duration| began.elapsed() < at.max(AFTER)) {
         tokio::time::sleep(SAMPLE).await;
-        for (member, most) in cluster.members.iter().zip(&mut most) {
+        for (member, most) in testbed.members().zip(&mut most) {
             *most = member.process.pid().and_then(kit::usage::resident).unwrap_or(0).max(*most);
         }
         if writers.next.load(Ordering::Relaxed) >= writers.last.load(Ordering::Relaxed) {
@@ -94,7 +94,7 @@ async fn load(
             } else if began.elapsed() > WAIT_MAX * 10 {
                 return Err(format!(
                     "member {away} does not catch up:\n{}",
-                    cluster.member(away).process.tail()
+                    testbed.member(away).process.tail()
                 ));
             }
         }

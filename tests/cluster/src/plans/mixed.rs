@@ -6,9 +6,9 @@ use crate::Failure;
 use crate::absolute;
 use crate::api::Api;
 use crate::audit::Audit;
-use crate::cluster::{Cluster, Setup, WAIT_MAX, cluster_version};
 use crate::load::{Clock, Load, Recorded};
 use crate::release::Release;
+use crate::testbed::{Setup, Testbed, WAIT_MAX, cluster_version};
 use arguments::Arguments;
 use client::method;
 use history::Outcome;
@@ -46,7 +46,7 @@ struct Pair {
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let ours = arguments.file("ours")?;
     let go = arguments.file("go")?;
-    let mut cluster = None;
+    let mut testbed = None;
     let mut releases = Vec::new();
     for place in GO {
         let pair = Pair::new(absolute(&go.join(place).join("etcd"))?, ours.clone())?;
@@ -57,13 +57,13 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         let named = |part: &'static str, text: Failure| {
             format!("{release}, {part}: {text}\n(logs in {})", directory.display())
         };
-        joins_and_leads(&mut cluster, directory, &pair).await.map_err(|t| named("joins and leads", t))?;
-        takes_over(&mut cluster, directory, &pair).await.map_err(|t| named("takes over", t))?;
-        snapshots(&mut cluster, directory, &pair).await.map_err(|t| named("snapshots", t))?;
+        joins_and_leads(&mut testbed, directory, &pair).await.map_err(|t| named("joins and leads", t))?;
+        takes_over(&mut testbed, directory, &pair).await.map_err(|t| named("takes over", t))?;
+        snapshots(&mut testbed, directory, &pair).await.map_err(|t| named("snapshots", t))?;
         releases.push(release);
     }
-    if let Some(cluster) = cluster {
-        cluster.remove_files();
+    if let Some(testbed) = testbed {
+        testbed.remove_files();
     }
     Ok(format!("with {}: joined, led, took over and gave back, snapshots both ways", releases.join(", ")))
 }
@@ -79,61 +79,61 @@ impl Pair {
 
 /// Starts a new cluster that runs `server`, on a network with space for four members.
 async fn fresh<'a>(
-    cluster: &'a mut Option<Cluster>,
+    testbed: &'a mut Option<Testbed>,
     directory: &Path,
     server: &Path,
     flags: &[String],
     members: usize,
-) -> Result<&'a mut Cluster, Failure> {
+) -> Result<&'a mut Testbed, Failure> {
     let setup = Setup {
         servers: vec![(server.to_owned(), flags.to_vec()); members],
         spare: 4 - members,
         disk_size: None,
     };
-    let cluster = match cluster {
-        Some(cluster) => {
-            cluster.recreate(&setup)?;
-            cluster
+    let testbed = match testbed {
+        Some(testbed) => {
+            testbed.recreate(&setup)?;
+            testbed
         }
-        none => none.insert(Cluster::new(directory, &setup)?),
+        none => none.insert(Testbed::new(directory, &setup)?),
     };
-    cluster.start().await?;
-    Ok(cluster)
+    testbed.boot().await?;
+    Ok(testbed)
 }
 
 /// A Quorate member joins two Go members, is needed for a quorum, leads, and is removed.
-async fn joins_and_leads(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
-    let cluster = fresh(slot, directory, &pair.go, &pair.go_flags, 2).await?;
+async fn joins_and_leads(slot: &mut Option<Testbed>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
+    let testbed = fresh(slot, directory, &pair.go, &pair.go_flags, 2).await?;
     put_many(&[1, 2], 0..200).await?;
-    let ours = cluster.join(&pair.ours, pair.our_flags.clone()).await?;
-    cluster.compare_hashes().await?;
-    cluster.make_leader(1).await?;
-    check_forwarding(cluster).await?;
+    let ours = testbed.join(&pair.ours, pair.our_flags.clone()).await?;
+    testbed.compare_hashes().await?;
+    testbed.make_leader(1).await?;
+    check_forwarding(testbed).await?;
     // With one Go member stopped, every commit needs the Quorate member.
-    cluster.member(2).stop().await?;
+    testbed.member(2).stop().await?;
     put_many(&[1, ours], 200..400).await?;
-    cluster.member(2).start()?;
-    cluster.wait_all_serving().await?;
-    cluster.make_leader(ours).await?;
-    check_forwarding(cluster).await?;
+    testbed.member(2).start()?;
+    testbed.wait_all_serving().await?;
+    testbed.make_leader(ours).await?;
+    check_forwarding(testbed).await?;
     put_many(&[1, 2, ours], 400..600).await?;
     // A stopped Go member catches up from the Quorate leader.
-    cluster.member(2).stop().await?;
+    testbed.member(2).stop().await?;
     put_many(&[1, ours], 600..1400).await?;
-    cluster.member(2).start()?;
-    cluster.wait_all_serving().await?;
-    cluster.compare_hashes().await?;
-    check_version(cluster, pair).await?;
-    cluster.make_leader(1).await?;
-    cluster.leave().await?;
-    cluster.wait_all_serving().await?;
+    testbed.member(2).start()?;
+    testbed.wait_all_serving().await?;
+    testbed.compare_hashes().await?;
+    check_version(testbed, pair).await?;
+    testbed.make_leader(1).await?;
+    testbed.leave().await?;
+    testbed.wait_all_serving().await?;
     println!("{}: ours joined, voted, led, was removed", pair.release);
     Ok(())
 }
 
 /// Checks lease calls, a put and a get on every member. A follower needs the leader to serve each of them.
-async fn check_forwarding(cluster: &mut Cluster) -> Result<(), Failure> {
-    for number in cluster.numbers() {
+async fn check_forwarding(testbed: &mut Testbed) -> Result<(), Failure> {
+    for number in testbed.numbers() {
         let at = |text: Failure| format!("at member {number}: {text}");
         check_forwarding_at(number).await.map_err(at)?;
     }
@@ -166,29 +166,29 @@ async fn check_forwarding_at(number: usize) -> Result<(), Failure> {
 }
 
 /// Under load, switches each member from Go to Quorate on the same data, and then back.
-async fn takes_over(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
-    let cluster = fresh(slot, directory, &pair.go, &pair.go_flags, 3).await?;
+async fn takes_over(slot: &mut Option<Testbed>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
+    let testbed = fresh(slot, directory, &pair.go, &pair.go_flags, 3).await?;
     let clock = Clock::start();
-    let mut audit = Audit::start(&cluster.numbers(), clock);
+    let mut audit = Audit::start(&testbed.numbers(), clock);
     let mut random = XorshiftStar::new(1);
     let mut round = 0;
     for (server, flags, name) in [(&pair.ours, &pair.our_flags, "ours"), (&pair.go, &pair.go_flags, "Go's")] {
-        for number in cluster.numbers() {
-            let led = cluster.leader().await?;
-            let load = Load::start(&cluster.numbers(), round, clock, &mut random);
-            let changed = change(cluster, number, server, flags, &load).await;
+        for number in testbed.numbers() {
+            let led = testbed.agreed_leader().await?;
+            let load = Load::start(&testbed.numbers(), round, clock, &mut random);
+            let changed = change(testbed, number, server, flags, &load).await;
             let done = load.stop().await?;
             let step = |text: Failure| format!("member {number} becomes {name} (member {led} led): {text}");
             changed.map_err(step)?;
             if led != number {
                 none_failed(&done, number).map_err(step)?;
             }
-            audit.check(cluster, done).await.map_err(step)?;
+            audit.check(testbed, done).await.map_err(step)?;
             round += 1;
         }
-        check_version(cluster, pair).await?;
+        check_version(testbed, pair).await?;
     }
-    audit.check_lease_expiry(cluster).await?;
+    audit.check_lease_expiry(testbed).await?;
     println!(
         "{}: ours took over member by member and gave back, {} operations",
         pair.release,
@@ -198,20 +198,20 @@ async fn takes_over(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -
 }
 
 async fn change(
-    cluster: &mut Cluster,
+    testbed: &mut Testbed,
     number: usize,
     server: &Path,
     flags: &[String],
     load: &Load,
 ) -> Result<(), Failure> {
     load.wait_for_operations(OPERATIONS).await?;
-    cluster.member(number).stop().await?;
+    testbed.member(number).stop().await?;
     load.wait_for_operations(OPERATIONS).await?;
-    let member = cluster.member(number);
+    let mut member = testbed.member(number);
     member.process.program = server.to_owned();
     member.launch.flags = flags.to_vec();
     member.start()?;
-    cluster.wait_all_serving().await?;
+    testbed.wait_all_serving().await?;
     load.wait_for_operations(OPERATIONS).await
 }
 
@@ -225,8 +225,8 @@ fn none_failed(done: &Recorded, away: usize) -> Result<(), Failure> {
     }
 }
 
-async fn check_version(cluster: &mut Cluster, pair: &Pair) -> Result<(), Failure> {
-    for number in cluster.numbers() {
+async fn check_version(testbed: &mut Testbed, pair: &Pair) -> Result<(), Failure> {
+    for number in testbed.numbers() {
         let version = cluster_version(number).await?;
         if version != format!("{}.0", pair.release) {
             return Err(format!("member {number} says cluster version {version}, with {}", pair.release));
@@ -236,22 +236,22 @@ async fn check_version(cluster: &mut Cluster, pair: &Pair) -> Result<(), Failure
 }
 
 /// Sends a snapshot to a joining member, from Quorate to Go and from Go to Quorate.
-async fn snapshots(slot: &mut Option<Cluster>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
+async fn snapshots(slot: &mut Option<Testbed>, directory: &Path, pair: &Pair) -> Result<(), Failure> {
     let go = (&pair.go, &pair.go_flags, "Go's");
     let ours = (&pair.ours, &pair.our_flags, "ours");
     for (from, to) in [(ours, go), (go, ours)] {
-        let cluster = fresh(slot, directory, from.0, from.1, 3).await?;
+        let testbed = fresh(slot, directory, from.0, from.1, 3).await?;
         let writes = if from.1.len() > 1 { WRITES } else { WRITES_3_4 };
         put_many(&[1, 2, 3], 0..writes).await?;
-        let joined = cluster.join(to.0, to.1.clone()).await?;
-        cluster.compare_hashes().await?;
-        if !cluster.member(joined).process.has_logged(RECEIVED) {
+        let joined = testbed.join(to.0, to.1.clone()).await?;
+        testbed.compare_hashes().await?;
+        if !testbed.member(joined).process.has_logged(RECEIVED) {
             return Err(format!("{} joined without a snapshot from {}", to.2, from.2));
         }
-        cluster.make_leader(joined).await?;
-        check_forwarding(cluster).await?;
-        users::shared(&cluster.numbers()).await.map_err(|text| format!("users, {} leads: {text}", to.2))?;
-        cluster.compare_hashes().await?;
+        testbed.make_leader(joined).await?;
+        check_forwarding(testbed).await?;
+        users::shared(&testbed.numbers()).await.map_err(|text| format!("users, {} leads: {text}", to.2))?;
+        testbed.compare_hashes().await?;
     }
     println!("{}: snapshots both ways, shared users", pair.release);
     Ok(())

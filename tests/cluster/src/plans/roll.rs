@@ -6,8 +6,8 @@
 use super::faults::with_flags;
 use crate::Failure;
 use crate::audit::Audit;
-use crate::cluster::{Cluster, Setup};
 use crate::load::{Clock, Load};
+use crate::testbed::{Setup, Testbed};
 use arguments::Arguments;
 use seeded::XorshiftStar;
 use std::path::Path;
@@ -19,37 +19,37 @@ const OPERATIONS: u64 = 1000;
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
     let (old, new) = (arguments.file("from")?, arguments.file("to")?);
     let setup = Setup { servers: with_flags(vec![old.clone(); MEMBERS])?, ..Setup::default() };
-    let mut cluster = Cluster::new(directory, &setup)?;
-    cluster.start().await?;
+    let mut testbed = Testbed::new(directory, &setup)?;
+    testbed.boot().await?;
     let (clock, mut random) = (Clock::start(), XorshiftStar::new(Clock::seed()));
-    let mut audit = Audit::start(&cluster.numbers(), clock);
+    let mut audit = Audit::start(&testbed.numbers(), clock);
     let steps = [&new, &old].into_iter().flat_map(|server| (1..=MEMBERS).map(move |number| (number, server)));
     for (round, (number, server)) in (0..).zip(steps) {
         let failed = |text| format!("member {number} to {}: {text}", server.display());
-        let load = Load::start(&cluster.numbers(), round, clock, &mut random);
-        exchange(&mut cluster, &load, number, server).await.map_err(failed)?;
-        audit.check(&mut cluster, load.stop().await?).await.map_err(failed)?;
+        let load = Load::start(&testbed.numbers(), round, clock, &mut random);
+        exchange(&mut testbed, &load, number, server).await.map_err(failed)?;
+        audit.check(&mut testbed, load.stop().await?).await.map_err(failed)?;
     }
-    audit.check_lease_expiry(&mut cluster).await?;
-    let revision = cluster.compare_hashes().await?;
-    cluster.remove_files();
+    audit.check_lease_expiry(&mut testbed).await?;
+    let revision = testbed.compare_hashes().await?;
+    testbed.remove_files();
     Ok(format!(
         "upgraded and downgraded: {} successful operations, none lost, equal hashes at revision {revision}",
         audit.succeeded()
     ))
 }
 
-async fn exchange(cluster: &mut Cluster, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {
+async fn exchange(testbed: &mut Testbed, load: &Load, number: usize, server: &Path) -> Result<(), Failure> {
     load.wait_for_operations(OPERATIONS).await?;
     // Kill the last member instead of stopping it, so that `server` must recover from a crash of the previous binary.
     match number {
-        MEMBERS => cluster.member(number).kill()?,
-        _ => cluster.member(number).stop().await?,
+        MEMBERS => testbed.member(number).kill()?,
+        _ => testbed.member(number).stop().await?,
     }
     load.wait_for_operations(OPERATIONS).await?;
-    cluster.member(number).process.program = server.to_owned();
-    cluster.member(number).start()?;
-    cluster.wait_all_serving().await?;
-    cluster.make_leader(number).await?;
+    testbed.member(number).process.program = server.to_owned();
+    testbed.member(number).start()?;
+    testbed.wait_all_serving().await?;
+    testbed.make_leader(number).await?;
     load.wait_for_operations(OPERATIONS).await
 }

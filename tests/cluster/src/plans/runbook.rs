@@ -1,7 +1,7 @@
 //! Follows an operator's runbook: starts three members in several orders, then runs basic etcdctl commands.
 
 use crate::Failure;
-use crate::cluster::{Cluster, Setup};
+use crate::testbed::{Setup, Testbed};
 use arguments::Arguments;
 use kit::network::client_url;
 use std::path::Path;
@@ -27,33 +27,33 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let server = arguments.file("server")?;
     let etcdctl = arguments.file("etcdctl")?;
     let setup = Setup { servers: vec![(server, Vec::new()); 3], ..Setup::default() };
-    let mut cluster = Cluster::new(directory, &setup)?;
+    let mut testbed = Testbed::new(directory, &setup)?;
     for (round, order) in ORDERS.iter().enumerate() {
         let started = format!("members started {order:?} (number, ms)");
         if round > 0 {
-            cluster.recreate(&setup)?;
+            testbed.recreate(&setup)?;
         }
-        follow(&mut cluster, order, &etcdctl).await.map_err(|text| format!("{started}: {text}"))?;
+        follow(&mut testbed, order, &etcdctl).await.map_err(|text| format!("{started}: {text}"))?;
         println!("{started}: served");
     }
-    cluster.remove_files();
+    testbed.remove_files();
     Ok(format!("{} starts, data under '/mnt/data ', every etcdctl answer right", ORDERS.len()))
 }
 
-async fn follow(cluster: &mut Cluster, order: &[(usize, u64)], etcdctl: &Path) -> Result<(), Failure> {
+async fn follow(testbed: &mut Testbed, order: &[(usize, u64)], etcdctl: &Path) -> Result<(), Failure> {
     let mut passed = 0;
     for (place, (number, at)) in order.iter().enumerate() {
         tokio::time::sleep(Duration::from_millis(at - passed)).await;
         if place == 2 && at - passed > 5000 {
             // A majority serves without the third.
             for (number, _) in &order[..2] {
-                cluster.wait_serving(*number).await?;
+                testbed.wait_serving(*number).await?;
             }
         }
         passed = *at;
-        cluster.member(*number).start()?;
+        testbed.member(*number).start()?;
     }
-    cluster.wait_all_serving().await?;
+    testbed.wait_all_serving().await?;
     let one = |number: usize| client_url(number);
     let all = [one(1), one(2), one(3)].join(",");
     let ctl = Etcdctl { program: etcdctl };
@@ -76,7 +76,7 @@ async fn follow(cluster: &mut Cluster, order: &[(usize, u64)], etcdctl: &Path) -
             return Err(format!("member list lacks '{}':\n{members}", line.trim()));
         }
     }
-    for member in &mut cluster.members {
+    for mut member in testbed.members() {
         member.check_directories()?;
         member.stop().await?;
     }

@@ -2,7 +2,7 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::WAIT_MAX;
+use crate::testbed::WAIT_MAX;
 use client::method;
 use proto::{authpb, etcdserverpb as pb};
 use std::time::Duration;

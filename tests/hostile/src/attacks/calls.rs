@@ -2,8 +2,8 @@
 
 use super::{context, streams::server_gave_up};
 use crate::{
-    cluster::Cluster,
     http2::{self, Connection, END_STREAM},
+    target::Target,
 };
 use proto::{
     Message,
@@ -61,11 +61,11 @@ pub fn fill(address: SocketAddr, prefix: &str, keys: usize, value_bytes: usize) 
 }
 
 /// Calls an unknown method with a long name many times, without reading the responses.
-pub fn refused(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn refused(target: &Target, leader: usize) -> Result<(), String> {
     let path = format!("/{}", "x".repeat(PATH_BYTES));
     let mut open = Vec::new();
     for _ in 0..REFUSING_CONNECTIONS {
-        let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+        let mut connection = Connection::open(target.client(leader)).map_err(context("connecting"))?;
         connection.socket.set_timeout(Duration::from_millis(500)).map_err(context("a timeout"))?;
         for _ in 0..REFUSED_CALLS {
             let stream = connection.stream();
@@ -79,7 +79,7 @@ pub fn refused(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Sends nested transactions. A depth that Go etcd accepts must succeed, and no depth may crash a member.
-pub fn nested(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn nested(target: &Target, leader: usize) -> Result<(), String> {
     let put = PutRequest { key: "nested".into(), value: "v".into(), ..Default::default() };
     let nest = |levels| {
         (0..levels).fold(txn([Request::RequestPut(put.clone())].into_iter()), |inner, _| {
@@ -93,12 +93,12 @@ pub fn nested(cluster: &Cluster, leader: usize) -> Result<(), String> {
             outer
         })
     };
-    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+    let mut connection = Connection::open(target.client(leader)).map_err(context("connecting"))?;
     connection
         .call(TXN, &nest(DEPTH))
         .map_err(context("nesting"))?
         .ok_or("a nested transaction was refused")?;
-    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+    let mut connection = Connection::open(target.client(leader)).map_err(context("connecting"))?;
     connection.call(TXN, &nest(DEPTH_EXTREME)).map(drop).map_err(context("nesting absurdly"))
 }
 
@@ -130,49 +130,49 @@ fn count_of_all() -> RangeRequest {
 }
 
 /// Sends transactions in which every operation counts all keys.
-pub fn many_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn many_counts(target: &Target, leader: usize) -> Result<(), String> {
     let count = count_of_all();
     let counts = txn((0..OPS).map(|_| Request::RequestRange(count.clone())));
-    in_parallel(cluster.client(leader), TXN, &counts)
+    in_parallel(target.client(leader), TXN, &counts)
 }
 
 /// Sends transactions in which every operation reads 40 MB, several gigabytes in total.
-pub fn many_ranges(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn many_ranges(target: &Target, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "range".into(), range_end: "rangf".into(), ..Default::default() };
     for ranges in [OPS, RANGES_PER_RESPONSE] {
         let ranges = txn((0..ranges).map(|_| Request::RequestRange(all.clone())));
-        in_parallel(cluster.client(leader), TXN, &ranges)?;
+        in_parallel(target.client(leader), TXN, &ranges)?;
     }
     Ok(())
 }
 
 /// Deletes many keys with one request.
-pub fn mass_deletion(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+pub fn mass_deletion(target: &Target, leader: usize) -> Result<(), String> {
+    let mut connection = Connection::open(target.client(leader)).map_err(context("connecting"))?;
     let all = DeleteRangeRequest { key: "mass".into(), range_end: "mast".into(), prev_kv: false };
     let response = connection.call("/etcdserverpb.KV/DeleteRange", &all.encode_to_vec());
     response.map_err(context("deleting"))?.ok_or("a delete was refused").map(drop).map_err(str::to_owned)
 }
 
 /// Sends transactions in which every operation reads many small keys.
-pub fn many_rows(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn many_rows(target: &Target, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "count".into(), range_end: "couny".into(), ..Default::default() };
     let ranges = txn((0..OPS).map(|_| Request::RequestRange(all.clone())));
-    in_parallel(cluster.client(leader), TXN, &ranges)
+    in_parallel(target.client(leader), TXN, &ranges)
 }
 
 /// Like [`many_counts`], but each transaction also writes, so it goes through the raft log to every member.
-pub fn written_counts(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn written_counts(target: &Target, leader: usize) -> Result<(), String> {
     let count = count_of_all();
     let put = PutRequest { key: "counted".into(), ..Default::default() };
     let counts = (1..OPS).map(|_| Request::RequestRange(count.clone()));
-    in_parallel(cluster.client(leader), TXN, &txn(counts.chain([Request::RequestPut(put)])))
+    in_parallel(target.client(leader), TXN, &txn(counts.chain([Request::RequestPut(put)])))
 }
 
 /// Starts and abandons HashKV calls for many revisions, then checks that a range request is still fast. The server runs
 /// hashes and long ranges on the same reader threads.
-pub fn hashes(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let address = cluster.client(leader);
+pub fn hashes(target: &Target, leader: usize) -> Result<(), String> {
+    let address = target.client(leader);
     for revision in 0..HASHES {
         let body = HashKvRequest { revision: revision + 2 }.encode_to_vec();
         let mut connection = Connection::open(address).map_err(context("connecting"))?;
@@ -193,10 +193,10 @@ pub fn hashes(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Starts and abandons many Defragment calls.
-pub fn defragmentations(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn defragmentations(target: &Target, leader: usize) -> Result<(), String> {
     let body = DefragmentRequest {}.encode_to_vec();
     for _ in 0..ABANDONED {
-        let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+        let mut connection = Connection::open(target.client(leader)).map_err(context("connecting"))?;
         let stream = connection.stream();
         let mut call = http2::headers(stream, "/etcdserverpb.Maintenance/Defragment", 0);
         call.extend(http2::message(stream, &body, END_STREAM));

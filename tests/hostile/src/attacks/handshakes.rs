@@ -2,9 +2,9 @@
 
 use super::context;
 use crate::{
-    cluster::Cluster,
     identity::{VERSIONS, anonymous},
     record::open,
+    target::Target,
 };
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, KeyPair};
 use rustls::{
@@ -33,8 +33,8 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const CHAINS: [usize; 2] = [120, 20_000];
 const CHAIN_HANDSHAKES: usize = 200;
 
-fn ports(cluster: &Cluster, leader: usize) -> [SocketAddr; 2] {
-    [cluster.client(leader), cluster.secure_peer(leader)]
+fn ports(target: &Target, leader: usize) -> [SocketAddr; 2] {
+    [target.client(leader), target.secure_peer(leader)]
 }
 
 fn session(config: Arc<ClientConfig>) -> Result<ClientConnection, String> {
@@ -56,8 +56,8 @@ pub fn hello() -> Result<Vec<u8>, String> {
 }
 
 /// Sends a ClientHello one byte at a time on each of many connections.
-pub fn slow(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    for address in ports(cluster, leader) {
+pub fn slow(target: &Target, leader: usize) -> Result<(), String> {
+    for address in ports(target, leader) {
         let hello = hello()?;
         let open = || open(address);
         let mut streams: Vec<TcpStream> =
@@ -82,11 +82,11 @@ enum Stop {
 }
 
 /// Stalls handshakes at each [`Stop`], on more connections than a member has file descriptors.
-pub fn stalled(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn stalled(target: &Target, leader: usize) -> Result<(), String> {
     let connectors = VERSIONS.map(anonymous);
-    for address in ports(cluster, leader) {
+    for address in ports(target, leader) {
         let mut open = Vec::new();
-        for n in 0..cluster.descriptors() + 100 {
+        for n in 0..target.descriptors() + 100 {
             let stop = [Stop::InHello, Stop::AfterHello, Stop::InSecondFlight][n % 3];
             let connector = connectors[n % 2].as_ref()?;
             match stall(address, connector, stop) {
@@ -135,7 +135,7 @@ fn stall(address: SocketAddr, connector: &Connector, stop: Stop) -> io::Result<T
 }
 
 /// Sends data that starts like TLS but continues with garbage or declares a false length.
-pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn noise(target: &Target, leader: usize) -> Result<(), String> {
     let records: [Vec<u8>; 6] = [
         [&[0x16, 3, 1, 0x40, 0][..], &[0xff; 0x4000]].concat(),
         // A ClientHello that declares a length of 16 MB, of which only eight records of 16 KiB are sent.
@@ -147,7 +147,7 @@ pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
         [0x16, 3, 1, 0, 0].repeat(20_000),
         [&[0x16, 3, 1, 0xff, 0xff][..], &[1; 0xffff]].concat(),
     ];
-    for address in ports(cluster, leader) {
+    for address in ports(target, leader) {
         for round in 0..CONNECTIONS {
             let mut stream = open(address).map_err(context("connect"))?;
             // The server may close the connection early, and need not respond.
@@ -164,9 +164,9 @@ pub fn noise(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Completes handshakes without a client certificate as fast as possible, and disconnects after each.
-pub fn many(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn many(target: &Target, leader: usize) -> Result<(), String> {
     let connector = anonymous(Versions::default())?;
-    for address in ports(cluster, leader) {
+    for address in ports(target, leader) {
         in_parallel(HANDSHAKES / 2, || {
             let stream = link::Blocking::from(open(address).map_err(context("connect"))?);
             // The server may evict this handshake in favour of a newer one.
@@ -187,11 +187,11 @@ pub fn in_parallel(times: usize, one: impl Fn() -> Result<(), String> + Sync) ->
 }
 
 /// Presents very long certificate chains in which every CA is a candidate issuer of the others.
-pub fn chains(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn chains(target: &Target, leader: usize) -> Result<(), String> {
     let connector = anonymous(Versions::default())?;
     for length in CHAINS {
         let config = with_chain(&connector, length).map_err(context("a chain"))?;
-        for address in ports(cluster, leader) {
+        for address in ports(target, leader) {
             in_parallel(if length == CHAINS[0] { CHAIN_HANDSHAKES } else { THREADS }, || {
                 let mut socket = open(address).map_err(context("connect"))?;
                 let mut session = session(config.clone())?;

@@ -1,7 +1,8 @@
 //! Attacks by non-members on the peer port, which most clusters expose to the network.
 
 use super::context;
-use crate::cluster::{Cluster, MEMBERS};
+use crate::target::{MEMBERS, Target};
+use kit::http::Endpoint;
 use proto::{
     Message,
     raftpb::{self, ConfChange, ConfChangeType, Entry, EntryType, MessageType},
@@ -41,14 +42,14 @@ fn round_trip(address: SocketAddr, request: &[u8]) -> Result<String, String> {
 }
 
 fn get(address: SocketAddr, path: &str) -> Result<String, String> {
-    round_trip(address, format!("GET {path} HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").as_bytes())
+    Ok(Endpoint::new(address).with_timeout(TIMEOUT).request(format!("GET {path}"))?.text().into_owned())
 }
 
 /// Sends endless requests one byte at a time. Other requests must still be served.
-pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn slow_requests(target: &Target, leader: usize) -> Result<(), String> {
     let mut open = Vec::new();
     for _ in 0..SLOW_REQUESTS {
-        let Ok(mut socket) = connect(cluster.peer(leader)) else { break };
+        let Ok(mut socket) = connect(target.peer(leader)) else { break };
         socket.write_all(b"POST /raft HTTP/1.1\r\nX-Slow: ").map_err(context("beginning"))?;
         open.push(socket);
     }
@@ -58,17 +59,17 @@ pub fn slow_requests(cluster: &Cluster, leader: usize) -> Result<(), String> {
         open.retain_mut(|socket| socket.write_all(b"x").is_ok());
         thread::sleep(Duration::from_millis(500));
     }
-    let response = get(cluster.peer(leader), "/version")?;
+    let response = get(target.peer(leader), "/version")?;
     if response.contains("etcdserver") { Ok(()) } else { Err(format!("the peer port answers {response:?}")) }
 }
 
 /// Starts many snapshot uploads with a wrong cluster ID. The member's thread count must stay bounded.
-pub fn refused_uploads(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn refused_uploads(target: &Target, leader: usize) -> Result<(), String> {
     let request = "POST /raft/snapshot HTTP/1.1\r\nHost: x\r\nX-Etcd-Cluster-ID: 1\r\nX-Server-From: 1\r\n\
                    X-Server-Version: 3.7.1\r\nX-Min-Cluster-Version: 3.0.0\r\nContent-Length: 1000000\r\n\r\n";
     let mut open = Vec::new();
     for n in 0..UPLOADS {
-        let Ok(mut socket) = connect(cluster.peer(leader)) else { break };
+        let Ok(mut socket) = connect(target.peer(leader)) else { break };
         // A failed write means that the server has already rejected the connection.
         if socket.write_all(request.as_bytes()).is_ok() {
             open.push(socket);
@@ -76,19 +77,19 @@ pub fn refused_uploads(cluster: &Cluster, leader: usize) -> Result<(), String> {
         if open.len() >= 400 {
             open.clear();
         }
-        if n % 1000 == 0 && cluster.threads(leader) > THREADS_MAX {
-            return Err(format!("{} threads after {n} uploads", cluster.threads(leader)));
+        if n % 1000 == 0 && target.threads(leader) > THREADS_MAX {
+            return Err(format!("{} threads after {n} uploads", target.threads(leader)));
         }
     }
     Ok(())
 }
 
 /// Sends raft messages from a non-member, and invalid ones under a member's ID. The membership must not change.
-pub fn invalid_messages(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let to = cluster.status(leader)?;
+pub fn invalid_messages(target: &Target, leader: usize) -> Result<(), String> {
+    let to = target.status(leader)?;
     let header = to.header.unwrap_or_default();
     let follower = (leader + 1) % MEMBERS;
-    let member = cluster.status(follower)?.header.unwrap_or_default().member_id;
+    let member = target.status(follower)?.header.unwrap_or_default().member_id;
     let entry = |kind: EntryType, data: Vec<u8>| Entry {
         r#type: Some(kind as i32),
         data: Some(data.into()),
@@ -139,10 +140,10 @@ pub fn invalid_messages(cluster: &Cluster, leader: usize) -> Result<(), String> 
             message.from(),
             body.len()
         );
-        round_trip(cluster.peer(leader), &[head.as_bytes(), &body].concat())?;
+        round_trip(target.peer(leader), &[head.as_bytes(), &body].concat())?;
     }
     thread::sleep(Duration::from_secs(1));
-    let members = get(cluster.peer(leader), "/members")?;
+    let members = get(target.peer(leader), "/members")?;
     let count = members.matches("\"peerURLs\"").count();
     if count == MEMBERS { Ok(()) } else { Err(format!("{count} members are left")) }
 }

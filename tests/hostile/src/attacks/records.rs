@@ -5,10 +5,10 @@ use super::{
     handshakes::{hello, in_parallel},
 };
 use crate::{
-    cluster::Cluster,
     http2::{self, Connection, END_STREAM},
     identity::VERSIONS,
     record::{ALERT, DATA, HANDSHAKE, RecordWriter, open},
+    target::Target,
 };
 use rustls::ClientConnection;
 use std::{io::Write, sync::Mutex, thread, time::Duration};
@@ -37,7 +37,7 @@ const IDLE_FOR: Duration = Duration::from_secs(2);
 const IDLE_BYTES_MAX: u64 = 64 << 10;
 
 /// Sends records that TLS forbids or tolerates only in small numbers. Each case must close the connection.
-pub fn forbidden(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn forbidden(target: &Target, leader: usize) -> Result<(), String> {
     let hello = hello()?;
     // Strip the record header, leaving the handshake message.
     let hello = &hello[5..];
@@ -45,8 +45,8 @@ pub fn forbidden(cluster: &Cluster, leader: usize) -> Result<(), String> {
         (0..RECORDS).flat_map(|_| writer.seal(kind, content)).collect()
     };
     for versions in VERSIONS {
-        let connector = cluster.identity().connector(versions)?;
-        for address in [cluster.client(leader), cluster.secure_peer(leader)] {
+        let connector = target.identity().connector(versions)?;
+        for address in [target.client(leader), target.secure_peer(leader)] {
             let closes_after = |what: &str, generate: &dyn Fn(&mut RecordWriter) -> Vec<u8>| {
                 let mut writer =
                     RecordWriter::connect(address, &connector).map_err(context("a handshake"))?;
@@ -73,9 +73,9 @@ pub fn forbidden(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Sends many TLS 1.3 KeyUpdate messages with no data in between.
-pub fn key_updates(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = cluster.identity().connector(VERSIONS[1])?;
-    for address in [cluster.client(leader), cluster.secure_peer(leader)] {
+pub fn key_updates(target: &Target, leader: usize) -> Result<(), String> {
+    let connector = target.identity().connector(VERSIONS[1])?;
+    for address in [target.client(leader), target.secure_peer(leader)] {
         let name = tls::server_name("127.0.0.1")?;
         let mut session = ClientConnection::new(connector.config(), name).map_err(context("a session"))?;
         let mut socket = open(address).map_err(context("connect"))?;
@@ -92,8 +92,8 @@ pub fn key_updates(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Sends valid calls with each byte in a separate TLS record.
-pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = cluster.identity().connector(Versions::default())?;
+pub fn tiny(target: &Target, leader: usize) -> Result<(), String> {
+    let connector = target.identity().connector(Versions::default())?;
     let mut calls = http2::preface(1 << 16);
     for stream in (1..).step_by(2).take(TINY_CALLS) {
         calls.extend(http2::headers(stream, "/etcdserverpb.KV/Range", 0));
@@ -103,7 +103,7 @@ pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
     let mut ready = Vec::new();
     for _ in 0..TINY_CONNECTIONS {
         let mut writer =
-            RecordWriter::connect(cluster.client(leader), &connector).map_err(context("a handshake"))?;
+            RecordWriter::connect(target.client(leader), &connector).map_err(context("a handshake"))?;
         let records: Vec<u8> = calls.iter().flat_map(|byte| writer.seal(DATA, &[*byte])).collect();
         ready.push((writer.socket, records));
     }
@@ -119,25 +119,25 @@ pub fn tiny(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Opens almost as many TLS connections as a member accepts, and leaves them idle.
-pub fn idle(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connector = cluster.identity().connector(Versions::default())?;
-    let count = cluster.descriptors() * IDLE_PERCENT / 100;
-    let before = cluster.resident(leader);
+pub fn idle(target: &Target, leader: usize) -> Result<(), String> {
+    let connector = target.identity().connector(Versions::default())?;
+    let count = target.descriptors() * IDLE_PERCENT / 100;
+    let before = target.resident(leader);
     let open = Mutex::new(Vec::new());
     in_parallel(count, || {
         let connection =
-            Connection::secure(cluster.client(leader), &connector).map_err(context("connecting"))?;
+            Connection::secure(target.client(leader), &connector).map_err(context("connecting"))?;
         open.lock().expect("nobody panics").push(connection);
         Ok(())
     })?;
     thread::sleep(IDLE_FOR);
-    let each = cluster.resident(leader).saturating_sub(before) / count as u64;
+    let each = target.resident(leader).saturating_sub(before) / count as u64;
     if each > IDLE_BYTES_MAX {
         return Err(format!("an idle connection takes {} KiB", each >> 10));
     }
     // The peer port closes idle connections, so failures are expected here.
     in_parallel(count / 2, || {
-        let connection = Connection::secure(cluster.secure_peer(leader), &connector);
+        let connection = Connection::secure(target.secure_peer(leader), &connector);
         open.lock().expect("nobody panics").extend(connection.ok());
         Ok(())
     })

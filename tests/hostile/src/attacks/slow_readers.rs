@@ -2,8 +2,8 @@
 
 use super::context;
 use crate::{
-    cluster::Cluster,
     http2::{self, Connection, DATA, END_STREAM},
+    target::Target,
 };
 use proto::{
     Message,
@@ -23,7 +23,7 @@ const UNREAD_FOR: Duration = Duration::from_secs(5);
 
 /// Sends one request on each of many connections, then reads nothing for a while.
 fn request_without_reading(
-    cluster: &Cluster,
+    target: &Target,
     leader: usize,
     path: &str,
     body: &[u8],
@@ -31,7 +31,7 @@ fn request_without_reading(
 ) -> Result<(), String> {
     let mut open = Vec::new();
     for _ in 0..CONNECTIONS {
-        let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+        let mut connection = Connection::open(target.client(leader)).map_err(context("connecting"))?;
         let stream = connection.stream();
         let mut call = http2::headers(stream, path, 0);
         call.extend(http2::message(stream, body, flags));
@@ -43,13 +43,13 @@ fn request_without_reading(
 }
 
 /// Requests ranges of 40 MB without reading the responses.
-pub fn lists(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn lists(target: &Target, leader: usize) -> Result<(), String> {
     let all = RangeRequest { key: "range".into(), range_end: "rangf".into(), ..Default::default() };
-    request_without_reading(cluster, leader, "/etcdserverpb.KV/Range", &all.encode_to_vec(), END_STREAM)
+    request_without_reading(target, leader, "/etcdserverpb.KV/Range", &all.encode_to_vec(), END_STREAM)
 }
 
 /// Watches all keys from revision 1 without reading the events.
-pub fn watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn watchers(target: &Target, leader: usize) -> Result<(), String> {
     let create = WatchCreateRequest {
         key: b"\0".to_vec().into(),
         range_end: b"\0".to_vec().into(),
@@ -57,12 +57,12 @@ pub fn watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
         ..Default::default()
     };
     let request = WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) };
-    request_without_reading(cluster, leader, "/etcdserverpb.Watch/Watch", &request.encode_to_vec(), 0)
+    request_without_reading(target, leader, "/etcdserverpb.Watch/Watch", &request.encode_to_vec(), 0)
 }
 
 /// Creates many watchers with very long keys, one after another. The server may reject them.
-pub fn long_watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let mut connection = Connection::open(cluster.client(leader)).map_err(context("connecting"))?;
+pub fn long_watchers(target: &Target, leader: usize) -> Result<(), String> {
+    let mut connection = Connection::open(target.client(leader)).map_err(context("connecting"))?;
     let stream = connection.stream();
     connection.send(&http2::headers(stream, "/etcdserverpb.Watch/Watch", 0)).map_err(context("opening"))?;
     for n in 0..LONG_WATCHERS {
@@ -79,9 +79,9 @@ pub fn long_watchers(cluster: &Cluster, leader: usize) -> Result<(), String> {
 }
 
 /// Reads a snapshot to its end, in small flow-control increments.
-pub fn backup(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn backup(target: &Target, leader: usize) -> Result<(), String> {
     let mut connection =
-        Connection::with_window(cluster.client(leader), 1 << 16).map_err(context("connecting"))?;
+        Connection::with_window(target.client(leader), 1 << 16).map_err(context("connecting"))?;
     let stream = connection.stream();
     let mut call = http2::headers(stream, "/etcdserverpb.Maintenance/Snapshot", 0);
     call.extend(http2::message(stream, &SnapshotRequest {}.encode_to_vec(), END_STREAM));
@@ -102,6 +102,6 @@ pub fn backup(cluster: &Cluster, leader: usize) -> Result<(), String> {
             }
         }
     }
-    let whole = cluster.status(leader)?.db_size as usize;
+    let whole = target.status(leader)?.db_size as usize;
     if bytes >= whole / 2 { Ok(()) } else { Err(format!("{bytes} bytes of {whole}")) }
 }

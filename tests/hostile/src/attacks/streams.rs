@@ -2,8 +2,8 @@
 
 use super::context;
 use crate::{
-    cluster::Cluster,
     http2::{self, Connection, END_STREAM, INITIAL_WINDOW_SIZE, RST_STREAM},
+    target::Target,
 };
 use std::{
     io::ErrorKind,
@@ -21,9 +21,9 @@ const RESETS: usize = 200_000;
 const BURST: usize = 1_000;
 
 /// Opens more idle connections than the server has file descriptors. The excess waits in the listen backlog.
-pub fn idle_connections(cluster: &Cluster, leader: usize) -> Result<(), String> {
-    let connect = |_| TcpStream::connect_timeout(&cluster.client(leader), Duration::from_secs(1));
-    let count = cluster.descriptors() + 200;
+pub fn idle_connections(target: &Target, leader: usize) -> Result<(), String> {
+    let connect = |_| TcpStream::connect_timeout(&target.client(leader), Duration::from_secs(1));
+    let count = target.descriptors() + 200;
     let open: Vec<TcpStream> = (0..count).map_while(|n| connect(n).ok()).collect();
     thread::sleep(IDLE_FOR);
     let many = open.len() > count / 2;
@@ -31,27 +31,27 @@ pub fn idle_connections(cluster: &Cluster, leader: usize) -> Result<(), String> 
 }
 
 /// Opens many streams, then changes their initial window size repeatedly.
-pub fn settings(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn settings(target: &Target, leader: usize) -> Result<(), String> {
     let open = |stream| http2::headers(stream, "/etcdserverpb.Watch/Watch", 0);
     let change = |n| http2::settings(INITIAL_WINDOW_SIZE, 1000 + n);
-    flood(cluster.client(leader), OPEN_STREAMS, open, (0..SETTINGS_FRAMES).flat_map(change).collect())
+    flood(target.client(leader), OPEN_STREAMS, open, (0..SETTINGS_FRAMES).flat_map(change).collect())
 }
 
 /// Opens as many streams as possible and leaves them idle.
-pub fn open_streams(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn open_streams(target: &Target, leader: usize) -> Result<(), String> {
     let open = |stream| http2::headers(stream, "/etcdserverpb.Watch/Watch", 0);
-    flood(cluster.client(leader), STREAMS, open, Vec::new())
+    flood(target.client(leader), STREAMS, open, Vec::new())
 }
 
 /// Resets each call immediately after making it.
-pub fn resets(cluster: &Cluster, leader: usize) -> Result<(), String> {
+pub fn resets(target: &Target, leader: usize) -> Result<(), String> {
     let call = |stream| {
         let mut frames = http2::headers(stream, "/etcdserverpb.KV/Range", 0);
         frames.extend(http2::message(stream, b"\x0a\x01a", END_STREAM));
         frames.extend(http2::frame(RST_STREAM, 0, stream, &8_u32.to_be_bytes()));
         frames
     };
-    flood(cluster.client(leader), RESETS, call, Vec::new())
+    flood(target.client(leader), RESETS, call, Vec::new())
 }
 
 /// Sends `each(stream_id)` for each of `streams` new streams, and then the bytes `last`. It is not an error if the

@@ -1,16 +1,17 @@
 //! The client of a load: sends many requests in batches, and waits until the member has released them all.
 
 use crate::{
-    cluster::Cluster,
     http2::{self, Connection, DATA, END_STREAM, HEADERS, INITIAL_WINDOW_SIZE},
+    target::Target,
 };
+use kit::http::Endpoint;
 use proto::{
     Message,
     etcdserverpb::{WatchCreateRequest, WatchRequest, watch_request::RequestUnion},
 };
 use std::{
-    io::{self, Read, Write},
-    net::{SocketAddr, TcpStream},
+    io,
+    net::SocketAddr,
     thread,
     time::{Duration, Instant},
 };
@@ -31,9 +32,9 @@ pub struct Client {
 
 impl Client {
     /// Connects with the certificate that the probe uses too.
-    pub fn connect(cluster: &Cluster, leader: usize) -> io::Result<Client> {
-        let address = cluster.client(leader);
-        let connector = cluster.identity().connector(Versions::default()).map_err(io::Error::other)?;
+    pub fn connect(target: &Target, leader: usize) -> io::Result<Client> {
+        let address = target.client(leader);
+        let connector = target.identity().connector(Versions::default()).map_err(io::Error::other)?;
         let mut connection = Connection::secure(address, &connector)?;
         // The connection credits one stream with the bytes of all, which would overflow the largest window.
         connection.send(&http2::settings(INITIAL_WINDOW_SIZE, 1 << 30))?;
@@ -114,11 +115,7 @@ impl Client {
 }
 
 fn has_watchers(address: SocketAddr) -> io::Result<bool> {
-    let (mut socket, mut page) = (TcpStream::connect(address)?, String::new());
-    socket.set_read_timeout(Some(RELEASE_MAX))?;
-    socket.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")?;
-    socket.read_to_string(&mut page)?;
-    Ok(!page.contains("\netcd_debugging_mvcc_watcher_total 0\n"))
+    Ok(Endpoint::new(address).metrics()?.value("etcd_debugging_mvcc_watcher_total") != Some(0.0))
 }
 
 /// Returns the frames of a new call with one request.

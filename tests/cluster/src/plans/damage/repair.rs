@@ -2,9 +2,9 @@
 
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::{Cluster, POLL, WAIT_MAX, http_get};
 use crate::load::CALL_TIMEOUT;
 use crate::member::{Member, name};
+use crate::testbed::{POLL, Testbed, WAIT_MAX, metrics};
 use client::method;
 use kit::network::client_url;
 use proto::etcdserverpb as pb;
@@ -88,7 +88,7 @@ pub struct Witness<'a> {
 
 impl Witness<'_> {
     /// Waits until the metric names `step` and the list of members has `note`. With `None`, both must show no repair.
-    pub async fn expect(self, cluster: &mut Cluster, shown: Option<(&str, &str)>) -> Result<(), Failure> {
+    pub async fn expect(self, testbed: &mut Testbed, shown: Option<(&str, &str)>) -> Result<(), Failure> {
         let deadline = Instant::now() + WAIT_MAX;
         loop {
             let seen = self.look().await;
@@ -100,24 +100,24 @@ impl Witness<'_> {
                 return Ok(());
             }
             if Instant::now() > deadline {
-                let tail = cluster.member(self.damaged).process.tail();
+                let tail = testbed.member(self.damaged).process.tail();
                 return Err(format!("member {} shows {seen:?} instead of {shown:?}\n{tail}", self.peer));
             }
             tokio::time::sleep(POLL * 5).await;
         }
     }
 
-    /// Returns the damaged member's lines in the metrics and in the list of members.
+    /// Returns the damaged member's series in the metrics, and its row in the list of members.
     async fn look(self) -> Result<(String, String), Failure> {
-        let metrics = http_get(self.peer, "/metrics").await?;
+        let metrics = metrics(self.peer).await?;
         let id = format!("member_id=\"{:x}\"", self.damaged_id);
-        let is_set = |line: &&str| {
-            line.starts_with("quorate_member_repairing{") && line.contains(&id) && line.ends_with(" 1")
-        };
+        let set = metrics
+            .matching("quorate_member_repairing{")
+            .filter(|(series, value)| series.contains(&id) && *value == 1.0);
         let arguments = format!("--endpoints={} member list -w table", client_url(self.peer));
         let table = etcdctl(self.etcdctl, &arguments).await?;
         let row = table.lines().find(|row| row.contains(&name(self.damaged))).ok_or(table.as_str())?;
-        Ok((metrics.lines().filter(is_set).collect(), row.to_owned()))
+        Ok((set.map(|(series, _)| series).collect(), row.to_owned()))
     }
 }
 

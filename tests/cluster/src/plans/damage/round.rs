@@ -4,8 +4,8 @@ use super::files::{Change, Damage, Files};
 use super::repair::{self, LogSince, Outcome, Witness};
 use crate::Failure;
 use crate::api::Api;
-use crate::cluster::{Cluster, POLL, WAIT_MAX, status};
 use crate::load::{CALL_TIMEOUT, Load};
+use crate::testbed::{POLL, Testbed, WAIT_MAX, status};
 use client::method;
 use kit::Signal;
 use proto::etcdserverpb as pb;
@@ -56,57 +56,57 @@ pub struct Report {
 impl Round<'_> {
     pub async fn run(
         &self,
-        cluster: &mut Cluster,
+        testbed: &mut Testbed,
         load: &Load,
         random: &mut XorshiftStar,
     ) -> Result<Report, Failure> {
         let victim = self.victim;
-        let logs: Vec<LogSince> = cluster.members.iter().map(LogSince::now).collect();
-        let (log, files) = (logs[victim - 1], Files::new(cluster.member(victim).data_directory()));
+        let logs: Vec<LogSince> = testbed.members().map(|member| LogSince::now(&member)).collect();
+        let (log, files) = (logs[victim - 1], Files::new(testbed.member(victim).data_directory()));
         let id = status(victim).await?.header.unwrap_or_default().member_id;
-        self.prepare(cluster, &files).await?;
+        self.prepare(testbed, &files).await?;
         load.wait_for_operations(OPERATIONS).await?;
-        let leader = cluster.leader().await?;
+        let leader = testbed.agreed_leader().await?;
         match self.moment {
-            Moment::Killed => cluster.member(victim).kill()?,
-            Moment::Stopped => cluster.member(victim).stop().await?,
-            Moment::Running => cluster.member(victim).pause().await?,
+            Moment::Killed => testbed.member(victim).kill()?,
+            Moment::Stopped => testbed.member(victim).stop().await?,
+            Moment::Running => testbed.member(victim).pause().await?,
         }
         let done =
             files.damage(self.damage, random).map_err(|error| format!("damaging the files: {error}"))?;
         let mut began = Instant::now();
-        if self.moment != Moment::Running || !self.resume(cluster, log, random).await? {
+        if self.moment != Moment::Running || !self.resume(testbed, log, random).await? {
             if done.may_look_intact {
                 // The member would vote with a log that has lost its end, if it met a candidate before a leader.
-                for other in self.others(cluster) {
-                    cluster.wait_serving(other).await?;
+                for other in self.others(testbed) {
+                    testbed.wait_serving(other).await?;
                 }
             }
             began = Instant::now();
-            self.start(cluster, id).await?;
+            self.start(testbed, id).await?;
         }
         let (outcome, commands) = self
-            .await_repair(cluster, log, id, began)
+            .await_repair(testbed, log, id, began)
             .await
             .map_err(|text| format!("{}: {text}", done.place))?;
         let took = began.elapsed();
         load.wait_for_operations(OPERATIONS).await?;
-        for other in self.others(cluster) {
-            let log = logs[other - 1].read(cluster.member(other));
+        for other in self.others(testbed) {
+            let log = logs[other - 1].read(&testbed.member(other));
             if let Some(line) = log.lines().find(|line| line.contains(repair::BEGUN)) {
                 return Err(format!("member {other} is intact, but logs {line}"));
             }
         }
         if self.is_held_up {
-            for peer in self.others(cluster) {
-                self.witness(peer, id).expect(cluster, None).await?;
+            for peer in self.others(testbed) {
+                self.witness(peer, id).expect(testbed, None).await?;
             }
         }
         Ok(Report { place: done.place, was_leader: leader == victim, outcome, took, commands })
     }
 
-    fn others(&self, cluster: &Cluster) -> Vec<usize> {
-        cluster.numbers().into_iter().filter(|number| *number != self.victim).collect()
+    fn others(&self, testbed: &Testbed) -> Vec<usize> {
+        testbed.numbers().into_iter().filter(|number| *number != self.victim).collect()
     }
 
     fn witness(&self, peer: usize, damaged_id: u64) -> Witness<'_> {
@@ -114,11 +114,11 @@ impl Round<'_> {
     }
 
     /// Creates what the damage needs: an earlier copy of the files, or a log with several segments.
-    async fn prepare(&self, cluster: &mut Cluster, files: &Files) -> Result<(), Failure> {
+    async fn prepare(&self, testbed: &mut Testbed, files: &Files) -> Result<(), Failure> {
         if self.damage.needs_earlier_copy() {
-            cluster.member(self.victim).pause().await?;
+            testbed.member(self.victim).pause().await?;
             files.keep_copy().map_err(|error| format!("copying the files: {error}"))?;
-            cluster.member(self.victim).signal(Signal::SIGCONT)?;
+            testbed.member(self.victim).signal(Signal::SIGCONT)?;
         }
         let deadline = Instant::now() + WAIT_MAX;
         while self.damage == Damage::Log(Change::Delete)
@@ -136,15 +136,15 @@ impl Round<'_> {
     /// Lets a paused member run on its damaged files. Returns true if it notices the damage, and ends it otherwise.
     async fn resume(
         &self,
-        cluster: &mut Cluster,
+        testbed: &mut Testbed,
         log: LogSince,
         random: &mut XorshiftStar,
     ) -> Result<bool, Failure> {
-        let member = cluster.member(self.victim);
+        let mut member = testbed.member(self.victim);
         member.signal(Signal::SIGCONT)?;
         let deadline = Instant::now() + NOTICE_WAIT;
         while Instant::now() < deadline {
-            if !member.process.is_running() || log.read(member).contains(repair::BEGUN) {
+            if !member.process.is_running() || log.read(&member).contains(repair::BEGUN) {
                 return Ok(true);
             }
             tokio::time::sleep(POLL).await;
@@ -152,31 +152,31 @@ impl Round<'_> {
         if random.below(2) == 0 { member.kill() } else { member.stop().await }.map(|()| false)
     }
 
-    async fn start(&self, cluster: &mut Cluster, id: u64) -> Result<(), Failure> {
+    async fn start(&self, testbed: &mut Testbed, id: u64) -> Result<(), Failure> {
         if !self.is_held_up {
-            return cluster.member(self.victim).start();
+            return testbed.member(self.victim).start();
         }
-        let leader = cluster.leader().await?;
-        let peer = self.others(cluster).into_iter().find(|other| *other != leader).expect("three members");
-        cluster.network.cut(self.victim, leader)?;
-        cluster.network.cut(leader, self.victim)?;
-        cluster.member(self.victim).start()?;
+        let leader = testbed.agreed_leader().await?;
+        let peer = self.others(testbed).into_iter().find(|other| *other != leader).expect("three members");
+        testbed.network().cut(self.victim, leader)?;
+        testbed.network().cut(leader, self.victim)?;
+        testbed.member(self.victim).start()?;
         let shown = ("awaits_majority", "log damaged, waiting for a majority without it");
-        self.witness(peer, id).expect(cluster, Some(shown)).await?;
-        Ok(cluster.network.heal()?)
+        self.witness(peer, id).expect(testbed, Some(shown)).await?;
+        Ok(testbed.network().heal()?)
     }
 
     /// Waits until the member serves again, and runs the commands that its log names meanwhile. Returns their number too.
     async fn await_repair(
         &self,
-        cluster: &mut Cluster,
+        testbed: &mut Testbed,
         log: LogSince,
         id: u64,
         began: Instant,
     ) -> Result<(Outcome, usize), Failure> {
         let (mut tried, mut succeeded) = (0, 0);
         loop {
-            let member = cluster.member(self.victim);
+            let member = testbed.member(self.victim);
             if !member.process.is_running() {
                 return Err(format!("the member has ended:\n{}", member.process.tail()));
             }
@@ -186,25 +186,25 @@ impl Round<'_> {
                     member.process.tail()
                 ));
             }
-            let text = log.read(member);
+            let text = log.read(&member);
             if repair::outcome(&text).is_some()
                 && repair::serves(self.victim).await
-                && let Some(outcome) = repair::outcome(&log.read(member))
+                && let Some(outcome) = repair::outcome(&log.read(&member))
             {
                 return Ok((outcome, succeeded));
             }
             let commands = repair::named_commands(&text);
             if let Some(arguments) = commands[tried..].last() {
                 tried = commands.len();
-                succeeded += usize::from(self.follow_advice(cluster, arguments, id).await?);
+                succeeded += usize::from(self.follow_advice(testbed, arguments, id).await?);
             }
             tokio::time::sleep(POLL).await;
         }
     }
 
     /// Runs a command that the log has named. Returns false if an election has made it needless.
-    async fn follow_advice(&self, cluster: &mut Cluster, arguments: &str, id: u64) -> Result<bool, Failure> {
-        let others = self.others(cluster);
+    async fn follow_advice(&self, testbed: &mut Testbed, arguments: &str, id: u64) -> Result<bool, Failure> {
+        let others = self.others(testbed);
         if others.iter().all(|other| self.ours.contains(other)) {
             return Err(format!("there is no Go member, but the log asks for `etcdctl {arguments}`"));
         }
@@ -212,7 +212,7 @@ impl Round<'_> {
         let mut followed = Ok(());
         if let Some(peer) = others.iter().find(|other| self.ours.contains(other)) {
             let shown = ("awaits_new_term", "log damaged, waiting for `etcdctl move-leader`");
-            followed = self.witness(*peer, id).expect(cluster, Some(shown)).await;
+            followed = self.witness(*peer, id).expect(testbed, Some(shown)).await;
         }
         if followed.is_ok() {
             followed = repair::etcdctl(self.etcdctl, arguments).await.map(|_| ());

@@ -2,7 +2,7 @@
 
 use crate::{POLL_INTERVAL, Result, control};
 use arguments::{Arguments, Syntax};
-use kit::{Addresses, Cluster, Process, Setup, Signal};
+use kit::{Addresses, Cluster, Process, Setup, Signal, Timing};
 use signal_hook::{consts, iterator::Signals};
 use std::{
     env, path,
@@ -50,6 +50,8 @@ fn setup(arguments: &Arguments, temporary: &path::Path) -> Result<Setup> {
         addresses: arguments.value("port")?.map_or(Addresses::FreePorts, Addresses::Ports),
         has_client_tls: arguments.has("tls"),
         has_peer_tls: arguments.has("tls"),
+        // Scripts compare with Go etcd, and stop members.
+        timing: Timing::Etcd,
         flags: arguments.texts("flag").to_vec(),
         ..Setup::new(&crate::program(arguments)?, size, &directory)
     })

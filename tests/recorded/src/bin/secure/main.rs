@@ -98,6 +98,7 @@ fn try_clients(options: &Options, cell: &Cell) -> Result<Vec<(&'static str, [boo
     let start = |index: usize| {
         let data = options.dir.join(format!("data-{index}"));
         let mut server = Member::on_loopback(&options.servers[index], "secure", &data, ports[index]);
+        server.timing = kit::Timing::Etcd;
         cell.configure(&mut server, ports[index]);
         server.erase().and_then(|()| server.start()).map(|()| server)
     };

@@ -26,6 +26,7 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
     let (client, peer) =
         (format!("https://127.0.0.1:{}", port + 1), format!("http://127.0.0.1:{}", port + 2));
     let mut server = Member::new(&options.servers[1], "secure", &options.dir.join("rotation"), client, peer);
+    server.timing = kit::Timing::Etcd;
     server.client_urls.push(format!("http://127.0.0.1:{}", port + 4));
     server.flags = vec![
         format!("--cert-file={}", files.path("turn.pem")),

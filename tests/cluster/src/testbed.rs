@@ -1,17 +1,20 @@
-//! Starts, reconfigures and queries a cluster of member processes.
+//! The hosts and the network of a cluster, and an operator's procedures on them.
+//!
+//! The waits of the kit block their thread, on which the load runs too. The waits here do not.
 
 use crate::Failure;
 use crate::api::{Api, CallError};
-use crate::member::{Launch, Member, name};
+use crate::member::{Host, Launch, Member, name};
 use client::method;
+use kit::Metrics;
+use kit::http::Endpoint;
 use kit::network::{CLIENT_PORT, Network, address, client_url, peer_url};
 use prost::Message;
 use proto::etcdserverpb as pb;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpStream;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::process::Command;
 use tokio::time::Instant;
 
@@ -24,10 +27,11 @@ pub const POLL: Duration = Duration::from_millis(20);
 const CALL_TIMEOUT: Duration = Duration::from_secs(7);
 
 #[derive(Debug)]
-pub struct Cluster {
-    pub network: Network,
+pub struct Testbed {
     /// Members are numbered from 1, so member `i` is at index `i - 1`.
-    pub members: Vec<Member>,
+    cluster: kit::Cluster,
+    /// Declared after the cluster, so that the members have ended when their disks are unmounted.
+    hosts: Vec<Host>,
     directory: PathBuf,
     disk_size: Option<u32>,
 }
@@ -43,44 +47,62 @@ pub struct Setup {
     pub disk_size: Option<u32>,
 }
 
-impl Cluster {
+impl Testbed {
     /// Creates the network and the members, without starting them. Empties `directory` first.
     ///
     /// # Errors
-    /// See [`Network::new`] and [`Member::new`].
-    pub fn new(directory: &Path, setup: &Setup) -> Result<Cluster, Failure> {
+    /// See [`Network::new`] and [`Host::new`].
+    pub fn new(directory: &Path, setup: &Setup) -> Result<Testbed, Failure> {
         let network = Network::new(setup.servers.len() + setup.spare)?;
-        let (members, disk_size) = (Vec::new(), setup.disk_size);
-        let mut cluster = Cluster { network, members, directory: directory.to_owned(), disk_size };
-        cluster.recreate(setup)?;
-        Ok(cluster)
+        let cluster = kit::Cluster { network: Some(network), ..kit::Cluster::default() };
+        let mut testbed = Testbed {
+            cluster,
+            hosts: Vec::new(),
+            directory: directory.to_owned(),
+            disk_size: setup.disk_size,
+        };
+        testbed.recreate(setup)?;
+        Ok(testbed)
     }
 
     /// Kills all members and creates new ones on the same network.
     ///
     /// # Errors
-    /// See [`Member::new`].
+    /// See [`Host::new`].
     pub fn recreate(&mut self, setup: &Setup) -> Result<(), Failure> {
-        self.members.clear();
-        self.network.heal()?;
+        self.truncate(0);
+        self.network().heal()?;
         if self.directory.exists() {
             std::fs::remove_dir_all(&self.directory)
                 .map_err(|e| format!("{}: {e}", self.directory.display()))?;
         }
         let initial: Vec<usize> = (1..=setup.servers.len()).collect();
-        for (number, (server, flags)) in initial.iter().zip(&setup.servers) {
+        for (server, flags) in &setup.servers {
             let launch = Launch { initial: initial.clone(), existing: false, flags: flags.clone() };
-            self.members.push(Member::new(*number, server, launch, &self.directory, setup.disk_size)?);
+            self.add_host(server, launch, setup.disk_size)?;
         }
         Ok(())
+    }
+
+    fn add_host(&mut self, server: &Path, launch: Launch, disk_size: Option<u32>) -> Result<(), Failure> {
+        let (host, process) = Host::new(self.hosts.len() + 1, server, launch, &self.directory, disk_size)?;
+        self.hosts.push(host);
+        self.cluster.members.push(process);
+        Ok(())
+    }
+
+    /// Kills all members but the first `size`, and removes their hosts.
+    fn truncate(&mut self, size: usize) {
+        self.cluster.members.truncate(size);
+        self.hosts.truncate(size);
     }
 
     /// Starts all members and waits until they serve.
     ///
     /// # Errors
     /// A member does not start or serve.
-    pub async fn start(&mut self) -> Result<(), Failure> {
-        for member in &mut self.members {
+    pub async fn boot(&mut self) -> Result<(), Failure> {
+        for mut member in self.members() {
             member.start()?;
         }
         self.wait_all_serving().await
@@ -91,10 +113,10 @@ impl Cluster {
     /// # Errors
     /// The cluster rejects the change, or the member does not serve.
     pub async fn join(&mut self, server: &Path, flags: Vec<String>) -> Result<usize, Failure> {
-        let number = self.members.len() + 1;
+        let number = self.hosts.len() + 1;
         reconfigure(1, &method::MEMBER_ADD, addition(number, false)).await?;
         let launch = Launch { initial: (1..=number).collect(), existing: true, flags };
-        self.members.push(Member::new(number, server, launch, &self.directory, self.disk_size)?);
+        self.add_host(server, launch, self.disk_size)?;
         self.member(number).start()?;
         self.wait_serving(number).await?;
         Ok(number)
@@ -105,9 +127,9 @@ impl Cluster {
     /// # Errors
     /// The cluster rejects the change, or the member does not exit.
     pub async fn leave(&mut self) -> Result<(), Failure> {
-        let number = self.members.len();
+        let number = self.hosts.len();
         self.remove(number, 1).await?;
-        self.members.pop();
+        self.truncate(number - 1);
         Ok(())
     }
 
@@ -118,7 +140,7 @@ impl Cluster {
     pub async fn replace(&mut self, number: usize, via: usize) -> Result<(), Failure> {
         self.remove(number, via).await?;
         reconfigure(via, &method::MEMBER_ADD, addition(number, true)).await?;
-        let member = self.member(number);
+        let mut member = self.member(number);
         member.wipe()?;
         member.launch.existing = true;
         member.start()?;
@@ -132,7 +154,7 @@ impl Cluster {
     /// # Errors
     /// The command fails, or the new member does not serve.
     pub async fn lose_host(&mut self, number: usize, via: usize, etcdctl: &Path) -> Result<(), Failure> {
-        let member = self.member(number);
+        let mut member = self.member(number);
         member.kill()?;
         // Move the data aside for `host_returns`. The swap may bring back the data of an earlier lost host, so wipe the
         // data directory afterwards.
@@ -149,7 +171,7 @@ impl Cluster {
             while let Some(line) = lines.next_line().await.map_err(|e| e.to_string())? {
                 printed += &line;
                 if line.contains("added as learner") {
-                    let member = &mut self.members[number - 1];
+                    let mut member = self.member(number);
                     member.launch.existing = true;
                     member.start()?;
                 }
@@ -163,13 +185,13 @@ impl Cluster {
         }
     }
 
-    /// Simulates the return of a host after [`Cluster::lose_host`]. Stops the replacement member and starts a server on
+    /// Simulates the return of a host after [`Testbed::lose_host`]. Stops the replacement member and starts a server on
     /// the old data, at the same address. That server must exit by itself. Then restarts the replacement.
     ///
     /// # Errors
     /// The old member keeps running, or its replacement does not serve afterwards.
     pub async fn host_returns(&mut self, number: usize) -> Result<(), Failure> {
-        let member = self.member(number);
+        let mut member = self.member(number);
         member.stop().await?;
         member.swap_data()?;
         member.start()?;
@@ -199,12 +221,21 @@ impl Cluster {
         }
     }
 
-    pub fn member(&mut self, number: usize) -> &mut Member {
-        &mut self.members[number - 1]
+    pub fn member(&mut self, number: usize) -> Member<'_> {
+        Member::new(number, &mut self.hosts[number - 1], &mut self.cluster.members[number - 1])
+    }
+
+    pub fn members(&mut self) -> impl Iterator<Item = Member<'_>> {
+        let pairs = self.hosts.iter_mut().zip(&mut self.cluster.members);
+        (1..).zip(pairs).map(|(number, (host, process))| Member::new(number, host, process))
     }
 
     pub fn numbers(&self) -> Vec<usize> {
-        self.members.iter().map(|member| member.number).collect()
+        (1..=self.hosts.len()).collect()
+    }
+
+    pub fn network(&mut self) -> &mut Network {
+        self.cluster.network.as_mut().expect("a testbed has a network")
     }
 
     /// Waits until every member serves a linearizable read.
@@ -243,9 +274,9 @@ impl Cluster {
     ///
     /// # Errors
     /// There is none within [`WAIT_MAX`].
-    pub async fn leader(&mut self) -> Result<usize, Failure> {
+    pub async fn agreed_leader(&mut self) -> Result<usize, Failure> {
         let deadline = Instant::now() + WAIT_MAX;
-        let majority = self.members.len() / 2 + 1;
+        let majority = self.hosts.len() / 2 + 1;
         while Instant::now() < deadline {
             let mut seen: Vec<(u64, u64, usize)> = Vec::new();
             for number in self.numbers() {
@@ -293,7 +324,7 @@ impl Cluster {
         let deadline = Instant::now() + WAIT_MAX;
         let target_id = status(number).await?.header.unwrap_or_default().member_id;
         loop {
-            let leader = self.leader().await?;
+            let leader = self.agreed_leader().await?;
             if leader == number {
                 return Ok(());
             }
@@ -310,7 +341,7 @@ impl Cluster {
 
     /// Kills the members and deletes their data and logs. Call this once a test has passed.
     pub fn remove_files(mut self) {
-        self.members.clear();
+        self.truncate(0);
         // A failed cleanup does not fail the test.
         let _ = std::fs::remove_dir_all(&self.directory);
     }
@@ -357,20 +388,23 @@ pub async fn status(number: usize) -> Result<pb::StatusResponse, CallError> {
     Api::new(number, CALL_TIMEOUT).call(&method::STATUS, pb::StatusRequest::default()).await
 }
 
-/// Returns the whole response to a GET request at a member's client port.
-pub async fn http_get(number: usize, path: &str) -> Result<String, Failure> {
-    let error = |e: std::io::Error| format!("{path} of member {number}: {e}");
-    let mut stream = TcpStream::connect((address(number), CLIENT_PORT)).await.map_err(error)?;
-    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: x\r\n\r\n").as_bytes()).await.map_err(error)?;
-    let mut text = String::new();
-    let read = tokio::time::timeout(CALL_TIMEOUT, stream.read_to_string(&mut text));
-    read.await.map_err(|_| format!("{path} of member {number} timed out"))?.map_err(error)?;
-    Ok(text)
+/// Runs `request` against a member's client port, on a thread of its own.
+async fn over_http<T: Send + 'static>(
+    number: usize,
+    request: fn(Endpoint) -> kit::Result<T>,
+) -> Result<T, Failure> {
+    let endpoint = Endpoint::new(format!("{}:{CLIENT_PORT}", address(number))).with_timeout(CALL_TIMEOUT);
+    Ok(tokio::task::spawn_blocking(move || request(endpoint)).await.expect("it does not panic")?)
+}
+
+pub async fn metrics(number: usize) -> Result<Metrics, Failure> {
+    over_http(number, |endpoint| endpoint.metrics()).await
 }
 
 /// Returns the cluster version from `/version`.
 pub async fn cluster_version(number: usize) -> Result<String, Failure> {
-    let text = http_get(number, "/version").await?;
+    let response = over_http(number, |endpoint| endpoint.request("GET /version")).await?;
+    let text = response.text();
     let version = text.split("\"etcdcluster\":\"").nth(1).and_then(|rest| rest.split('"').next());
     version.map(str::to_owned).ok_or_else(|| format!("/version of member {number} is {text}"))
 }

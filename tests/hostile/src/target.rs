@@ -1,10 +1,10 @@
-//! Runs three members on loopback ports and observes them from outside.
+//! The target of the attacks: the addresses of three members on loopback, and the signs that an attack has harmed them.
 
 use crate::{
     http2::Connection,
     identity::{COMMON_NAME, Identity},
 };
-use kit::{Addresses, usage};
+use kit::{Addresses, Timing, usage};
 use proto::{
     Message,
     etcdserverpb::{StatusRequest, StatusResponse},
@@ -28,42 +28,43 @@ pub struct Setup {
     pub descriptors: usize,
 }
 
-pub struct Cluster {
+pub struct Target {
     setup: Setup,
     identity: Identity,
-    running: kit::Cluster,
+    cluster: kit::Cluster,
 }
 
-impl Cluster {
+impl Target {
     /// Starts members with empty directories and waits until they have a leader.
-    pub fn start(setup: Setup) -> Result<Cluster, String> {
-        let running = kit::Cluster::new(&kit::Setup {
+    pub fn new(setup: Setup) -> Result<Target, String> {
+        let cluster = kit::Cluster::new(&kit::Setup {
             addresses: Addresses::Ports(setup.port),
             has_client_tls: true,
             has_peer_tls: true,
             common_name: Some(COMMON_NAME.to_owned()),
+            // An attack must not cause an election under the usual timeout.
+            timing: Timing::Etcd,
             descriptors: Some(setup.descriptors),
             ..kit::Setup::new(&setup.server, MEMBERS, &setup.dir)
         })?;
-        let mut cluster = Cluster { identity: Identity::load(&setup.dir), setup, running };
+        let mut target = Target { identity: Identity::load(&setup.dir), setup, cluster };
         for n in 0..MEMBERS {
-            let (client, peer, secure_peer) = (cluster.client(n), cluster.peer(n), cluster.secure_peer(n));
-            let member = &mut cluster.running.members[n];
+            let (client, peer, secure_peer) = (target.client(n), target.peer(n), target.secure_peer(n));
+            let member = &mut target.cluster.members[n];
             member.client_urls = vec![format!("http://{client}"), format!("https://{client}")];
             member.peer_urls = vec![format!("https://{secure_peer}"), format!("http://{peer}")];
         }
-        cluster.running.introduce();
-        cluster.running.start_all()?;
-        cluster.running.wait_healthy()?;
-        kit::wait::until(|| cluster.leader())?;
-        Ok(cluster)
+        target.cluster.introduce();
+        target.cluster.found()?;
+        kit::wait::until(|| target.leadership())?;
+        Ok(target)
     }
 
     /// Replaces the cluster with a new, empty one that has the same configuration.
-    pub fn recreate(self) -> Result<Cluster, String> {
+    pub fn recreate(self) -> Result<Target, String> {
         let setup = self.setup.clone();
         drop(self);
-        Cluster::start(setup)
+        Target::new(setup)
     }
 
     pub fn identity(&self) -> &Identity {
@@ -88,7 +89,7 @@ impl Cluster {
     }
 
     /// Returns the TLS peer address of member `n`, which the other members connect to. Only attacks use the plain
-    /// [`Cluster::peer`] address.
+    /// [`Target::peer`] address.
     pub fn secure_peer(&self, n: usize) -> SocketAddr {
         SocketAddr::from(([127, 0, 0, 1], self.setup.port + 10 + n as u16))
     }
@@ -103,7 +104,7 @@ impl Cluster {
     }
 
     /// Returns the number of the member that is the leader, and its raft term.
-    pub fn leader(&self) -> Result<(usize, u64), String> {
+    pub fn leadership(&self) -> Result<(usize, u64), String> {
         for n in 0..MEMBERS {
             let status = self.status(n)?;
             let own = status.header.map_or(0, |header| header.member_id);
@@ -118,7 +119,7 @@ impl Cluster {
     /// `resident_max` bytes.
     pub fn problems(&mut self, resident_max: u64) -> Vec<String> {
         let mut problems = Vec::new();
-        for (n, member) in self.running.members.iter_mut().enumerate() {
+        for (n, member) in self.cluster.members.iter_mut().enumerate() {
             if let Some(status) = member.exited() {
                 problems.push(format!("member {n} ended with {status}"));
             }
@@ -133,21 +134,21 @@ impl Cluster {
     /// The highest peak resident memory of any member, in bytes.
     pub fn resident_peak(&self) -> u64 {
         let peaks =
-            self.running.members.iter().flat_map(|member| member.pid().and_then(usage::resident_peak));
+            self.cluster.members.iter().flat_map(|member| member.pid().and_then(usage::resident_peak));
         peaks.max().unwrap_or_default()
     }
 
     /// A member's current resident memory, in bytes.
     pub fn resident(&self, n: usize) -> u64 {
-        self.running.members[n].pid().and_then(usage::resident).unwrap_or_default()
+        self.cluster.members[n].pid().and_then(usage::resident).unwrap_or_default()
     }
 
     /// The CPU time that a member has used so far, including that of threads that have ended.
     pub fn cpu_time(&self, n: usize) -> Result<Duration, String> {
-        Ok(self.running.members[n].pid().and_then(usage::cpu_time)?)
+        Ok(self.cluster.members[n].pid().and_then(usage::cpu_time)?)
     }
 
     pub fn threads(&self, n: usize) -> usize {
-        self.running.members[n].pid().and_then(usage::threads).unwrap_or_default() as usize
+        self.cluster.members[n].pid().and_then(usage::threads).unwrap_or_default() as usize
     }
 }

@@ -1,9 +1,9 @@
-//! A local cluster of one or three members, of which the leader is measured.
+//! The subject of a measurement: the leader of a local cluster of one or three members.
 //!
 //! This module runs both Go etcd and Quorate: it uses their common flags and finds the leader through `/metrics`.
 
 use crate::process::{self, Setup, Target, Usage};
-use kit::{Addresses, Member};
+use kit::{Addresses, Member, Metrics, Timing};
 use std::fs;
 use std::io;
 use std::net::SocketAddr;
@@ -15,10 +15,10 @@ const FLAGS: [&str; 2] = ["--log-level=warn", "--quota-backend-bytes=68719476736
 /// Waits until a member serves at its target.
 pub type Ready = fn(&mut Member, &Target) -> io::Result<()>;
 
-/// Dropping a cluster kills the members and removes their data. Their logs stay until the next run.
+/// Dropping a subject kills the members and removes their data. Their logs stay until the next run.
 #[derive(Debug)]
-pub struct Cluster {
-    running: kit::Cluster,
+pub struct Subject {
+    pub cluster: kit::Cluster,
     /// The client endpoint of each member.
     targets: Vec<Target>,
     ready: Ready,
@@ -34,18 +34,19 @@ pub struct Turns {
     pub above_5_ms: u64,
 }
 
-impl Cluster {
+impl Subject {
     /// Starts every member on an empty data directory, and calls `ready` to wait for each.
-    pub fn start(setup: &Setup, ready: Ready) -> io::Result<Cluster> {
+    pub fn new(setup: &Setup, ready: Ready) -> io::Result<Subject> {
         let directory = setup.directory.join(format!("data-{}", std::process::id()));
         let secure_flags = setup.secure.as_ref().map_or(&[][..], |secure| &secure.flags);
-        let mut running = kit::Cluster::new(&kit::Setup {
+        let mut cluster = kit::Cluster::new(&kit::Setup {
             addresses: Addresses::Ports(setup.port),
+            timing: Timing::Etcd,
             flags: [&FLAGS.map(str::to_owned), secure_flags, &setup.flags].concat(),
             ..kit::Setup::new(&setup.binary, setup.members.into(), &directory)
         })?;
         let mut targets = Vec::new();
-        for (n, member) in (0..).zip(&mut running.members) {
+        for (n, member) in (0..).zip(&mut cluster.members) {
             let address = SocketAddr::from(([127, 0, 0, 1], setup.port + 2 * n));
             let connector = setup.secure.as_ref().map(|secure| secure.connector.clone());
             if connector.is_some() {
@@ -54,19 +55,19 @@ impl Cluster {
             }
             targets.push(Target { address, connector, token: None });
         }
-        let mut cluster = Cluster { running, targets, ready, leader: 0 };
-        cluster.start_again()?;
-        Ok(cluster)
+        let mut subject = Subject { cluster, targets, ready, leader: 0 };
+        subject.start_again()?;
+        Ok(subject)
     }
 
     /// Starts the stopped members on their data.
     pub fn start_again(&mut self) -> io::Result<()> {
-        self.running.start_all()?;
-        for (member, target) in self.running.members.iter_mut().zip(&self.targets) {
+        self.cluster.start_all()?;
+        for (member, target) in self.cluster.members.iter_mut().zip(&self.targets) {
             (self.ready)(member, target)?;
             member.check_owns_port()?;
         }
-        self.leader = self.running.leader()?;
+        self.leader = self.cluster.leader()?;
         Ok(())
     }
 
@@ -79,18 +80,14 @@ impl Cluster {
         &self.targets
     }
 
-    pub fn members(&self) -> &[Member] {
-        &self.running.members
-    }
-
     pub fn pid(&self) -> io::Result<u32> {
-        Ok(self.members()[self.leader].pid()?)
+        Ok(self.cluster.members[self.leader].pid()?)
     }
 
     /// Returns the leader's resource usage and the total CPU time of all members.
     pub fn usage(&self) -> io::Result<(Usage, Duration)> {
         let mut all = Duration::ZERO;
-        for member in self.members() {
+        for member in &self.cluster.members {
             all += kit::usage::cpu_time(member.pid()?)?;
         }
         Ok((process::usage(self.pid()?)?, all))
@@ -98,9 +95,9 @@ impl Cluster {
 
     /// Reads the leader's turn counts, which need `--metrics=extensive`. They are 0 if the server lacks the metric.
     pub fn turns(&self) -> io::Result<Turns> {
-        let text = self.members()[self.leader].request("GET /metrics")?.body;
+        let metrics = self.cluster.members[self.leader].metrics()?;
         let up_to = |seconds: &str| {
-            count(&text, &format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}}"))
+            count(&metrics, &format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}}"))
         };
         let all = up_to("+Inf");
         Ok(Turns { all, above_2_ms: all - up_to("0.002"), above_5_ms: all - up_to("0.005") })
@@ -109,27 +106,21 @@ impl Cluster {
     /// The compactions that every member has finished. A member that does not respond counts with 0.
     pub fn finished_compactions(&self) -> u64 {
         let finished = |member: &Member| {
-            let text = member.request("GET /metrics").map(|response| response.body).unwrap_or_default();
-            count(&text, "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count")
+            let metrics = member.metrics().unwrap_or_default();
+            count(&metrics, "etcd_debugging_mvcc_db_compaction_total_duration_milliseconds_count")
         };
-        self.members().iter().map(finished).min().unwrap_or_default()
-    }
-
-    /// Stops every member with SIGTERM.
-    pub fn stop(&mut self) -> io::Result<()> {
-        Ok(self.running.stop_all()?)
+        self.cluster.members.iter().map(finished).min().unwrap_or_default()
     }
 }
 
 /// Returns the value of `series` on a page of metrics, or 0 if it is missing.
-fn count(metrics: &str, series: &str) -> u64 {
-    let value = |line: &str| line.strip_prefix(series)?.strip_prefix(' ')?.parse().ok();
-    metrics.lines().find_map(value).unwrap_or_default()
+fn count(metrics: &Metrics, series: &str) -> u64 {
+    metrics.value(series).unwrap_or_default() as u64
 }
 
-impl Drop for Cluster {
+impl Drop for Subject {
     fn drop(&mut self) {
-        for member in &mut self.running.members {
+        for member in &mut self.cluster.members {
             // A running server keeps creating files.
             member.kill();
             // A member that did not start has no data.
