@@ -25,7 +25,7 @@ while :; do
     sleep "$pause"
 done"#;
 
-/// A running unit. Dropping it kills all its processes.
+/// A running unit. Dropping it kills all its processes, and waits until the main one has released its ports.
 #[derive(Debug)]
 pub struct Unit {
     supervisor: Process,
@@ -75,7 +75,17 @@ impl Drop for Unit {
     fn drop(&mut self) {
         // An error means that the processes have exited already.
         let _ = killpg(Pid::from_raw(self.supervisor.id().cast_signed()), Signal::SIGKILL);
+        let pid = self.read("pid");
+        if let Err(error) = kit::wait::until(|| has_ended(pid.trim()).then_some(()).ok_or("it still runs")) {
+            eprintln!("{}: {error}", self.directory.display());
+        }
     }
+}
+
+/// True if the process is gone, or is a zombie. Its files stay open until its last thread has ended too.
+fn has_ended(pid: &str) -> bool {
+    let Ok(status) = std::fs::read_to_string(format!("/proc/{pid}/status")) else { return true };
+    status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
 }
 
 pub fn host_name(number: usize) -> String {
