@@ -170,7 +170,8 @@ impl Writer {
                 if cx.settings.is_write_only && shipper.is_whole() {
                     cx.reports.on_gap(shipper.tip(), &error.to_string());
                 }
-                (self.may_resume, self.survey_due) = (shipper.has_advanced(), now);
+                self.may_resume = !shipper.is_stuck(probe);
+                self.survey_due = now;
                 true
             }
         });

@@ -270,3 +270,23 @@ fn a_writer_whose_member_is_replaced_leaves_the_line_to_a_standby() {
     world.run(90, 1);
     assert_eq!((world.writing().len(), world.chains().len(), spans(&world).len()), (1, 1, 1));
 }
+
+#[test]
+fn a_replacement_just_after_a_new_base_leaves_no_gap() {
+    let mut world = World::new(1);
+    world.base_interval = SignedDuration::from_secs(100);
+    world.start(0);
+    world.run(10, 1);
+    (1..3).for_each(|n| world.start(n));
+    let new_line = |world: &World| world.chains().get(1).and_then(Chain::best_line);
+    let line = (0..200).find_map(|_| {
+        world.run(1, 1);
+        new_line(&world)
+    });
+    assert_eq!(line.expect("a second chain").logs.len(), 1, "the new chain has no entries yet");
+    world.shared().cluster.write(5);
+    world.shared().cluster.replace(0);
+    world.run(60, 1);
+    assert!(!world.writing().is_empty());
+    assert_eq!((world.metric(0, "gaps_total"), spans(&world).len()), (0.0, 1));
+}

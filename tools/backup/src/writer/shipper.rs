@@ -48,6 +48,7 @@ pub struct Shipper {
     /// The last log object that was stored.
     tip: Option<Object>,
     first_index: u64,
+    is_resumed: bool,
     /// Stored bytes of the line's log objects.
     log_bytes: u64,
     extras: Extras,
@@ -87,6 +88,7 @@ impl Shipper {
         Shipper {
             founded: line.first().from,
             tip: Some(line.tip()),
+            is_resumed: true,
             log_bytes: line.logs.iter().map(|log| log.stored_bytes).sum(),
             ..shipper
         }
@@ -114,6 +116,7 @@ impl Shipper {
             upload: Upload::default(),
             tip: None,
             first_index: sealed.last.index,
+            is_resumed: false,
             log_bytes: 0,
             extras,
             condemned: None,
@@ -141,8 +144,16 @@ impl Shipper {
         self.extras.parts_left() <= 1
     }
 
-    pub fn has_advanced(&self) -> bool {
-        self.tip.is_some_and(|tip| tip.stretch().last.index > self.first_index)
+    /// True if the line was resumed, has not advanced, and still has its member. After an error, another attempt would
+    /// then end in the same way.
+    pub fn is_stuck(&self, probe: Option<&Probe>) -> bool {
+        self.is_resumed
+            && self.tip.is_none_or(|tip| tip.stretch().last.index <= self.first_index)
+            && probe.is_none_or(|probe| self.is_own_member(probe))
+    }
+
+    fn is_own_member(&self, probe: &Probe) -> bool {
+        (probe.cluster_id, probe.member_id) == (self.chain.cluster_id, self.member_id)
     }
 
     pub fn wants_successor(&self, cx: &Context) -> bool {
@@ -198,8 +209,7 @@ impl Shipper {
     }
 
     fn on_probe(&mut self, probe: &Probe) -> Result<(), Lost> {
-        let is_same_member = (probe.cluster_id, probe.member_id) == (self.chain.cluster_id, self.member_id);
-        if !is_same_member || probe.commit < self.tail.committed() {
+        if !self.is_own_member(probe) || probe.commit < self.tail.committed() {
             return Err(Lost::Diverged(self.tail.committed()));
         }
         if self.closing.is_none() && self.marks.len() < MARKS_MAX {
