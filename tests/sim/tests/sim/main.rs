@@ -11,8 +11,8 @@ mod planted;
 use sim::{Count, Fault, Mode, Print, Report, WorldScenario};
 use std::thread;
 
-/// The seeds of each simulation in a sample.
-const SAMPLE_SEEDS: u64 = 20;
+/// A sample plays this many times fewer seeds than the full size.
+const SAMPLE_DIVISOR: u64 = 20;
 /// The seeds at full size. `.ci/suites` has `tests/sim/run.sh` go on from this number and the next.
 const SEEDS: u64 = 400;
 /// The seeds at full size with lying disks, and with faults that stay. These runs are longer.
@@ -29,7 +29,7 @@ fn sound(mode: Mode, seed: u64) -> Report {
 
 /// Runs the first seeds on two threads, and panics if there is a violation. Returns the totals at full size.
 fn sound_totals(mode: Mode, full_seeds: u64) -> Option<Report> {
-    let seeds = sample::size(SAMPLE_SEEDS, full_seeds);
+    let seeds = sample::size(full_seeds.div_ceil(SAMPLE_DIVISOR), full_seeds);
     let run_from =
         |first: u64| move || Vec::from_iter((first..seeds).step_by(2).map(|seed| sound(mode, seed)));
     let mut totals = Report::default();

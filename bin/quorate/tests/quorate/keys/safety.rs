@@ -88,9 +88,10 @@ fn no_key_or_value_steers_the_terminal() {
             );
         }
     };
+    let lines = sample::size(15_000, 150_000);
     fixture.put(key, b"\x1b]0;title\x07\r\xfe");
-    fixture.put(key, (0..150_000).map(|n| format!("{n}\n")).collect::<String>());
-    fixture.put(key, (0..150_000).rev().map(|n| format!("{n}\n")).collect::<String>());
+    fixture.put(key, (0..lines).map(|n| format!("{n}\n")).collect::<String>());
+    fixture.put(key, (0..lines).rev().map(|n| format!("{n}\n")).collect::<String>());
     fixture.put(key, "\x1b".repeat(1 << 20));
     fixture.put([&key[..], b"/\xfe"].concat(), "v");
     fixture.fill([format!("/x/{} v", "k".repeat(1 << 20))].into_iter());
