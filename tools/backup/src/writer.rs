@@ -158,7 +158,8 @@ impl Writer {
 
     fn ship(&mut self, probe: Option<&Probe>) {
         let (cx, now) = (&self.cx, self.cx.host.uptime());
-        let ended = self.shippers.extract_if(.., |shipper| match shipper.step(cx, probe) {
+        let oldest_index = self.shippers.first().map_or(0, Shipper::stored_index);
+        let ended = self.shippers.extract_if(.., |shipper| match shipper.step(cx, probe, oldest_index) {
             Ok(has_news) => {
                 if has_news {
                     (self.chores_due, self.base_pause, self.may_resume) = (now, BASE_PAUSE_MIN, true);

@@ -278,15 +278,30 @@ fn a_replacement_just_after_a_new_base_leaves_no_gap() {
     world.start(0);
     world.run(10, 1);
     (1..3).for_each(|n| world.start(n));
-    let new_line = |world: &World| world.chains().get(1).and_then(Chain::best_line);
-    let line = (0..200).find_map(|_| {
-        world.run(1, 1);
-        new_line(&world)
-    });
-    assert_eq!(line.expect("a second chain").logs.len(), 1, "the new chain has no entries yet");
+    world.run(80, 1);
+    world.run(20, 0);
+    let line = world.chains()[1].best_line().expect("a second chain");
+    assert_eq!(line.last().last, line.first().last, "the new chain has no entries yet");
     world.shared().cluster.write(5);
     world.shared().cluster.replace(0);
     world.run(60, 1);
     assert!(!world.writing().is_empty());
     assert_eq!((world.metric(0, "gaps_total"), spans(&world).len()), (0.0, 1));
+}
+
+#[test]
+fn a_writer_that_dies_just_after_a_new_base_leaves_no_gap() {
+    for seed in 0..5 {
+        let mut world = World::new(seed);
+        world.base_interval = SignedDuration::from_secs(22);
+        world.start(0);
+        let is_whole = (0..400).any(|_| {
+            world.step(3);
+            world.chains().get(1).and_then(Chain::best_line).is_some()
+        });
+        assert!(is_whole, "seed {seed}");
+        world.start(0);
+        world.run(10, 1);
+        assert_eq!(spans(&world).len(), 1, "seed {seed}");
+    }
 }

@@ -179,19 +179,21 @@ impl World {
 
     /// Lets time pass, with up to `load` requests in each step.
     pub fn run(&mut self, seconds: u64, load: u64) {
-        for _ in 0..seconds * STEPS_PER_SECOND {
-            let count = self.rng.below(load + 1);
-            let mut shared = self.shared();
-            shared.uptime += Duration::from_millis(1000 / STEPS_PER_SECOND);
-            if count > 0 {
-                shared.cluster.write(count);
-            }
-            drop(shared);
-            self.writers.iter_mut().flatten().for_each(|(writer, _)| writer.step());
-            let jobs = std::mem::take(&mut self.shared().jobs);
-            for job in jobs {
-                if self.rng.percent(70) { job() } else { self.shared().jobs.push(job) }
-            }
+        (0..seconds * STEPS_PER_SECOND).for_each(|_| self.step(load));
+    }
+
+    pub fn step(&mut self, load: u64) {
+        let count = self.rng.below(load + 1);
+        let mut shared = self.shared();
+        shared.uptime += Duration::from_millis(1000 / STEPS_PER_SECOND);
+        if count > 0 {
+            shared.cluster.write(count);
+        }
+        drop(shared);
+        self.writers.iter_mut().flatten().for_each(|(writer, _)| writer.step());
+        let jobs = std::mem::take(&mut self.shared().jobs);
+        for job in jobs {
+            if self.rng.percent(70) { job() } else { self.shared().jobs.push(job) }
         }
     }
 

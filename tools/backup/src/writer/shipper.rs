@@ -148,7 +148,7 @@ impl Shipper {
     /// then end in the same way.
     pub fn is_stuck(&self, probe: Option<&Probe>) -> bool {
         self.is_resumed
-            && self.tip.is_none_or(|tip| tip.stretch().last.index <= self.first_index)
+            && self.stored_index() <= self.first_index
             && probe.is_none_or(|probe| self.is_own_member(probe))
     }
 
@@ -177,11 +177,24 @@ impl Shipper {
         self.closing.is_some() && self.marks.is_empty() && self.upload.is_idle()
     }
 
+    /// The last entry that the store is known to hold.
+    pub fn stored_index(&self) -> u64 {
+        self.tip.map_or(self.first_index, |tip| tip.stretch().last.index)
+    }
+
     /// Returns true if the chain has become whole, or has a new hash.
+    ///
+    /// `oldest_index` is the [`Shipper::stored_index`] of this writer's oldest line. A new chain becomes whole only once that
+    /// line has reached its base. The next writer continues only the new chain, so the entries between would be missing.
     ///
     /// # Errors
     /// The line cannot go on.
-    pub fn step(&mut self, cx: &Arc<Context>, probe: Option<&Probe>) -> Result<bool, Error> {
+    pub fn step(
+        &mut self,
+        cx: &Arc<Context>,
+        probe: Option<&Probe>,
+        oldest_index: u64,
+    ) -> Result<bool, Error> {
         let was_whole = self.is_whole();
         if let Some(probe) = probe {
             self.on_probe(probe)?;
@@ -193,11 +206,12 @@ impl Shipper {
             self.marks.retain(|mark| mark.index <= self.tail.committed());
         }
         if let Some(stored) = self.upload.poll(cx)? {
-            let before = self.tip.replace(stored).map_or(self.first_index, |tip| tip.stretch().last.index);
+            let before = self.stored_index();
+            self.tip = Some(stored);
             self.log_bytes += stored.stored_bytes;
             cx.reports.on_entries(stored.stretch().last.index - before);
         }
-        let has_hash = self.extras.step(cx, self.chain, self.tip, probe)?;
+        let has_hash = self.extras.step(cx, self.chain, self.tip, probe, oldest_index >= self.first_index)?;
         let is_full = self.tail.ready_bytes() >= cx.settings.object_bytes;
         if self.upload.is_idle() && (is_full || self.closing.is_some() || cx.host.uptime() >= self.ship_due) {
             self.seal(cx, is_full);

@@ -70,17 +70,18 @@ impl Extras {
         self.base_bytes
     }
 
-    /// Returns true if a hash was stored.
+    /// Returns true if a hash was stored. The last part of the base waits until `may_complete` is true.
     pub fn step(
         &mut self,
         cx: &Arc<Context>,
         chain: ChainName,
         tip: Option<Object>,
         probe: Option<&Probe>,
+        may_complete: bool,
     ) -> Result<bool, Error> {
         let stored = self.upload.poll(cx)?;
         if self.base.is_some() {
-            self.step_base(cx, chain, stored);
+            self.step_base(cx, chain, stored, may_complete);
             return Ok(false);
         }
         if let Some(tip) = tip {
@@ -89,7 +90,7 @@ impl Extras {
         Ok(stored.is_some())
     }
 
-    fn step_base(&mut self, cx: &Arc<Context>, chain: ChainName, stored: Option<Object>) {
+    fn step_base(&mut self, cx: &Arc<Context>, chain: ChainName, stored: Option<Object>, may_complete: bool) {
         let Some(parts) = &mut self.base else { return };
         if let Some(part) = stored {
             parts.stored += 1;
@@ -98,7 +99,7 @@ impl Extras {
         if parts.stored == parts.count {
             log::info!(target: LOGGER, chain:% = chain, "stored-bytes" = self.base_bytes; "stored the base");
             discard(cx, self.base.take());
-        } else if self.upload.is_idle() {
+        } else if self.upload.is_idle() && (may_complete || parts.stored + 1 < parts.count) {
             let (base, kind) =
                 (parts.base.clone(), Kind::Base { part: parts.stored + 1, parts: parts.count });
             let offset = u64::from(parts.stored) * cx.settings.object_bytes as u64;
