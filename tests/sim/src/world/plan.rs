@@ -152,6 +152,8 @@ impl Plan {
             WorldScenario::TornCommit => self.keep_log_in_memory(),
             WorldScenario::LeaderWithoutDatabase => {
                 self.keep_log_in_memory();
+                // A leader without a database can bring a follower up to date only from its log.
+                self.common.limits.snapshot_entries = 100_000;
                 self.keepers = 3;
             }
             WorldScenario::SlowLeaderDatabase => self.features.batch_changes_max = Some(4),

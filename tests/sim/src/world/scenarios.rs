@@ -73,6 +73,10 @@ impl World {
         self.env.member(slot).is_some_and(condition)
     }
 
+    fn last_index(&self, slot: usize) -> u64 {
+        self.env.member(slot).map_or(0, |member| member.consensus().node().last_index())
+    }
+
     fn slow_leader_database(&mut self, leader: usize) -> Result<(), String> {
         // A commit has two syncs. It counts as slow after one second, and as hung after three.
         self.set_pace(leader, DiskPace { log: Pace::Fast, database: Pace::Slow(1200 * MS) });
@@ -86,10 +90,11 @@ impl World {
         let revision = self.hosts[slot].noted;
         self.cue("a revision in an unsealed batch", |world| world.hosts[slot].noted > revision)?;
         self.env.cut_links(slot, true, true);
-        let behind = self.env.member(slot).map_or(0, |member| member.consensus().node().last_index());
+        let behind = self.last_index(slot);
         self.cue("the leader to trim its log", |world| {
-            world.member_is(leader, |member| member.consensus().node().entry(behind + 1).is_none())
-                && world.member_is(leader, |member| member.applied_index() > behind)
+            world.member_is(leader, |member| {
+                member.applied_index() > behind && member.consensus().node().entry(behind + 1).is_none()
+            })
         })?;
         self.env.heal_links();
         let installs = |world: &World| world.member_is(slot, |member| member.installing_index().is_some());
@@ -107,9 +112,11 @@ impl World {
         // Without the old leader, only the damaged member can win, because it alone has the whole log.
         self.env.cut_links(behind, true, true);
         self.run_for(500 * MS);
-        self.cue("a lease, and a write that one member misses", |world| {
-            world.hosts[damaged].noted > world.hosts[behind].noted
-                && world.member_is(damaged, |member| !member.state().leases().is_empty())
+        let end = self.last_index(behind);
+        self.cue("a lease, and an entry that one member misses", |world| {
+            world.member_is(damaged, |member| {
+                member.consensus().node().persisted_index() > end && !member.state().leases().is_empty()
+            })
         })?;
         self.stop(old, Crash::Killed, None);
         self.stop(damaged, Crash::Killed, None);
