@@ -47,6 +47,8 @@ listed! {
         HeldAfterRelease,
         /// Members that get a stop signal wait while a quorum needs them, and no longer.
         GuardedStops,
+        /// A member that may stop does not, and its reservation expires.
+        UnusedReservation,
     }
 }
 
@@ -86,6 +88,7 @@ impl AutoWorld {
             Scenario::ShortRestart => self.short_restart(),
             Scenario::HeldAfterRelease => self.held_after_release(),
             Scenario::GuardedStops => self.guarded_stops(),
+            Scenario::UnusedReservation => self.unused_reservation(),
         };
         self.check(result);
     }
@@ -165,6 +168,14 @@ impl AutoWorld {
             });
             ensure(waiting.is_empty(), || format!("{} members may not stop", waiting.len()))
         })
+    }
+
+    fn unused_reservation(&mut self) -> Result<(), String> {
+        self.plan.stop_reservation = 5 * ELECTION;
+        let slot = self.assemble(3, 0)?[0];
+        self.run_for(10 * ELECTION);
+        self.ask_stoppable(self.hosts[slot].identity.member, StopAction::Reserve);
+        self.cue("the expiry", |world| world.counted(Count::Step(StepKind::Expire)) == 1)
     }
 
     fn founding_alone(&mut self) -> Result<(), String> {

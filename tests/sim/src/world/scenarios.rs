@@ -124,6 +124,9 @@ impl World {
         self.hosts[damaged].was_damaged = true;
         self.lost_messages = vec![MessageType::MsgSnap, MessageType::MsgTimeoutNow];
         self.env.heal_links();
+        // The old leader's last messages must not arrive. A member that follows a leader skips no entries, so it would
+        // not learn from this log that it is a voter, and would never campaign.
+        self.run_for(200 * MS);
         self.start(damaged);
         self.cue("a leader without a database, whose first entry is applied", |world| {
             let Some(leader) = world.env.member(damaged) else { return false };

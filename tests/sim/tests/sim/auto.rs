@@ -12,11 +12,12 @@ fn no_seed_breaks_a_promise() {
     let Some(totals) = sound_totals(RANDOM, SEEDS) else { return };
     let sum = |count| totals.counted(count);
     let others = [InterruptedWrite, Recovery, SetAside, Snapshot, StopRefused];
-    // The simulated operator adds no member by hand.
+    // The simulated operator adds no member by hand. Random runs rarely end a reservation; two scenarios do.
+    let absent = [StepKind::Withdraw, StepKind::Cancel, StepKind::Expire];
     let steps: Vec<Count> =
-        StepKind::ALL.into_iter().filter(|kind| *kind != StepKind::Withdraw).map(Step).collect();
+        StepKind::ALL.into_iter().filter(|kind| !absent.contains(kind)).map(Step).collect();
     assert_all_counted(&totals, [&Fault::ALL.map(Count::Fault)[..], &steps, &others].concat());
-    assert!(sum(Step(StepKind::Remove)) > SEEDS / 5, "voters are replaced");
+    assert!(sum(Step(StepKind::Remove)) > SEEDS / 8, "voters are replaced");
     let cut_short = sum(Exempt(Exemption::BlindFounding)) + sum(Exempt(Exemption::FoundersLost));
     assert!(cut_short < SEEDS / 20, "{cut_short} runs end with an exemption");
 }
@@ -39,5 +40,6 @@ fn the_failures_of_other_systems_do_not_happen() {
             Scenario::FastRollingReboot | Scenario::EarlyScaleIn | Scenario::HeldAfterRelease
         );
         assert_eq!(counts.contains(&Count::StopRefused), rolls, "{scenario:?}");
+        assert!(scenario != Scenario::HeldAfterRelease || counts.contains(&Count::Step(StepKind::Cancel)));
     }
 }

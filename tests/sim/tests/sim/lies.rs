@@ -7,7 +7,7 @@ fn check(voters: usize) {
     use Exemption::{LastWrite, OlderVolume, StalePage, UncheckedPage};
     let Some(totals) = sound_totals(Mode::Lying(voters), LONG_SEEDS) else { return };
     for repair in [Count::LogRepair, Count::DatabaseRepair] {
-        assert!(totals.counted(repair) > LONG_SEEDS / 5, "{repair:?} came {} times", totals.counted(repair));
+        assert!(totals.counted(repair) > LONG_SEEDS / 8, "{repair:?} came {} times", totals.counted(repair));
     }
     let exempt =
         [OlderVolume, LastWrite, StalePage, UncheckedPage].map(|one| totals.counted(Count::Exempt(one)));

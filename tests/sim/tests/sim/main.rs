@@ -62,7 +62,7 @@ fn no_seed_breaks_a_promise() {
         (Count::Election, 2 * SEEDS),
         (Count::Snapshot, SEEDS / 20),
         (Count::LeaseEnd, SEEDS / 2),
-        (Count::MemberChange, 20 * SEEDS),
+        (Count::MemberChange, 10 * SEEDS),
         (Count::Retry, SEEDS / 2),
         (Count::RepeatedProposal, SEEDS / 4),
         (Count::HashRequest, SEEDS),

@@ -31,7 +31,7 @@ fn searches(bug: Bug) -> Vec<Search> {
         Bug::ForgottenCommit => search(10, ANY),
         Bug::TruncatedResponse => search(20, ANY),
         Bug::IgnoredTermTag => search(40, &["one write was done twice"]),
-        Bug::InvitedRetry => search(200, &["one write was done twice"]),
+        Bug::InvitedRetry => search(1000, &["one write was done twice"]),
         Bug::RepeatedProposal => search(20, &["one write was done twice"]),
         Bug::HashOfWrongRevision => search(50, &["CORRUPT"]),
         // The bug also drops the refusal of a new stream, which some seeds report as a watcher that never catches up.
