@@ -86,7 +86,6 @@ fn a_restore_is_right_or_refused() {
             }
         }
     }
-    println!("{refused} of {damages} restores were refused");
     assert!(!sample::is_full_size() || (damages / 5..damages).contains(&refused), "{refused}");
 }
 

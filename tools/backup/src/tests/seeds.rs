@@ -122,7 +122,6 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
         histories += world.shared().cluster.histories.len() - 1;
     }
     let counts = [lines, forks, takeovers, histories];
-    println!("lines, forks, takeovers and histories: {counts:?}");
     assert!(
         !sample::is_full_size() || counts.iter().all(|count| *count >= seeds().count() / 10),
         "the seeds have lost their bite: {counts:?}"
