@@ -88,13 +88,15 @@ impl Store {
         if is_unfinished(&*file, options.page_size)? {
             file.write_at(&created(options.page_size), 0)?;
         }
-        // Sync the file first, because a killed process may have left its last commit unsynced. A power loss would then
-        // fall back to the commit before it, whose pages our next commit may overwrite.
+        let (meta, file_bytes) = checked_meta(&*file)?;
+        // An earlier process may have left its last meta page unsynced, or have failed to sync it. A power loss would
+        // then fall back to the commit before it, whose pages our next commit may overwrite.
         if !options.no_sync {
+            let pages = if meta.high_water == CREATED_PAGES { CREATED_PAGES } else { 2 };
+            disk::rewrite(&*file, 0..pages * meta.page_size as u64)?;
             file.sync_data()?;
             disk.sync_dir(parent(path))?;
         }
-        let (meta, file_bytes) = checked_meta(&*file)?;
         let cache = PageCache::new(options.cache_bytes);
         let file = Arc::new(PagedFile { file, page_size: meta.page_size, cache });
         if visitor.is_some() {

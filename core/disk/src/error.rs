@@ -29,15 +29,32 @@ impl fmt::Display for FileError {
 
 impl std::error::Error for FileError {}
 
-/// Adds the operation and the file to an error of the operating system. The text is Go's: `open PATH: reason`.
+/// Adds the operation and the file to an error of the operating system. The text is Go's: `open PATH: reason`. An
+/// exceeded disk quota gets the kind of a full disk.
 pub fn failed(operation: &'static str, path: &Path, source: io::Error) -> io::Error {
-    io::Error::new(source.kind(), FileError { operation, path: path.to_owned(), source })
+    let kind = match source.kind() {
+        io::ErrorKind::QuotaExceeded => io::ErrorKind::StorageFull,
+        kind => kind,
+    };
+    io::Error::new(kind, FileError { operation, path: path.to_owned(), source })
 }
 
-/// True if a read failed because the stored bytes are lost, as with a bad sector.
+/// True if the device or the file system has failed a read. That may last, as with a bad sector, or pass.
 pub fn is_unreadable(error: &io::Error) -> bool {
     let context = error.get_ref().and_then(|inner| inner.downcast_ref::<FileError>());
     context.is_some_and(|FileError { operation, source, .. }| {
         *operation == READ && source.raw_os_error().is_some_and(|number| UNREADABLE_ERRORS.contains(&number))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_exceeded_quota_is_a_full_disk() {
+        let error = failed("write", Path::new("db"), nix::errno::Errno::EDQUOT.into());
+        assert_eq!(error.kind(), io::ErrorKind::StorageFull);
+        assert_eq!(error.to_string(), "write db: disk quota exceeded");
+    }
 }

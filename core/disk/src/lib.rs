@@ -4,7 +4,8 @@
 //! bytes separately, so that a test can crash it between any two calls.
 //!
 //! An error from `sync_data` or `sync_dir` is fatal: earlier writes may or may not be durable, so the process must
-//! stop.
+//! stop. Linux then keeps the pages in its cache as if they were written. The next process reads them, and its own sync
+//! does not write them, so it must [`rewrite`] whatever it relies on and does not know to be durable.
 
 pub mod ancestors;
 pub mod error;
@@ -19,6 +20,19 @@ pub use real::RealDisk;
 
 /// Bytes that background work frees at a time. A sync of the log may have to wait for one such step.
 pub const BACKGROUND_STEP_BYTES: u64 = 4 << 20;
+
+/// Bytes per call of [`rewrite`].
+const REWRITE_STEP_BYTES: u64 = 1 << 20;
+
+/// Writes a part of a file again with the bytes that it shows, so that the next sync makes them durable.
+pub fn rewrite(file: &dyn File, range: std::ops::Range<u64>) -> io::Result<()> {
+    for offset in range.clone().step_by(REWRITE_STEP_BYTES as usize) {
+        let mut bytes = vec![0; (range.end - offset).min(REWRITE_STEP_BYTES) as usize];
+        let count = file.read_at(&mut bytes, offset)?;
+        file.write_at(&bytes[..count], offset)?;
+    }
+    Ok(())
+}
 
 /// How [`Disk::open`] treats an existing or a missing file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -5,8 +5,8 @@
 //! their names in the same way, so a synced file whose directory was never synced can be lost, as POSIX allows. Crashes
 //! are deterministic for a given seed. All paths start at one root: `a/b` and `/a/b` are the same file.
 //!
-//! Invariants: live = durable + unsynced changes, in order; a handle opened before a crash only returns errors after
-//! it.
+//! Invariants: live = durable + unsynced changes, in order, unless a sync has failed; a handle opened before a crash
+//! only returns errors after it.
 
 mod content;
 mod crash;
@@ -90,6 +90,11 @@ impl SimDisk {
         let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
         state.tree.file(inode).bad_sectors.push(offset - offset % SECTOR_BYTES as u64);
         Ok(())
+    }
+
+    /// Makes these calls of `read_at` fail with `EIO`, counted from the next one. No stored byte is lost.
+    pub fn fail_reads(&self, calls: std::ops::Range<u64>) {
+        self.lock().calls.failing_reads = calls;
     }
 
     /// Forgets every fault that was injected.
@@ -324,10 +329,11 @@ impl File for SimFile {
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         let mut state = self.disk.lock();
         state.read()?;
+        let is_failing = state.calls.is_read_failing();
         let file = state.file(self)?;
         let count = file.live.read_at(buf, offset);
-        if file.bad_sectors.iter().any(|at| *at < offset + count as u64 && offset < at + SECTOR_BYTES as u64)
-        {
+        let is_read = |at: &u64| *at < offset + count as u64 && offset < at + SECTOR_BYTES as u64;
+        if is_failing || file.bad_sectors.iter().any(is_read) {
             return Err(error::failed(error::READ, Path::new("a sector"), io::Error::from_raw_os_error(EIO)));
         }
         Ok(count)
@@ -352,9 +358,13 @@ impl File for SimFile {
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock();
         state.file(self)?;
-        state.change(FaultOn::Sync)?;
-        state.file(self)?.sync();
-        Ok(())
+        let verdict = state.change(FaultOn::Sync);
+        match verdict {
+            Ok(()) => state.file(self)?.sync(),
+            Err(_) if state.calls.halted() => {}
+            Err(_) => state.file(self)?.fail_sync(),
+        }
+        verdict
     }
 
     fn len(&self) -> io::Result<u64> {
@@ -378,9 +388,8 @@ impl File for SimFile {
         state.alter(self, Change::Reserve(len))
     }
 
-    /// Nothing is cached here.
     fn uncache(&self) -> io::Result<()> {
-        self.disk.lock().file(self).map(|_| ())
+        self.disk.lock().file(self).map(FileNode::uncache)
     }
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {

@@ -241,6 +241,11 @@ impl Consensus {
         };
     }
 
+    /// True if the peer is known to honor term tags, which Go etcd does not.
+    pub fn honors_tags(&self, peer: u64) -> bool {
+        self.proposals.honoring.contains(&peer)
+    }
+
     /// The number of proposals that were made again after a change of leader had lost them.
     pub fn repeated_proposals(&self) -> u64 {
         self.proposals.repeated

@@ -28,9 +28,11 @@ impl fmt::Display for Part {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
-    /// Stored data is wrong, missing or unreadable.
+    /// Stored data is wrong or missing.
     Damage(Part),
-    /// The host or the settings are at fault: a full disk, a failed write, a lock, a permission, a flag.
+    /// The device has failed a read. The data may be intact, and the next read may succeed.
+    FailedRead(Part),
+    /// The host or the settings are at fault: a full disk, a failed write, a lock, a permission, a flag, a wrong release.
     Environment,
     /// Every member would fail in the same way, so a copy from another member would not help.
     Bug,
@@ -49,6 +51,14 @@ pub enum Fault {
     /// Damage that no file shows by itself, such as a hash that differs from the majority's.
     #[error("{evidence}")]
     Damage { part: Part, evidence: String },
+    #[error(
+        "this member has committed another entry at index {} than the cluster of the leader {:x}, as when the members' \
+         volumes were restored from different moments. It may hold writes that the cluster lacks, so its files are \
+         unchanged. To keep the cluster's data, move this data directory aside, and start the member with \
+         --initial-cluster-state=existing; to keep this member's, see docs/recovery.md",
+        .0.index, .0.leader
+    )]
+    OtherHistory(crate::raft::Conflict),
 }
 
 impl From<backend::Error> for Fault {
@@ -63,14 +73,14 @@ impl Fault {
             Fault::Log(error) => of_log(error),
             Fault::State(error) => of_state(error),
             Fault::Start(error) => of_start(error),
-            Fault::Io(_) => Cause::Environment,
+            Fault::Io(_) | Fault::OtherHistory(_) => Cause::Environment,
             Fault::Damage { part, .. } => Cause::Damage(*part),
         }
     }
 }
 
 fn of_io(error: &io::Error, part: Part) -> Cause {
-    if is_unreadable(error) { Cause::Damage(part) } else { Cause::Environment }
+    if is_unreadable(error) { Cause::FailedRead(part) } else { Cause::Environment }
 }
 
 fn of_log(error: &wal::Error) -> Cause {
@@ -107,9 +117,11 @@ fn of_start(error: &restart::Error) -> Cause {
         E::NoSnapshotDatabase | E::BackendMissing(_) | E::BackendMismatch { .. } => {
             Cause::Damage(Part::Database)
         }
-        E::LogEndsEarly { .. } | E::LogMissing { .. } | E::ConfChange { .. } | E::Raft(_) => {
+        E::LogEndsEarly { .. } | E::LogMissing { .. } | E::DataGone(_) | E::Raft(_) => {
             Cause::Damage(Part::Log)
         }
+        // The entry has passed its CRC, so every member has the same bytes.
+        E::ConfChange { .. } => Cause::Bug,
         _ => Cause::Environment,
     }
 }

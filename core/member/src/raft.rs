@@ -15,5 +15,6 @@ mod slog_bridge;
 pub use convert::Refused;
 pub use guard::check_snapshot;
 pub use node::{
-    LostEntries, Node, NodeConfig, NodeLog, Output, PeerProgress, Persist, RaftStatus, ReadIndex, Role,
+    Conflict, LostEntries, Node, NodeConfig, NodeLog, Output, PeerProgress, Persist, RaftStatus, ReadIndex,
+    Role,
 };

@@ -6,8 +6,10 @@
 //! keys.
 
 mod ahead;
+pub mod copy_note;
 pub mod damaged;
 mod force_new_cluster;
+mod newer;
 mod old_restore;
 mod received;
 pub mod recover;
@@ -15,6 +17,7 @@ pub mod restored;
 mod strays;
 
 pub use force_new_cluster::Forced;
+pub use newer::check_release;
 pub(crate) use received::of_snapshot;
 pub use received::{check_received, install};
 
@@ -162,6 +165,15 @@ pub enum Error {
          if the data is left over from another cluster, move it away"
     )]
     LogMissing { data: String },
+    /// The driver has found this member among the started members of a running cluster.
+    #[error("member {0:x} has been started before, and its data is gone")]
+    DataGone(u64),
+    #[error(
+        "this data is of etcd {0}, and this program reads data up to {release}; nothing was changed. Start the newer \
+         release on it again. To go back, first run `etcdctl downgrade` with that release; see docs/upgrade.md",
+        release = state::version::SERVER.short()
+    )]
+    NewerData(String),
 }
 
 /// The parts of a member, loaded from its data directory.
@@ -231,11 +243,11 @@ fn open_with(
     resumed: impl FnOnce(&mut Opened, wal::Place) -> Result<(), Error>,
 ) -> Result<Opened, Error> {
     recover::finish(&**disk, layout)?;
+    check_release(&**disk, layout)?;
     disk.create_dir_all(&layout.snap_dir)?;
     strays::remove(&**disk, &layout.snap_dir)?;
     let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
-    // An unreadable database is reported below, when it is opened.
-    let found = bolt::Store::read(&**disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
+    let found = peek(&**disk, layout)?;
     let is_foreign = found.as_ref().is_some_and(|read_tx| !read_tx.is_last_commit_checksummed());
     let has_applied = found.is_some_and(|read_tx| consistent_index(&read_tx).is_ok_and(|index| index > 0));
     let log_missing = || Error::LogMissing { data: layout.snap_dir.display().to_string() };
@@ -267,6 +279,17 @@ fn open_with(
             resumed(&mut opened, end)?;
             Ok(opened)
         }
+    }
+}
+
+/// Opens the database for reading a few rows. Returns `None` if it is missing, locked or damaged, which shows when it is
+/// opened for writing. A failed read may not show again, so it is an error.
+fn peek(disk: &dyn Disk, layout: &Layout) -> Result<Option<ReadTx>, Error> {
+    match bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES) {
+        Err(backend::Error::Io(error)) if disk::error::is_unreadable(&error) => {
+            Err(backend::Error::Io(error).into())
+        }
+        found => Ok(found.ok()),
     }
 }
 
@@ -409,6 +432,7 @@ fn resume(
     if snapshot.index() > index {
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
+        copy_note::write(&**disk, layout, copy_note::UNKNOWN_SOURCE)?;
         (committer, rows) =
             received::take(disk, layout, committer, (bolt, options.spawn_thread), snapshot.index())?;
         let index = consistent_index(&committer.reader())?;

@@ -4,6 +4,14 @@ use serde::{Deserialize, Serialize};
 
 /// `GET` on the peer port returns a [`Status`].
 pub const PATH: &str = "/quorate/process";
+/// `GET` on the peer port, with a [`Sighting`] as its body, returns the [`Status`] that the receiver gets at that
+/// member's registered peer URLs.
+pub const SIGHTING_PATH: &str = "/quorate/sighting";
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sighting {
+    pub member_id: u64,
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -16,9 +24,16 @@ pub struct Status {
     /// The last entry that `revision` and `counts` include.
     pub index: u64,
     pub revision: i64,
+    /// `None` in the status of an earlier build.
+    pub compact_revision: Option<i64>,
     pub counts: Counts,
+    /// The member from which the database was copied, until a comparison of hashes has confirmed the copy. It is 0 if
+    /// that member is unknown.
+    pub copied_from: Option<u64>,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,
+    /// True while the member repairs itself. Its numbers may then be those of a stand-in.
+    pub is_repairing: bool,
     /// True if the member ends its NOSPACE alarm by itself.
     pub disarms: bool,
     /// The size of the database file; 0 if the member does not say.

@@ -99,6 +99,11 @@ pub enum PeerEvent {
     },
     /// A peer reports that the cluster has removed the local member.
     Removed,
+    /// A caller with this cluster's ID was refused because it is no member. `urls` are the peer URLs that it claims.
+    Stranger {
+        id: u64,
+        urls: Vec<String>,
+    },
     Addresses(auto::Addresses),
     /// An HTTP request on the peer port that is not part of raft.
     Request {
@@ -137,6 +142,8 @@ pub enum Exit {
     Removed,
     /// Another process is this member, and this one runs on a copy of its data.
     Cloned,
+    /// The member has founded a cluster of its own, while the cluster with the same IDs runs and counts on it.
+    Stray,
     /// The member's repair goes on after another start.
     Restart,
     /// The member runs under `auto`, and must start over as a newcomer. See [`auto::set_aside`].

@@ -328,6 +328,9 @@ impl Server {
             if self.upkeep.needs_restart() {
                 return Some(Exit::Restart);
             }
+            if self.upkeep.is_stray() {
+                return Some(Exit::Stray);
+            }
             // A removed member does not wait for its open calls: no cluster will complete them.
             let (_, reason) = self.departure.filter(|(at_ms, _)| self.now_ms >= *at_ms)?;
             return Some(match reason {

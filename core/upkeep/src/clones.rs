@@ -7,6 +7,12 @@
 //! Go etcd and earlier builds do not describe their process. Two requests identify them instead. A member list that this
 //! process did not serve comes from another process. And among the members of that list, only the member itself does not
 //! know its own ID as a peer's.
+//!
+//! This module asks from the member's own host, and `sightings` from the hosts of its peers.
+
+mod sightings;
+
+pub use sightings::Relay;
 
 use crate::{
     Context, Outputs, Response,
@@ -16,6 +22,7 @@ use call::{HttpRequest, peer};
 use member::Member;
 use messages::process::Status;
 use notation::hex;
+use sightings::Sightings;
 
 /// Checks in a row that must find another process. They are one heartbeat interval apart.
 const SIGHTINGS_MIN: u32 = 3;
@@ -25,7 +32,7 @@ const PAUSE_TIMEOUTS: u64 = 10;
 
 /// Checks in a row that nobody answers before a member says that its registered URLs are stale, and until it says so again.
 const STALE_CHECKS: (u32, u32) = (3, 600);
-const MEMBERS_PATH: &str = "/members";
+pub const MEMBERS_PATH: &str = "/members";
 
 /// The request of a check that is in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -45,8 +52,22 @@ enum Responder {
     Unknown,
 }
 
+impl Responder {
+    /// Judges a response that should hold a [`Status`].
+    fn of(response: &Response, process: &Process, member: &Member) -> Responder {
+        let own = (member.settings().cluster_id, member.settings().member_id);
+        match status::parse::<Status>(response) {
+            Some(status) if (status.cluster_id, status.member_id) != own => Responder::Unknown,
+            Some(status) if status.process == process.number => Responder::ThisProcess,
+            Some(_) => Responder::Twin,
+            None => Responder::Unknown,
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct CloneCheck {
+    by_peers: Sightings,
     /// The registered URLs that the latest check asked.
     urls: Vec<String>,
     /// The registered URLs according to the peers, for a member under repair whose state does not list it.
@@ -62,13 +83,18 @@ pub struct CloneCheck {
 }
 
 impl CloneCheck {
-    pub fn is_clone(&self) -> bool {
-        self.sightings >= SIGHTINGS_MIN
+    pub fn new(member: &Member) -> CloneCheck {
+        CloneCheck { by_peers: Sightings::new(member), ..CloneCheck::default() }
     }
 
-    /// True while another process may be the member. An ordinary restart does not wait for the first check.
+    pub fn is_clone(&self) -> bool {
+        self.sightings.max(self.by_peers.twins) >= SIGHTINGS_MIN
+    }
+
+    /// True while another process may be the member. A restart at the registered address does not wait for the first check.
     pub fn is_suspect(&self, process: &Process, member: &Member) -> bool {
         self.sightings > 0
+            || self.by_peers.is_suspect(member)
             || !self.has_checked
                 && self.registered_urls(process, member).is_some_and(|urls| has_moved(process, urls))
     }
@@ -76,7 +102,8 @@ impl CloneCheck {
     /// True until a check has found no other process. The member must not take itself for damaged, or begin a repair,
     /// before that: a copy is always behind its original.
     pub fn is_undecided(&self, process: &Process, member: &Member) -> bool {
-        self.sightings > 0 || !self.has_checked && self.registered_urls(process, member).is_some()
+        self.is_suspect(process, member)
+            || !self.has_checked && self.registered_urls(process, member).is_some()
     }
 
     pub fn set_reported_urls(&mut self, urls: &[String]) {
@@ -94,7 +121,11 @@ impl CloneCheck {
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
-        let Some(urls) = self.registered_urls(process, cx.member) else {
+        self.by_peers.tick(cx, out);
+        // A cluster's only member checks its URLs only to warn that they are stale.
+        let own = cx.member.state().members().get(cx.member.settings().member_id);
+        let moved_from = own.map(|own| &own.peer_urls[..]).filter(|urls| has_moved(process, urls));
+        let Some(urls) = self.registered_urls(process, cx.member).or(moved_from) else {
             // `--force-new-cluster` may have removed the other members since the check began.
             (self.in_flight, self.sightings) = (None, 0);
             return;
@@ -117,18 +148,38 @@ impl CloneCheck {
         cx: &mut Context<'_>,
         out: &mut Outputs,
     ) {
+        let (was_suspect, was_clone) = (self.is_suspect(process, cx.member), self.is_clone());
+        self.by_peers.on_response(token, response, process, cx);
+        self.on_own_response((token, response), process, cx, out);
+        let member_id = cx.member.settings().member_id;
+        if self.is_clone() && !was_clone {
+            log::error!(
+                "local-member-id":% = hex(member_id), "registered-peer-urls":serde = self.urls,
+                "advertise-peer-urls":serde = process.peer_urls, see = "docs/errors.md";
+                "another process answers for this member at its registered peer URLs"
+            );
+        }
+        // A sole voter has skipped the campaign at its start.
+        let is_only_voter = || cx.member.state().members().voters().map(|voter| voter.id).eq([member_id]);
+        if was_suspect && !self.is_suspect(process, cx.member) && is_only_voter() {
+            cx.member.campaign_once_applied();
+        }
+    }
+
+    fn on_own_response(
+        &mut self,
+        (token, response): (u64, &Response),
+        process: &Process,
+        cx: &Context<'_>,
+        out: &mut Outputs,
+    ) {
         let Some((_, question)) = self.in_flight.take_if(|(awaited, _)| *awaited == token) else { return };
         let settings = cx.member.settings();
         let own = (settings.cluster_id, settings.member_id);
         let not_found = response.as_ref().ok().filter(|response| response.status == 404);
         let responder = match question {
             Question::Process if not_found.is_some() => return self.ask(Question::Members, cx, out),
-            Question::Process => match status::parse::<Status>(response) {
-                Some(status) if (status.cluster_id, status.member_id) != own => Responder::Unknown,
-                Some(status) if status.process == process.number => Responder::ThisProcess,
-                Some(_) => Responder::Twin,
-                None => Responder::Unknown,
-            },
+            Question::Process => Responder::of(response, process, cx.member),
             Question::Members if !self.has_served_members && lists(response, own) => {
                 return self.ask(Question::Stream, cx, out);
             }
@@ -154,8 +205,10 @@ impl CloneCheck {
         self.in_flight = Some((token, question));
     }
 
-    fn conclude(&mut self, responder: Responder, process: &Process, cx: &mut Context<'_>) {
+    fn conclude(&mut self, responder: Responder, process: &Process, cx: &Context<'_>) {
         let was_suspect = self.is_suspect(process, cx.member);
+        let is_alone = self.registered_urls(process, cx.member).is_none();
+        let responder = if is_alone && responder == Responder::Twin { Responder::Unknown } else { responder };
         self.has_checked = true;
         self.sightings = if responder == Responder::Twin { self.sightings + 1 } else { 0 };
         let timeouts = match responder {
@@ -165,24 +218,11 @@ impl CloneCheck {
         };
         let settings = cx.member.settings();
         self.next_check_ms = cx.now_ms + timeouts * settings.election_ms;
-        if self.sightings == SIGHTINGS_MIN {
-            log::error!(
-                "local-member-id":% = hex(settings.member_id), "registered-peer-urls":serde = self.urls,
-                "advertise-peer-urls":serde = process.peer_urls, see = "docs/errors.md";
-                "another process answers for this member at its registered peer URLs"
-            );
-        }
         let is_missed = responder == Responder::Unknown && has_moved(process, &self.urls);
         self.misses = if is_missed { self.misses % STALE_CHECKS.1 + 1 } else { 0 };
         // Under `auto` the member registers its new address itself.
         if self.misses == STALE_CHECKS.0 && !process.is_auto {
             warn_of_stale_urls(&self.urls, process, settings.member_id);
-        }
-        // A sole voter has skipped the campaign at its start.
-        let is_only_voter =
-            cx.member.state().members().voters().map(|voter| voter.id).eq([settings.member_id]);
-        if was_suspect && self.sightings == 0 && is_only_voter {
-            cx.member.campaign_once_applied();
         }
     }
 }
@@ -204,7 +244,7 @@ fn has_moved(process: &Process, registered: &[String]) -> bool {
 }
 
 /// True if the response is a member list of this cluster that includes this member.
-fn lists(response: &Response, (cluster_id, member_id): (u64, u64)) -> bool {
+pub fn lists(response: &Response, (cluster_id, member_id): (u64, u64)) -> bool {
     let cluster = response.as_ref().ok().and_then(|response| response.header("X-Etcd-Cluster-ID"));
     let members: Vec<peer::Member> = status::parse(response).unwrap_or_default();
     cluster == Some(&hex(cluster_id)) && members.iter().any(|member| member.id == member_id)

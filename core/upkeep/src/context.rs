@@ -1,7 +1,10 @@
 //! The surroundings that all policies share: the member, the time, and the way to peers and to the driver.
 
 use crate::Event;
-use call::peer::{ReceivedResponse, Request, RequestError};
+use call::{
+    HttpResponse,
+    peer::{ReceivedResponse, Request, RequestError, RequestId},
+};
 use member::Member;
 use std::time::Duration;
 
@@ -21,13 +24,15 @@ pub struct Context<'a> {
 #[derive(Debug, Default)]
 pub struct Outputs {
     pub requests: Vec<Request>,
+    /// Responses to peers that had to wait for them.
+    pub responses: Vec<(RequestId, HttpResponse)>,
     pub events: Vec<Event>,
     last_token: u64,
 }
 
 impl Outputs {
     pub fn is_empty(&self) -> bool {
-        self.requests.is_empty() && self.events.is_empty()
+        self.requests.is_empty() && self.responses.is_empty() && self.events.is_empty()
     }
 
     /// Queues a request to a peer, and returns the token that its response will carry.

@@ -76,7 +76,10 @@ impl CorruptionCheck {
     }
 
     fn fetch(&mut self, ask: Query, cx: &mut Context<'_>, out: &mut Outputs) {
+        let mvcc = cx.member.state().mvcc();
         match ask {
+            // Without any key, a member's hash includes the rows that its compaction has yet to delete.
+            Query::OwnHash if mvcc.keys_live() == 0 && mvcc.compact_revision() > 0 => self.rounds.give_up(),
             Query::PeerHashes { revision } => self.ask_peers(revision, cx, out),
             Query::Read => cx.member.read(TOKEN),
             Query::OwnHash => match cx.member.state_mut().hash_kv(0) {

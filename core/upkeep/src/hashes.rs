@@ -4,22 +4,21 @@
 //! the peers for their status, and then for their hashes at a revision that a majority has reached.
 //!
 //! A mismatch counts when the next round, which follows soon, shows it too. It is weak evidence of damage, because two
-//! members can share a bug. [`Round::obstacle`] lists what else a repair needs. No alarm is raised, so writes go on.
+//! members can share a bug. A member is *outvoted* only by a majority of independent [`witnesses`], and
+//! [`Round::obstacle`] lists what else a repair needs. No alarm is raised, so writes go on.
 
 use crate::{
     Context, Event, Outputs, Response,
     status::{self, Process},
     survey::{self, Survey},
+    witnesses,
 };
 use member::{Fault, Member, Part, reader::ReadJob};
 use messages::process::Status;
 use mvcc::{HashJob, HashKv};
 use proto::etcdserverpb::AlarmType;
 use seeded::Rng;
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Identifies the reader job that computes this member's hash.
 pub const TAG: u64 = crate::TOKENS[0];
@@ -28,7 +27,8 @@ pub const TAG: u64 = crate::TOKENS[0];
 const RETRY_TIMEOUTS: u64 = 2;
 /// Maximum repetitions of a round, because each makes all members read their whole database.
 const RETRIES_MAX: u32 = 3;
-/// Rounds per interval while a mismatch lasts, so that the alert ends soon after a repair.
+/// Rounds per interval while a mismatch lasts, so that the alert ends soon after a repair. A copied database is compared
+/// as soon.
 const ROUNDS_PER_INTERVAL_AFTER_MISMATCH: u64 = 12;
 
 #[derive(Debug)]
@@ -37,8 +37,10 @@ struct Round {
     own: Status,
     /// The peers whose status is awaited, by the token of the request.
     pending: BTreeMap<u64, u64>,
-    /// The peers' statuses by member ID. Go etcd and earlier builds have none.
+    /// The members' statuses by ID, this member's included. Go etcd and earlier builds have none.
     statuses: BTreeMap<u64, Status>,
+    /// The round says nothing about a database that has arrived since.
+    snapshots_installed: u64,
     survey: Option<Survey>,
     own_hash: Option<u32>,
 }
@@ -56,7 +58,9 @@ impl Round {
                 )
             })
             .collect();
-        Round { own, pending, statuses: BTreeMap::new(), survey: None, own_hash: None }
+        let (statuses, snapshots_installed) =
+            ([(own.member_id, own.clone())].into(), cx.member.snapshots_installed());
+        Round { own, pending, statuses, snapshots_installed, survey: None, own_hash: None }
     }
 
     /// Chooses a revision that this member and a majority have reached. A peer without a status has had a heartbeat
@@ -73,14 +77,16 @@ impl Round {
         common.filter(can_hash).unwrap_or(state.revision())
     }
 
-    fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
+    /// Returns false if this member cannot hash its rows at the chosen revision.
+    fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> bool {
         let at = (self.revision(cx.member), cx.member.state().mvcc().compact_revision());
         let survey = Survey::start(|id| id != self.own.member_id, at, cx, out);
-        match cx.member.state_mut().hash_kv(survey.asked_revision()) {
-            Ok(HashJob::Work(work)) => cx.jobs.reads.push(ReadJob::HashKv { tag: TAG, work }),
-            other => unreachable!("a revision after the last compaction is hashed from its rows: {other:?}"),
-        }
+        let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(survey.asked_revision()) else {
+            return false;
+        };
+        cx.jobs.reads.push(ReadJob::HashKv { tag: TAG, work });
         self.survey = Some(survey);
+        true
     }
 
     /// Drops the differing hashes that a running compaction can explain. If no key is left, a hash includes the rows
@@ -93,17 +99,19 @@ impl Round {
         survey.has_gaps |= survey.hashes.len() < count;
     }
 
-    /// Changes the hash of a peer that had applied the same entries as this member, but with another result. The hashes
-    /// alone do not show that: they cover only keys, and only up to the lower revision.
-    fn mix_in_statuses(&self, survey: &mut Survey) {
-        let digest = |status: &Status| {
-            BuildHasherDefault::<DefaultHasher>::new().hash_one((status.revision, status.counts)) as u32
-        };
-        for (id, hash) in &mut survey.hashes {
-            if let Some(peer) = self.statuses.get(id).filter(|peer| peer.index == self.own.index) {
-                *hash ^= digest(peer) ^ digest(&self.own);
-            }
-        }
+    /// Returns the hash for which a majority of the voters vouches independently. `survey` includes this member.
+    fn proven_hash(&self, survey: &Survey, member: &Member) -> Option<u32> {
+        let is_voter = |id: &u64| member.state().members().get(*id).is_some_and(|member| !member.is_learner);
+        let witnesses = |hash| witnesses::count(survey.members_with(hash).filter(is_voter), &self.statuses);
+        survey.majority_hash(member).filter(|hash| witnesses(*hash) >= survey::quorum(member))
+    }
+
+    /// True if this member's copy has the hash of a member of another origin, or that of all voters. In the second case
+    /// all may be copies of one, but none is left to contradict them.
+    fn confirms_copy(&self, survey: &Survey, own_hash: u32, member: &Member) -> bool {
+        let agrees = |id| survey.hashes.get(&id) == Some(&own_hash);
+        witnesses::count(survey.members_with(own_hash), &self.statuses) > 1
+            || member.state().members().voters().all(|voter| agrees(voter.id))
     }
 
     /// Returns the reason why this member must not replace its database by a copy with the `majority` hash.
@@ -113,7 +121,7 @@ impl Round {
         let rank = |id| members.get(id).map(|member| (member.is_learner, id));
         let goes_before =
             |(id, hash): (&u64, &u32)| *hash != majority && rank(*id) < rank(self.own.member_id);
-        if self.statuses.values().chain([&self.own]).any(|status| status.has_corruption_checks)
+        if self.statuses.values().any(|status| status.has_corruption_checks)
             || member.state().alarms().any(AlarmType::Corrupt)
         {
             Some("etcd's corruption checks decide")
@@ -144,6 +152,12 @@ pub struct HashCheck {
     differing: BTreeSet<u64>,
     /// True if a majority agreed on another hash than this member's in the last round.
     was_outvoted: bool,
+    /// True if it did so in the round before too.
+    is_outvoted: bool,
+    /// The snapshots that the member had installed at the last tick.
+    snapshots_installed: u64,
+    /// A hash confirms a copy only if it reaches this revision, which the member had at its start or its last snapshot.
+    copy_revision: Option<i64>,
 }
 
 impl HashCheck {
@@ -156,7 +170,19 @@ impl HashCheck {
             suspects: BTreeSet::new(),
             differing: BTreeSet::new(),
             was_outvoted: false,
+            is_outvoted: false,
+            snapshots_installed: 0,
+            copy_revision: None,
         }
+    }
+
+    pub fn is_outvoted(&self) -> bool {
+        self.is_outvoted
+    }
+
+    /// Makes the next round begin at this time, unless it is due earlier.
+    pub fn compare_by(&mut self, at_ms: u64) {
+        self.next_round_ms = Some(self.next_round_ms.map_or(at_ms, |planned_ms| planned_ms.min(at_ms)));
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) -> Result<(), Fault> {
@@ -164,6 +190,12 @@ impl HashCheck {
         let first_ms =
             || cx.now_ms + Rng::new(process.number).between(self.interval_ms / 2, self.interval_ms);
         let is_due = cx.now_ms >= *self.next_round_ms.get_or_insert_with(first_ms);
+        let installed = cx.member.snapshots_installed();
+        if std::mem::replace(&mut self.snapshots_installed, installed) != installed {
+            (self.was_outvoted, self.is_outvoted, self.copy_revision) = (false, false, None);
+            self.compare_by(cx.now_ms + self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH);
+        }
+        self.copy_revision.get_or_insert(cx.member.state().revision());
         // A cluster's only member compares nothing, but must end the alert about a peer that was removed.
         let has_work = cx.member.state().members().len() > 1 || !self.suspects.is_empty();
         match &mut self.round {
@@ -171,7 +203,10 @@ impl HashCheck {
                 self.round = Some(Round::start(process, cx, out));
             }
             Some(round @ Round { survey: None, .. }) if round.pending.is_empty() => {
-                round.start_hashing(cx, out)
+                if !round.start_hashing(cx, out) {
+                    self.round = None;
+                    self.plan_next_round(true, cx);
+                }
             }
             Some(round @ Round { own_hash: Some(_), .. }) => {
                 if let Some((survey, own_hash)) =
@@ -208,16 +243,32 @@ impl HashCheck {
         round: &Round,
         mut survey: Survey,
         own_hash: u32,
-        cx: &Context<'_>,
+        cx: &mut Context<'_>,
         out: &mut Outputs,
     ) -> Result<(), Fault> {
+        if round.snapshots_installed != cx.member.snapshots_installed()
+            || cx.member.installing_index().is_some()
+        {
+            self.plan_next_round(true, cx);
+            return Ok(());
+        }
         round.drop_unsettled(&mut survey, own_hash);
-        round.mix_in_statuses(&mut survey);
+        survey.mix_in(&round.statuses, &round.own, own_hash);
         self.record(&survey, own_hash, cx.member);
-        out.events
-            .push(Event::HashesCompared { compared: survey.hashes.len(), differing: self.differing.len() });
-        let majority = survey.majority_hash(cx.member).filter(|hash| *hash != own_hash);
+        let compared = survey.hashes.len();
+        survey.hashes.insert(round.own.member_id, own_hash);
+        let covers_copy = cx.member.copy_source().is_some() && Some(survey.revision) >= self.copy_revision;
+        if covers_copy && round.confirms_copy(&survey, own_hash, cx.member) {
+            cx.member.set_copy_source(None);
+            out.events.push(Event::CopyConfirmed);
+        }
+        let proven = round.proven_hash(&survey, cx.member);
+        let is_undecided = proven.is_none() && !self.differing.is_empty();
+        out.events.push(Event::HashesCompared { compared, differing: self.differing.len(), is_undecided });
+        let majority = proven.filter(|hash| *hash != own_hash);
         let was_outvoted = std::mem::replace(&mut self.was_outvoted, majority.is_some());
+        // A round in which a voter is silent does not clear this member.
+        self.is_outvoted = was_outvoted && self.was_outvoted || self.is_outvoted && is_undecided;
         self.plan_next_round(survey.has_gaps || self.was_outvoted && !was_outvoted, cx);
 
         let differing: Vec<u64> =
@@ -227,6 +278,9 @@ impl HashCheck {
         }
         let obstacle = match majority {
             Some(hash) if was_outvoted => round.obstacle(&survey, hash, cx.member),
+            _ if is_undecided => {
+                Some("nobody can tell who is right: no majority agrees, not counting unconfirmed copies")
+            }
             _ => Some("no majority has agreed on other data twice"),
         };
         let peers = survey::names(differing, cx.member);

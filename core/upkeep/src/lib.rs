@@ -8,12 +8,15 @@ mod context;
 mod corruption;
 mod handover;
 mod hashes;
+mod late_leader;
 pub mod repair;
 mod restored;
 mod scrub;
 mod space;
 mod status;
+mod strangers;
 mod survey;
+mod witnesses;
 
 pub use context::{Context, Outputs, Response};
 pub use corruption::Intervals;
@@ -23,9 +26,10 @@ pub use space::{DiskSpace, Disks, Obstacle, Space, SpaceConfig, SpaceNotice, Usa
 pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
-use clones::CloneCheck;
+use clones::{CloneCheck, Relay};
 use corruption::CorruptionCheck;
 use hashes::HashCheck;
+use late_leader::LateLeader;
 use member::{Fault, Member};
 use messages::process::Status;
 use mvcc::HashKv;
@@ -33,6 +37,7 @@ use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
 use restored::RestoreCheck;
 use scrub::Scrub;
+use strangers::Strangers;
 
 /// Identify the hash jobs and linearizable reads of the policies. They are among `api::SERVER_TOKENS`.
 pub const TOKENS: [u64; 3] = [(1 << 63) + 1, (1 << 63) + 2, (1 << 63) + 3];
@@ -44,8 +49,8 @@ pub struct Config {
     /// Time between two comparisons of the members' hashes. `None` disables them.
     pub hash_check_ms: Option<u64>,
     pub corruption_checks: Intervals,
-    /// Set if [`repair::open`] has found damage.
-    pub repair: Option<repair::Plan>,
+    /// The result of [`repair::open`].
+    pub findings: repair::Findings,
     /// `None` disables the background pass over the database.
     pub scrub: Option<ScrubConfig>,
     pub space: SpaceConfig,
@@ -55,11 +60,14 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A comparison of hashes has ended. `compared` peers had a comparable hash, and `differing` peers are known to
-    /// have other keys than this member.
+    /// have other keys than this member. `is_undecided` is true if nobody can tell which of them is right.
     HashesCompared {
         compared: usize,
         differing: usize,
+        is_undecided: bool,
     },
+    /// Record this with [`repair::Files::confirm_copy`] before the turn goes on.
+    CopyConfirmed,
     /// The transport must exchange messages with these members, although the local state may not list them.
     Introduce(Vec<peer::Member>),
     /// Record this with [`repair::Files::advance`] before the turn goes on.
@@ -73,6 +81,8 @@ pub enum Event {
 pub struct Upkeep {
     process: Process,
     clones: CloneCheck,
+    relay: Relay,
+    strangers: Strangers,
     corruption: CorruptionCheck,
     hashes: Option<HashCheck>,
     /// Set until restored data is known to be the cluster's.
@@ -81,8 +91,10 @@ pub struct Upkeep {
     repair: Option<Repair>,
     support: Support,
     needs_restart: bool,
+    read_again_unix_ms: Option<u64>,
     scrub: Scrub,
     handover: Handover,
+    late_leader: LateLeader,
     space: Space,
     out: Outputs,
 }
@@ -91,16 +103,22 @@ impl Upkeep {
     /// Call this before the member's first turn.
     pub fn new(config: Config, member: &mut Member, now_ms: u64) -> Upkeep {
         let mut out = Outputs::default();
-        let repair = config.repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
+        let repair::Findings { repair, copy_source, read_again_unix_ms } = config.findings;
+        member.set_copy_source(copy_source);
+        let repair = repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
         Upkeep {
             process: config.process,
-            clones: CloneCheck::default(),
+            clones: CloneCheck::new(member),
+            relay: Relay::default(),
+            strangers: Strangers::default(),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(HashCheck::new),
             restored: repair.is_none().then(|| RestoreCheck::start(member)).flatten(),
             repair,
             support: Support::default(),
             needs_restart: false,
+            read_again_unix_ms,
+            late_leader: LateLeader::default(),
             scrub: Scrub::new(config.scrub),
             handover: Handover::default(),
             space: Space::new(config.space),
@@ -134,9 +152,11 @@ impl Upkeep {
         if let Some(repair) = &mut self.repair {
             let rests = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
             let progress = if rests { None } else { repair.tick(cx, &mut self.out)? };
-            self.needs_restart |= matches!(progress, Some(Progress::Admitted(..)));
+            self.needs_restart |= matches!(progress, Some(Progress::Admitted(..) | Progress::ReadAgain));
             if matches!(progress, Some(Progress::Repaired(_))) {
                 self.repair = None;
+                let soon_ms = cx.now_ms + cx.member.settings().election_ms;
+                self.hashes.iter_mut().for_each(|hashes| hashes.compare_by(soon_ms));
             }
             self.out.events.extend(progress.map(Event::Repair));
             return Ok(());
@@ -144,6 +164,8 @@ impl Upkeep {
         if let Some(hashes) = self.hashes.as_mut().filter(|_| self.restored.is_none()) {
             hashes.tick(&self.process, cx, &mut self.out)?;
         }
+        self.strangers.tick(&self.process, cx, &mut self.out);
+        self.late_leader.tick(cx, &mut self.out);
         self.scrub.tick(cx);
         self.handover.tick(cx.member, self.space.disks().is_about_to_fill());
         Ok(())
@@ -178,9 +200,13 @@ impl Upkeep {
         self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now_ms))
     }
 
-    /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries.
+    /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries, or
+    /// belongs to another history.
     #[inline]
     pub fn check_log(&mut self, member: &mut Member) -> Result<(), Fault> {
+        if let Some(conflict) = member.consensus().node().lasting_conflict() {
+            return Err(Fault::OtherHistory(conflict));
+        }
         if !member.consensus().node().has_lost_entries() || self.clones.is_undecided(&self.process, member) {
             return Ok(());
         }
@@ -189,7 +215,7 @@ impl Upkeep {
             return Ok(());
         }
         match (member.node_mut().take_lost_entries(), &mut self.repair) {
-            (Some(lost), Some(repair)) => repair.on_lost_entries(lost),
+            (Some(lost), Some(repair)) => repair.on_lost_entries(lost, member),
             (Some(lost), None) => Err(repair::lost_entries(lost)),
             (None, _) => Ok(()),
         }
@@ -206,6 +232,32 @@ impl Upkeep {
         self.clones.is_clone()
     }
 
+    /// True once this member is known to have founded a cluster beside the one that counts on it.
+    #[inline]
+    pub fn is_stray(&self) -> bool {
+        self.strangers.is_stray()
+    }
+
+    /// Takes note of a caller that has this cluster's ID, and is no member.
+    pub fn on_stranger(&mut self, id: u64, urls: Vec<String>, now_ms: u64) {
+        self.strangers.on_call(id, urls, now_ms);
+    }
+
+    /// The number of such callers that keep calling.
+    pub fn strangers(&self) -> usize {
+        self.strangers.reported()
+    }
+
+    /// True while a majority is known to have other data than this member.
+    pub fn is_outvoted(&self) -> bool {
+        self.hashes.as_ref().is_some_and(HashCheck::is_outvoted)
+    }
+
+    /// See [`repair::Findings::read_again_unix_ms`].
+    pub fn read_again_unix_ms(&self) -> Option<u64> {
+        self.read_again_unix_ms
+    }
+
     pub fn process(&self) -> &Process {
         &self.process
     }
@@ -217,17 +269,27 @@ impl Upkeep {
 
     /// Answers a request for [`messages::process::PATH`].
     pub fn describe_process(&self, cx: &Context<'_>) -> HttpResponse {
-        http::json(&Status { disarms: self.space.disarms(), ..status::describe(&self.process, cx) })
+        let (disarms, is_repairing) = (self.space.disarms(), self.repair.is_some());
+        http::json(&Status { disarms, is_repairing, ..status::describe(&self.process, cx) })
+    }
+
+    /// Takes a request for [`messages::process::SIGHTING_PATH`]. Its response appears in [`Upkeep::outputs`].
+    pub fn on_sighting_request(&mut self, id: peer::RequestId, request: &HttpRequest, cx: &Context<'_>) {
+        self.relay.on_request(id, request, cx, &mut self.out);
     }
 
     /// Answers a request for [`repair::PATH`].
     pub fn answer_repair_query(&mut self, request: &HttpRequest, cx: &mut Context<'_>) -> HttpResponse {
         let can_offer = self.may_serve() && cx.member.is_published();
-        self.support.answer(request, (self.repair.as_ref().map(Repair::step), can_offer), cx)
+        let description = status::describe(&self.process, cx);
+        self.support.answer(request, (self.repair.as_ref().map(Repair::step), can_offer), description, cx)
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+        self.relay.on_response(token, response, &mut self.out);
+        self.strangers.on_response(token, response, &self.process, cx, &mut self.out);
+        self.late_leader.on_response(token, response, cx);
         self.corruption.on_response(token, response, cx, &mut self.out);
         self.space.on_response(token, response, &mut self.out);
         if let Some(repair) = &mut self.repair {
@@ -261,6 +323,11 @@ impl Upkeep {
 
     pub fn handover(&self) -> &Handover {
         &self.handover
+    }
+
+    /// The transfers of the leadership that this process has begun by itself.
+    pub fn handovers(&self) -> u64 {
+        self.handover.attempts() + self.late_leader.attempts()
     }
 
     /// Takes a census that a reader has advanced.

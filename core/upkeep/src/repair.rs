@@ -7,10 +7,13 @@
 //! |---|---|---|---|
 //! | database | its log, and a stand-in for the state | as usual | another member's database is installed |
 //! | admission | stand-ins; its files are untouched | gets no input | the others have shown that they work without it |
-//! | refill | a new log and a new database | no vote, no campaign | it has applied an entry that this process proposed |
+//! | refill | a new log and a new database | votes only for a log that has what it forgot | it has applied an entry that this process proposed |
 //!
 //! An admission leads to another start, which moves the damaged files aside and begins the refill. The member accepts no
-//! clients during any task. `support` is the other members' side.
+//! clients during any task. `sources` decides whom it may copy, and `support` is the other members' side.
+//!
+//! If the only evidence is a failed read, the member first waits a moment and starts again. It also does so whenever its
+//! task is held up, since the storage of the others may have failed at the same time.
 
 mod admission;
 mod contacts;
@@ -18,25 +21,31 @@ mod database;
 mod files;
 mod protocol;
 mod refill;
+mod sources;
 mod start;
 mod support;
 
 pub use files::{Admission, Damage, Files, Progress};
 pub use protocol::PATH;
 pub use protocol::Step;
-pub use start::{Obstacle, StartError, StartOptions, open};
+pub use start::{Findings, Obstacle, StartError, StartOptions, open};
 pub(crate) use support::Support;
 
 use crate::{Context, Outputs, Response};
 use call::peer;
 use contacts::Contacts;
 use member::{Fault, Member, Part, raft::LostEntries};
-use proto::raftpb::Message;
+use proto::raftpb::{Message, MessageType};
+use sources::Sources;
 
 /// An unchanged reason for waiting is logged again after this long.
 const REMINDER_MS: u64 = 60_000;
 /// Election timeouts after which a member first logs what it waits for. An ordinary repair gets further meanwhile.
 const PATIENT_TIMEOUTS: u64 = 5;
+/// Election timeouts from the first start that fails a read to the next, which may begin a repair.
+const FIRST_READ_TIMEOUTS: u64 = 2;
+/// Election timeouts for which a repair after a failed read is held up, before the member reads its files again.
+const NEXT_READ_TIMEOUTS: u64 = 10;
 
 /// A repair as [`open`] has prepared it.
 #[derive(Clone, Debug)]
@@ -45,6 +54,8 @@ pub struct Plan {
     task: Task,
     /// The other members, as far as they are known. The ID is 0 if only the URLs are.
     contacts: Vec<peer::Member>,
+    /// True if the member only waits until it reads its files again.
+    waits: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -67,7 +78,12 @@ pub struct Repair {
     damage: Damage,
     task: Task,
     contacts: Contacts,
+    sources: Sources,
     started_ms: u64,
+    /// See [`Plan::waits`].
+    waits: bool,
+    /// The last tick at which nothing held the task up.
+    unhindered_ms: u64,
     last_step: Option<Step>,
     /// The last reason for waiting that was logged, and when.
     reported: Option<(String, u64)>,
@@ -85,14 +101,29 @@ pub(crate) fn lost_entries(LostEntries { leader, commit, last_index, .. }: LostE
 impl Repair {
     /// Prepares the member for its task. Call this before the member's first turn.
     pub(crate) fn begin(plan: Plan, member: &mut Member, now_ms: u64, out: &mut Outputs) -> Repair {
-        let Plan { damage, task, contacts: known } = plan;
-        match task {
+        let Plan { damage, task, contacts: known, waits } = plan;
+        match &task {
             Task::Database(_) => member.begin_without_database(),
-            Task::Admission(_) | Task::Refill(_) => member.node_mut().set_abstaining(true),
+            Task::Admission(_) => member.node_mut().set_abstaining(true),
+            Task::Refill(refill) => refill.limit_votes(member),
         }
         let mut contacts = Contacts::default();
         contacts.learn(known, member.settings().member_id, out);
-        Repair { damage, task, contacts, started_ms: now_ms, last_step: None, reported: None }
+        Repair {
+            damage,
+            task,
+            contacts,
+            sources: Sources::default(),
+            started_ms: now_ms,
+            waits,
+            unhindered_ms: now_ms,
+            last_step: None,
+            reported: None,
+        }
+    }
+
+    pub fn damage(&self) -> &Damage {
+        &self.damage
     }
 
     pub fn step(&self) -> Step {
@@ -107,7 +138,9 @@ impl Repair {
     /// Returns false if raft must not get this message.
     pub(crate) fn passes(&mut self, message: &Message, member: &Member, now_ms: u64) -> bool {
         match &mut self.task {
-            Task::Database(_) => true,
+            Task::Database(_) => {
+                message.r#type() != MessageType::MsgSnap || self.sources.allows(message.from())
+            }
             Task::Admission(wait) => {
                 wait.observe(message, now_ms);
                 false
@@ -116,9 +149,9 @@ impl Repair {
         }
     }
 
-    pub(crate) fn on_lost_entries(&mut self, lost: LostEntries) -> Result<(), Fault> {
+    pub(crate) fn on_lost_entries(&mut self, lost: LostEntries, member: &mut Member) -> Result<(), Fault> {
         let Task::Refill(refill) = &mut self.task else { return Err(lost_entries(lost)) };
-        refill.on_lost_entries(lost);
+        refill.on_lost_entries(lost, member);
         Ok(())
     }
 
@@ -130,6 +163,7 @@ impl Repair {
         out: &mut Outputs,
     ) {
         self.contacts.on_response(token, response, cx, out);
+        self.sources.on_response(token, response);
     }
 
     /// True if another member has said that the cluster has removed this one.
@@ -148,24 +182,34 @@ impl Repair {
         cx: &mut Context<'_>,
         out: &mut Outputs,
     ) -> Result<Option<Progress>, Fault> {
-        let step = self.step();
+        let (step, election_ms) = (self.step(), cx.member.settings().election_ms);
+        let took_ms = cx.now_ms - self.started_ms;
+        if self.waits {
+            return Ok((took_ms >= FIRST_READ_TIMEOUTS * election_ms).then_some(Progress::ReadAgain));
+        }
         if self.last_step.replace(step) != Some(step) {
             log::warn!(step = step.label(), see = "docs/recovery.md"; "repairing this member: {step}");
         }
         let listed = cx.member.state().members().iter().map(contacts::of_member).collect();
         self.contacts.learn_new(listed, cx.member.settings().member_id, out);
+        if !matches!(self.task, Task::Refill(_)) {
+            self.sources.tick(&self.contacts, cx, out);
+        }
         let outcome = match &mut self.task {
-            Task::Database(fetch) => fetch.tick(&mut self.contacts, cx)?,
-            Task::Admission(wait) => wait.tick(&mut self.contacts, cx),
+            Task::Database(fetch) => fetch.tick(&mut self.contacts, &self.sources, cx)?,
+            Task::Admission(wait) => wait.tick(&mut self.contacts, &self.sources, cx),
             Task::Refill(refill) => refill.tick(&mut self.contacts, cx),
         };
-        let took_ms = cx.now_ms - self.started_ms;
         match outcome {
             Outcome::Pending(reason) => {
                 self.contacts.poll(step, cx, out);
-                let is_due = took_ms >= PATIENT_TIMEOUTS * cx.member.settings().election_ms;
+                if reason.is_none() {
+                    self.unhindered_ms = cx.now_ms;
+                }
+                let is_due = took_ms >= PATIENT_TIMEOUTS * election_ms;
                 self.report(reason.filter(|_| is_due || step == Step::AwaitsNewTerm), cx);
-                Ok(None)
+                let is_held_up = cx.now_ms - self.unhindered_ms >= NEXT_READ_TIMEOUTS * election_ms;
+                Ok((self.damage.is_failed_read && is_held_up).then_some(Progress::ReadAgain))
             }
             Outcome::Admitted(admission) => {
                 log::warn!(term = admission.term; "the other members work without this one; moving its damaged files aside");
@@ -189,7 +233,13 @@ impl Repair {
                 }
         });
         if cx.now_ms >= due_ms {
-            log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {reason}");
+            let hope = match self.damage.is_failed_read {
+                true => {
+                    "its files may be intact, and it reads them again by itself, so mend its storage first. Otherwise: "
+                }
+                false => "",
+            };
+            log::error!(part:% = self.damage.part, see = "docs/recovery.md"; "the repair of this member waits: {hope}{reason}");
             self.reported = Some((reason, cx.now_ms));
         }
     }

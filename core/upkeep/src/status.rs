@@ -14,6 +14,8 @@ pub struct Process {
     pub peer_urls: Vec<String>,
     /// True under `--initial-cluster-state=auto`.
     pub is_auto: bool,
+    /// True if the data has ever been started with `--force-new-cluster`.
+    pub was_forced: bool,
     /// Identifies the program's source code.
     pub build: String,
     /// True if one of etcd's periodic corruption checks is switched on.
@@ -44,8 +46,11 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
         has_corruption_checks: process.has_corruption_checks,
         index: state.consistent_index(),
         revision: state.revision(),
+        compact_revision: Some(state.mvcc().compact_revision()),
         counts: counts(cx.member),
+        copied_from: cx.member.copy_source(),
         is_compacting: state.mvcc().compactions_queued() > 0,
+        is_repairing: false,
         disarms: false,
         database_bytes: state.read_tx().size(),
         quota_bytes: settings.quota_bytes,

@@ -5,15 +5,24 @@
 use crate::{Context, Outputs, Response, status};
 use call::peer::HashKvResponse;
 use member::Member;
+use messages::process::Status;
 use mvcc::HashKv;
-use std::collections::BTreeMap;
+use std::{
+    collections::BTreeMap,
+    hash::{BuildHasher, BuildHasherDefault, DefaultHasher},
+};
 
 /// A peer is assumed to hash at least this many bytes of its database per millisecond, also on a slow and busy disk.
 const HASHED_BYTES_PER_MS_MIN: u64 = 10_000;
 
 /// The time that a peer with a database like this member's may take for a hash.
 pub fn timeout_ms(member: &Member) -> u64 {
-    member.settings().request_timeout_ms + member.state().read_tx().size() / HASHED_BYTES_PER_MS_MIN
+    timeout_for_ms(member.state().read_tx().size(), member)
+}
+
+/// The time that a peer may take for the hash of a database of this size.
+pub fn timeout_for_ms(database_bytes: u64, member: &Member) -> u64 {
+    member.settings().request_timeout_ms + database_bytes / HASHED_BYTES_PER_MS_MIN
 }
 
 /// Asks for the hash at `revision`, or at the peer's current revision if that is 0. Returns the request's token.
@@ -54,9 +63,28 @@ pub struct Survey {
 }
 
 impl Survey {
+    /// Asks the selected members of the local state.
     pub fn start(
         is_asked: impl Fn(u64) -> bool,
+        at: (i64, i64),
+        cx: &Context<'_>,
+        out: &mut Outputs,
+    ) -> Survey {
+        let peers = cx.member.state().members().iter().filter(|peer| is_asked(peer.id));
+        Survey::start_among(
+            peers.map(|peer| (peer.id, &peer.peer_urls[..])),
+            at,
+            timeout_ms(cx.member),
+            cx,
+            out,
+        )
+    }
+
+    /// Asks the members with these IDs and peer URLs.
+    pub fn start_among<'a>(
+        peers: impl Iterator<Item = (u64, &'a [String])>,
         (revision, compact_revision): (i64, i64),
+        timeout_ms: u64,
         cx: &Context<'_>,
         out: &mut Outputs,
     ) -> Survey {
@@ -67,9 +95,8 @@ impl Survey {
             hashes: BTreeMap::new(),
             has_gaps: false,
         };
-        for peer in cx.member.state().members().iter().filter(|peer| is_asked(peer.id)) {
-            let token = ask(&peer.peer_urls, survey.asked_revision(), timeout_ms(cx.member), cx, out);
-            survey.pending.insert(token, peer.id);
+        for (id, urls) in peers {
+            survey.pending.insert(ask(urls, survey.asked_revision(), timeout_ms, cx, out), id);
         }
         survey
     }
@@ -94,6 +121,31 @@ impl Survey {
 
     pub fn is_complete(&self) -> bool {
         self.pending.is_empty()
+    }
+
+    /// Changes the hash of a peer that had applied the same entries as `reference`, but with another result. The hashes
+    /// alone do not show that: they cover only keys, only up to the lower revision, and are not comparable at all if
+    /// the compact revisions differ. `hash` is that of `reference`.
+    pub fn mix_in(&mut self, statuses: &BTreeMap<u64, Status>, reference: &Status, hash: u32) {
+        for (id, peer) in
+            statuses.iter().filter(|(_, peer)| peer.index == reference.index && !peer.is_repairing)
+        {
+            let digest = |status: &Status| {
+                let compact_revision = peer.compact_revision.and(status.compact_revision);
+                let facts = (status.revision, compact_revision, status.counts);
+                BuildHasherDefault::<DefaultHasher>::new().hash_one(facts) as u32
+            };
+            let difference = digest(peer) ^ digest(reference);
+            // An earlier build does not say whether it runs on a stand-in.
+            if difference != 0 && (peer.compact_revision.is_some() || self.hashes.contains_key(id)) {
+                *self.hashes.entry(*id).or_insert(hash) ^= difference;
+            }
+        }
+    }
+
+    /// The members that have reported this hash.
+    pub fn members_with(&self, hash: u32) -> impl Iterator<Item = u64> {
+        self.hashes.iter().filter(move |(_, reported)| **reported == hash).map(|(id, _)| *id)
     }
 
     /// Returns the hash that a majority of all voters has reported.

@@ -60,6 +60,8 @@ pub(crate) struct Decoder<'a> {
     early_end: Option<Place>,
     /// The offset in the current segment at which the last record read begins.
     record_offset: u64,
+    /// The offset of the current segment's last sync point so far, or 0.
+    synced_offset: u64,
 }
 
 impl<'a> Decoder<'a> {
@@ -68,7 +70,7 @@ impl<'a> Decoder<'a> {
             Some(segment) => Window::new(&*segment.file, Vec::new())?,
             None => Window::default(),
         };
-        Ok(Decoder { segments, window, crc: 0, early_end: None, record_offset: 0 })
+        Ok(Decoder { segments, window, crc: 0, early_end: None, record_offset: 0, synced_offset: 0 })
     }
 
     /// Starts at `offset` of the first segment, where a record begins and the running CRC is `crc`.
@@ -86,6 +88,11 @@ impl<'a> Decoder<'a> {
     /// The byte offset in the current segment at which the last valid record ends.
     pub(crate) fn offset(&self) -> u64 {
         self.window.offset
+    }
+
+    /// The offset in the current segment before which all bytes are known to be durable.
+    pub(crate) fn synced_offset(&self) -> u64 {
+        self.synced_offset
     }
 
     /// The place after the last valid record. If no record of the current segment is valid, a hole in the previous
@@ -130,7 +137,7 @@ impl<'a> Decoder<'a> {
                 return Ok(None);
             }
             self.early_end = (self.window.left() > 0).then(|| self.place_at(self.window.offset));
-            self.segments = &self.segments[1..];
+            (self.segments, self.synced_offset) = (&self.segments[1..], 0);
             self.window = Window::new(&*self.segments[0].file, std::mem::take(&mut self.window.bytes))?;
         }
     }
@@ -169,6 +176,9 @@ impl<'a> Decoder<'a> {
             }
             Ok((record, crc)) => {
                 (self.crc, self.record_offset) = (crc, offset);
+                if record.kind == Kind::Crc as i64 && record.data[..] == offset.to_le_bytes() {
+                    self.synced_offset = offset;
+                }
                 self.window.advance(frame as usize);
                 Ok(Some(record))
             }

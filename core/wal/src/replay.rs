@@ -45,6 +45,8 @@ pub(crate) struct Replayer<'a> {
     pub(crate) metadata: Option<Bytes>,
     /// Index of the last entry, or of a snapshot record if that is higher. The next segment's name has this index + 1.
     pub(crate) last_index: u64,
+    /// The offset of the last segment's last sync point, or 0.
+    pub(crate) synced_offset: u64,
     /// Whether the snapshot record for `start` was found.
     matched: bool,
     /// Term of the entry last written at the index of `start`.
@@ -58,6 +60,7 @@ impl<'a> Replayer<'a> {
             replay: Replay::default(),
             metadata: None,
             last_index: 0,
+            synced_offset: 0,
             matched: false,
             start_term: None,
         }
@@ -88,6 +91,7 @@ impl<'a> Replayer<'a> {
             return Err(Error::Corrupt("the segment has lost its first records".into()).at(end));
         }
         (self.replay.remains, self.replay.end) = (remains::examine(&*last.file, &end)?, end);
+        self.synced_offset = decoder.synced_offset();
         Ok(decoder.crc())
     }
 

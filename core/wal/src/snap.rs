@@ -57,7 +57,7 @@ fn write(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> io::Result<()> {
 /// skipped.
 ///
 /// # Errors
-/// Fails if the directory cannot be listed or the file of a record cannot be opened.
+/// Fails if the directory cannot be listed or the file of a record cannot be read.
 pub fn load_newest(
     disk: &dyn Disk,
     dir: &Path,
@@ -69,8 +69,7 @@ pub fn load_newest(
         let path = dir.join(name);
         let decoded = match read_file(disk, &path) {
             Ok(bytes) => decode(bytes),
-            Err(error) if disk::error::is_unreadable(&error) => Err(Broken::Unreadable(error)),
-            // The file may be intact, as when it belongs to another user.
+            // The file may be intact, as when the error passes, or when the file belongs to another user.
             Err(error) if records.iter().any(|record| file_name(record.term(), record.index()) == *name) => {
                 return Err(error.into());
             }
@@ -100,8 +99,6 @@ pub fn load_newest(
 /// Why a snapshot file is set aside.
 #[derive(Debug, thiserror::Error)]
 enum Broken {
-    #[error(transparent)]
-    Unreadable(io::Error),
     #[error(transparent)]
     Malformed(#[from] prost::DecodeError),
     #[error("snap: empty snapshot")]

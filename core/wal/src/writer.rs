@@ -126,8 +126,11 @@ impl Wal {
         } else if replayer.replay.remains != Remains::Nothing || last.file.len()? < segment_bytes {
             tail::zero(&*last.file, offset, segment_bytes)?;
         }
-        // A killed process may have left unsynced records and file names. Make them durable before relying on them.
-        last.file.sync_data()?;
+        // An earlier process may have left unsynced file names, and records that are unsynced or whose sync has failed.
+        // Make them durable before relying on them.
+        disk::rewrite(&*last.file, replayer.synced_offset..offset)?;
+        // If this sync fails, the next start must not trust the zeroes in the cache either.
+        last.file.sync_data().inspect_err(|_| _ = last.file.uncache())?;
         disk.sync_dir(dir)?;
         disk::ancestors::sync(&*disk, dir, 1)?;
         let wal = Wal {

@@ -129,6 +129,9 @@ pub enum Event {
     RoundTrip { id: u64, smoothed: Duration },
     /// A peer reports that the local member was permanently removed from the cluster. Reported once.
     Removed,
+    /// A caller with the local cluster ID has asked for a stream, but is no member. `urls` are the peer URLs that it
+    /// claims. At most a few calls per second are reported.
+    Stranger { id: u64, urls: Vec<String> },
     /// The peer with this ID has become active: a stream, POST request or snapshot transfer to it succeeded.
     Active(u64),
     /// The peer `id` is no longer active: a stream, POST request or snapshot transfer to it failed, or it was removed.

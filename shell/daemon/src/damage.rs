@@ -34,7 +34,14 @@ pub fn stop(error: impl Into<Fault>) -> ! {
     let Some(damage) = files.damage(&error) else { fault::die(&error) };
     match files.record(damage.clone()) {
         Ok(true) if !is_stopping => {
-            log::error!(part:% = damage.part, error = damage.evidence; "found damage; no longer serving, and starting again");
+            match damage.is_failed_read {
+                true => {
+                    log::error!(part:% = damage.part, error = damage.evidence; "a read has failed; no longer serving, and starting again to check the files")
+                }
+                false => {
+                    log::error!(part:% = damage.part, error = damage.evidence; "found damage; no longer serving, and starting again")
+                }
+            }
             rejoin::start_over()
         }
         Ok(_) => fault::die(&damage),
@@ -51,11 +58,23 @@ pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
     }
 }
 
+pub fn confirm_copy() {
+    if let Some(Err(error)) = lock().0.as_ref().map(Files::confirm_copy) {
+        log::warn!(error:%; "failed to remove the note of a copied database");
+    }
+}
+
 /// Updates the gauges before a scrape. The member's own series always exist.
 pub fn observe(server: &Server, metrics: &Metrics) {
     metrics.last_repair.with([]);
     metrics.hash_comparisons.with([]);
     metrics.hash_mismatches.with([]);
+    metrics.hash_undecided.with([]);
+    metrics.strangers.with([]).set(server.upkeep().strangers() as i64);
+    metrics
+        .last_failed_read
+        .with([])
+        .set(server.upkeep().read_again_unix_ms().map_or(0, |ms| ms / 1000) as i64);
     metrics.repairing.clear();
     let own = hex(server.member().settings().member_id);
     Step::ALL.iter().for_each(|step| metrics.repairing.with([&own, step.label()]).set(0));

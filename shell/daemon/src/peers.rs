@@ -206,6 +206,7 @@ impl Peers {
                 PeerEvent::SnapshotReceived { id: answer, message }
             }
             Event::Removed => PeerEvent::Removed,
+            Event::Stranger { id, urls } => PeerEvent::Stranger { id, urls },
             Event::Active(id) => PeerEvent::Connected(id),
             Event::Inactive { id, .. } => PeerEvent::Disconnected(id),
             Event::TermTags { id, honored } => PeerEvent::TermTags { id, honored },
@@ -303,7 +304,7 @@ const IMAGE_READ_BYTES: usize = 256 << 10;
 /// Treats damage as this member's fault. Any other error fails only the transfer, which raft repeats.
 fn failed_read(error: bolt::Error) -> io::Error {
     let fault = Fault::from(error);
-    if matches!(fault.cause(), Cause::Damage(_)) {
+    if matches!(fault.cause(), Cause::Damage(_) | Cause::FailedRead(_)) {
         crate::damage::stop(fault);
     }
     io::Error::other(fault.to_string())

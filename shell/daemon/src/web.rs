@@ -70,9 +70,10 @@ impl Web {
         metrics: &Metrics,
         server: &mut ::server::Server,
     ) -> Option<(Deferred, Headers)> {
-        let handled = with_member_status(server.member(), &self.arguments, |facts| {
-            http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
-        });
+        let handled =
+            with_member_status(server.member(), server.upkeep().is_outvoted(), &self.arguments, |facts| {
+                http::handle(port(origin.listener_tag), origin, request, facts, &config.http, metrics)
+            });
         match handled {
             Handled::Response(response) => server.outbox().http(call, response),
             Handled::HealthCheck(plan) => {
@@ -88,12 +89,12 @@ impl Web {
     }
 
     /// Responds to the health checks whose reads have completed.
-    pub fn probed(&mut self, probes: Vec<Probe>, metrics: &Metrics, cx: &mut Context<'_>) {
+    pub fn probed(&mut self, probes: Vec<Probe>, is_outvoted: bool, metrics: &Metrics, cx: &mut Context<'_>) {
         for Probe { call, result } in probes {
             let Some(plan) = self.plans.remove(&call) else { continue };
             let outcomes =
                 ReadResults { serializable: Ok(()), linearizable: result.map_err(|status| status.message) };
-            let response = with_member_status(cx.member, &self.arguments, |facts| {
+            let response = with_member_status(cx.member, is_outvoted, &self.arguments, |facts| {
                 plan.answer(&outcomes, facts, metrics)
             });
             cx.outbox.http(call, response);
@@ -103,6 +104,7 @@ impl Web {
 
 fn with_member_status<R>(
     member: &Member,
+    is_outvoted: bool,
     arguments: &[String],
     act: impl FnOnce(&MemberStatus<'_>) -> R,
 ) -> R {
@@ -113,6 +115,7 @@ fn with_member_status<R>(
         alarms: &state.alarms().list(AlarmType::None as i32),
         has_leader: standing.leader != 0,
         is_learner: state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner),
+        is_outvoted,
         raft: RaftStatus {
             id: member.settings().member_id,
             term: standing.term,

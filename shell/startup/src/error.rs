@@ -50,6 +50,14 @@ pub enum Error {
         .marker.display()
     )]
     Cloned { data_dir: PathBuf, marker: PathBuf },
+    #[error(
+        "this member began empty or from a restore, and founded a cluster of its own, but the cluster with the same ID \
+         still runs on the other members. To rejoin it, move {} (and any --wal-dir) aside, and start with \
+         --initial-cluster-state=existing and all members in --initial-cluster; to keep this data instead, stop the \
+         other members for good, and start once with --force-new-cluster",
+        .data_dir.display()
+    )]
+    Stray { data_dir: PathBuf },
     /// The data cannot be opened, or a member without data cannot be bootstrapped.
     #[error(transparent)]
     Open(#[from] StartError),

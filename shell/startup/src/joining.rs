@@ -53,10 +53,6 @@ pub(super) fn join(
             difference: difference.into(),
         })?;
     let member_id = known.iter().find(|member| member.name == name).map_or(0, |member| member.id);
-    if lost::has_published(&cluster, member_id) {
-        lost::log_replace_command(&cluster, member_id);
-        return Err(Refusal::DataGone(member_id));
-    }
     let others: Vec<&MatchedMember<'_>> = known.iter().filter(|member| member.name != name).collect();
     if !is_compatible(&others, dialer, config.cluster.release, config.timing.request_timeout()) {
         return Err(Refusal::Incompatible);
@@ -65,6 +61,9 @@ pub(super) fn join(
         return Err(restart::Error::TooManyLearners.into());
     }
     check_quota(config, &others, dialer)?;
+    if lost::has_published(&cluster, member_id) {
+        return Err(Refusal::DataGone(member_id));
+    }
     let remotes = cluster.members.into_iter().filter(|member| member.id != member_id);
     let remotes = remotes.map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
     Ok((Bootstrap::Join { member_id, cluster_id: cluster.id }, remotes.collect()))

@@ -1,7 +1,7 @@
 //! Startup steps: checking and opening the data directory, listeners, TLS, and bootstrapping a member without data.
 
+pub mod ban;
 mod bootstrap;
-pub mod clone_marker;
 mod data_dir;
 pub mod discovery;
 mod error;

@@ -1,5 +1,5 @@
-//! Detects a member that has lost its data but is still in its cluster. It must not return under the same ID, because
-//! it has forgotten its vote and the entries that it acknowledged.
+//! Detects a member that has lost its data but is still in its cluster. It must not simply start again under the same
+//! ID, because it has forgotten its vote and the entries that it acknowledged.
 
 use peer::bootstrap::Cluster;
 
@@ -18,7 +18,7 @@ pub(super) fn log_replace_command(cluster: &Cluster, id: u64) {
     log::warn!(
         "local-member-id":% = format!("{id:x}"),
         run:% = format!("etcdctl --endpoints={} member replace {id:x} --peer-urls={urls}", endpoints.join(","));
-        "the data of this member is gone, but its cluster still counts on it; replace it, then start it as the command says"
+        "the data of this member is gone, but its cluster still counts on it; start it with --initial-cluster-state=existing to refill it, or replace it"
     );
 }
 

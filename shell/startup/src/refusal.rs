@@ -25,6 +25,7 @@ pub(crate) enum Refusal {
     NoAnswer(String),
     #[error("error validating peerURLs {}: {difference}", show(.cluster))]
     OtherMembers { cluster: Cluster, difference: Box<Difference> },
+    /// The member gets its log back by a repair.
     #[error("member {0:x} has been started before, and its data is gone")]
     DataGone(u64),
     #[error("incompatible with current running cluster")]

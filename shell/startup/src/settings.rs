@@ -1,6 +1,6 @@
 //! Translates the configuration into the settings of each component, and opens the data directory with them.
 
-use crate::{Error, Remote, Start, bootstrap, identity};
+use crate::{Error, Remote, Start, bootstrap, identity, refusal::Refusal};
 use api::auth::tokens::Kind;
 use call::Budget;
 use config::{AutoCompaction, Config};
@@ -14,7 +14,7 @@ use member::{
 use peer::Dialer;
 use rpc::Limits;
 use std::{path::Path, sync::Arc, time::Duration};
-use upkeep::repair::{self, Files, Plan, StartError, StartOptions};
+use upkeep::repair::{self, Files, Findings, Obstacle, StartError, StartOptions};
 
 /// With the feature gate `LeaseCheckpoint`, how often the remaining TTL of long-lived leases is checkpointed.
 const LEASE_CHECKPOINT_MS: u64 = 5 * 60 * 1000;
@@ -66,11 +66,11 @@ pub fn bolt_options(config: &Config) -> bolt::Options {
 /// of the newcomer phase, if there was one.
 pub fn open(
     config: &Config,
-    start: Option<Start>,
+    mut start: Option<Start>,
     dialer: &Dialer,
     disk: &Arc<dyn Disk>,
     unix_ms: u64,
-) -> Result<(Opened, Option<Plan>, Vec<Remote>), StartError> {
+) -> Result<(Opened, Findings, Vec<Remote>), StartError> {
     let options = state::Options {
         release: config.cluster.release,
         checkpoint_persist: config.features.lease_checkpoint_persist,
@@ -81,12 +81,16 @@ pub fn open(
         ..state::Options::default()
     };
     let mut remotes = Vec::new();
-    let beginning = || {
-        let start = start
-            .map_or_else(|| bootstrap::begin(config, dialer), Ok)
-            .map_err(|error| restart::Error::Bootstrap(error.into()))?;
-        remotes = start.remotes;
-        Ok(start.beginning)
+    let mut beginning = || {
+        let start = match &mut start {
+            Some(start) => start,
+            none => none.insert(bootstrap::begin(config, dialer).map_err(|refusal| match refusal {
+                Refusal::DataGone(id) => restart::Error::DataGone(id),
+                refusal => restart::Error::Bootstrap(refusal.into()),
+            })?),
+        };
+        remotes.clone_from(&start.remotes);
+        Ok(start.beginning.clone())
     };
     let others = config.cluster.initial_members().map(|members| members.to_vec()).unwrap_or_default();
     let options = StartOptions {
@@ -102,9 +106,12 @@ pub fn open(
             .collect(),
     };
     let files = Files { disk: disk.clone(), layout: layout(config) };
-    let (opened, plan) =
-        repair::open(&files, &options, beginning, |urls| identity::ask(urls, config, dialer))?;
-    Ok((opened, plan, remotes))
+    loop {
+        match repair::open(&files, &options, &mut beginning, |urls| identity::ask(urls, config, dialer)) {
+            Err(StartError::Unrepaired { obstacle: Obstacle::NoAnswer, .. }) => {}
+            outcome => return outcome.map(|(opened, findings)| (opened, findings, remotes)),
+        }
+    }
 }
 
 pub fn server_config(
@@ -125,7 +132,7 @@ pub fn server_config(
                 periodic_ms: positive_ms(config.corruption.periodic),
                 compaction_ms: config.corruption.compaction.and_then(positive_ms),
             },
-            repair: None,
+            findings: Findings::default(),
             scrub: positive_ms(config.storage.scrub_interval).map(upkeep::ScrubConfig::every),
             space: upkeep::SpaceConfig {
                 disarm_after_ms: config.storage.disarms.then_some(DISARM_AFTER_MS),
@@ -169,6 +176,7 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
         number: random_number()?,
         peer_urls,
         is_auto: config.cluster.auto().is_some(),
+        was_forced: false,
         build: format!("{} {}", config::version::OWN, config::version::commit()),
         has_corruption_checks: !config.corruption.periodic.is_zero()
             || config.corruption.compaction.is_some(),

@@ -38,6 +38,10 @@ pub struct Boot {
     pub name: String,
     /// Whether the member creates a new cluster or joins one, when it starts with an empty disk.
     pub beginning: Bootstrap,
+    /// True if a start with an empty disk finds the member among the started members of a running cluster.
+    pub has_lost_data: bool,
+    /// The advertised peer URLs without `auto`.
+    pub peer_urls: Vec<String>,
     /// The member's and the cluster's IDs as the other members would tell them, and those members' peer URLs.
     pub ids: (u64, u64),
     pub seeds: Vec<Vec<String>>,
@@ -50,7 +54,19 @@ pub struct Boot {
 impl Boot {
     pub fn new(name: String, beginning: Bootstrap, limits: Limits) -> Boot {
         let (ids, seeds, caretaker, corruption_checks, features) = Default::default();
-        Boot { name, beginning, ids, seeds, caretaker, limits, corruption_checks, features }
+        let (has_lost_data, peer_urls) = Default::default();
+        Boot {
+            name,
+            beginning,
+            has_lost_data,
+            peer_urls,
+            ids,
+            seeds,
+            caretaker,
+            limits,
+            corruption_checks,
+            features,
+        }
     }
 
     pub fn config(&self, member_id: u64, cluster_id: u64, seed: u64) -> Config {
@@ -96,8 +112,8 @@ impl Boot {
                         .caretaker
                         .auto
                         .as_ref()
-                        .map(|auto| auto.peer_urls.clone())
-                        .unwrap_or_default(),
+                        .map_or(&self.peer_urls, |auto| &auto.peer_urls)
+                        .clone(),
                     is_auto: self.caretaker.auto.is_some(),
                     has_corruption_checks: self
                         .corruption_checks
@@ -107,7 +123,7 @@ impl Boot {
                     ..upkeep::Process::default()
                 },
                 corruption_checks: self.corruption_checks,
-                repair: None,
+                findings: Default::default(),
                 space: self.features.space,
             },
             caretaker: self.caretaker.clone(),

@@ -9,8 +9,8 @@ pub enum Exemption {
     LastWrite,
     /// A page in use is stale, but has a valid checksum.
     StalePage,
-    /// A page in use has changed before it has got a checksum.
-    UncheckedPage,
+    /// A page without a checksum has changed in a bucket that the hash of the keys does not cover, such as the members.
+    UncheckedMetadata,
     /// A majority of the copies was damaged, and the cluster stays unavailable.
     NoIntactMajority,
     /// The source listed enough empty hosts for a second cluster, and none that could know of the first.

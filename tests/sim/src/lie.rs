@@ -3,10 +3,12 @@
 //! A lost write leaves the bytes of an earlier time, and a misdirected one also puts its bytes in the wrong place.
 
 use crate::{boot, exemption::Exemption, listed::listed};
-use backend::HashScope;
+use backend::{Bucket, HashScope};
 use disk::{Disk, OpenMode, sim::SimDisk, small_file};
+use proto::{Message, mvccpb::KeyValue};
 use seeded::Rng;
 use std::{
+    hash::{DefaultHasher, Hash, Hasher},
     io,
     ops::Range,
     path::{Path, PathBuf},
@@ -28,9 +30,16 @@ listed! {
         MisdirectedWrite,
         /// Reads of one sector fail until it is written again.
         BadSector,
-        /// One read fails.
+        /// One read fails, with an error that says nothing about the data.
         FailedRead,
+        /// Reads fail like those of a bad sector for a while, on any number of machines.
+        PassingReadError,
+        /// One sync fails, and its bytes stay in the cache as if they were written.
         FailedSync,
+        /// The whole data directory is gone.
+        Emptied,
+        /// A value has changed before its page got a checksum.
+        WrongValue,
         /// The volume of the database goes back to an earlier state, and that of the log does not.
         OlderDatabase,
         OlderVolume,
@@ -46,6 +55,8 @@ pub struct Harm {
     pub at: usize,
     /// Set if the damage may be of a kind that leaves no evidence.
     pub exemption: Option<Exemption>,
+    /// True if only a comparison with other members may show the damage.
+    pub changes_keys: bool,
 }
 
 fn read(disk: &SimDisk, path: &Path) -> io::Result<Vec<u8>> {
@@ -110,6 +121,8 @@ fn last_write(segment: &[u8]) -> usize {
 struct Content {
     hash: Option<u32>,
     index: Option<u64>,
+    /// The hash of all buckets but that of the keys.
+    metadata: Option<u64>,
     is_well_formed: bool,
     has_unchecked_pages: bool,
 }
@@ -121,9 +134,40 @@ fn database_content(disk: &SimDisk) -> Option<Content> {
     Some(Content {
         hash: backend::hash(&read_tx, HashScope::Comparable).ok(),
         index: backend::meta::number(&read_tx, backend::meta::CONSISTENT_INDEX).ok(),
+        metadata: hash_metadata(&read_tx).ok(),
         is_well_formed: read_tx.check().is_ok_and(|problems| problems.is_empty()),
         has_unchecked_pages: read_tx.unchecked_pages() > 0,
     })
+}
+
+fn hash_metadata(read_tx: &bolt::ReadTx) -> bolt::Result<u64> {
+    let mut hasher = DefaultHasher::new();
+    for bucket in read_tx.buckets()? {
+        bucket.hash(&mut hasher);
+        let mut rows = read_tx.cursor(&bucket)?;
+        while let Some(row) = rows.next()?.filter(|_| bucket != Bucket::Key.name()) {
+            row.hash(&mut hasher);
+        }
+    }
+    Ok(hasher.finish())
+}
+
+/// Changes one value in the database of a stopped member. Returns false if it has none.
+pub fn change_value(disk: &SimDisk, draw: &mut Rng) -> bolt::Result<bool> {
+    if !disk.exists(&boot::layout().backend())? {
+        return Ok(false);
+    }
+    let mut store =
+        bolt::Store::open(Arc::new(disk.clone()), &boot::layout().backend(), boot::bolt_options())?;
+    let (mut rows, mut values) = (store.reader().cursor(Bucket::Key.name())?, Vec::new());
+    while let Some((row, bytes)) = rows.next()? {
+        values.extend(KeyValue::decode(bytes).ok().filter(|kv| !kv.value.is_empty()).map(|kv| (row, kv)));
+    }
+    let Some((row, mut kv)) = draw.try_pick(&values).cloned() else { return Ok(false) };
+    kv.value = format!("wrong {}", draw.number()).into();
+    let mut write = store.begin();
+    write.put(Bucket::Key.name(), &row, &kv.encode_to_vec(), false)?;
+    write.commit().map(|()| true)
 }
 
 /// Damages one file. `earlier` is the disk at an earlier time. Returns `None` if there is nothing to damage.
@@ -175,15 +219,21 @@ pub fn harm_file(
         && old.starts_with(&((block.start / PAGE_BYTES) as u64).to_le_bytes());
     // A start checks the tree as a whole. A running member reads single pages.
     let is_changed = || database_content(disk).map_or(is_running, |after| Some(after) != before);
+    let mut changes_keys = false;
     let exemption = match last_write {
         Some(start) => (end > start).then_some(Exemption::LastWrite),
         None if before.is_some() && is_old_page => is_changed().then_some(Exemption::StalePage),
         None if before.is_some_and(|before| before.has_unchecked_pages) && end > 2 * PAGE_BYTES => {
-            is_changed().then_some(Exemption::UncheckedPage)
+            changes_keys = is_changed();
+            let metadata = |content: Content| content.metadata;
+            let after = database_content(disk).filter(|_| changes_keys).map(metadata);
+            after
+                .is_some_and(|after| Some(after) != before.map(metadata))
+                .then_some(Exemption::UncheckedMetadata)
         }
         None => None,
     };
-    Ok(Some(Harm { path, at, exemption }))
+    Ok(Some(Harm { path, at, exemption, changes_keys }))
 }
 
 /// Rewrites every branch and leaf in place as bbolt lays it out, with its data right behind its elements.
@@ -224,6 +274,12 @@ pub fn restore_database(disk: &SimDisk, earlier: &SimDisk) -> io::Result<()> {
     let file = disk.open(&path, OpenMode::ReadWrite)?;
     file.set_len(earlier.open(&path, OpenMode::Read)?.len()?)?;
     file.sync_data()
+}
+
+/// Deletes all segments of the log.
+pub fn delete_log(disk: &SimDisk) -> io::Result<()> {
+    segments(disk).iter().try_for_each(|segment| disk.remove_file(segment))?;
+    disk.sync_dir(&boot::layout().wal_dir)
 }
 
 /// Damages the database so that no start can open it.

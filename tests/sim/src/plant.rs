@@ -42,10 +42,16 @@ listed! {
         IgnoredRemoval,
         /// A start takes a hole inside the log for its end.
         HoleTakenForEnd,
-        /// A member votes while it refills its damaged log.
+        /// A member votes for any candidate while it refills its damaged log.
         DamagedMemberVotes,
         /// A member removes its mark as soon as it has a new log.
         MarkClearedEarly,
+        /// A failed read leaves a mark, so that no later start reads the files again.
+        MarkAfterFailedRead,
+        /// A damaged member copies a source without comparing it with the others.
+        UnverifiedSource,
+        /// A copied database counts as an independent witness at once.
+        CopyAsWitness,
         /// A follower forwards a proposal again, although the first copy may be committed.
         RepeatedProposal,
         /// A member promises to honor the term tags of proposals, but appends and forwards them in any term.
@@ -86,6 +92,8 @@ pub struct Plant {
     log_wait: (u64, u64),
     /// True if the bug has begun the current hand-over.
     hands_over: bool,
+    /// True if the member lacked its database at the start of the turn.
+    lacks_database: bool,
 }
 
 impl Plant {
@@ -94,6 +102,15 @@ impl Plant {
     }
 
     pub fn before_start(&self, Files { disk, layout }: &Files) {
+        let has_note = || disk.exists(&layout.snap_dir.with_file_name("failed-read.json")).unwrap_or(false);
+        if self.bug == Some(Bug::MarkAfterFailedRead)
+            && has_note()
+            && !disk.exists(&layout.damage_mark()).unwrap_or(true)
+        {
+            let mark =
+                br#"{"damage":{"part":"log","evidence":"a failed read"},"stage":"found","admission":null}"#;
+            _ = small_file::replace(&**disk, &layout.damage_mark(), mark);
+        }
         if self.bug != Some(Bug::HoleTakenForEnd) {
             return;
         }
@@ -139,6 +156,10 @@ impl Plant {
     pub fn request(&self, mut request: Request) -> Request {
         if self.bug == Some(Bug::HashOfWrongRevision) && request.path == "/members/hashkv" {
             request.body = "{}".into();
+        }
+        if self.bug == Some(Bug::UnverifiedSource) && self.lacks_database && request.path == "/members/hashkv"
+        {
+            request.path = "/nowhere".into();
         }
         request
     }
@@ -227,7 +248,11 @@ impl Plant {
 
     pub fn before_turn(&mut self, member: &mut Member, now_ms: u64) {
         if self.bug == Some(Bug::DamagedMemberVotes) && member.consensus().status().term > 0 {
-            member.node_mut().set_abstaining(false);
+            member.node_mut().set_vote_floor((0, 0));
+        }
+        self.lacks_database = member.lacks_database();
+        if self.bug == Some(Bug::CopyAsWitness) {
+            member.set_copy_source(None);
         }
         if self.bug == Some(Bug::HandoverByLogAlone) {
             self.hand_over_by_log_alone(member, now_ms);

@@ -75,8 +75,10 @@ pub enum Effect {
     Respond(RequestId, HttpResponse),
     Notice(Notice),
     Auto(auto::Event),
-    /// The member reports that its keys differ from a peer's.
-    HashMismatch,
+    /// The member reports that its keys differ from a peer's, and whether nobody can tell who is right.
+    HashMismatch {
+        is_undecided: bool,
+    },
     /// The server has exited. This is always the last effect of a process.
     Exit(Exit),
 }
@@ -166,7 +168,11 @@ impl Process {
         wall_error_ms: i64,
         cx: &mut Cx<'_>,
     ) -> Result<Process, StartError> {
-        let (layout, beginning) = (boot::layout(), || Ok(boot.beginning.clone()));
+        let layout = boot::layout();
+        let beginning = || match boot.has_lost_data {
+            true => Err(member::restart::Error::DataGone(boot.ids.0)),
+            false => Ok(boot.beginning.clone()),
+        };
         let files = Files { disk: disk.clone(), layout: layout.clone() };
         let drift = boot.limits.drift_ppm_max;
         let clock = Clock {
@@ -184,11 +190,11 @@ impl Process {
             seeds: boot.seeds.clone(),
         };
         cx.plant.before_start(&files);
-        let (mut opened, repair) = repair::open(&files, &options, beginning, |_| Ok(boot.ids))?;
+        let (mut opened, findings) = repair::open(&files, &options, beginning, |_| Ok(boot.ids))?;
         cx.plant.opened(&mut opened, &files);
         let promise = Promise::of_log(&opened.log);
         let mut config = boot.config(opened.member_id, opened.cluster_id, cx.draw.number());
-        config.upkeep.repair = repair;
+        config.upkeep.findings = findings;
         config.api.unix_origin_ms = clock.unix_ms(cx.now) - clock.ms(cx.now);
         // In production, a removed member that restarts dials its peers at once, and they respond that it was removed.
         // The simulation has no dialling, so it queues that event here.
@@ -223,6 +229,11 @@ impl Process {
 
     pub fn repair_step(&self) -> Option<Step> {
         self.server.upkeep().repair().map(|repair| repair.step())
+    }
+
+    /// True if the process runs on stand-ins only because a read has failed.
+    pub fn has_failed_read(&self) -> bool {
+        self.server.upkeep().repair().is_some_and(|repair| repair.damage().is_failed_read)
     }
 
     pub fn is_serving(&self) -> bool {

@@ -36,6 +36,14 @@ pub enum Count {
     DatabaseRepair,
     /// A process has started with a new log after a damaged one.
     LogRepair,
+    /// A process has gone on with its own files after a failed read.
+    PassedReadError,
+    /// A member has got wrong keys that no file shows.
+    WrongData,
+    /// A member has found out by itself that its keys are wrong.
+    Outvoted,
+    /// Nobody could tell who is right, so the operator has decided.
+    Undecided,
     AllDisksSlow,
     Login,
     /// The quota has refused the put of a probe.

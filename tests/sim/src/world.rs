@@ -12,6 +12,7 @@ mod lies;
 mod machines;
 mod plan;
 mod scenarios;
+mod wrong;
 
 pub use self::scenarios::WorldScenario;
 
@@ -59,6 +60,7 @@ enum Event {
         incarnation: u64,
         to: usize,
         transfer: Box<Transfer>,
+        is_wrong: bool,
     },
     /// An event of a client's call arrives at a member.
     Transmit {
@@ -285,8 +287,8 @@ impl Simulation for World {
     fn handle(&mut self, event: Event) {
         match event {
             Event::Message { to, message } => self.message(to, *message),
-            Event::Snapshot { from, incarnation, to, transfer } => {
-                self.snapshot(from, incarnation, to, *transfer)
+            Event::Snapshot { from, incarnation, to, transfer, is_wrong } => {
+                self.snapshot(from, incarnation, to, *transfer, is_wrong)
             }
             Event::Transmit { slot, call, event } => self.deliver_to_member(slot, call, event),
             Event::Frame { call, frame } => self.deliver_to_client(call, frame),
@@ -338,13 +340,14 @@ impl Simulation for World {
             Effect::Send(message) => self.send(slot, message),
             Effect::SendSnapshot(job) => self.send_snapshot(slot, job),
             Effect::Exit(exit) => self.exited(slot, exit),
+            Effect::Transmit(..) if self.is_wrong(slot) => {}
             Effect::Transmit(call, frame) => self.answer(slot, call, frame),
             Effect::PeerRequest(request) => self.send_peer_request(slot, request),
             Effect::Respond(id, response) => self.env.respond(slot, id, response),
             // This network knows all members.
             Effect::Auto(auto::Event::Introduce(_)) => {}
             Effect::Auto(event) => panic!("{event:?} without auto"),
-            Effect::HashMismatch => self.env.fail(format!("m{slot} reports a hash mismatch")),
+            Effect::HashMismatch { is_undecided } => self.hash_mismatch(slot, is_undecided),
             Effect::Notice(notice) => self.notice(slot, &notice),
         }
     }

@@ -1,5 +1,5 @@
 //! Fault injection for the simulated disk.
-use std::io;
+use std::{io, ops::Range};
 
 /// Calls that a [`Fault`] counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -16,7 +16,8 @@ pub enum FaultOn {
     Change,
 }
 
-/// A scheduled failure. A failed `write_at` writes the first half of its sectors; other failed calls change nothing.
+/// A scheduled failure. A failed `write_at` writes the first half of its sectors. A failed `sync_data` leaves the
+/// unsynced bytes readable, but no later sync stores them. Other failed calls change nothing.
 #[derive(Clone, Copy, Debug)]
 pub struct Fault {
     pub on: FaultOn,
@@ -39,6 +40,8 @@ pub(super) struct Calls {
     count: u64,
     faults: Vec<Fault>,
     halted: bool,
+    /// The calls of `read_at` that fail with `EIO`, counted from the next one.
+    pub(super) failing_reads: Range<u64>,
 }
 
 impl Calls {
@@ -62,7 +65,14 @@ impl Calls {
 
     pub(super) fn clear(&mut self) {
         self.faults.clear();
-        self.halted = false;
+        (self.halted, self.failing_reads) = (false, 0..0);
+    }
+
+    /// Counts a call of `read_at`, and returns true if it is one of `failing_reads`.
+    pub(super) fn is_read_failing(&mut self) -> bool {
+        let Range { start, end } = self.failing_reads;
+        self.failing_reads = start.saturating_sub(1)..end.saturating_sub(1);
+        start == 0 && end > 0
     }
 
     /// Counts a mutating call (`on` is never `Read`) and decides whether it fails.

@@ -79,6 +79,18 @@ impl FileNode {
         }
     }
 
+    /// Takes the unsynced bytes for written, as Linux does after a failed sync. The length still becomes durable.
+    pub(super) fn fail_sync(&mut self) {
+        self.unsynced.retain(|change| matches!(change, Change::SetLen(_) | Change::Reserve(_)));
+        self.unsynced.push_back(Change::SetLen(self.live.len()));
+    }
+
+    /// Forgets the bytes that a failed sync has left in the cache.
+    pub(super) fn uncache(&mut self) {
+        self.live = self.durable.clone();
+        self.unsynced.iter().for_each(|change| self.live.apply(change));
+    }
+
     pub(super) fn try_lock(&mut self, handle: u64, kind: LockKind) -> bool {
         use LockKind::{Flock, OpenFileDescription, SharedFlock};
         let conflicts = |held| {

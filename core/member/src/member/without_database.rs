@@ -18,6 +18,8 @@ const OFFER: &[u8] = b"repair";
 pub(super) struct Lack {
     /// An offer whose database is durable here.
     pub offer: Option<raftpb::Snapshot>,
+    /// The member that has sent `offer`.
+    pub source: u64,
     /// True once the marker of `offer` has gone to the log writer.
     pub is_logging: bool,
 }
@@ -63,7 +65,8 @@ impl Member {
     pub(super) fn take_offer(&mut self, message: &raftpb::Message) {
         let is_usable = |snapshot: &&raftpb::Snapshot| index_of(snapshot) >= self.queue.applied_index;
         if let Some(snapshot) = message.snapshot.as_deref().filter(is_usable).filter(|_| self.needs_offer()) {
-            self.snapshots.lack = Some(Lack { offer: Some(snapshot.clone()), is_logging: false });
+            self.snapshots.lack =
+                Some(Lack { offer: Some(snapshot.clone()), source: message.from(), is_logging: false });
         }
     }
 
@@ -71,8 +74,7 @@ impl Member {
         let Some(lack) = self.snapshots.lack.as_ref().filter(|_| !self.snapshots.installing()) else {
             return false;
         };
-        let leader = self.consensus.status().leader;
-        let follows = leader != 0 && leader != self.settings.member_id;
+        let follows = self.consensus.node().hears_leader();
         let limit = lack.offer.as_ref().map_or(if follows { 0 } else { u64::MAX }, index_of);
         self.queue.entries.front().is_some_and(|entry| entry.index() <= limit)
     }
@@ -110,7 +112,7 @@ impl Member {
     /// Logs the offer's marker once all entries up to it are committed and skipped. A restart then begins there.
     fn accept_offer(&mut self, out: &mut Outputs) {
         let index = self.queue.applied_index;
-        let Some(Lack { offer: Some(offer), is_logging: is_logging @ false }) = &mut self.snapshots.lack
+        let Some(Lack { offer: Some(offer), is_logging: is_logging @ false, .. }) = &mut self.snapshots.lack
         else {
             return;
         };
@@ -128,8 +130,11 @@ impl Member {
     /// Installs the offered database if its marker has become durable.
     pub(super) fn marker_saved(&mut self, index: u64, out: &mut Outputs) {
         let lack = self.snapshots.lack.as_mut().filter(|lack| lack.is_logging);
-        if let Some(offer) = lack.and_then(|lack| lack.offer.take_if(|offer| index_of(offer) == index)) {
-            self.queue_install(0, &offer);
+        if let Some(Lack { offer, source, .. }) = lack
+            && let Some(offer) = offer.take_if(|offer| index_of(offer) == index)
+        {
+            let source = *source;
+            self.queue_install(0, &offer, source);
             self.open_received(0, out);
         }
     }

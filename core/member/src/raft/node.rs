@@ -4,17 +4,21 @@
 //! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
 
+mod conflict;
 mod election;
+mod lateness;
 mod pace;
 mod proposals;
 mod reads;
 mod repair;
 mod slow_log;
 
+pub use conflict::Conflict;
 pub use repair::LostEntries;
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use election::Election;
+use lateness::Lateness;
 use pace::Pace;
 use proto::raftpb;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, StateRole, eraftpb};
@@ -131,7 +135,12 @@ pub struct Node {
     /// Results of `reads.rs` for the next poll.
     read_indexes: Vec<ReadIndex>,
     abstains: bool,
+    /// See [`Node::set_vote_floor`].
+    vote_floor: (u64, u64),
     lost_entries: Option<LostEntries>,
+    conflict: Option<Conflict>,
+    lateness: Lateness,
+    snapshot_sender: u64,
 }
 
 impl std::fmt::Debug for Node {
@@ -172,7 +181,11 @@ impl Node {
             released: Vec::new(),
             read_indexes: Vec::new(),
             abstains: false,
+            vote_floor: (0, 0),
             lost_entries: None,
+            conflict: None,
+            lateness: Lateness::default(),
+            snapshot_sender: 0,
         };
         node.redraw_election_timeout();
         Ok(node)
@@ -181,6 +194,8 @@ impl Node {
     pub fn tick(&mut self) {
         self.pace.tick(self.raw.raft.raft_log.committed);
         self.election.tick();
+        self.lateness.tick();
+        self.conflict.iter_mut().for_each(Conflict::tick);
         if self.raw.raft.state == StateRole::Leader {
             self.probe_inactive_peers();
             self.raw.tick();
@@ -210,11 +225,17 @@ impl Node {
         }
         let mut message = convert::message_in(message)?;
         guard::check(&message, &self.local_state())?;
+        if self.shuns(&message) {
+            return Ok(());
+        }
+        self.observe_lateness(&message);
         let ignored = match message.msg_type {
             eraftpb::MessageType::MsgAppendResponse => self.leads_as_removed(),
             eraftpb::MessageType::MsgReadIndex => self.mistakes_itself_for_sole_voter(),
             eraftpb::MessageType::MsgHeartbeat => self.notice_lost_entries(&message),
-            eraftpb::MessageType::MsgRequestVote | eraftpb::MessageType::MsgRequestPreVote => self.abstains,
+            eraftpb::MessageType::MsgRequestVote | eraftpb::MessageType::MsgRequestPreVote => {
+                self.withholds_vote(&message)
+            }
             eraftpb::MessageType::MsgTimeoutNow => !self.may_campaign(),
             eraftpb::MessageType::MsgTransferLeader => {
                 // Ignore requests from earlier terms. `take` also sets the term to 0: the raft crate forwards a
@@ -230,9 +251,19 @@ impl Node {
             return Ok(());
         }
         self.adopt_commit_of_candidate(&mut message);
+        let (sender, is_snapshot) = (message.from, message.msg_type == eraftpb::MessageType::MsgSnapshot);
+        let committed = self.raw.raft.raft_log.committed;
         self.step_validated(message);
+        if is_snapshot && self.raw.raft.raft_log.committed > committed {
+            self.snapshot_sender = sender;
+        }
         self.redraw_election_timeout();
         Ok(())
+    }
+
+    /// The member whose snapshot raft has accepted last.
+    pub fn snapshot_sender(&self) -> u64 {
+        self.snapshot_sender
     }
 
     fn step_validated(&mut self, message: eraftpb::Message) {
@@ -401,6 +432,7 @@ impl Node {
             }
         }
         self.election.announce(&mut output.messages);
+        self.lateness.announce(&mut output.messages);
         let hard_state = ready.hs().map(convert::hard_state_out);
         let sync = ready.must_sync();
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());

@@ -1,6 +1,6 @@
 //! Validates and installs databases received with a snapshot.
 
-use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend};
+use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, copy_note, damaged, open_backend};
 use crate::{outputs::InstallJob, raft};
 use backend::{Bucket, Committer, meta};
 use disk::Disk;
@@ -82,6 +82,7 @@ pub fn install(
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
+    copy_note::write(&**disk, layout, job.source)?;
     if job.keeps_old {
         damaged::set_database_aside(&**disk, layout)?;
     }

@@ -145,6 +145,7 @@ impl Server {
             }
             PeerEvent::TermTags { id, honored } => self.member.set_honors_tags(id, honored),
             PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
+            PeerEvent::Stranger { id, urls } => self.upkeep.on_stranger(id, urls, self.now_ms),
             PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
             PeerEvent::Response { token, result } => match self.requests.complete(token, result) {

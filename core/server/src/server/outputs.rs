@@ -59,6 +59,7 @@ impl Server {
         let upkeep = self.upkeep.outputs();
         if !upkeep.is_empty() {
             upkeep.requests.drain(..).for_each(|request| self.requests.queue_for_upkeep(request));
+            self.outbox.responses.append(&mut upkeep.responses);
             upkeep.events.drain(..).for_each(|event| driver.execute(Output::Upkeep(event)));
         }
         for (id, response) in self.outbox.responses.drain(..) {

@@ -34,6 +34,7 @@ pub static ROUTES: &[Route] = &[
     route("POST", messages::keep::PATH, CLIENT, Role::Root, operator::keep),
     route("POST", messages::stoppable::PATH, CLIENT, Role::Root, operator::stoppable),
     route("GET", messages::process::PATH, PEER, Role::Anyone, peer::process).also_under_repair().uncached(),
+    route("GET", messages::process::SIGHTING_PATH, PEER, Role::Anyone, peer::sighting).also_under_repair(),
     route("POST", upkeep::repair::PATH, PEER, Role::Anyone, peer::repair).also_under_repair(),
     route("POST", protocol::REPORT_PATH, PEER, Role::Anyone, peer::report),
     route("POST", protocol::STOPPABLE_PATH, PEER, Role::Anyone, peer::stoppable),
@@ -80,6 +81,8 @@ pub enum RouteReply {
     /// The request waits for the leader's verdict on this action. The server responds to a peer by itself. For a client,
     /// exactly one [`auto::Event::Verdict`] with the request's token follows; see [`verdict_response`].
     AfterVerdict(StopAction),
+    /// The server responds by itself. Only routes of the peer port do that.
+    Later,
 }
 
 const fn route(

@@ -202,7 +202,7 @@ impl Hosts {
             Output::Response(id, response) => self.respond(id, Some(response)),
             Output::AcceptClients => self.all[from].accepts_clients = true,
             Output::Upkeep(upkeep::Event::Space(notice)) => self.all[from].space_notices.push(notice),
-            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {
+            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing, .. }) => {
                 self.all[from].comparisons.push((compared, differing));
             }
             _ => {}

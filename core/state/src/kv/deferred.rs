@@ -21,9 +21,10 @@ pub struct DeferredRanges {
 }
 
 impl KvStore {
-    /// Pins the lowest revision that the deferred ranges of a just applied transaction need.
+    /// Pins the lowest revision that a just applied transaction has read or will read. The values of its other ranges
+    /// are read later too.
     pub(super) fn defer_ranges(&mut self, draft: Draft) -> DeferredRanges {
-        let mut lowest = self.mvcc.revision();
+        let mut lowest = draft.oldest_revision_found().unwrap_or(i64::MAX).min(self.mvcc.revision());
         draft.each_deferred(&mut |request, before| lowest = lowest.min(revision(request, before)));
         let pinned = self.mvcc.pin(lowest).expect("it was readable when the transaction began");
         DeferredRanges { draft, pinned }

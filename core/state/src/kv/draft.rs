@@ -119,6 +119,17 @@ impl Draft {
         }
     }
 
+    /// The lowest revision that one of the finished ranges has asked for.
+    pub fn oldest_revision_found(&self) -> Option<i64> {
+        match &self.part {
+            Part::Found(request, _) => Some(request.revision).filter(|revision| *revision > 0),
+            Part::Txn { responses, .. } => {
+                responses.iter().flatten().filter_map(Draft::oldest_revision_found).min()
+            }
+            _ => None,
+        }
+    }
+
     /// Visits the deferred ranges in order.
     pub fn each_deferred(&self, visit: &mut impl FnMut(&RangeRequest, Revision)) {
         match &self.part {

@@ -12,6 +12,7 @@ use super::{
     Admission, Outcome,
     contacts::{Contacts, Reply},
     protocol::Wish,
+    sources::Sources,
 };
 use crate::Context;
 use call::peer;
@@ -67,16 +68,23 @@ impl Wait {
         *known = term.max(*known);
     }
 
-    pub fn tick(&mut self, contacts: &mut Contacts, cx: &mut Context<'_>) -> Outcome {
+    pub fn tick(&mut self, contacts: &mut Contacts, compared: &Sources, cx: &mut Context<'_>) -> Outcome {
         let member::Settings { member_id, cluster_id, .. } = *cx.member.settings();
         contacts.answers().for_each(|answer| self.note_term(answer.member_id, answer.term));
+        let leading =
+            contacts.answers().filter(|answer| answer.leads()).map(|answer| (answer.term, answer.member_id));
+        let (_, leader) = leading.fold((self.heartbeats.term, self.heartbeats.leader), Ord::max);
+        if !compared.allows(leader) {
+            return Outcome::Pending(compared.replace_leader(leader, contacts));
+        }
         let proof = match contacts.get(self.heartbeats.leader).map(|leader| &leader.reply) {
             Some(Reply::Unaware(members)) => self.survey_terms(members, cx),
             _ => Err(None),
         };
+        let proof = proof.map(|(term, members)| (term, None, members));
         match proof.or_else(|reason| self.pass_barrier(contacts).ok_or(reason)) {
-            Ok((term, members)) if members.iter().any(|member| member.id == member_id) => {
-                Outcome::Admitted(Admission { member_id, cluster_id, term, members })
+            Ok((term, barrier, members)) if members.iter().any(|member| member.id == member_id) => {
+                Outcome::Admitted(Admission { member_id, cluster_id, term, barrier, members })
             }
             Ok(_) => Outcome::Pending(Some("the leader does not list this member".into())),
             Err(Some(silent)) => Outcome::Pending(Some(silent.to_string())),
@@ -84,13 +92,13 @@ impl Wait {
         }
     }
 
-    /// Asks the leader for a barrier. Returns its term and members once it has committed one.
-    fn pass_barrier(&mut self, contacts: &mut Contacts) -> Option<(u64, Vec<peer::Member>)> {
+    /// Asks the leader for a barrier. Returns its term, that index and its members once it has committed one.
+    fn pass_barrier(&mut self, contacts: &mut Contacts) -> Option<(u64, Option<u64>, Vec<peer::Member>)> {
         let leader = contacts.answers().filter(|answer| answer.leads()).max_by_key(|answer| answer.term)?;
         self.barrier.take_if(|(term, _)| *term != leader.term);
         self.barrier = self.barrier.or(leader.barrier.map(|index| (leader.term, index)));
         if let Some((term, index)) = self.barrier {
-            return (leader.commit >= index).then(|| (term, leader.members.clone()));
+            return (leader.commit >= index).then(|| (term, Some(index), leader.members.clone()));
         }
         contacts.get_mut(leader.member_id).filter(|contact| contact.is_settled())?.wish = Some(Wish::Forget);
         None

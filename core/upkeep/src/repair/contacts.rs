@@ -34,6 +34,8 @@ pub(super) struct Contact {
     pub reply: Reply,
     /// The wish to send with the next query.
     pub wish: Option<Wish>,
+    /// The successor to name in the next query.
+    pub successor: Option<u64>,
     in_flight: Option<u64>,
     next_ms: u64,
 }
@@ -45,6 +47,11 @@ impl Contact {
 
     pub fn is_unaware(&self) -> bool {
         matches!(self.reply, Reply::Unaware(_))
+    }
+
+    /// True if the contact has a database that it serves.
+    pub fn is_intact(&self) -> bool {
+        self.is_unaware() || self.answer().is_some_and(|answer| answer.can_offer)
     }
 
     /// True if `reply` already shows the effect of every wish.
@@ -126,7 +133,13 @@ impl Contacts {
             *cx.member.settings();
         let is_due = |contact: &&mut Contact| contact.in_flight.is_none() && cx.now_ms >= contact.next_ms;
         for contact in self.0.iter_mut().filter(is_due) {
-            let query = Query { cluster_id, member_id, step, wish: contact.wish.take() };
+            let query = Query {
+                cluster_id,
+                member_id,
+                step,
+                wish: contact.wish.take(),
+                successor: contact.successor.take(),
+            };
             let (route, body) = match contact.is_unaware() {
                 true => (("GET", "/members"), String::new()),
                 false => (("POST", PATH), call::http::json_text(&query)),

@@ -6,6 +6,7 @@ use super::{
     Outcome,
     contacts::{Contact, Contacts},
     protocol::Wish,
+    sources::Sources,
 };
 use crate::Context;
 use member::{Fault, Part};
@@ -27,21 +28,33 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    pub fn tick(&mut self, contacts: &mut Contacts, cx: &mut Context<'_>) -> Result<Outcome, Fault> {
+    pub fn tick(
+        &mut self,
+        contacts: &mut Contacts,
+        compared: &Sources,
+        cx: &mut Context<'_>,
+    ) -> Result<Outcome, Fault> {
         if !cx.member.lacks_database() {
             return Ok(Outcome::Repaired);
         }
         self.hand_over(contacts, cx);
+        let wrong_leader = compared.replace_leader(cx.member.consensus().status().leader, contacts);
         let is_sending = contacts.answers().any(|answer| answer.is_sending);
         if is_sending || !cx.member.needs_offer() {
-            return Ok(Outcome::Pending(None));
+            return Ok(Outcome::Pending(wrong_leader));
         }
         let applied = cx.member.applied_index();
-        let mut sources: Vec<_> =
-            contacts.answers().filter(|a| a.can_offer && a.applied >= applied).collect();
+        let offering = contacts.answers().filter(|answer| answer.can_offer && answer.applied >= applied);
+        let mut sources: Vec<_> = offering.filter(|answer| compared.allows(answer.member_id)).collect();
+        if sources.iter().any(|answer| compared.is_backed(answer.member_id)) {
+            sources.retain(|answer| compared.is_backed(answer.member_id));
+        }
         sources.sort_by_key(|answer| !answer.leads());
         let Some(source) = sources.get(self.requests as usize % sources.len().max(1)).map(|a| a.member_id)
         else {
+            if compared.is_comparing() {
+                return Ok(Outcome::Pending(None));
+            }
             self.check_unaware(contacts, cx)?;
             return Ok(Outcome::Pending(Some(contacts.describe_lack_of_majority())));
         };

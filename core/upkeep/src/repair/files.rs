@@ -1,13 +1,15 @@
-//! The durable side of a repair: the *mark*, and the times of earlier repairs.
+//! The durable side of a repair: the *mark*, the note of a failed read, and the times of earlier repairs.
 //!
 //! A member with a damaged log is marked before it does anything else, and until it may vote again. The files may stop
 //! showing the damage, for example when the database that was ahead of the log is damaged too.
+//!
+//! A failed read gets no mark, because files that can be read again have lost nothing. Every start reads them anew.
 
 use call::peer;
 use disk::{Disk, small_file};
 use member::{
     Cause, Fault, Part,
-    restart::{Layout, damaged},
+    restart::{Layout, copy_note, damaged},
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, path::PathBuf, sync::Arc};
@@ -20,11 +22,15 @@ pub struct Damage {
     pub part: Part,
     /// The error that showed the damage, with its file.
     pub evidence: String,
+    /// True if the only evidence is a failed read.
+    #[serde(skip)]
+    pub is_failed_read: bool,
 }
 
 impl fmt::Display for Damage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the {} of this member is damaged: {}", self.part, self.evidence)
+        let state = if self.is_failed_read { "cannot be read" } else { "is damaged" };
+        write!(f, "the {} of this member {state}: {}", self.part, self.evidence)
     }
 }
 
@@ -35,6 +41,9 @@ pub struct Admission {
     pub cluster_id: u64,
     /// The member must acknowledge nothing from an earlier term.
     pub term: u64,
+    /// The index of the entry of that term that the leader has committed without the member, if it has appended one.
+    #[serde(default)]
+    pub barrier: Option<u64>,
     pub members: Vec<peer::Member>,
 }
 
@@ -43,6 +52,8 @@ pub struct Admission {
 pub enum Progress {
     /// The server then exits with a request to start again.
     Admitted(Damage, Admission),
+    /// The only evidence is a failed read, and the server exits to let another start read the files again.
+    ReadAgain,
     Repaired(Part),
 }
 
@@ -67,6 +78,14 @@ pub(super) struct Mark {
     pub admission: Option<Admission>,
 }
 
+/// The note of a failed read, which lasts until a start has read the files or a repair has replaced them.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(super) struct FailedRead {
+    pub evidence: String,
+    /// True if a start has met the error too.
+    pub has_failed_start: bool,
+}
+
 #[derive(Clone, Debug)]
 pub struct Files {
     pub disk: Arc<dyn Disk>,
@@ -76,8 +95,12 @@ pub struct Files {
 impl Files {
     /// Describes the damage that a fault shows, or returns `None` if the fault has another cause.
     pub fn damage(&self, fault: &Fault) -> Option<Damage> {
-        let Cause::Damage(part) = fault.cause() else { return None };
-        Some(Damage { part, evidence: format!("{}: {fault}", self.path(part).display()) })
+        let (part, is_failed_read) = match fault.cause() {
+            Cause::Damage(part) => (part, false),
+            Cause::FailedRead(part) => (part, true),
+            Cause::Environment | Cause::Bug => return None,
+        };
+        Some(Damage { part, evidence: format!("{}: {fault}", self.path(part).display()), is_failed_read })
     }
 
     pub(super) fn path(&self, part: Part) -> PathBuf {
@@ -87,6 +110,10 @@ impl Files {
     /// Marks damage that was found while the member ran. Returns false if it was marked already. Another start would
     /// then only meet it again.
     pub fn record(&self, mut damage: Damage) -> io::Result<bool> {
+        if damage.is_failed_read {
+            self.note_failed_read(&FailedRead { evidence: damage.evidence, has_failed_start: false })?;
+            return Ok(true);
+        }
         let before = self.read_mark()?;
         if let Some(before) = &before {
             // A member that has not finished a refill is still short of its log, whatever else is damaged.
@@ -106,12 +133,16 @@ impl Files {
     }
 
     pub fn advance(&self, progress: Progress, unix_ms: u64) -> io::Result<()> {
-        if progress != Progress::Repaired(Part::Log) {
+        if progress != Progress::ReadAgain {
+            self.take_failed_read()?;
+        }
+        if !matches!(progress, Progress::ReadAgain | Progress::Repaired(Part::Log)) {
             let times: Vec<String> =
                 self.recent_repairs(unix_ms)?.iter().chain([&unix_ms]).map(u64::to_string).collect();
             small_file::replace(&*self.disk, &self.history_path(), times.join("\n").as_bytes())?;
         }
         match progress {
+            Progress::ReadAgain => Ok(()),
             Progress::Admitted(damage, admission) => {
                 self.write_mark(&Mark { damage, stage: Stage::RemoveOldCopies, admission: Some(admission) })
             }
@@ -130,7 +161,11 @@ impl Files {
     pub(super) fn read_mark(&self) -> io::Result<Option<Mark>> {
         let path = self.layout.damage_mark();
         let unreadable = |error| Mark {
-            damage: Damage { part: Part::Log, evidence: format!("{}: {error}", path.display()) },
+            damage: Damage {
+                part: Part::Log,
+                evidence: format!("{}: {error}", path.display()),
+                is_failed_read: false,
+            },
             stage: Stage::Found,
             admission: None,
         };
@@ -144,6 +179,30 @@ impl Files {
 
     pub(super) fn remove_mark(&self) -> io::Result<()> {
         small_file::remove(&*self.disk, &self.layout.damage_mark())
+    }
+
+    fn failed_read_path(&self) -> PathBuf {
+        self.layout.snap_dir.with_file_name("failed-read.json")
+    }
+
+    /// A note that cannot be read itself has no details.
+    pub(super) fn failed_read(&self) -> Option<FailedRead> {
+        let bytes = small_file::read(&*self.disk, &self.failed_read_path()).unwrap_or(Some(Vec::new()));
+        bytes.map(|bytes| serde_json::from_slice(&bytes).unwrap_or_default())
+    }
+
+    pub(super) fn note_failed_read(&self, note: &FailedRead) -> io::Result<()> {
+        small_file::replace(&*self.disk, &self.failed_read_path(), &serde_json::to_vec(note)?)
+    }
+
+    pub(super) fn take_failed_read(&self) -> io::Result<Option<FailedRead>> {
+        let note = self.failed_read();
+        small_file::remove(&*self.disk, &self.failed_read_path()).map(|()| note)
+    }
+
+    /// Records [`crate::Event::CopyConfirmed`].
+    pub fn confirm_copy(&self) -> io::Result<()> {
+        copy_note::remove(&*self.disk, &self.layout)
     }
 
     fn history_path(&self) -> PathBuf {

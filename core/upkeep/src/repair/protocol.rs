@@ -1,6 +1,7 @@
 //! The one request by which a damaged member reports its step and asks for help, as JSON on the peer port.
 
 use call::peer;
+use messages::process::Status;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -57,6 +58,9 @@ pub struct Query {
     pub member_id: u64,
     pub step: Step,
     pub wish: Option<Wish>,
+    /// The receiver, if it leads, should hand over to this voter, because the other members contradict its data.
+    #[serde(default)]
+    pub successor: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -77,6 +81,8 @@ pub struct Answer {
     pub is_sending: bool,
     /// The index of the empty entry that the leader has appended for this query.
     pub barrier: Option<u64>,
+    /// `None` in the answer of an earlier build.
+    pub status: Option<Status>,
 }
 
 impl Answer {

@@ -1,22 +1,40 @@
-//! An admitted member fills its new log, and abstains meanwhile.
+//! An admitted member fills its new log.
 //!
-//! It votes again once it has applied the attributes that this process published. That entry is committed, and later
-//! than every entry that the member acknowledged before the damage, so the member holds all of them that still matter.
+//! Meanwhile it votes only for a log that reaches its *floor*: the barrier, or else any entry of a term after the
+//! admission. Such a log holds every committed entry that the member acknowledged before the damage. Without that vote,
+//! two remaining voters could never elect a leader again.
+//!
+//! The floor ends once the member has applied the attributes that this process published. That entry is committed, and
+//! later than every entry that the member has acknowledged, so its own log is enough of a floor.
 
-use super::{Outcome, contacts::Contacts, protocol::Wish};
+use super::{Admission, Outcome, contacts::Contacts, protocol::Wish};
 use crate::Context;
 use member::{Member, raft::LostEntries};
 use proto::raftpb::{Message, MessageType};
 
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub(super) struct Refill {
+    /// The term and the index of the floor.
+    floor: (u64, u64),
     /// Set while the leader still counts on entries that the member has lost.
     lost: Option<LostEntries>,
 }
 
 impl Refill {
-    pub fn on_lost_entries(&mut self, lost: LostEntries) {
-        self.lost = Some(lost);
+    pub fn new(admission: &Admission) -> Refill {
+        let floor = admission.barrier.map_or((admission.term + 1, 0), |index| (admission.term, index));
+        Refill { floor, lost: None }
+    }
+
+    pub fn limit_votes(&self, member: &mut Member) {
+        member.node_mut().set_vote_floor(self.floor);
+        member.node_mut().set_abstaining(false);
+    }
+
+    /// The member may have acknowledged any entry of that leader, also one after the barrier.
+    pub fn on_lost_entries(&mut self, lost: LostEntries, member: &mut Member) {
+        (self.floor, self.lost) = (self.floor.max((lost.term + 1, 0)), Some(lost));
+        self.limit_votes(member);
     }
 
     /// True if the leader cannot be asked to forget. Go etcd and earlier builds forget only in a new term.
@@ -41,7 +59,8 @@ impl Refill {
 
     pub fn tick(&mut self, contacts: &mut Contacts, cx: &mut Context<'_>) -> Outcome {
         if cx.member.is_published() {
-            cx.member.node_mut().set_abstaining(false);
+            self.floor = (0, 0);
+            self.limit_votes(cx.member);
             return Outcome::Repaired;
         }
         let Some(leader) = self.lost.and_then(|lost| contacts.get_mut(lost.leader)) else {
@@ -56,8 +75,7 @@ impl Refill {
         let id = leader.member.id;
         let endpoints = leader.member.client_urls.join(",");
         let is_voter = |contact: &&super::contacts::Contact| {
-            let is_intact = contact.is_unaware() || contact.answer().is_some_and(|answer| answer.can_offer);
-            contact.member.id != id && !contact.member.is_learner && is_intact
+            contact.member.id != id && !contact.member.is_learner && contact.is_intact()
         };
         let successor = contacts.0.iter().filter(is_voter).min_by_key(|contact| contact.is_unaware());
         Outcome::Pending(successor.map(|successor| {

@@ -3,12 +3,13 @@
 use super::{
     Plan, Task,
     contacts::of_member,
-    files::{Admission, Damage, Files, Mark, Stage},
+    files::{Admission, Damage, FailedRead, Files, Mark, Stage},
+    refill::Refill,
 };
 use call::peer;
 use member::{
     Fault, Part,
-    restart::{self, Bootstrap, Opened, damaged},
+    restart::{self, Bootstrap, Opened, copy_note, damaged},
 };
 use proto::raftpb::HardState;
 use wal::Wal;
@@ -24,6 +25,17 @@ pub struct StartOptions {
     pub unix_ms: u64,
     /// The peer URLs of the other members according to the flags.
     pub seeds: Vec<Vec<String>>,
+}
+
+/// The facts about the data that a start passes on to [`crate::Upkeep`].
+#[derive(Clone, Debug, Default)]
+pub struct Findings {
+    /// Set if the data is damaged.
+    pub repair: Option<Plan>,
+    /// See [`member::Member::copy_source`].
+    pub copy_source: Option<u64>,
+    /// The time of this start, if it has read the files after an earlier read had failed.
+    pub read_again_unix_ms: Option<u64>,
 }
 
 /// The reason why a member does not repair itself, with the remedy.
@@ -49,13 +61,16 @@ pub enum Obstacle {
          `etcdctl member replace`"
     )]
     Unidentified { cluster_id: u64 },
+    /// The driver calls [`open`] again, which also reads the files again.
+    #[error("Its files do not say which member it is, and no intact member answers")]
+    NoAnswer,
 }
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     #[error(transparent)]
     Fault(#[from] Fault),
-    #[error("{damage}. {obstacle}")]
+    #[error("{damage}. {}{obstacle}", if .damage.is_failed_read { "Start it again once its storage works. If the error stays: " } else { "" })]
     Unrepaired { damage: Damage, obstacle: Obstacle },
 }
 
@@ -72,34 +87,72 @@ impl From<std::io::Error> for StartError {
 pub fn open(
     files: &Files,
     options: &StartOptions,
-    beginning: impl FnOnce() -> Result<Bootstrap, restart::Error>,
+    beginning: impl FnMut() -> Result<Bootstrap, restart::Error>,
+    identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
+) -> Result<(Opened, Findings), StartError> {
+    let (opened, repair) = open_or_plan(files, options, beginning, identify)?;
+    let is_read = repair.as_ref().is_none_or(|plan| !plan.damage.is_failed_read);
+    let passed = if is_read { files.take_failed_read()? } else { None };
+    if let Some(FailedRead { evidence, .. }) = passed.as_ref().filter(|_| repair.is_none()) {
+        damaged::remove_stand_in(&*files.disk, &files.layout)?;
+        log::warn!(
+            error = evidence.as_str(), see = "docs/recovery.md";
+            "a read had failed, but this member's files have now passed their check; going on with them"
+        );
+    }
+    let copy_source = copy_note::read(&*files.disk, &files.layout);
+    Ok((opened, Findings { repair, copy_source, read_again_unix_ms: passed.map(|_| options.unix_ms) }))
+}
+
+fn open_or_plan(
+    files: &Files,
+    options: &StartOptions,
+    mut beginning: impl FnMut() -> Result<Bootstrap, restart::Error>,
     identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
-    let (disk, layout, bolt, state) =
-        (&files.disk, &files.layout, options.bolt.clone(), options.state.clone());
+    let (disk, layout) = (&files.disk, &files.layout);
     restart::recover::finish(&**disk, layout)?;
     let mut mark = files.read_mark()?;
     if mark.as_ref().is_some_and(|mark| mark.stage == Stage::NoLog) && has_log(files)? {
         files.remove_mark()?;
         mark = None;
     }
-    let (is_short_of_log, admission) =
-        mark.as_ref().map_or((false, None), |mark| (mark.damage.part == Part::Log, mark.admission.clone()));
-    let opened = match mark {
-        _ if options.forces_new_cluster => restart::open_as_new_cluster(disk, layout, bolt, state, beginning)
-            .inspect_err(log_not_forced)
-            .and_then(|opened| Ok(files.remove_mark().map(|()| (opened, None))?)),
-        None => restart::open(disk, layout, bolt, state, beginning).map(|opened| (opened, None)),
-        Some(Mark { damage, stage, admission: Some(admission) }) if stage > Stage::Found => {
-            open_for_refill(files, options, (damage, stage), admission)
-                .map(|(opened, plan)| (opened, Some(plan)))
+    let admission = mark.as_ref().and_then(|mark| mark.admission.clone());
+    let is_refilling = mark.as_ref().is_some_and(|mark| mark.stage > Stage::Found && admission.is_some());
+    if let Some(Mark { damage, .. }) = mark.clone().filter(|_| !is_refilling && !options.forces_new_cluster) {
+        // An earlier build may have taken newer data for damage.
+        if let Err(newer @ restart::Error::NewerData(_)) = restart::check_release(&**disk, layout) {
+            return Err(Fault::from(newer).into());
         }
-        Some(Mark { damage, .. }) => return begin(files, options, (damage, admission), identify),
+        return begin(files, options, (damage, admission), identify);
+    }
+    let mut attempt = || {
+        let (bolt, state) = (options.bolt.clone(), options.state.clone());
+        let opened = match files.read_mark()? {
+            _ if options.forces_new_cluster => {
+                restart::open_as_new_cluster(disk, layout, bolt, state, &mut beginning)
+                    .inspect_err(log_not_forced)
+                    .and_then(|opened| Ok(files.remove_mark().map(|()| (opened, None))?))
+            }
+            Some(Mark { damage, stage, admission: Some(admission) }) => {
+                open_for_refill(files, options, (damage, stage), admission)
+                    .map(|(opened, plan)| (opened, Some(plan)))
+            }
+            _ => restart::open(disk, layout, bolt, state, &mut beginning).map(|opened| (opened, None)),
+        };
+        opened.map_err(Fault::from)
     };
-    opened.or_else(|error| {
-        let fault = Fault::from(error);
+    let outcome =
+        attempt().or_else(|fault| match files.damage(&fault).filter(|damage| damage.is_failed_read) {
+            Some(damage) if files.failed_read().is_none() => {
+                files.record(damage).map_err(Fault::from).and_then(|_| attempt())
+            }
+            Some(_) => attempt(),
+            None => Err(fault),
+        });
+    outcome.or_else(|fault| {
         let damage = files.damage(&fault).ok_or(fault)?;
-        let part = if is_short_of_log { Part::Log } else { damage.part };
+        let part = mark.map(|mark| mark.damage.part).filter(|part| *part == Part::Log).unwrap_or(damage.part);
         begin(files, options, (Damage { part, ..damage }, admission), identify)
     })
 }
@@ -147,12 +200,15 @@ fn begin(
             Ok((false, opened)) => {
                 return Ok((
                     opened,
-                    Some(Plan { damage, task: Task::Database(Default::default()), contacts }),
+                    Some(plan(files, damage, Task::Database(Default::default()), contacts)?),
                 ));
             }
             Err(fault) => {
-                let further = files.damage(&fault).ok_or(fault)?.evidence;
-                damage = Damage { part: Part::Log, evidence: format!("{}; {further}", damage.evidence) };
+                let further = files.damage(&fault).ok_or(fault)?;
+                let evidence = format!("{}; {}", damage.evidence, further.evidence);
+                // The log is not needed if the database can be read again.
+                let is_failed_read = damage.is_failed_read || further.is_failed_read;
+                damage = Damage { part: Part::Log, evidence, is_failed_read };
             }
         }
     }
@@ -164,17 +220,34 @@ fn begin(
     };
     match ids {
         Ok(ids) => {
-            if !has_log(files)? && files.read_mark()?.is_none_or(|mark| mark.stage == Stage::NoLog) {
-                files.write_mark(&Mark { damage: damage.clone(), stage: Stage::NoLog, admission: None })?;
-            } else {
-                files.record(damage.clone())?;
-            }
+            mark_log(files, &damage)?;
             let opened =
                 damaged::open_without_data(disk, layout, options.state.clone(), ids).map_err(Fault::from)?;
-            Ok((opened, Some(Plan { damage, task: Task::Admission(Default::default()), contacts })))
+            Ok((opened, Some(plan(files, damage, Task::Admission(Default::default()), contacts)?)))
         }
         Err(obstacle) => refuse(files, damage, obstacle),
     }
+}
+
+fn plan(files: &Files, damage: Damage, task: Task, contacts: Vec<peer::Member>) -> std::io::Result<Plan> {
+    let waits = damage.is_failed_read && !files.failed_read().is_some_and(|note| note.has_failed_start);
+    if waits {
+        files.note_failed_read(&FailedRead { evidence: damage.evidence.clone(), has_failed_start: true })?;
+    }
+    Ok(Plan { damage, task, contacts, waits })
+}
+
+/// Marks a member whose log is damaged. One without any data needs no mark: its next start asks the cluster again.
+fn mark_log(files: &Files, damage: &Damage) -> Result<(), Fault> {
+    if damage.is_failed_read {
+        return Ok(());
+    }
+    if has_log(files)? || files.read_mark()?.is_some_and(|mark| mark.stage != Stage::NoLog) {
+        files.record(damage.clone())?;
+    } else if !files.disk.list(&files.layout.snap_dir)?.is_empty() {
+        files.write_mark(&Mark { damage: damage.clone(), stage: Stage::NoLog, admission: None })?;
+    }
+    Ok(())
 }
 
 /// Returns this member's IDs, all members that it can name, and whether those show that no other voter exists.
@@ -253,8 +326,9 @@ fn open_for_refill(
     }
     let plan = Plan {
         damage: damage.clone(),
-        task: Task::Refill(Default::default()),
+        task: Task::Refill(Refill::new(&admission)),
         contacts: admission.members.clone(),
+        waits: false,
     };
     Ok((opened, plan))
 }

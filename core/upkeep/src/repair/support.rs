@@ -6,6 +6,7 @@ use super::{
 };
 use crate::Context;
 use call::{HttpRequest, HttpResponse, http};
+use messages::process::Status;
 use std::collections::BTreeMap;
 
 /// Election timeouts after which a member's last step is forgotten. A damaged member reports several times in one.
@@ -40,6 +41,7 @@ impl Support {
         &mut self,
         request: &HttpRequest,
         (own_step, can_offer): (Option<Step>, bool),
+        description: Status,
         cx: &mut Context<'_>,
     ) -> HttpResponse {
         let Ok(query) = serde_json::from_slice::<Query>(&request.body) else {
@@ -62,6 +64,7 @@ impl Support {
             can_offer,
             is_sending: member.is_sending_snapshot(query.member_id),
             barrier,
+            status: Some(description),
         })
     }
 
@@ -82,9 +85,21 @@ impl Support {
         let next_wish_ms = before.map_or(0, |before| before.next_wish_ms);
         let report = self.reports.entry(id).or_insert(Report { step, at_ms, next_wish_ms });
         (report.step, report.at_ms) = (step, at_ms);
-        let wish = query.wish.filter(|_| at_ms >= next_wish_ms)?;
+        if at_ms < next_wish_ms || query.wish.is_none() && query.successor.is_none() {
+            return None;
+        }
         report.next_wish_ms = at_ms + cx.member.settings().election_ms / 2;
-        match wish {
+        let node = cx.member.consensus().node();
+        if let Some(successor) =
+            query.successor.filter(|id| node.transferee().is_none() && node.successors().contains(id))
+        {
+            log::error!(
+                name, "transferee-member-id":% = notation::hex(successor), see = "docs/recovery.md";
+                "a damaged member has found that the others contradict this member's data; handing over the leadership"
+            );
+            cx.member.transfer_leader(successor);
+        }
+        match query.wish? {
             Wish::Database if can_offer => cx.member.offer_database(id),
             Wish::Forget if cx.member.consensus().is_leader() => {
                 cx.member.node_mut().forget_progress(id);

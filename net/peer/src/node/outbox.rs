@@ -2,7 +2,14 @@
 
 use crate::{Event, EventSink, batch::Batch, totals::Counts};
 use proto::raftpb::MessageType;
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+/// Maximum number of [`Event::Stranger`] per second. Anyone who reaches the peer port can cause them.
+const STRANGERS_PER_SECOND: u32 = 50;
 
 pub(super) struct Outbox {
     sink: EventSink,
@@ -11,11 +18,20 @@ pub(super) struct Outbox {
     /// The members to which messages were dropped in this iteration.
     unreachable: BTreeSet<u64>,
     removal_reported: bool,
+    /// The start of the current second, and the strangers reported in it.
+    strangers: Option<(Instant, u32)>,
 }
 
 impl Outbox {
     pub(super) fn new(sink: EventSink, counts: Arc<Counts>) -> Outbox {
-        Outbox { sink, counts, events: Vec::new(), unreachable: BTreeSet::new(), removal_reported: false }
+        Outbox {
+            sink,
+            counts,
+            events: Vec::new(),
+            unreachable: BTreeSet::new(),
+            removal_reported: false,
+            strangers: None,
+        }
     }
 
     pub(super) fn push(&mut self, event: Event) {
@@ -50,6 +66,16 @@ impl Outbox {
     pub(super) fn local_member_removed(&mut self) {
         if !std::mem::replace(&mut self.removal_reported, true) {
             self.push(Event::Removed);
+        }
+    }
+
+    /// `urls` is the caller's header `X-PeerURLs`. Only its first URL is reported.
+    pub(super) fn stranger(&mut self, id: u64, urls: &str, now: Instant) {
+        self.strangers.take_if(|(since, _)| now >= *since + Duration::from_secs(1));
+        let (_, count) = self.strangers.get_or_insert((now, 0));
+        if *count < STRANGERS_PER_SECOND {
+            *count += 1;
+            self.push(Event::Stranger { id, urls: urls.split(',').take(1).map(str::to_owned).collect() });
         }
     }
 

@@ -368,6 +368,9 @@ fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind
     }
     if !cx.peers.is_listed(from) {
         cx.queue(Task::LookUpMembers);
+        if let Some(urls) = head.header("X-PeerURLs").filter(|_| !cx.peers.contains(from)) {
+            cx.outbox.stranger(from, urls, cx.now);
+        }
         throttled!(
             cx.identity.throttle,
             from,

@@ -32,7 +32,7 @@ use logging::fault;
 use member::{LongEntry, LongEntryApplied, Member, Notice};
 use prefetch_index::prefetch_index;
 use server::{Driver, Exit, JobResult, LeaderNotice, Output, PeerEvent, Phase, RaftOnly, Server};
-use startup::{clone_marker, force_new_cluster::DroppedMembers};
+use startup::{ban::Ban, force_new_cluster::DroppedMembers};
 use std::{
     collections::VecDeque,
     io,
@@ -129,9 +129,9 @@ impl Shell {
             audit.stop(server);
         }
         let outbox = server.outbox();
-        if exit == Exit::Cloned {
-            clone_marker::write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
-            fault::die(&clone_marker::reason(&self.config));
+        if let Some(ban) = Ban::after(exit) {
+            ban.write(&self.config, &disk::RealDisk).unwrap_or_else(|error| fault::die(&error));
+            fault::die(&ban.reason(&self.config));
         }
         if exit == Exit::Removed {
             notices::removed();
@@ -239,7 +239,7 @@ impl Driver for Shell {
         observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
         auto::observe(server.caretaker(), metrics);
         damage::observe(server, metrics);
-        observe::handovers(metrics, server.upkeep().handover());
+        observe::handovers(metrics, server.upkeep());
         observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {
             if let Some(audit) = &mut clients.audit {
@@ -297,10 +297,12 @@ impl Driver for Shell {
             Output::Auto(::auto::Event::Verdict { token, verdict }) => {
                 self.clients.web.operator.answer(token, verdict)
             }
-            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing }) => {
+            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing, is_undecided }) => {
+                self.metrics.hash_undecided.with([]).set(is_undecided.into());
                 self.metrics.hash_comparisons.with([]).add(compared as u64);
                 self.metrics.hash_mismatches.with([]).set(differing as i64);
             }
+            Output::Upkeep(upkeep::Event::CopyConfirmed) => damage::confirm_copy(),
             Output::Upkeep(upkeep::Event::MeasureDisks) => stages.measure_disks(),
             Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),
             Output::Upkeep(upkeep::Event::Introduce(members)) => self.peers.introduce(members),
@@ -370,7 +372,10 @@ impl Driver for Shell {
             }
             Phase::Answered { calls } => {
                 self.timer.end(calls, server.member_mut());
-                server.with_api(|api, cx| self.clients.web.probed(api.take_probes(), &self.metrics, cx));
+                let is_outvoted = server.upkeep().is_outvoted();
+                server.with_api(|api, cx| {
+                    self.clients.web.probed(api.take_probes(), is_outvoted, &self.metrics, cx)
+                });
             }
             Phase::Delivering => {
                 self.clients.web.operator.deliver(server.outbox());

@@ -41,7 +41,7 @@ use std::{
     sync::{Arc, mpsc},
 };
 use telemetry::metrics::Metrics;
-use upkeep::repair::{Files, Plan};
+use upkeep::repair::{Files, Findings};
 
 pub(super) fn start(
     mut config: Config,
@@ -49,6 +49,7 @@ pub(super) fn start(
     signals: Signals,
 ) -> Result<(Server, Shell), StartError> {
     let clock = Clock::start();
+    let _watchdog = Init::from_environment().keep_alive()?;
     discovery::prepare(&mut config)?;
     let members = security::for_peers(&config)?;
     let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
@@ -60,7 +61,7 @@ pub(super) fn start(
     let (mut rpc, clients) = listen(&config, limits)?;
     let certificates = security::expiry_monitor(&members, &clients);
     let disk = failpoints::disk();
-    let (opened, repair, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
+    let (opened, findings, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
     let dropped_members = DroppedMembers::find(&opened);
 
     let (sender, results) = mpsc::channel();
@@ -86,7 +87,8 @@ pub(super) fn start(
     let caretaker = auto::caretaker_settings(&config, opened.cluster_id);
     let mut settings =
         settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
-    settings.upkeep.repair = repair;
+    settings.upkeep.findings = findings;
+    settings.upkeep.process.was_forced = startup::ban::was_forced(&config)?;
     let server = Server::new(settings, opened.log, opened.state, clock.now_ms())?;
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc)?;
     notices::started(&config, id, alone);
@@ -134,7 +136,7 @@ fn open(
     dialer: &Dialer,
     disk: &Arc<dyn Disk>,
     clock: Clock,
-) -> Result<(Opened, Option<Plan>, Vec<Remote>), startup::Error> {
+) -> Result<(Opened, Findings, Vec<Remote>), startup::Error> {
     config::log_summary(config, startup::is_initialized(&config.member))?;
     if cfg!(unoptimized) {
         log::warn!(
@@ -144,10 +146,10 @@ fn open(
     config.log_limits();
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
-    startup::clone_marker::check(config, &**disk)?;
+    startup::ban::check(config, &**disk)?;
     force_new_cluster::check_marker(config, &**disk)?;
     damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) });
-    let (mut opened, repair, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
+    let (mut opened, findings, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
         .inspect_err(|error| log::error!(error:err = *error; "bootstrap failed"))?;
     force_new_cluster::write_marker(config, &**disk)?;
     ::auto::finish_start(&auto::data_dir(config))?;
@@ -155,8 +157,8 @@ fn open(
     config.log_quota();
     notices::opened(config, &opened);
     config.log_replacements();
-    if opened.restarted && repair.is_none() && config.features.initial_corrupt_check {
+    if opened.restarted && findings.repair.is_none() && config.features.initial_corrupt_check {
         startup::check_initial_hashes(&mut opened, dialer, config.timing.request_timeout())?;
     }
-    Ok((opened, repair, remotes))
+    Ok((opened, findings, remotes))
 }

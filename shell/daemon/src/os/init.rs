@@ -11,6 +11,9 @@ use std::{
         linux::net::SocketAddrExt,
         unix::net::{SocketAddr, UnixDatagram},
     },
+    sync::mpsc::{self, RecvTimeoutError},
+    thread,
+    time::Duration,
 };
 
 const READY: &[u8] = b"READY=1";
@@ -45,6 +48,27 @@ impl Init {
         }
     }
 
+    /// Sends watchdog notifications from a thread until the returned value is dropped. A repair starts the member again
+    /// in the same process, for which the watchdog already runs, and that start may wait for other members.
+    pub fn keep_alive(self) -> io::Result<mpsc::Sender<()>> {
+        let (guard, end) = mpsc::channel();
+        if let Some(every_ms) = self.watchdog_interval_ms {
+            let notify = move || loop {
+                // The next notification makes up for one that fails.
+                _ = self.notify(WATCHDOG);
+                if end.recv_timeout(Duration::from_millis(every_ms.max(1))) != Err(RecvTimeoutError::Timeout)
+                {
+                    return;
+                }
+            };
+            thread::Builder::new()
+                .name("watchdog".into())
+                .spawn(notify)
+                .map_err(notation::os_context("start thread watchdog"))?;
+        }
+        Ok(guard)
+    }
+
     /// Reports that the member serves clients.
     pub fn serving(&mut self) {
         log::info!("notifying init daemon");
@@ -74,7 +98,7 @@ impl Init {
         }
     }
 
-    /// Sends the notifications that are due. Only the main loop calls this, so that the watchdog detects a stalled
+    /// Sends the notifications that are due. Once the member has started, only the main loop calls this, so that the watchdog detects a stalled
     /// loop.
     pub fn turn(&mut self, now_ms: u64) {
         if self.ready_pending {

@@ -68,8 +68,9 @@ pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: 
     }
 }
 
-pub fn handovers(metrics: &Metrics, handover: &upkeep::Handover) {
-    raise(&metrics.handovers.with([]), handover.attempts());
+pub fn handovers(metrics: &Metrics, upkeep: &upkeep::Upkeep) {
+    let handover = upkeep.handover();
+    raise(&metrics.handovers.with([]), upkeep.handovers());
     for reason in upkeep::Reason::ALL {
         metrics.unfit_to_lead.with([reason.label()]).set(i64::from(handover.reason() == Some(reason)));
     }

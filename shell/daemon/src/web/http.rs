@@ -33,6 +33,8 @@ pub struct MemberStatus<'a> {
     pub alarms: &'a [AlarmMember],
     pub has_leader: bool,
     pub is_learner: bool,
+    /// True while a majority is known to have other data.
+    pub is_outvoted: bool,
     pub raft: RaftStatus,
     /// The program's command line.
     pub arguments: &'a [String],

@@ -29,6 +29,7 @@ impl Operator {
         let port = super::port(origin.listener_tag);
         match server.serve_route(route, &RouteRequest { token, port, origin, http }) {
             RouteReply::Now(response) => server.outbox().http(call, with_headers(response, headers)),
+            RouteReply::Later => unreachable!("{} is no route of the peer port", route.path),
             RouteReply::AfterVerdict(action) => _ = self.waiting.insert(token, (call, headers, action)),
         }
     }

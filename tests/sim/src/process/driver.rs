@@ -64,9 +64,10 @@ impl Driver for SimDriver<'_, '_> {
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
             Output::Auto(event) => cx.effects.push(Effect::Auto(event)),
-            Output::Upkeep(upkeep::Event::HashesCompared { differing, .. }) => {
-                cx.effects.extend((differing > 0).then_some(Effect::HashMismatch));
+            Output::Upkeep(upkeep::Event::HashesCompared { differing, is_undecided, .. }) => {
+                cx.effects.extend((differing > 0).then_some(Effect::HashMismatch { is_undecided }));
             }
+            Output::Upkeep(upkeep::Event::CopyConfirmed) => _ = host.files.confirm_copy(),
             Output::Upkeep(upkeep::Event::Introduce(members)) => {
                 cx.effects.push(Effect::Auto(auto::Event::Introduce(members)))
             }

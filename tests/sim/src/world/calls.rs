@@ -148,11 +148,12 @@ impl World {
         self.env.at(open.last_at_member, Event::Transmit { slot: open.slot, call, event });
     }
 
-    /// Delivers a client's event to the member on machine `slot`. If it is down or under repair, a new call is refused. The
-    /// events of an existing call have no effect once the process has stopped or restarted.
+    /// Delivers a client's event to the member on machine `slot`. If it is down, wrong or under repair, a new call is
+    /// refused. The events of an existing call have no effect once the process has stopped or restarted.
     pub(super) fn deliver_to_member(&mut self, slot: usize, call: CallId, event: call::Event) {
         let begins = matches!(event, call::Event::Call { .. } | call::Event::Open { .. });
-        if self.env.machines[slot].process.as_ref().is_none_or(|process| process.repair_step().is_some()) {
+        if self.is_wrong(slot) || self.env.process(slot).is_none_or(|process| process.repair_step().is_some())
+        {
             if begins {
                 let refused =
                     Status { code: call::code::UNAVAILABLE, message: "connection refused".to_owned() };

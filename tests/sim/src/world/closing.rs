@@ -25,6 +25,7 @@ impl Closing for World {
             self.administer();
         }
         self.reveal_damage();
+        self.settle_wrong_members();
     }
 
     fn check_recovery(&mut self, is_after_power_loss: bool) {
@@ -42,7 +43,7 @@ impl Closing for World {
 impl World {
     /// Returns the machine indexes of the current members. Uses the leader's member list, because a removed member may
     /// not know of its removal yet.
-    fn members(&self) -> Vec<usize> {
+    pub(super) fn members(&self) -> Vec<usize> {
         let leader = self.leader().and_then(|leader| self.env.machines[leader].process.as_ref());
         let members = leader.map(|process| process.member().state().members());
         let ids = members.into_iter().flat_map(|members| members.iter().map(|member| member.id));

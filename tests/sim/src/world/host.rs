@@ -4,6 +4,8 @@ use crate::{
     boot::Boot, exemption::Exemption, machine::Machine, process::Process, promise::Promise, schedule::Micros,
 };
 use disk::sim::SimDisk;
+use messages::log::EntryId;
+use std::collections::BTreeMap;
 
 /// A promise that a member has forgotten, and not yet made up for.
 #[derive(Clone, Copy, Debug)]
@@ -37,6 +39,11 @@ pub struct Host {
     /// The reason why the next start may miss the latest damage, and the promise until which that holds.
     pub excuse: Option<(Exemption, Option<Promise>)>,
     pub debt: Option<Debt>,
+    /// The last entry of each candidate that has asked for a vote, by its ID and the term of the election.
+    pub candidates: BTreeMap<(u64, u64), EntryId>,
+    pub wrongness: super::wrong::Wrongness,
+    /// True if the machine has a copy of another running machine's disk.
+    pub is_clone: bool,
 }
 
 impl Host {
@@ -56,6 +63,9 @@ impl Host {
             last_promise: Promise::default(),
             excuse: None,
             debt: None,
+            candidates: BTreeMap::new(),
+            wrongness: Default::default(),
+            is_clone: false,
         }
     }
 
@@ -65,7 +75,7 @@ impl Host {
 
     /// True while the machine's copy of the data may be damaged.
     pub fn is_suspect(&self) -> bool {
-        !self.removed && self.damaged_in.is_some()
+        !self.removed && (self.damaged_in.is_some() || self.wrongness.is_wrong)
     }
 
     /// Clears the suspicion once a process that started after the damage serves.

@@ -16,10 +16,6 @@ use disk::sim::Crash;
 use proto::etcdserverpb::AlarmType;
 use std::collections::BTreeSet;
 
-/// A leader steps down for sure after a silence of two election timeouts, and a repeated message can shorten a silence by
-/// half a second. A leader that hears its majority late, but without such a silence, stays: raft sees no reason for an election.
-const NOTICED_SILENCE: Micros = 3 * SECOND;
-
 /// The members whose clients must make progress, and the bound on their waits.
 #[derive(Debug)]
 struct Demand {
@@ -103,12 +99,7 @@ impl World {
                 demand.slots.remove(&other);
             }
             Ailment::FarBehind => {
-                let delay = if self.leader().is_some_and(|leader| leader != slot) {
-                    self.env.draw.between(2 * SECOND, 6 * SECOND)
-                } else {
-                    let in_flight = self.env.disturbed_until().saturating_sub(self.env.now);
-                    in_flight + self.env.draw.between(NOTICED_SILENCE, 6 * SECOND)
-                };
+                let delay = self.env.draw.between(2 * SECOND, 6 * SECOND);
                 self.env.delay_links(slot, true, Slow::By(delay));
             }
             Ailment::Killed => self.stop(slot, Crash::Killed, None),

@@ -12,10 +12,14 @@ use crate::{
     schedule::{MS, SECOND},
     simulation::{Simulation, fault::Timer},
 };
-use disk::sim::{Crash, FaultOn};
+use disk::sim::{Crash, FaultOn, SimDisk};
+use messages::log::EntryId;
 use proto::raftpb::{self, MessageType};
 use std::io;
 use upkeep::repair::Step;
+
+/// A pre-vote changes no term, so the stale candidate can ask in one that no real election reaches.
+const STALE_TERMS_AHEAD: u64 = 1000;
 
 impl World {
     /// Makes one disk lie, and schedules the next lie.
@@ -28,7 +32,9 @@ impl World {
         let slot = self.leader().filter(|_| self.env.draw.percent(25)).unwrap_or(any);
         let copy = self.env.machines[slot].disk.fork();
         copy.crash(Crash::DropUnsynced);
-        if self.may_damage(slot) {
+        if lie == Lie::PassingReadError {
+            self.fail_reads();
+        } else if self.may_damage(slot) {
             self.env.record(&[41, lie as u64, slot as u64], || format!("lie: {lie:?} m{slot}"));
             match self.inject_lie(lie, slot) {
                 Ok(()) => self.env.count(Count::Lie(lie)),
@@ -41,14 +47,33 @@ impl World {
         }
     }
 
+    /// Shared storage fails the reads of several machines at once. That damages nothing, so it needs no majority to spare.
+    fn fail_reads(&mut self) {
+        self.env.count(Count::Lie(Lie::PassingReadError));
+        for slot in 0..self.hosts.len() {
+            if self.env.machines[slot].disk_fault.is_none() && self.env.draw.percent(65) {
+                self.env.fail_reads(slot);
+                self.hosts[slot].was_damaged = true;
+                // A running member reads little, and a start reads everything.
+                if self.env.draw.percent(60) {
+                    self.stop_if_up(slot, Crash::Killed, MS);
+                }
+            }
+        }
+    }
+
+    /// The number of suspects beside which the cluster must recover by itself.
+    pub(super) fn suspects_max(&self) -> usize {
+        if self.plan.reconfigures { 1 } else { self.plan.initial_members / 2 }
+    }
+
     fn may_damage(&mut self, slot: usize) -> bool {
         let (host, machine) = (&self.hosts[slot], &self.env.machines[slot]);
         if host.removed || machine.disk_fault.is_some() || host.earlier_disk.is_none() {
             return false;
         }
         let others = self.hosts.iter().enumerate().filter(|(at, other)| *at != slot && other.is_suspect());
-        let suspects_max = if self.plan.reconfigures { 1 } else { self.plan.initial_members / 2 };
-        let exceeds = others.count() >= suspects_max;
+        let exceeds = others.count() >= self.suspects_max();
         self.has_lost_majority |= exceeds && self.plan.damages_majority;
         !exceeds || self.plan.damages_majority
     }
@@ -59,8 +84,10 @@ impl World {
             return Ok(());
         }
         let down = self.env.draw.between(1, 1500) * MS;
-        if matches!(lie, Lie::OlderDatabase | Lie::OlderVolume | Lie::FlippedBitAfterGo)
-            || self.env.draw.percent(50)
+        if matches!(
+            lie,
+            Lie::OlderDatabase | Lie::OlderVolume | Lie::FlippedBitAfterGo | Lie::Emptied | Lie::WrongValue
+        ) || self.env.draw.percent(50)
         {
             let crash =
                 if self.env.draw.percent(50) { Crash::Killed } else { power_loss(&mut self.env.draw) };
@@ -79,7 +106,16 @@ impl World {
         if lie == Lie::FlippedBitAfterGo {
             lie::remove_checksums(&machine.disk)?;
         }
+        let mut is_wrong = host.wrongness.was_wrong && matches!(lie, Lie::OlderVolume | Lie::OlderDatabase);
         let (what, exemption) = match lie {
+            Lie::Emptied => {
+                (machine.disk, host.boot.has_lost_data) = (SimDisk::new(), true);
+                (String::new(), None)
+            }
+            Lie::WrongValue => {
+                is_wrong = lie::change_value(&machine.disk, &mut self.env.draw).map_err(io::Error::other)?;
+                (String::new(), None)
+            }
             Lie::OlderVolume => {
                 machine.disk = earlier.fork();
                 (String::new(), Some(Exemption::OlderVolume))
@@ -88,13 +124,16 @@ impl World {
                 lie::restore_database(&machine.disk, &earlier).map(|()| (String::new(), None))?
             }
             _ => match lie::harm_file(lie, (&machine.disk, &earlier), is_running, &mut self.env.draw)? {
-                Some(harm) => (format!(" at byte {} of {}", harm.at, harm.path.display()), harm.exemption),
+                Some(harm) => {
+                    is_wrong = harm.changes_keys;
+                    (format!(" at byte {} of {}", harm.at, harm.path.display()), harm.exemption)
+                }
                 None => return Ok(()),
             },
         };
         self.env.tell(format_args!("The disk of m{slot} lies: {lie:?}{what}."));
         match exemption {
-            Some(page @ (Exemption::StalePage | Exemption::UncheckedPage)) => self.env.exempt(page),
+            Some(page @ (Exemption::StalePage | Exemption::UncheckedMetadata)) => self.env.exempt(page),
             // Later writes make the damage evident, unless they go to a deleted file.
             Some(_) if host.excuse.is_some_and(|(excuse, _)| excuse == Exemption::OlderVolume) => {}
             Some(exemption) => {
@@ -102,6 +141,9 @@ impl World {
                     Some((exemption, (lie != Lie::Deleted).then(|| host.promise(&self.env.machines[slot]))))
             }
             None => {}
+        }
+        if is_wrong {
+            self.make_wrong(slot);
         }
         Ok(())
     }
@@ -111,6 +153,8 @@ impl World {
         let host = &mut self.hosts[slot];
         let Some(process) = self.env.process(slot) else { return };
         let (found, promised, step) = (process.promise(), host.last_promise, process.repair_step());
+        // A failed read leaves no mark, so the next start may miss damage that this one could not look for.
+        let is_marked = step == Some(Step::AwaitsMajority) && !process.has_failed_read();
         if step.is_some() && !host.was_damaged {
             return self.env.fail(format!("m{slot} repairs itself, though nothing was damaged"));
         }
@@ -121,19 +165,45 @@ impl World {
                 return self.env.fail(text);
             }
             let promise = host.debt.map_or(promised, |debt| debt.promise.join(promised));
-            host.debt = Some(Debt { promise, exemption: excuse.map(|(exemption, _)| exemption) });
+            let earlier = host.debt.and_then(|debt| debt.exemption);
+            host.debt = Some(Debt { promise, exemption: excuse.map(|(exemption, _)| exemption).or(earlier) });
         }
-        match (&mut host.debt, step, excuse) {
-            (Some(debt), Some(Step::AwaitsMajority), _) => debt.exemption = None,
+        match (&mut host.debt, is_marked, excuse) {
+            (Some(debt), true, _) => debt.exemption = None,
             // The mark has gone with the newer volume.
             (Some(debt), _, Some((Exemption::OlderVolume, _))) => {
                 debt.exemption = Some(Exemption::OlderVolume)
             }
             _ => {}
         }
+        if step != Some(Step::AwaitsMajority) && host.debt.is_some_and(|debt| debt.exemption.is_none()) {
+            self.ask_for_stale_candidate(slot);
+        }
         let may_disturb = !self.env.closing && self.plan.scenario.is_none();
         if matches!(step, Some(Step::RefillsLog | Step::FetchesDatabase)) && may_disturb {
             self.disturb_repair(slot);
+        }
+    }
+
+    /// Sends the member a request for a pre-vote, as from a member that was cut off since the founding.
+    fn ask_for_stale_candidate(&mut self, to: usize) {
+        let message = raftpb::Message {
+            r#type: Some(MessageType::MsgPreVote as i32),
+            from: Some(self.hosts[usize::from(to == 0)].member_id),
+            to: Some(self.hosts[to].member_id),
+            term: Some(self.highest_term() + STALE_TERMS_AHEAD),
+            log_term: Some(1),
+            index: Some(1),
+            ..Default::default()
+        };
+        self.env.at(self.env.now + MS, Event::Message { to, message: Box::new(message) });
+    }
+
+    /// Remembers the log of a candidate that asks the member on `slot` for its vote.
+    pub(super) fn note_candidate(&mut self, slot: usize, request: &raftpb::Message) {
+        if matches!(request.r#type(), MessageType::MsgVote | MessageType::MsgPreVote) {
+            let last = self.hosts[slot].candidates.entry((request.from(), request.term())).or_default();
+            *last = EntryId { term: request.log_term(), index: request.index() }.max(*last);
         }
     }
 
@@ -161,9 +231,14 @@ impl World {
             matches!(message.r#type(), MessageType::MsgAppResp | MessageType::MsgHeartbeatResp);
         let lacks_entries = votes && now.lacks_entries_of(&owed);
         let lacks_vote = votes && message.term() <= owed.term || acknowledges && message.term() < owed.term;
+        // The member may vote for a candidate that has the entries which it has lost itself.
+        let is_grant = matches!(message.r#type(), MessageType::MsgVoteResp | MessageType::MsgPreVoteResp)
+            && !message.reject();
+        let candidate = host.candidates.get(&(message.to(), message.term())).filter(|_| is_grant);
+        let elects_short_log = candidate.map_or(lacks_entries, |last| now.last.max(*last) < owed.last);
         match exemption {
             Some(exemption) if lacks_entries || lacks_vote => self.env.exempt(exemption),
-            None if lacks_entries => {
+            None if elects_short_log => {
                 self.env.fail(format!("m{slot} votes with {now:?}, though it once had {owed:?}"))
             }
             _ if !now.lacks_entries_of(&owed) && now.term > owed.term => host.debt = None,

@@ -34,10 +34,11 @@ impl World {
         }
     }
 
-    fn make_machine(&mut self, name: String, peer_url: String, beginning: Bootstrap) {
+    pub(super) fn make_machine(&mut self, name: String, peer_url: String, beginning: Bootstrap) {
         let boot = Boot {
             corruption_checks: self.plan.corruption_checks,
             features: self.plan.features,
+            peer_urls: vec![peer_url.clone()],
             ..Boot::new(name, beginning, self.plan.common.limits)
         };
         self.env.machines.push(Machine::new(self.env.bug));
@@ -77,7 +78,11 @@ impl World {
         (host.member_id, host.noted) = (process.member().settings().member_id, 0);
         self.cluster_id = process.member().settings().cluster_id;
         let (revision, step) = (process.member().state().revision(), process.repair_step());
+        let (has_passed, is_refill) =
+            (process.server.upkeep().read_again_unix_ms().is_some(), step == Some(Step::RefillsLog));
         self.env.report.add(Count::DatabaseRepair, (step == Some(Step::FetchesDatabase)).into());
+        self.env.report.add(Count::PassedReadError, has_passed.into());
+        self.env.report.add(Count::LogRepair, (is_refill && revision == 1).into());
         self.env.record(&[1, slot as u64, revision as u64], || format!("m{slot} starts at {revision}"));
         self.env.tell(format_args!("m{slot} starts at revision {revision}."));
         if let Some(step) = step {
@@ -90,6 +95,7 @@ impl World {
 
     /// Handles the fault of a running process as the production driver does: damage is marked, and the member restarts.
     pub(super) fn faulted(&mut self, slot: usize, fault: &Fault) {
+        self.check_surrender(slot, fault);
         let process = self.env.process(slot).filter(|_| self.hosts[slot].was_damaged);
         match process.map(|process| process.record_damage(fault)) {
             Some(Ok(true)) => {
@@ -105,10 +111,14 @@ impl World {
     /// Handles an orderly exit of the server, and restarts it later unless its member was removed.
     pub(super) fn exited(&mut self, slot: usize, exit: Exit) {
         if exit == Exit::Restart {
-            self.env.count(Count::LogRepair);
             return self.stop(slot, Crash::Killed, Some(MS));
         }
-        if exit == Exit::Removed {
+        if exit == Exit::Cloned && self.hosts[slot].is_clone {
+            self.env.tell(format_args!("m{slot} exits because it is a copy of a running member."));
+            self.hosts[slot].removed = true;
+        } else if matches!(exit, Exit::Cloned | Exit::Stray) {
+            self.env.fail(format!("m{slot} exits with {exit:?}"));
+        } else if exit == Exit::Removed {
             self.env.tell(format_args!("m{slot} exits because it was removed from the cluster."));
             self.env.count(Count::Removal);
             self.hosts[slot].removed = true;
@@ -143,6 +153,7 @@ impl World {
         if let Some(from) = self.slot_of(message.from()).filter(|_| message.term() != 0) {
             self.peer_event(to, PeerEvent::TermTags { id: message.from(), honored: self.honors_tags(from) });
         }
+        self.note_candidate(to, &message);
         self.env.machines[to].plant.received(&mut message);
         self.peer_event(to, PeerEvent::Connected(message.from()));
         let event = match message.r#type() {
@@ -174,6 +185,9 @@ impl World {
 
     pub(super) fn send(&mut self, from: usize, message: raftpb::Message) {
         let Some(to) = self.slot_of(message.to()) else { return };
+        if self.hosts[from].is_clone {
+            return self.env.fail(format!("the clone m{from} takes part in raft: {}", brief(&message)));
+        }
         if self.env.machines[from].plant.withholds(&message) || self.lost_messages.contains(&message.r#type())
         {
             return;
@@ -201,8 +215,8 @@ impl World {
         let at = self.env.now + delay + self.env.draw.between(5, 400) * MS;
         match sent {
             Some(Ok((to, transfer))) => {
-                let transfer = Box::new(transfer);
-                self.env.at(at, Event::Snapshot { from, incarnation, to, transfer });
+                let (transfer, is_wrong) = (Box::new(transfer), self.is_wrong(from));
+                self.env.at(at, Event::Snapshot { from, incarnation, to, transfer, is_wrong });
             }
             Some(Err(error)) => self.faulted(from, &error.into()),
             None => self.snapshot_sent(from, incarnation, peer, false),
@@ -215,7 +229,14 @@ impl World {
     }
 
     /// Ends a snapshot transfer, which either delivers the image or fails.
-    pub(super) fn snapshot(&mut self, from: usize, incarnation: u64, to: usize, transfer: Transfer) {
+    pub(super) fn snapshot(
+        &mut self,
+        from: usize,
+        incarnation: u64,
+        to: usize,
+        transfer: Transfer,
+        is_wrong: bool,
+    ) {
         let peer = transfer.message.to();
         let broken = self.env.machines[from].incarnation != incarnation
             || self.env.machines[to].process.is_none()
@@ -235,6 +256,8 @@ impl World {
                 return self.env.tell(format_args!("m{to} refuses a damaged snapshot."));
             }
         }
+        let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
+        self.snapshot_arrived(to, metadata.map_or(0, |metadata| metadata.index()), is_wrong);
         let disk = self.env.machines[to].disk.clone();
         match transfer::save(&disk, &boot::layout(), &message, &image) {
             Ok(()) => self.message(to, message),
@@ -245,7 +268,9 @@ impl World {
     pub(super) fn send_peer_request(&mut self, from: usize, request: Request) {
         self.env.report.add(Count::HashRequest, (request.path == "/members/hashkv").into());
         let id = self.env.open_request(from, &request);
-        let to = self.hosts.iter().position(|host| request.urls.contains(&host.peer_url));
+        // Each host resolves its own name to itself.
+        let is_addressed = |slot: &usize| request.urls.contains(&self.hosts[*slot].peer_url);
+        let to = [from].into_iter().chain(0..self.hosts.len()).find(is_addressed);
         match to.and_then(|to| Some((to, self.env.arrival(from, to)?))) {
             Some((to, at)) => self.env.at(at, Event::PeerRequest { to, id, request: Box::new(request) }),
             None if self.env.draw.percent(50) => self.fail_peer_request(id),
@@ -270,7 +295,7 @@ impl World {
         let host = &mut self.hosts[slot];
         let Some(process) = &mut self.env.machines[slot].process else { return };
         let revision = process.member().state().revision();
-        if revision == host.noted {
+        if revision == host.noted || host.wrongness.is_wrong {
             return;
         }
         match evidence::history(process.server.member_mut().state_mut(), host.noted + 1) {
@@ -286,7 +311,10 @@ impl World {
         self.env.note(slot, notice);
         match notice {
             // The store was replaced, so record its whole history again.
-            Notice::SnapshotInstalled { .. } => self.hosts[slot].noted = 0,
+            Notice::SnapshotInstalled { index } => {
+                self.hosts[slot].noted = 0;
+                self.snapshot_installed(slot, *index);
+            }
             Notice::MembersChanged(change) => self.join(slot, change.node_id()),
             _ => {}
         }

@@ -106,6 +106,10 @@ impl Plan {
             (self.common.duration.max(12 * SECOND), draw.percent(15));
         // Removing one of three voters would leave no intact majority beside a damaged one.
         self.reconfigures &= voters > 3;
+        // etcd's own checks would stop all writes, and leave a wrong member to the operator.
+        if self.lies.iter().any(|lie| matches!(lie, Lie::WrongValue | Lie::FlippedBitAfterGo)) {
+            self.corruption_checks = Intervals::default();
+        }
     }
 
     /// Turns the plan into a liveness run: a few seconds of passing faults, and then the faults that stay.
@@ -138,7 +142,7 @@ impl Plan {
         (self.filled, self.filled_bytes, self.common.limits.log_bytes_max) = (7, 90 << 10, 1 << 20);
     }
 
-    /// Lets the run start with a script. Every script needs three members and no other faults.
+    /// Lets the run start with a script. A script needs no other faults, and most need three members.
     pub fn add_scenario(&mut self, scenario: WorldScenario) {
         self.scenario = Some(scenario);
         self.initial_members = 3;
@@ -156,6 +160,14 @@ impl Plan {
                 self.common.limits.snapshot_entries = 100_000;
                 self.keepers = 3;
             }
+            WorldScenario::WrongLeaderOfThree => {
+                (self.corruption_checks, self.compacts) = (Intervals::default(), false)
+            }
+            WorldScenario::WrongLeaderOfFive => {
+                (self.corruption_checks, self.compacts, self.initial_members) =
+                    (Intervals::default(), false, 5)
+            }
+            WorldScenario::RefillBesideOneVoter | WorldScenario::LateLeader | WorldScenario::Clone => {}
             WorldScenario::SlowLeaderDatabase => self.features.batch_changes_max = Some(4),
             WorldScenario::BackupDuringInstall => self.common.limits.log_bytes_max = 30_000,
         }
@@ -203,6 +215,11 @@ impl Plan {
                 (self.initial_members, self.reconfigures, self.common.duration) = (3, false, 20 * SECOND);
                 self.lies = vec![Lie::ZeroedSector];
             }
+            Bug::MarkAfterFailedRead => {
+                (self.initial_members, self.reconfigures, self.lies) = (3, false, vec![Lie::PassingReadError])
+            }
+            Bug::UnverifiedSource => self.add_scenario(WorldScenario::WrongLeaderOfFive),
+            Bug::CopyAsWitness => self.add_scenario(WorldScenario::WrongLeaderOfThree),
             Bug::RepeatedProposal => {
                 (self.initial_members, self.common.link_quality.repeated_permille) = (3, 20)
             }

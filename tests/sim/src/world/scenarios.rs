@@ -2,12 +2,14 @@
 //!
 //! A script fails unless its case occurs. The seed still decides all timing, and all checks of a random run apply.
 
+mod repairs;
 mod torn_commit;
 
 use super::World;
 use crate::{
     lie,
     listed::listed,
+    network::Slow,
     report::Count,
     scene::Actor,
     schedule::{MS, Micros, SECOND},
@@ -33,6 +35,17 @@ listed! {
         BackupDuringInstall,
         /// A member wins an election without a database, and still leads when it gets one. It must then expire leases.
         LeaderWithoutDatabase,
+        /// The leader has a wrong value when a follower's database is damaged. The follower may copy it, but the third
+        /// member must keep its keys.
+        WrongLeaderOfThree,
+        /// As above, with five voters. The follower must copy a right member.
+        WrongLeaderOfFive,
+        /// A member refills its log when the leader restarts and the third member is gone. The two must elect a leader.
+        RefillBesideOneVoter,
+        /// A second machine starts from a copy of a running member's disk. It must exit without a raft message.
+        Clone,
+        /// The leader's messages arrive later and later, without a silence. It must hand over.
+        LateLeader,
     }
 }
 
@@ -51,6 +64,12 @@ impl World {
         let leader = self.leader().ok_or("the first leader has not stayed")?;
         let followers = [1, 2].map(|step| (leader + step) % 3);
         match scenario {
+            WorldScenario::WrongLeaderOfThree | WorldScenario::WrongLeaderOfFive => {
+                self.repair_under_wrong_leader(leader, followers[0])
+            }
+            WorldScenario::RefillBesideOneVoter => self.refill_beside_one_voter(leader, followers),
+            WorldScenario::Clone => self.clone_member(leader),
+            WorldScenario::LateLeader => self.late_leader(leader),
             WorldScenario::TornCommit => self.tear_commit(),
             WorldScenario::SlowLeaderDatabase => self.slow_leader_database(leader),
             WorldScenario::BackupDuringInstall => self.backup_during_install(leader, followers[0]),
@@ -81,6 +100,17 @@ impl World {
         // A commit has two syncs. It counts as slow after one second, and as hung after three.
         self.set_pace(leader, DiskPace { log: Pace::Fast, database: Pace::Slow(1200 * MS) });
         self.cue("the hand-over", |world| world.leader().is_some_and(|slot| slot != leader))
+    }
+
+    fn late_leader(&mut self, leader: usize) -> Result<(), String> {
+        for delay in (200..=2000).step_by(200) {
+            self.env.delay_links(leader, true, Slow::By(delay * MS));
+            self.run_for(200 * MS);
+        }
+        self.cue("the hand-over", |world| world.leader().is_some_and(|slot| slot != leader))?;
+        let handovers = self.env.process(leader).map_or(0, |process| process.server.upkeep().handovers());
+        self.env.heal_links();
+        if handovers > 0 { Ok(()) } else { Err("the leader has met a silence".into()) }
     }
 
     fn backup_during_install(&mut self, leader: usize, slot: usize) -> Result<(), String> {
@@ -124,9 +154,6 @@ impl World {
         self.hosts[damaged].was_damaged = true;
         self.lost_messages = vec![MessageType::MsgSnap, MessageType::MsgTimeoutNow];
         self.env.heal_links();
-        // The old leader's last messages must not arrive. A member that follows a leader skips no entries, so it would
-        // not learn from this log that it is a voter, and would never campaign.
-        self.run_for(200 * MS);
         self.start(damaged);
         self.cue("a leader without a database, whose first entry is applied", |world| {
             let Some(leader) = world.env.member(damaged) else { return false };

@@ -112,6 +112,31 @@ fn a_leader_that_gets_its_database_expires_leases() {
 }
 
 #[test]
+fn a_copy_of_a_wrong_leader_outvotes_nobody() {
+    play(WorldScenario::WrongLeaderOfThree);
+}
+
+#[test]
+fn a_source_that_the_others_contradict_is_not_copied() {
+    play(WorldScenario::WrongLeaderOfFive);
+}
+
+#[test]
+fn a_member_that_refills_its_log_helps_to_elect_a_leader() {
+    play(WorldScenario::RefillBesideOneVoter);
+}
+
+#[test]
+fn a_clone_in_a_static_cluster_exits() {
+    play(WorldScenario::Clone);
+}
+
+#[test]
+fn a_leader_that_hears_its_majority_late_hands_over() {
+    play(WorldScenario::LateLeader);
+}
+
+#[test]
 fn a_seed_tells_its_story() {
     let output =
         std::process::Command::new(env!("CARGO_BIN_EXE_sim")).args(["--seed", "1", "--story"]).output();

@@ -136,11 +136,19 @@ impl Node {
             self.campaign();
         }
         for (request, _) in std::mem::take(&mut self.election.recent_requests).into_values() {
-            if !self.abstains && self.passes_election(&request) {
+            if !self.withholds_vote(&request) && self.passes_election(&request) {
                 self.step_validated(request);
                 self.redraw_election_timeout();
             }
         }
+    }
+
+    /// True if this node follows a leader from which it has heard within half an election timeout.
+    pub fn hears_leader(&self) -> bool {
+        let raft = &self.raw.raft;
+        raft.state == StateRole::Follower
+            && raft.leader_id != INVALID_ID
+            && raft.election_elapsed < self.election.ticks / 2
     }
 
     /// True for an election timeout after this node has had proof of its leader's death.
@@ -202,7 +210,7 @@ impl Node {
     /// Vote requests leave only after the entries are persisted, so a response before that is stale or forged. A
     /// non-voter ignores all vote responses, because it must not win an election.
     pub(super) fn ignores_votes(&self) -> bool {
-        !self.has_persisted_all() || !self.raw.raft.promotable() || self.abstains
+        !self.has_persisted_all() || !self.raw.raft.promotable() || self.is_barred()
     }
 
     fn is_rival(&self, request: &Message) -> bool {
@@ -244,14 +252,14 @@ impl Node {
     /// False while a received snapshot is unapplied, or while a sole voter has unpersisted entries. A sole voter wins
     /// as soon as it campaigns, and the raft crate requires a new leader's log to be fully persisted.
     pub(super) fn may_campaign(&self) -> bool {
-        let is_ready = !self.abstains && !self.awaits_snapshot();
+        let is_ready = !self.is_barred() && !self.awaits_snapshot();
         is_ready && (!self.raw.raft.prs().is_singleton() || self.has_persisted_all())
     }
 
     /// Campaigns immediately. The raft crate ignores this while a committed configuration change is unapplied.
     pub fn campaign(&mut self) {
         // An error only means that no campaign started.
-        let _ = (!self.abstains).then(|| self.raw.campaign());
+        let _ = (!self.is_barred()).then(|| self.raw.campaign());
         self.redraw_election_timeout();
     }
 

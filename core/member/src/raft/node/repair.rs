@@ -19,6 +19,23 @@ impl Node {
         self.abstains = abstains;
     }
 
+    /// Lets the node vote only for a log whose last entry has at least this term and index. That includes its own log.
+    pub fn set_vote_floor(&mut self, floor: (u64, u64)) {
+        self.vote_floor = floor;
+    }
+
+    /// True if the node must not campaign.
+    pub(super) fn is_barred(&self) -> bool {
+        self.abstains
+            || self.vote_floor > (0, 0)
+                && (self.raw.raft.raft_log.last_term(), self.last_index()) < self.vote_floor
+    }
+
+    /// True if raft must not see this request for a vote or a pre-vote.
+    pub(super) fn withholds_vote(&self, request: &Message) -> bool {
+        self.abstains || (request.log_term, request.index) < self.vote_floor
+    }
+
     #[inline]
     pub fn has_lost_entries(&self) -> bool {
         self.lost_entries.is_some()

@@ -8,6 +8,11 @@ pub(super) fn process(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(server.with_upkeep(|upkeep, cx| upkeep.describe_process(cx)))
 }
 
+pub(super) fn sighting(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    server.with_upkeep(|upkeep, cx| upkeep.on_sighting_request(RequestId(request.token), request.http, cx));
+    RouteReply::Later
+}
+
 pub(super) fn repair(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     RouteReply::Now(server.with_upkeep(|upkeep, cx| upkeep.answer_repair_query(request.http, cx)))
 }

@@ -30,6 +30,8 @@ impl Check {
     }
 }
 
+const OUTVOTED: &str = "the data differs from a majority's";
+
 const LIVEZ: &[Check] = &[Check::SerializableRead];
 const READYZ: &[Check] =
     &[Check::DataCorruption, Check::SerializableRead, Check::LinearizableRead, Check::NonLearner];
@@ -112,6 +114,10 @@ pub fn health(request: &HttpRequest, facts: &MemberStatus<'_>, metrics: &Metrics
         log::warn!(alarm:% = shown; "serving /health false due to an alarm");
         return Handled::Response(health_response(Some(format!("ALARM {}", alarm_name(alarm))), metrics));
     }
+    // A serializable check is a liveness probe, and a restart would not mend the data.
+    if !serializable && facts.is_outvoted {
+        return Handled::Response(health_response(Some(OUTVOTED.to_string()), metrics));
+    }
     if !serializable && !facts.has_leader {
         log::warn!("serving /health false; no leader");
         return Handled::Response(health_response(Some("RAFT NO LEADER".to_string()), metrics));
@@ -174,6 +180,7 @@ fn run(check: Check, outcomes: &ReadResults, facts: &MemberStatus<'_>) -> Result
         Check::DataCorruption if facts.alarms.iter().any(corrupt) => {
             Err("alarm activated: CORRUPT".to_string())
         }
+        Check::DataCorruption if facts.is_outvoted => Err(OUTVOTED.to_string()),
         Check::NonLearner if facts.is_learner => Err("not supported for learner".to_string()),
         Check::DataCorruption | Check::NonLearner => Ok(()),
         Check::SerializableRead => outcomes.serializable.clone(),

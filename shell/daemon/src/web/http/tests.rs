@@ -12,6 +12,7 @@ struct World {
     arguments: Vec<String>,
     has_leader: bool,
     is_learner: bool,
+    is_outvoted: bool,
     outcomes: ReadResults,
     metrics: Metrics,
 }
@@ -31,6 +32,7 @@ impl World {
             arguments: vec!["etcd".to_string(), "--name=<a>".to_string()],
             has_leader: true,
             is_learner: false,
+            is_outvoted: false,
             outcomes: ReadResults { serializable: Ok(()), linearizable: Ok(()) },
             metrics: Metrics::new(1, &Gates::default(), false),
         }
@@ -42,6 +44,7 @@ impl World {
             alarms: &self.alarms,
             has_leader: self.has_leader,
             is_learner: self.is_learner,
+            is_outvoted: self.is_outvoted,
             raft: RaftStatus {
                 id: 10,
                 term: 2,
@@ -178,6 +181,16 @@ fn hosts_and_origins_are_checked() {
     assert!(refused.contains("etcd --host-whitelist \"127.0.0.1\"") && refused.contains("CVE-2018-5702"));
     let anywhere = request("GET", "/livez", &[("Host", "elsewhere")]);
     assert_eq!(world.ask(Port::Metrics, &anywhere), format!("200\n{TEXT}\nok\n"));
+}
+
+#[test]
+fn an_outvoted_member_is_alive_but_neither_healthy_nor_ready() {
+    let world = World { is_outvoted: true, ..World::new() };
+    for (target, status) in
+        [("/health", "503"), ("/readyz", "503"), ("/health?serializable=true", "200"), ("/livez", "200")]
+    {
+        assert!(world.get(target).starts_with(status), "{target}");
+    }
 }
 
 #[test]

@@ -35,9 +35,21 @@ impl<E> Environment<E> {
         self.disturb_disk(slot, DiskFault::Failing, failure, 3000);
     }
 
+    /// Makes one read, a few, or all reads of some seconds fail as at a bad sector.
+    pub fn fail_reads(&mut self, slot: usize) {
+        self.tell(format_args!("Reads will fail for a while on the disk of m{slot}."));
+        let (first, count) = (self.draw.below(40), *self.draw.pick(&[1, 1, 5, 1 << 40]));
+        self.machines[slot].disk.fail_reads(first..first + count);
+        self.mend_later(slot, DiskFault::Failing, 8000);
+    }
+
     fn disturb_disk(&mut self, slot: usize, kind: DiskFault, fault: Fault, longest_ms: u64) {
-        self.machines[slot].disk_fault = Some(kind);
         self.machines[slot].disk.inject(fault);
+        self.mend_later(slot, kind, longest_ms);
+    }
+
+    fn mend_later(&mut self, slot: usize, kind: DiskFault, longest_ms: u64) {
+        self.machines[slot].disk_fault = Some(kind);
         let duration = self.draw.between(500, longest_ms) * MS;
         self.set_timer(duration, Timer::MendDisk(slot));
     }

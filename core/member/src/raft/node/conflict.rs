@@ -1,0 +1,94 @@
+//! Notices a leader whose log contradicts an entry that this node has committed.
+//!
+//! Raft rules that out, unless a majority has forgotten entries, as after volumes were restored from different moments.
+//! Raft would then acknowledge the leader's entries without comparing them. Instead the node ignores that leader. If
+//! the leader needs this node, it steps down, and the others elect one of their own history. If it goes on leading, this
+//! node is the odd one.
+
+use super::Node;
+use raft::eraftpb::{Entry, Message, MessageType};
+
+/// Election timeouts for which a leader must outlast the conflict. One without a quorum steps down within two.
+const OUTLASTED_TIMEOUTS: usize = 3;
+/// Election timeouts for which the node gives the leader no new vote, so that another member can win.
+const NO_VOTE_TIMEOUTS: usize = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Conflict {
+    pub leader: u64,
+    /// The index of a committed entry in whose place the leader has another.
+    pub index: u64,
+    term: u64,
+    /// Ticks since the conflict showed, and their number at the leader's last heartbeat.
+    age: usize,
+    age_at_heartbeat: usize,
+}
+
+impl Conflict {
+    pub(super) fn tick(&mut self) {
+        self.age += 1;
+    }
+}
+
+impl Node {
+    /// Returns the conflict with a leader that has shown a majority without this node.
+    #[inline]
+    pub fn lasting_conflict(&self) -> Option<Conflict> {
+        self.conflict
+            .filter(|conflict| conflict.age_at_heartbeat > OUTLASTED_TIMEOUTS * self.election_ticks())
+    }
+
+    /// Returns true if raft must not see this validated message.
+    pub(super) fn shuns(&mut self, message: &Message) -> bool {
+        let (ticks, leader, term) = (self.election_ticks(), message.from, message.term);
+        if let Some(conflict) = self.conflict.as_mut().filter(|conflict| conflict.leader == leader) {
+            match message.msg_type {
+                MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
+                    return conflict.age < NO_VOTE_TIMEOUTS * ticks;
+                }
+                MessageType::MsgHeartbeat if term == conflict.term => {
+                    conflict.age_at_heartbeat = conflict.age
+                }
+                _ => {}
+            }
+            if term == conflict.term {
+                return true;
+            }
+        }
+        let is_current_append = message.msg_type == MessageType::MsgAppend && term >= self.raw.raft.term;
+        let Some(index) = is_current_append.then(|| self.contradicted_index(message)).flatten() else {
+            return false;
+        };
+        log::error!(
+            "leader-member-id":% = notation::hex(leader), term, index, see = "docs/recovery.md";
+            "the leader's log contradicts a committed entry of this member; ignoring that leader"
+        );
+        self.conflict = Some(Conflict { leader, index, term, age: 0, age_at_heartbeat: 0 });
+        true
+    }
+
+    fn contradicted_index(&self, append: &Message) -> Option<u64> {
+        let log = &self.raw.raft.raft_log;
+        if append.index > log.committed {
+            return None;
+        }
+        let has_other_term = |index: u64, term: u64| match log.term(index) {
+            Ok(own @ 1..) => own != term,
+            // The entry has left the memory, but its term was at most that of a later one.
+            _ => log.term(log.committed).is_ok_and(|last| last > 0 && term > last),
+        };
+        // Each founder writes the entries of term 1 itself.
+        let has_other_data = |entry: &Entry| {
+            let own =
+                self.raw.store().entry(entry.index).filter(|own| own.term == entry.term && own.term > 1);
+            own.is_some_and(|own| own.data != entry.data)
+        };
+        if has_other_term(append.index, append.log_term) {
+            return Some(append.index);
+        }
+        let mut committed = append.entries.iter().take_while(|entry| entry.index <= log.committed);
+        committed
+            .find(|entry| has_other_term(entry.index, entry.term) || has_other_data(entry))
+            .map(|entry| entry.index)
+    }
+}

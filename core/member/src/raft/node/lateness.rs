@@ -1,0 +1,122 @@
+//! Measures how late a leader hears its majority, and finds the voters that would not be late.
+//!
+//! The facts travel in two fields that Go etcd and earlier builds ignore in these messages, and leave at 0:
+//!
+//! | message | `index` | `reject` |
+//! |---|---|---|
+//! | heartbeat | the leader's tick | the leader is late |
+//! | its response | that tick again | the follower reaches a majority quickly |
+
+use super::Node;
+use proto::raftpb;
+use raft::{
+    StateRole,
+    eraftpb::{Message, MessageType},
+};
+use std::collections::BTreeMap;
+
+#[derive(Clone, Copy, Debug)]
+struct Follower {
+    /// Ticks from a heartbeat to its response.
+    delay: u64,
+    is_well_connected: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Lateness {
+    now: u64,
+    /// The followers that have echoed a tick, and the term in which they have.
+    followers: BTreeMap<u64, Follower>,
+    term: u64,
+    is_late: bool,
+    /// The fields of the last heartbeat.
+    leader_tick: u64,
+    is_leader_late: bool,
+    is_well_connected: bool,
+}
+
+impl Lateness {
+    pub fn tick(&mut self) {
+        self.now += 1;
+    }
+
+    pub fn announce(&self, messages: &mut [raftpb::Message]) {
+        for message in messages {
+            let (tick, flag) = match message.r#type() {
+                raftpb::MessageType::MsgHeartbeat => (self.now, self.is_late),
+                raftpb::MessageType::MsgHeartbeatResp => {
+                    (self.leader_tick, self.is_leader_late && self.is_well_connected)
+                }
+                _ => continue,
+            };
+            (message.index, message.reject) = (Some(tick), Some(flag));
+        }
+    }
+}
+
+impl Node {
+    pub(super) fn observe_lateness(&mut self, message: &Message) {
+        let (raft, lateness) = (&self.raw.raft, &mut self.lateness);
+        match message.msg_type {
+            MessageType::MsgHeartbeat if message.term >= raft.term => {
+                (lateness.leader_tick, lateness.is_leader_late) = (message.index, message.reject);
+            }
+            MessageType::MsgHeartbeatResponse
+                if message.term == raft.term
+                    && message.index > 0
+                    && raft.prs().get(message.from).is_some() =>
+            {
+                if std::mem::replace(&mut lateness.term, raft.term) != raft.term {
+                    lateness.followers.clear();
+                }
+                let delay = lateness.now.saturating_sub(message.index);
+                lateness
+                    .followers
+                    .insert(message.from, Follower { delay, is_well_connected: message.reject });
+            }
+            _ => {}
+        }
+    }
+
+    fn follower(&self, id: u64) -> Option<&Follower> {
+        let is_current = self.raw.raft.state == StateRole::Leader && self.lateness.term == self.raw.raft.term;
+        self.lateness.followers.get(&id).filter(|_| is_current)
+    }
+
+    /// The ticks in which a majority answers this leader's heartbeats. A voter that echoes no tick counts as prompt.
+    pub fn majority_delay(&self) -> u64 {
+        let voters = self.raw.raft.prs().conf().voters().ids();
+        let mut delays: Vec<u64> =
+            voters.iter().map(|id| self.follower(id).map_or(0, |follower| follower.delay)).collect();
+        delays.sort_unstable();
+        delays.get(delays.len() / 2).copied().unwrap_or(0)
+    }
+
+    /// Tells the followers whether this leader is late.
+    pub fn set_late(&mut self, is_late: bool) {
+        self.lateness.is_late = is_late;
+    }
+
+    pub fn is_leader_late(&self) -> bool {
+        self.lateness.is_leader_late && self.hears_leader()
+    }
+
+    /// Tells a late leader whether this follower reaches a majority quickly.
+    pub fn set_well_connected(&mut self, is_well_connected: bool) {
+        self.lateness.is_well_connected = is_well_connected;
+    }
+
+    pub fn is_well_connected(&self, peer: u64) -> bool {
+        self.follower(peer).is_some_and(|follower| follower.is_well_connected)
+    }
+
+    /// Like [`Node::transfer_leader`], but does not wait until `to` has acknowledged all entries, for which a late
+    /// leader would run out of time. The entries are on their way, and `to` loses the election if it lacks too many.
+    pub fn transfer_leader_at_once(&mut self, to: u64) {
+        self.raw.transfer_leader(to);
+        let is_sent = |message: &Message| message.msg_type == MessageType::MsgTimeoutNow;
+        if self.transferee() == Some(to) && !self.raw.raft.msgs.iter().any(is_sent) {
+            self.raw.raft.send_timeout_now(to);
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Asks the other members which process they find at this member's registered peer URLs, and answers that question.
+//!
+//! Many hosts resolve their own name to themselves. A copy of such a host finds itself at the member's URL, while
+//! everyone else finds the original. An address leads to the same host from everywhere, so only names need this check.
+
+use super::{PAUSE_TIMEOUTS, Responder};
+use crate::{
+    Context, Outputs, Response,
+    status::{self, Process},
+};
+use call::{HttpRequest, HttpResponse, http, peer::RequestId};
+use member::Member;
+use messages::process::{self, Sighting, Status};
+use notation::Url;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+};
+
+/// Maximum number of questions that a member answers at once. Each peer asks one at a time.
+const QUESTIONS_MAX: usize = 32;
+
+/// This member's questions.
+#[derive(Debug, Default)]
+pub struct Sightings {
+    in_flight: BTreeSet<u64>,
+    next_ms: u64,
+    has_checked: bool,
+    /// Checks in a row in which a peer has found another process.
+    pub twins: u32,
+}
+
+fn is_name(url: &str) -> bool {
+    Url::parse(url).is_ok_and(|url| !url.scheme().is_unix() && url.host().parse::<IpAddr>().is_err())
+}
+
+/// Whether the member has peers, and is registered under a name. `None` while its state does not list it.
+fn is_needed(member: &Member) -> Option<bool> {
+    let members = member.state().members();
+    let own = members.get(member.settings().member_id)?;
+    Some(members.len() > 1 && own.peer_urls.iter().any(|url| is_name(url)))
+}
+
+impl Sightings {
+    /// A member that has never taken part in an election does not wait for the first check.
+    pub fn new(member: &Member) -> Sightings {
+        Sightings { has_checked: member.consensus().status().term <= 1, ..Sightings::default() }
+    }
+
+    /// True while another process may be the member. A copy that acknowledged entries before the first check would make
+    /// the original look like a member that has lost them.
+    #[inline]
+    pub fn is_suspect(&self, member: &Member) -> bool {
+        self.twins > 0 || !self.has_checked && is_needed(member) == Some(true)
+    }
+
+    pub fn tick(&mut self, cx: &Context<'_>, out: &mut Outputs) {
+        if !self.in_flight.is_empty() || cx.now_ms < self.next_ms {
+            return;
+        }
+        let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
+        match is_needed(cx.member) {
+            None => self.twins = 0,
+            Some(false) => self.conclude(Responder::Unknown, cx),
+            Some(true) => {
+                let body = http::json_text(&Sighting { member_id });
+                for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
+                    let token = status::get(
+                        &peer.peer_urls,
+                        process::SIGHTING_PATH,
+                        body.clone(),
+                        election_ms,
+                        cx,
+                        out,
+                    );
+                    self.in_flight.insert(token);
+                }
+            }
+        }
+    }
+
+    /// The first peer that finds a process decides.
+    pub fn on_response(&mut self, token: u64, response: &Response, process: &Process, cx: &Context<'_>) {
+        if !self.in_flight.remove(&token) {
+            return;
+        }
+        let responder = Responder::of(response, process, cx.member);
+        if responder != Responder::Unknown || self.in_flight.is_empty() {
+            self.conclude(responder, cx);
+        }
+    }
+
+    fn conclude(&mut self, responder: Responder, cx: &Context<'_>) {
+        self.in_flight.clear();
+        self.has_checked = true;
+        self.twins = if responder == Responder::Twin { self.twins + 1 } else { 0 };
+        self.next_ms =
+            cx.now_ms + if self.twins > 0 { 0 } else { PAUSE_TIMEOUTS * cx.member.settings().election_ms };
+    }
+}
+
+/// The other members' questions.
+#[derive(Debug, Default)]
+pub struct Relay {
+    /// The questions that wait, by the token of this member's request.
+    waiting: BTreeMap<u64, RequestId>,
+}
+
+impl Relay {
+    /// Queues the response, at once or when the member in question has answered.
+    pub fn on_request(&mut self, id: RequestId, request: &HttpRequest, cx: &Context<'_>, out: &mut Outputs) {
+        let asked = serde_json::from_slice::<Sighting>(&request.body).ok();
+        let asked = asked.and_then(|sighting| cx.member.state().members().get(sighting.member_id));
+        match asked.filter(|_| self.waiting.len() < QUESTIONS_MAX) {
+            Some(member) => {
+                // The asking member waits for a whole election timeout.
+                let timeout_ms = cx.member.settings().election_ms / 2;
+                self.waiting.insert(
+                    status::get(&member.peer_urls, process::PATH, String::new(), timeout_ms, cx, out),
+                    id,
+                );
+            }
+            None => out.responses.push((id, nobody())),
+        }
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, out: &mut Outputs) {
+        if let Some(id) = self.waiting.remove(&token) {
+            out.responses.push((
+                id,
+                status::parse::<Status>(response).map_or_else(nobody, |status| http::json(&status)),
+            ));
+        }
+    }
+}
+
+fn nobody() -> HttpResponse {
+    http::text_error(503, "no process of that member was found")
+}

@@ -1,0 +1,93 @@
+//! Makes a leader that hears its majority steadily late hand over to a voter that would not.
+//!
+//! Raft notices only silence, so such a leader would delay every call for good. It tells its followers that it is late.
+//! Each then tests whether it reaches a majority quickly without that leader. If all links are slow, none does, and the
+//! leader stays.
+
+use crate::{Context, Outputs, Response, status};
+use notation::hex;
+use std::collections::BTreeSet;
+
+/// Election timeouts for which a leader must be late without a break.
+const LATE_TIMEOUTS: u64 = 2;
+/// Election timeouts before a member hands over again. The pause doubles each time, since a leader can also be late
+/// because of a load that follows the leadership.
+const PAUSE_TIMEOUTS: (u64, u64) = (4, 256);
+
+#[derive(Debug, Default)]
+pub struct LateLeader {
+    late_since_ms: Option<u64>,
+    attempts: u64,
+    /// The time of the last attempt, and the election timeouts until the next.
+    pause: Option<(u64, u64)>,
+    /// A follower's test: its requests in flight, and the number that was answered in time.
+    in_flight: BTreeSet<u64>,
+    answered: usize,
+    next_test_ms: u64,
+}
+
+impl LateLeader {
+    pub fn attempts(&self) -> u64 {
+        self.attempts
+    }
+
+    pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
+        self.lead(cx);
+        let node = cx.member.consensus().node();
+        if !node.is_leader_late() {
+            cx.member.node_mut().set_well_connected(false);
+        } else if self.in_flight.is_empty() && cx.now_ms >= self.next_test_ms {
+            let (leader, member::Settings { member_id, election_ms, .. }) =
+                (node.status().leader, cx.member.settings());
+            let others = cx
+                .member
+                .state()
+                .members()
+                .voters()
+                .filter(|voter| ![leader, *member_id].contains(&voter.id));
+            // A request also opens its connection, so it takes at least two round trips.
+            self.in_flight = others
+                .map(|voter| {
+                    status::get(&voter.peer_urls, "/version", String::new(), election_ms / 2, cx, out)
+                })
+                .collect();
+            (self.answered, self.next_test_ms) = (0, cx.now_ms + election_ms);
+        }
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
+        if self.in_flight.remove(&token) {
+            self.answered += usize::from(response.as_ref().is_ok_and(|response| response.status == 200));
+            let has_majority = self.answered + 1 >= crate::survey::quorum(cx.member);
+            if has_majority || self.in_flight.is_empty() {
+                cx.member.node_mut().set_well_connected(has_majority);
+            }
+        }
+    }
+
+    fn lead(&mut self, cx: &mut Context<'_>) {
+        let (election_ms, node) = (cx.member.settings().election_ms, cx.member.node_mut());
+        let (delay, ticks) = (node.majority_delay(), node.election_ticks() as u64);
+        // A response can cross one tick however quick it is.
+        let is_late = delay > 1 && 2 * delay >= ticks;
+        node.set_late(is_late);
+        self.late_since_ms = is_late.then(|| self.late_since_ms.unwrap_or(cx.now_ms));
+        let has_lasted = |since_ms: u64, timeouts: u64| cx.now_ms - since_ms >= timeouts * election_ms;
+        if !self.late_since_ms.is_some_and(|since_ms| has_lasted(since_ms, LATE_TIMEOUTS))
+            || !self.pause.is_none_or(|(since_ms, timeouts)| has_lasted(since_ms, timeouts))
+        {
+            return;
+        }
+        let Some(successor) = node.successors().into_iter().find(|id| node.is_well_connected(*id)) else {
+            return;
+        };
+        log::warn!(
+            "transferee-member-id":% = hex(successor), "delay-ms" = delay * election_ms / ticks, see = "docs/tuning.md";
+            "handing over the leadership because this member hears its majority late"
+        );
+        node.transfer_leader_at_once(successor);
+        let recent = self.pause.filter(|(since_ms, _)| !has_lasted(*since_ms, 2 * PAUSE_TIMEOUTS.1));
+        let timeouts = recent.map_or(PAUSE_TIMEOUTS.0, |(_, timeouts)| PAUSE_TIMEOUTS.1.min(2 * timeouts));
+        (self.pause, self.attempts) = (Some((cx.now_ms, timeouts)), self.attempts + 1);
+    }
+}

@@ -1,0 +1,159 @@
+//! Compares the hashes of the members that a damaged member could copy, before it takes anything from one.
+//!
+//! The sources whose hash has the most [`witnesses`], and at least two, are *backed*. One whose hash has fewer is
+//! *contradicted*, and stays so until a later comparison backs it. Of two sources neither can be contradicted, so they
+//! are compared only after the repair.
+
+use super::contacts::{Contact, Contacts};
+use crate::{
+    Context, Outputs, Response,
+    survey::{self, Survey},
+    witnesses,
+};
+use messages::process::Status;
+use std::collections::{BTreeMap, BTreeSet};
+
+const SOURCES_MIN: usize = 3;
+/// Comparisons in a row after which the repair goes on, although some hashes were not comparable.
+const ATTEMPTS_MAX: usize = 3;
+/// Election timeouts between two comparisons while a source is contradicted. It may be repaired meanwhile.
+const PAUSE_TIMEOUTS: u64 = 30;
+
+#[derive(Debug)]
+struct Comparison {
+    survey: Survey,
+    statuses: BTreeMap<u64, Status>,
+    /// The source whose revisions were asked for.
+    reference: Status,
+    asked: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Sources {
+    /// The sources that have been up so far.
+    seen: BTreeSet<u64>,
+    /// Until this time, the contacts that are no source yet may become one. `None` before the first tick.
+    gathers_until_ms: Option<u64>,
+    comparison: Option<Comparison>,
+    attempts: usize,
+    next_ms: u64,
+    is_decided: bool,
+    backed: BTreeSet<u64>,
+    contradicted: BTreeSet<u64>,
+}
+
+impl Sources {
+    /// True if the member may take data from this one now.
+    pub fn allows(&self, id: u64) -> bool {
+        self.is_decided && !self.contradicted.contains(&id)
+    }
+
+    pub fn is_comparing(&self) -> bool {
+        self.comparison.is_some() && !self.is_decided
+    }
+
+    pub fn is_backed(&self, id: u64) -> bool {
+        self.backed.contains(&id)
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response) {
+        if let Some(comparison) = &mut self.comparison {
+            comparison.survey.on_response(token, response);
+        }
+    }
+
+    pub fn tick(&mut self, contacts: &Contacts, cx: &Context<'_>, out: &mut Outputs) {
+        let election_ms = cx.member.settings().election_ms;
+        if let Some(comparison) = self.comparison.take_if(|comparison| comparison.survey.is_complete()) {
+            let is_conclusive = self.conclude(comparison, contacts);
+            self.attempts += 1;
+            self.is_decided |= is_conclusive || self.attempts >= ATTEMPTS_MAX;
+            self.next_ms =
+                cx.now_ms + if self.is_decided { PAUSE_TIMEOUTS * election_ms } else { election_ms / 2 };
+        }
+        if self.comparison.is_some() {
+            return;
+        }
+        let up: Vec<&Contact> =
+            contacts.0.iter().filter(|contact| contact.member.id != 0 && contact.is_intact()).collect();
+        let seen = self.seen.len();
+        self.seen.extend(up.iter().map(|source| source.member.id));
+        if self.seen.len() > seen || self.gathers_until_ms.is_none() {
+            (self.is_decided, self.attempts, self.next_ms) = (false, 0, 0);
+            self.gathers_until_ms = Some(cx.now_ms + election_ms);
+        }
+        let is_gathering = up.len() < contacts.0.len() && Some(cx.now_ms) < self.gathers_until_ms;
+        if is_gathering && contacts.0.len() >= SOURCES_MIN {
+            return;
+        }
+        if (!self.is_decided || !self.contradicted.is_empty()) && cx.now_ms >= self.next_ms {
+            self.comparison = self.compare(&up, cx, out);
+            self.is_decided |= self.comparison.is_none();
+        }
+    }
+
+    /// Returns `None` if too few sources are up, or if none tells its revision, as Go etcd does not.
+    fn compare(&self, up: &[&Contact], cx: &Context<'_>, out: &mut Outputs) -> Option<Comparison> {
+        let status = |source: &&Contact| Some((source.member.id, source.answer()?.status.clone()?));
+        let statuses: BTreeMap<u64, Status> = up.iter().filter_map(status).collect();
+        let mut by_revision: Vec<&Status> = statuses.values().collect();
+        if up.len() < SOURCES_MIN || by_revision.is_empty() {
+            return None;
+        }
+        // Most sources have reached the middle revision. Its owner may be the odd one, so each attempt takes another.
+        by_revision.sort_by_key(|status| std::cmp::Reverse(status.revision));
+        let reference = by_revision[(by_revision.len() / 2 + self.attempts) % by_revision.len()].clone();
+        let peers = up.iter().map(|source| (source.member.id, &source.member.peer_urls[..]));
+        let timeout_ms = survey::timeout_for_ms(reference.database_bytes, cx.member);
+        let survey = Survey::start_among(
+            peers,
+            (reference.revision, reference.compact_revision?),
+            timeout_ms,
+            cx,
+            out,
+        );
+        Some(Comparison { survey, statuses, reference, asked: up.len() })
+    }
+
+    /// Returns true if every source has reported a comparable hash.
+    fn conclude(&mut self, comparison: Comparison, contacts: &Contacts) -> bool {
+        let Comparison { mut survey, statuses, reference, asked } = comparison;
+        if let Some(hash) = survey.hashes.get(&reference.member_id).copied() {
+            survey.mix_in(&statuses, &reference, hash);
+        }
+        let witnesses = |hash: &u32| witnesses::count(survey.members_with(*hash), &statuses);
+        let most = survey.hashes.values().map(witnesses).max().unwrap_or(0);
+        for (id, hash) in survey.hashes.iter().filter(|_| most > 1) {
+            if witnesses(hash) == most {
+                self.contradicted.remove(id);
+                self.backed.insert(*id);
+            } else if self.contradicted.insert(*id) {
+                self.backed.remove(id);
+                log::error!(
+                    peer = contacts.get(*id).map(Contact::name).unwrap_or_default(), revision = survey.revision, see = "docs/recovery.md";
+                    "the other members contradict the data of this peer; not copying it"
+                );
+            }
+        }
+        survey.hashes.len() == asked
+    }
+
+    /// If the leader is contradicted, asks it to hand over, and returns the reason for waiting. The leader alone can
+    /// bring a log up to date, and may send its database for that.
+    pub fn replace_leader(&self, leader: u64, contacts: &mut Contacts) -> Option<String> {
+        if !self.contradicted.contains(&leader) {
+            return None;
+        }
+        let may_lead = |contact: &&Contact| {
+            self.is_backed(contact.member.id) && !contact.member.is_learner && contact.is_intact()
+        };
+        let successor = contacts.0.iter().find(may_lead)?.member.id;
+        let leader = contacts.get_mut(leader)?;
+        leader.successor = Some(successor);
+        Some(format!(
+            "the other members contradict the data of the leader {}; run `etcdctl --endpoints={} move-leader {successor:x}`",
+            leader.name(),
+            leader.member.client_urls.join(",")
+        ))
+    }
+}

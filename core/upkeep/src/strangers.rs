@@ -1,0 +1,145 @@
+//! Notices callers that have this cluster's ID, but were never its members.
+//!
+//! A cluster that has grown from one member has the IDs of that member's flags. If the member loses its data, or is
+//! restored alone, it founds a cluster with the same IDs, and its former peers go on calling it. It is then a *stray*, and
+//! must not serve. That takes proof: the callers count on this member, and have a leader without it.
+//!
+//! All other members only alert, so that a forgotten host cannot stop a cluster that was recovered on purpose.
+
+use crate::{
+    Context, Outputs, Response,
+    clones::{MEMBERS_PATH, lists},
+    status::{self, Process},
+};
+use member::Member;
+use notation::hex;
+use std::collections::BTreeMap;
+
+/// Maximum number of callers that are remembered. Anyone who reaches the peer port can invent one.
+const CALLERS_MAX: usize = 16;
+/// Election timeouts after which a silent caller is forgotten. A member calls several times in one.
+const MEMORY_TIMEOUTS: u64 = 3;
+/// Election timeouts after which a caller is reported. A new member may call before this one has heard of it.
+const PATIENT_TIMEOUTS: u64 = 5;
+const REPORT_INTERVAL_MS: u64 = 60_000;
+/// Both Quorate and Go etcd since 3.5 answer this only after a linearizable read.
+const LINEARIZABLE_PATH: &str = "/downgrade/enabled";
+
+#[derive(Debug)]
+struct Caller {
+    /// The peer URLs that the caller claims to have.
+    urls: Vec<String>,
+    first_ms: u64,
+    last_ms: u64,
+    probed_ms: Option<u64>,
+}
+
+/// The request in flight.
+#[derive(Clone, Copy, Debug)]
+struct Probe {
+    token: u64,
+    caller: u64,
+    /// True once the caller's member list has shown this member.
+    is_listed: bool,
+}
+
+#[derive(Debug, Default)]
+pub struct Strangers {
+    callers: BTreeMap<u64, Caller>,
+    probe: Option<Probe>,
+    reported: usize,
+    next_report_ms: u64,
+    is_stray: bool,
+}
+
+/// True if the member has founded its cluster alone, and has never had another voter. A restore forgets former members.
+fn may_be_stray(process: &Process, member: &Member) -> bool {
+    let members = member.state().members();
+    members.voters().map(|voter| voter.id).eq([member.settings().member_id])
+        && members.removed().next().is_none()
+        && member.is_published()
+        && !process.was_forced
+        // Under `auto`, a host looks for a running cluster before it founds one.
+        && !process.is_auto
+}
+
+impl Strangers {
+    pub fn is_stray(&self) -> bool {
+        self.is_stray
+    }
+
+    /// The number of strangers that keep calling.
+    pub fn reported(&self) -> usize {
+        self.reported
+    }
+
+    pub fn on_call(&mut self, id: u64, urls: Vec<String>, now_ms: u64) {
+        if self.callers.len() < CALLERS_MAX || self.callers.contains_key(&id) {
+            let new = Caller { urls, first_ms: now_ms, last_ms: now_ms, probed_ms: None };
+            self.callers.entry(id).or_insert(new).last_ms = now_ms;
+        }
+    }
+
+    pub fn tick(&mut self, process: &Process, cx: &Context<'_>, out: &mut Outputs) {
+        let (members, election_ms) = (cx.member.state().members(), cx.member.settings().election_ms);
+        self.callers.retain(|id, caller| {
+            cx.now_ms - caller.last_ms < MEMORY_TIMEOUTS * election_ms
+                && members.get(*id).is_none()
+                && !members.is_removed(*id)
+        });
+        self.report(cx);
+        let next = self.callers.iter_mut().min_by_key(|(_, caller)| caller.probed_ms);
+        if let Some((id, caller)) = next.filter(|_| self.probe.is_none() && may_be_stray(process, cx.member))
+            && caller.probed_ms.is_none_or(|at_ms| cx.now_ms - at_ms >= election_ms)
+        {
+            caller.probed_ms = Some(cx.now_ms);
+            let token = status::get(&caller.urls, MEMBERS_PATH, String::new(), election_ms, cx, out);
+            self.probe = Some(Probe { token, caller: *id, is_listed: false });
+        }
+    }
+
+    fn report(&mut self, cx: &Context<'_>) {
+        let patience_ms = PATIENT_TIMEOUTS * cx.member.settings().election_ms;
+        let lasting =
+            self.callers.iter().filter(|(_, caller)| caller.last_ms - caller.first_ms >= patience_ms);
+        let ids: Vec<String> = lasting.filter(|_| cx.member.is_published()).map(|(id, _)| hex(*id)).collect();
+        self.reported = ids.len();
+        if !ids.is_empty() && cx.now_ms >= self.next_report_ms {
+            self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
+            log::error!(
+                "remote-peer-ids" = ids.join(","), see = "docs/recovery.md",
+                action = "compare the keys of both sides; stop the side that you do not need, and move its data aside";
+                "members that this cluster has never had keep calling with its cluster ID; two clusters may be serving"
+            );
+        }
+    }
+
+    pub fn on_response(
+        &mut self,
+        token: u64,
+        response: &Response,
+        process: &Process,
+        cx: &Context<'_>,
+        out: &mut Outputs,
+    ) {
+        let Some(probe) = self.probe.take_if(|probe| probe.token == token) else { return };
+        let Some(caller) = self.callers.get(&probe.caller).filter(|_| may_be_stray(process, cx.member))
+        else {
+            return;
+        };
+        let member::Settings { cluster_id, member_id, election_ms, .. } = *cx.member.settings();
+        if !probe.is_listed {
+            if [member_id, probe.caller].iter().all(|id| lists(response, (cluster_id, *id))) {
+                let token =
+                    status::get(&caller.urls, LINEARIZABLE_PATH, String::new(), 2 * election_ms, cx, out);
+                self.probe = Some(Probe { token, is_listed: true, ..probe });
+            }
+        } else if status::parse::<bool>(response).is_some() {
+            log::error!(
+                "remote-peer-id":% = hex(probe.caller), "remote-peer-urls":serde = caller.urls, see = "docs/recovery.md";
+                "a running cluster with this cluster's ID counts on this member, which has none of its data"
+            );
+            self.is_stray = true;
+        }
+    }
+}

@@ -1,0 +1,52 @@
+//! Counts how many members vouch for a hash independently.
+//!
+//! A copied database repeats the faults of its source. So a member, its unconfirmed copies, and the copies of those are
+//! one witness.
+
+use member::restart::copy_note::UNKNOWN_SOURCE;
+use messages::process::Status;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Counts the witnesses among `members`. A member without a status, such as Go etcd, is taken for an original.
+pub fn count(members: impl IntoIterator<Item = u64>, statuses: &BTreeMap<u64, Status>) -> usize {
+    members.into_iter().filter_map(|id| original(id, statuses)).collect::<BTreeSet<u64>>().len()
+}
+
+/// Follows the sources back from the member `id`. Returns `None` if one of them is unknown.
+fn original(id: u64, statuses: &BTreeMap<u64, Status>) -> Option<u64> {
+    let mut path = vec![id];
+    loop {
+        match statuses.get(path.last()?).and_then(|status| status.copied_from) {
+            None => return path.pop(),
+            Some(UNKNOWN_SOURCE) => return None,
+            Some(source) => match path.iter().position(|visited| *visited == source) {
+                // These members have copied each other in turn.
+                Some(at) => return path[at..].iter().copied().min(),
+                None => path.push(source),
+            },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn copies_count_with_their_original() {
+        let cases: [(&[(u64, u64)], usize); 7] = [
+            (&[], 3),
+            (&[(2, 1)], 2),
+            (&[(2, 1), (3, 2)], 1),
+            (&[(2, 9), (3, 9)], 2),
+            (&[(1, 3), (2, 1), (3, 2)], 1),
+            (&[(1, 2), (2, 3), (3, 2)], 1),
+            (&[(2, UNKNOWN_SOURCE), (3, 2)], 1),
+        ];
+        for (copies, expected) in cases {
+            let status =
+                |(id, source): &(u64, u64)| (*id, Status { copied_from: Some(*source), ..Status::default() });
+            assert_eq!(count([1, 2, 3], &copies.iter().map(status).collect()), expected, "{copies:?}");
+        }
+    }
+}

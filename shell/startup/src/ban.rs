@@ -1,0 +1,71 @@
+//! Keeps data from starting again once it is known not to be the member's.
+//!
+//! A service manager restarts a member until the others happen to be down. A copy would then take the original's place
+//! without its log and votes, and a stray would serve its empty store. The markers are directly in `member/`, a directory
+//! that Go etcd never lists.
+
+use crate::Error;
+use config::Config;
+use disk::{Disk, small_file};
+use server::Exit;
+use std::{io, path::PathBuf};
+
+#[derive(Clone, Copy, Debug)]
+pub enum Ban {
+    Cloned,
+    Stray,
+}
+
+impl Ban {
+    pub fn after(exit: Exit) -> Option<Ban> {
+        match exit {
+            Exit::Cloned => Some(Ban::Cloned),
+            Exit::Stray => Some(Ban::Stray),
+            _ => None,
+        }
+    }
+
+    fn marker(self, config: &Config) -> PathBuf {
+        config.member.member_dir().join(match self {
+            Ban::Cloned => "cloned",
+            Ban::Stray => "stray",
+        })
+    }
+
+    /// Explains why the member does not run, and what to do.
+    pub fn reason(self, config: &Config) -> Error {
+        let (data_dir, marker) = (config.member.data_dir.clone(), self.marker(config));
+        match self {
+            Ban::Cloned => Error::Cloned { data_dir, marker },
+            Ban::Stray => Error::Stray { data_dir },
+        }
+    }
+
+    pub fn write(self, config: &Config, disk: &dyn Disk) -> io::Result<()> {
+        small_file::replace(disk, &self.marker(config), b"")
+    }
+}
+
+/// The marker of data that an operator has once made a cluster of its own. Such data is never taken for a stray.
+fn forced_marker(config: &Config) -> PathBuf {
+    config.member.member_dir().join("forced")
+}
+
+pub fn was_forced(config: &Config) -> io::Result<bool> {
+    disk::RealDisk.exists(&forced_marker(config))
+}
+
+/// Fails if the data is banned. `--force-new-cluster` lifts the ban of a stray for good. Call this before the data
+/// directory is opened.
+pub fn check(config: &Config, disk: &dyn Disk) -> Result<(), Error> {
+    if config.cluster.force_new && !disk.exists(&forced_marker(config))? {
+        small_file::remove(disk, &Ban::Stray.marker(config))?;
+        small_file::replace(disk, &forced_marker(config), b"")?;
+    }
+    for ban in [Ban::Cloned, Ban::Stray] {
+        if disk.exists(&ban.marker(config))? {
+            return Err(ban.reason(config));
+        }
+    }
+    Ok(())
+}
