@@ -56,6 +56,16 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The keys of {{ $labels.instance }} differ from those of {{ $value }} of its peers. See docs/recovery.md.
+      - alert: EtcdDataUndecided
+        expr: max by (job) (quorate_hash_undecided{job="etcd"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: The members' keys differ, and nobody can tell which are right. Delete no data. See docs/recovery.md.
+      - alert: EtcdUnknownCallers
+        expr: quorate_unknown_callers{job="etcd"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: Members of another cluster with the same ID call {{ $labels.instance }}. Two clusters may be serving. See docs/recovery.md.
       - alert: EtcdRivalCluster
         expr: quorate_rival_clusters{job="etcd"} > 0
         labels: {severity: critical}
@@ -72,6 +82,11 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.instance }} has repaired damaged data. Check its disk.
+      - alert: EtcdReadFailed
+        expr: (quorate_last_failed_read_timestamp_seconds{job="etcd"} > 0) > time() - 3600
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.instance }} has restarted after a failed read. Its files are intact. Check its storage.
       - alert: EtcdLeaderChangesOften
         expr: increase(etcd_server_leader_changes_seen_total{job="etcd"}[15m]) > 3
         labels: {severity: warning}

@@ -28,7 +28,7 @@ use member::proposal::Payload;
 use proto::{etcdserverpb as pb, method::Rpc};
 use state::{
     auth::{Refusal, Request, Response},
-    version::V3_4,
+    version::{V3_4, V3_5},
 };
 use std::mem;
 
@@ -92,9 +92,11 @@ impl Auth {
         let token = std::str::from_utf8(&token).unwrap_or_default();
         let may_wait = || rpc != Rpc::Authenticate && metadata::check_leader(metadata, env.member).is_ok();
         let Some(signed) = &mut env.tokens.signed else {
-            let index = env.tokens.required_index(token);
+            let index = env.tokens.required_index(token, env.member.state().members().version());
             return Ok(index
-                .filter(|index| *index > env.member.applied_index() && may_wait())
+                .filter(|index| {
+                    *index > env.member.applied_index() && env.tokens.session(token).is_none() && may_wait()
+                })
                 .map(Awaited::Login));
         };
         if !signed.needs_job(token) || !may_wait() {
@@ -112,6 +114,16 @@ impl Auth {
     /// Ends the wait of the deferred calls that require a leader. They are refused when they start.
     pub fn on_no_leader(&mut self) {
         self.deferred.expire_if(metadata::requires_leader);
+    }
+
+    /// Updates the tokens after applied entries.
+    pub fn observe(&mut self, events: Vec<state::auth::Event>, env: &mut Env<'_>) {
+        events.into_iter().for_each(|event| env.tokens.observe(event, env.now_ms));
+        // A token of etcd 3.5.2 or older names its own entry, and so waits for one entry too many.
+        let is_known =
+            |token: Bytes| str::from_utf8(&token).is_ok_and(|token| env.tokens.session(token).is_some());
+        let next = Awaited::Login(env.member.applied_index() + 1);
+        self.deferred.end_wait(next, |metadata| metadata::token(metadata).is_some_and(is_known));
     }
 
     pub fn release_deferred(&mut self, env: &Env<'_>) -> Vec<Event> {
@@ -140,8 +152,13 @@ impl Auth {
                 return propose_grant(call.id, Box::new(Grant { request, caller }), call.deadline, env)
                     .map(drop);
             }
-            Rpc::AuthEnable => Request::Enable,
+            Rpc::AuthEnable => check_go_members(env).map(|()| Request::Enable)?,
             Rpc::AuthDisable => Request::Disable,
+            // This entry would end every member of etcd before 3.4.31, again at each start.
+            Rpc::AuthStatus if env.member.state().members().version() < Some(V3_5) => {
+                env.wait_for_read_index(call.id, AuthStep::Status, call.deadline);
+                return Ok(());
+            }
             Rpc::AuthStatus => Request::Status,
             Rpc::UserAdd => Request::UserAdd(call.decode()?),
             Rpc::UserChangePassword => Request::UserChangePassword(call.decode()?),
@@ -167,11 +184,19 @@ impl Auth {
         self.start_job(call.id, Secret::Hash { password }, next, env)
     }
 
-    /// Continues a login after its wait for a read index, by starting the password comparison.
+    /// Continues a call after its wait for a read index.
     pub fn resume(&mut self, id: CallId, step: AuthStep, env: &mut Env<'_>) {
-        let AuthStep::Login(login) = step else { unreachable!("{step:?} does not wait for a read index") };
-        if let Err(status) = self.compare_password(id, login, env) {
-            env.fail(id, &status);
+        match step {
+            AuthStep::Login(login) => {
+                if let Err(status) = self.compare_password(id, login, env) {
+                    env.fail(id, &status);
+                }
+            }
+            AuthStep::Status => {
+                let state = env.member.state();
+                respond(id, state.revision(), state.auth().status(), env);
+            }
+            step => unreachable!("{step:?} does not wait for a read index"),
         }
     }
 
@@ -213,7 +238,7 @@ impl Auth {
             if let Some(signed) = &mut env.tokens.signed {
                 signed.end_job(token, claims);
             }
-            return self.deferred.on_verified(ticket);
+            return self.deferred.end_wait(Awaited::Verification(ticket), |_| true);
         }
         self.jobs_in_flight -= 1;
         let Some(Wait { requester, next: Continuation::Auth(step), timing, .. }) = env.waits.take(ticket)
@@ -270,6 +295,16 @@ impl Auth {
             }
             (Kind::None | Kind::Simple { .. }, _) => Err(status::of_auth(Refusal::Failed)),
         }
+    }
+}
+
+/// Refuses to enable authentication while the Go members would apply transactions differently.
+fn check_go_members(env: &Env<'_>) -> Result<(), Status> {
+    match &env.member.txn_rule().conflict {
+        Some(advice) if !env.is_auth_enabled() && env.member.state().may_have_older_go() => {
+            Err(status::new(call::code::FAILED_PRECONDITION, &format!("etcdserver: {advice}")))
+        }
+        _ => Ok(()),
     }
 }
 

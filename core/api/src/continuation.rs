@@ -11,6 +11,7 @@ use std::fmt;
 pub enum Continuation {
     /// Send the result of a proposal as the response.
     Respond,
+    Propose(Box<Postponed>),
     Read(ReadStep),
     Fetch {
         step: FetchStep,
@@ -26,6 +27,15 @@ pub enum Continuation {
     Probe,
     /// A lock or election call. Its wait only tracks the client's deadline.
     Recipe,
+}
+
+/// A proposal that waits for a read index, as a field of a log entry.
+#[derive(Debug)]
+pub struct Postponed {
+    pub field: u32,
+    pub body: Vec<u8>,
+    pub credentials: Credentials,
+    pub _charge: call::Charge,
 }
 
 /// A read to run on the local state.
@@ -64,6 +74,8 @@ pub enum AuthStep {
     /// A login waits three times: for a read index, for the password comparison and for its proposal.
     Login(Box<Login>),
     SendSignedToken,
+    /// Answer `AuthStatus` from the local state.
+    Status,
     /// Propose this request once its password is hashed.
     ProposeWithHash(Box<(auth::Request, Credentials)>),
     /// Check that an applied grant has taken effect.

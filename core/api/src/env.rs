@@ -1,5 +1,7 @@
 //! The state that all services share, and the ways in which a service makes a call wait.
 
+mod foresight;
+
 use crate::{
     Config,
     auth::{credentials::Credentials, tokens::Tokens},
@@ -153,16 +155,33 @@ impl Env<'_> {
     /// Proposes a request in the name of its caller. The result becomes the response.
     pub fn propose(&mut self, call: &Call, payload: Payload<'_>) -> Result<(), Status> {
         let caller = self.caller(&call.credentials).map_err(status::of_auth)?;
-        let request_id = self.propose_as(&caller, payload)?;
+        self.check_size(payload)?;
+        if self.needs_foresight(payload) && self.foresee(&caller, payload).is_err() {
+            self.postpone(call, payload);
+            return Ok(());
+        }
+        let request_id = self.queue_proposal(&caller, payload)?;
         self.wait_for_proposal(request_id, call.id, Continuation::Respond, call.deadline);
         Ok(())
     }
 
     /// Queues a proposal and returns its request ID.
     pub fn propose_as(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Status> {
+        self.check_size(payload)?;
+        if self.needs_foresight(payload) {
+            self.foresee(caller, payload)?;
+        }
+        self.queue_proposal(caller, payload)
+    }
+
+    fn check_size(&self, payload: Payload<'_>) -> Result<(), Status> {
         if matches!(payload, Payload::Auth(request) if !self.member.state().auth().may_propose(request)) {
             return Err(status::of_auth(Refusal::TooLarge));
         }
+        Ok(())
+    }
+
+    fn queue_proposal(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Status> {
         self.member.propose_for(caller, payload).map_err(status::of_refused)
     }
 

@@ -41,6 +41,10 @@ pub fn txn(mut call: Call, ranges: &mut Ranges, env: &mut Env<'_>) -> Result<(),
     if request.encoded_len() != call.body.len() || has_negative_enum(&request) {
         call.body = reencode(&request);
     }
+    if env.member.state().may_have_older_go() && state::past_reads(&request).next().is_some() {
+        env.postpone(&call, Payload::Txn(&call.body));
+        return Ok(());
+    }
     env.propose(&call, Payload::Txn(&call.body))
 }
 

@@ -17,12 +17,14 @@ mod markers;
 mod snapshot_pauses;
 mod snapshots;
 mod stats;
+mod txn_rule;
 mod versions;
 mod watches;
 mod without_database;
 
 pub use confirmation::Confirmation;
 pub use long_entry::{LongEntry, LongEntryApplied, RaftHalf};
+pub use txn_rule::TxnRule;
 
 use apply_queue::{ApplyQueue, Rows};
 use batches::Batches;
@@ -47,7 +49,9 @@ use crate::{
 use bytes::Bytes;
 use mvcc::watch::Hub;
 use proto::raftpb;
-use state::{Applied, Context, Deadlines, Effect, Reject, State, Stop, Version, auth::Caller, space::Space};
+use state::{
+    Applied, Context, Deadlines, Effect, Op, Reject, State, Stop, Version, auth::Caller, space::Space,
+};
 
 /// New proposals are refused when the apply backlog exceeds this many entries. The backlog consists of committed but
 /// unapplied entries, and of proposals that wait for the backend to catch up.
@@ -456,6 +460,11 @@ impl Member {
                         self.queue.long_entry_next = true;
                         break;
                     }
+                    Err(Stop::Disputed) => {
+                        self.queue.entries.push_front(entry);
+                        self.queue.txn_rule.holds_entry = true;
+                        break;
+                    }
                     Err(Stop::Cold(rows)) => {
                         self.queue.entries.push_front(entry);
                         self.queue.rows = Rows::Loading;
@@ -480,6 +489,8 @@ impl Member {
             member_id: self.settings.member_id,
             backend_bytes: self.state.read_tx().size(),
             quota_bytes: self.settings.quota_bytes,
+            txn_checks: self.queue.txn_rule.choice.checks,
+            are_checks_in_doubt: self.queue.txn_rule.is_in_doubt(),
         }
     }
 
@@ -507,6 +518,7 @@ impl Member {
         let weight = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
         self.stats.heaviest = self.stats.heaviest.max(weight);
         if let Some(op) = applied.op {
+            self.queue.txn_rule.changes += u64::from(op == Op::ClusterMemberAttrSet);
             self.stats.times.applied(op, matches!(applied.result, Ok(_) | Err(Reject::Compacted)));
         }
         if let Some(event) = &applied.lease {
@@ -543,6 +555,7 @@ impl Member {
     fn changed_members(&mut self, change: raftpb::ConfChange, out: &mut Outputs) {
         self.consensus.node_mut().apply_conf_change(&change);
         self.resume_snapshots(change.node_id());
+        self.queue.txn_rule.changes += 1;
         out.notices.push(Notice::MembersChanged(change));
     }
 

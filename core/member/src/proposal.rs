@@ -33,6 +33,8 @@ pub enum Payload<'a> {
     MemberAttributes(&'a membershippb::ClusterMemberAttrSetRequest),
     Downgrade(&'a membershippb::DowngradeInfoSetRequest),
     Auth(&'a auth::Request),
+    /// A result of [`Payload::field`].
+    Field(u32, &'a [u8]),
 }
 
 /// The field number of `header` in `InternalRaftRequest`.
@@ -46,7 +48,7 @@ const HEADER_AUTH_REVISION: u32 = 3;
 
 impl<'a> Payload<'a> {
     /// Returns the field number in `InternalRaftRequest` and the encoded value.
-    fn field(self) -> (u32, Cow<'a, [u8]>) {
+    pub fn field(self) -> (u32, Cow<'a, [u8]>) {
         match self {
             Payload::Put(body) => (4, body.into()),
             Payload::DeleteRange(body) => (5, body.into()),
@@ -63,6 +65,7 @@ impl<'a> Payload<'a> {
                 let (field, body) = request.write();
                 (field, body.into())
             }
+            Payload::Field(field, body) => (field, body.into()),
         }
     }
 }

@@ -6,11 +6,13 @@
 //! keys.
 
 mod ahead;
+pub mod checks_note;
 pub mod copy_note;
 pub mod damaged;
 mod force_new_cluster;
 mod newer;
 mod old_restore;
+pub mod preview;
 mod received;
 pub mod recover;
 pub mod restored;

@@ -1,4 +1,4 @@
-//! The paths and the JSON bodies of the routes under `/quorate/`, with one module for each route. The server and the
+//! The paths and the JSON bodies of the routes under `/quorate/`, with a module for each route. The server and the
 //! tools share them. The requests of `auto` and of a repair pass only between members, and belong to those modules.
 //!
 //! A tool may be newer or older than the member that it asks, so:
@@ -13,6 +13,7 @@ pub mod process;
 pub mod rivals;
 pub mod stoppable;
 pub mod top;
+pub mod txn_checks;
 pub mod usage;
 
 #[cfg(test)]

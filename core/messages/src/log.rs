@@ -1,5 +1,6 @@
 //! The facts by which the survivors of a cluster are compared. Running and stopped members give the same report.
 
+use crate::txn_checks::TxnChecks;
 use serde::{Deserialize, Serialize};
 
 /// `GET` returns a [`Survivor`].
@@ -49,6 +50,9 @@ pub struct Survivor {
     pub data_dir: Option<String>,
     /// The member's `--wal-dir`, if it has one.
     pub wal_dir: Option<String>,
+    /// The checks with which a running member applies its log below the cluster version 3.7.
+    #[serde(default, skip_serializing_if = "TxnChecks::is_all")]
+    pub txn_checks: TxnChecks,
 }
 
 impl Survivor {

@@ -1,5 +1,6 @@
 //! The description of a member's process and data, for its peers and for a member that joins.
 
+use crate::txn_checks::Choice;
 use serde::{Deserialize, Serialize};
 
 /// `GET` on the peer port returns a [`Status`].
@@ -13,6 +14,7 @@ pub struct Sighting {
     pub member_id: u64,
 }
 
+/// Many fields: a plain report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Status {
@@ -39,6 +41,8 @@ pub struct Status {
     /// The size of the database file; 0 if the member does not say.
     pub database_bytes: u64,
     pub quota_bytes: Option<u64>,
+    /// `None` in the status of an earlier build, which always applies all checks.
+    pub txn_checks: Option<Choice>,
 }
 
 /// Describes the leases and users, which the hash of the keys does not cover. It is equal on all members at one index.

@@ -41,8 +41,8 @@ pub enum Event {
     LoggedIn { user: String, token: String },
     /// The user was deleted or has a new password, so its tokens are invalid.
     LoggedOut { user: String },
-    /// Authentication was disabled, so all tokens are invalid.
-    Disabled,
+    /// All tokens are invalid: authentication was disabled, or a snapshot has skipped changes of users.
+    AllLoggedOut,
 }
 
 #[derive(Clone, Debug)]
@@ -69,7 +69,7 @@ pub struct Auth {
 impl Auth {
     /// Loads the auth store from `read_tx`. Writes the first auth revision if none is stored.
     pub(crate) fn restore(read_tx: &ReadTx, buffer: &mut Buffer) -> Result<Auth, Error> {
-        let enabled = read_tx.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some_and(|row| row[..] == [1]);
+        let enabled = Auth::is_enabled_in(read_tx)?;
         let revision = match read_tx.get(Bucket::Auth.name(), REVISION_KEY)? {
             Some(row) => {
                 let bytes = row[..]
@@ -99,6 +99,10 @@ impl Auth {
             auth.insert_user(rows::text(Bucket::AuthUsers, &key)?, user);
         }
         Ok(auth)
+    }
+
+    pub fn is_enabled_in(read_tx: &ReadTx) -> Result<bool, Error> {
+        Ok(read_tx.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some_and(|row| row[..] == [1]))
     }
 
     pub fn is_enabled(&self) -> bool {

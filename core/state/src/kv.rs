@@ -32,6 +32,7 @@ pub use range::{INLINE_ROWS_MAX, KvResponse, RangeStart};
 pub use reply::{CachedRow, HeaderFields, KvReply};
 pub use stream::{RangeStream, StreamStep};
 pub use task::{KEYS_PER_TURN_MAX, RangeStep, RangeTask};
+pub(crate) use txn::check_revision;
 pub use txn::{is_read_only, is_serializable};
 pub use writer::Bounds;
 

@@ -38,8 +38,9 @@ pub use kv::{
     RangeStep, RangeTask, Stop,
 };
 pub use lease::{Deadlines, Leases};
-pub use machine::{Inadmissible, Options, State, is_legacy};
+pub use machine::{Inadmissible, Options, State, is_legacy, past_reads};
 pub use member::Membership;
+pub use messages::txn_checks::TxnChecks;
 pub use op::Op;
 pub use space::{lease_grant_cost, put_cost, txn_cost};
 pub use status::status;
@@ -86,8 +87,8 @@ impl From<mvcc::Reject> for Reject {
     }
 }
 
-/// Member-local inputs to an apply. They affect only responses and alarm proposals, never the replicated state.
-#[derive(Clone, Copy, Debug)]
+/// Member-local inputs to an apply. Only `txn_checks` affects the replicated state, so all members must agree on it.
+#[derive(Clone, Copy, Debug, Default)]
 pub struct Context {
     /// This member's ID, for the alarm that it raises.
     pub member_id: u64,
@@ -95,6 +96,10 @@ pub struct Context {
     pub backend_bytes: u64,
     /// The limit on the backend file's size in bytes; `None` if there is no quota.
     pub quota_bytes: Option<u64>,
+    /// Applies below the cluster version 3.7.
+    pub txn_checks: TxnChecks,
+    /// True if `txn_checks` may be outdated. [`State::try_apply`] then stops at an entry that depends on it.
+    pub are_checks_in_doubt: bool,
 }
 
 /// The response to an applied request. Headers carry only the revision; the API layer adds cluster, member and term.

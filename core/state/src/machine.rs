@@ -3,10 +3,12 @@
 mod admission;
 mod apply;
 mod leases;
+mod older_go;
 mod open;
 mod reads;
 
 pub use admission::Inadmissible;
+pub use older_go::past_reads;
 pub use open::{Options, is_legacy};
 
 use crate::{Alarms, Auth, Leases, Membership, Reject, Version, kv::KvStore, rows, version};

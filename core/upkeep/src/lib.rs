@@ -6,6 +6,7 @@
 mod clones;
 mod context;
 mod corruption;
+mod go_checks;
 mod handover;
 mod hashes;
 mod late_leader;
@@ -28,10 +29,11 @@ pub use status::Process;
 use call::{HttpRequest, HttpResponse, http, peer};
 use clones::{CloneCheck, Relay};
 use corruption::CorruptionCheck;
+use go_checks::GoChecks;
 use hashes::HashCheck;
 use late_leader::LateLeader;
 use member::{Fault, Member};
-use messages::process::Status;
+use messages::{process::Status, txn_checks::Choice};
 use mvcc::HashKv;
 use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
@@ -68,6 +70,8 @@ pub enum Event {
     },
     /// Record this with [`repair::Files::confirm_copy`] before the turn goes on.
     CopyConfirmed,
+    /// Record this with [`repair::Files::note_checks`].
+    ChecksChosen(Choice),
     /// The transport must exchange messages with these members, although the local state may not list them.
     Introduce(Vec<peer::Member>),
     /// Record this with [`repair::Files::advance`] before the turn goes on.
@@ -77,12 +81,14 @@ pub enum Event {
     Space(SpaceNotice),
 }
 
+/// Many fields: one for each policy.
 #[derive(Debug)]
 pub struct Upkeep {
     process: Process,
     clones: CloneCheck,
     relay: Relay,
     strangers: Strangers,
+    go_checks: GoChecks,
     corruption: CorruptionCheck,
     hashes: Option<HashCheck>,
     /// Set until restored data is known to be the cluster's.
@@ -103,7 +109,7 @@ impl Upkeep {
     /// Call this before the member's first turn.
     pub fn new(config: Config, member: &mut Member, now_ms: u64) -> Upkeep {
         let mut out = Outputs::default();
-        let repair::Findings { repair, copy_source, read_again_unix_ms } = config.findings;
+        let repair::Findings { repair, copy_source, read_again_unix_ms, txn_checks, seeds } = config.findings;
         member.set_copy_source(copy_source);
         let repair = repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
         Upkeep {
@@ -111,6 +117,7 @@ impl Upkeep {
             clones: CloneCheck::new(member),
             relay: Relay::default(),
             strangers: Strangers::default(),
+            go_checks: GoChecks::new(txn_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(HashCheck::new),
             restored: repair.is_none().then(|| RestoreCheck::start(member)).flatten(),
@@ -148,6 +155,7 @@ impl Upkeep {
         }
         self.clones.tick(&self.process, cx, &mut self.out);
         self.support.tick(cx);
+        self.go_checks.tick(&self.process, cx, &mut self.out);
         self.space.tick(self.may_serve(), cx, &mut self.out);
         if let Some(repair) = &mut self.repair {
             let rests = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
@@ -290,6 +298,7 @@ impl Upkeep {
         self.relay.on_response(token, response, &mut self.out);
         self.strangers.on_response(token, response, &self.process, cx, &mut self.out);
         self.late_leader.on_response(token, response, cx);
+        self.go_checks.on_response(token, response, cx, &mut self.out);
         self.corruption.on_response(token, response, cx, &mut self.out);
         self.space.on_response(token, response, &mut self.out);
         if let Some(repair) = &mut self.repair {

@@ -54,6 +54,7 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
         disarms: false,
         database_bytes: state.read_tx().size(),
         quota_bytes: settings.quota_bytes,
+        txn_checks: Some(cx.member.txn_rule().choice),
     }
 }
 

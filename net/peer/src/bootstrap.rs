@@ -90,6 +90,20 @@ pub fn version(url: &str, dialer: &Dialer, timeout: Duration) -> Result<Versions
     serde_json::from_slice(&response.body).map_err(|error| error.to_string())
 }
 
+/// Fetches the version of the member at a peer URL, if it is Go etcd. Quorate may announce any version.
+pub fn go_version(url: &str, dialer: &Dialer, timeout: Duration) -> Option<String> {
+    get(url, process::PATH, dialer, timeout).ok().filter(|response| response.status == 404)?;
+    Some(version(url, dialer, timeout).ok()?.server)
+}
+
+/// True if a connection to a peer URL is accepted. It makes no TLS handshake, which a running member could fail.
+pub fn is_listening(url: &str, dialer: &Dialer, timeout: Duration) -> bool {
+    Endpoint::parse(url).is_ok_and(|mut endpoint| {
+        endpoint.secure = false;
+        connect(&endpoint, dialer, timeout).is_ok()
+    })
+}
+
 /// Fetches the size of a member's database and its quota. Returns `None` if the member does not tell them, like Go etcd.
 pub fn database_size(url: &str, dialer: &Dialer, timeout: Duration) -> Option<(u64, Option<u64>)> {
     let response = get(url, process::PATH, dialer, timeout).ok()?;

@@ -58,9 +58,10 @@ pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
     }
 }
 
-pub fn confirm_copy() {
-    if let Some(Err(error)) = lock().0.as_ref().map(Files::confirm_copy) {
-        log::warn!(error:%; "failed to remove the note of a copied database");
+/// Changes one of the notes beside the data. The member can do without any of them.
+pub fn note(what: &str, change: impl FnOnce(&Files) -> std::io::Result<()>) {
+    if let Some(Err(error)) = lock().0.as_ref().map(change) {
+        log::warn!(error:%; "failed to update the note of {what}");
     }
 }
 

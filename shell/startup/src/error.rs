@@ -58,6 +58,8 @@ pub enum Error {
         .data_dir.display()
     )]
     Stray { data_dir: PathBuf },
+    #[error("Quorate does not take over this member: {0}. Nothing was changed; start Go etcd here again")]
+    Swap(String),
     /// The data cannot be opened, or a member without data cannot be bootstrapped.
     #[error(transparent)]
     Open(#[from] StartError),

@@ -1,33 +1,36 @@
-//! Makes `--force-new-cluster` act only once, and reports what it did.
+//! Keeps a forgotten `--force-new-cluster` from acting again, and reports what it did.
 //!
 //! If the flag were left in a systemd unit, the next restart would drop every member added in the meantime. To prevent
 //! that, a start with the flag creates a marker file, and the flag is ignored while the marker exists. A start without
 //! the flag deletes the marker.
+//!
+//! Managers of two hosts give the flag at each loss of the other host. So it acts again if there is one other voter, and
+//! that one is not there. With more voters, a power cut would make each of them a cluster of its own.
 //!
 //! The marker is durable before any member can be added. If the process crashes earlier, the flag acts again, but has
 //! no members to drop.
 //!
 //! The marker does not disturb Go etcd: it is directly in `member/`, a directory that Go etcd never lists.
 
-use crate::data_dir::is_initialized;
+use crate::{data_dir::is_initialized, settings};
 use config::Config;
 use disk::{Disk, OpenMode};
-use member::restart::Opened;
+use member::restart::{Opened, preview};
+use peer::{Dialer, bootstrap};
 use proto::{
     Message,
     raftpb::{ConfChange, EntryType},
 };
 use state::member::Change;
-use std::{collections::BTreeMap, io, path::PathBuf};
+use std::{collections::BTreeMap, io, path::PathBuf, thread, time::Instant};
 
 fn marker(config: &Config) -> PathBuf {
     config.member.member_dir().join("force-new-cluster-used")
 }
 
-/// Turns `--force-new-cluster` off in `config` if the marker shows that the flag has already acted. A start without the
-/// flag, or without a WAL, deletes the marker so that the flag can act again. Call this before the data directory is
-/// opened.
-pub fn check_marker(config: &mut Config, disk: &dyn Disk) -> io::Result<()> {
+/// Turns `--force-new-cluster` off in `config` if the marker shows that the flag has already acted, and it is not needed again.
+/// A start without the flag, or without a WAL, deletes the marker. Call this before the data directory is opened.
+pub fn check_marker(config: &mut Config, dialer: &Dialer, disk: &dyn Disk) -> io::Result<()> {
     let marker = marker(config);
     if !disk.exists(&marker)? {
         return Ok(());
@@ -36,6 +39,10 @@ pub fn check_marker(config: &mut Config, disk: &dyn Disk) -> io::Result<()> {
         disk.remove_file(&marker)?;
         return disk.sync_dir(&config.member.member_dir());
     }
+    if let Some(lost) = lost_partner(config, dialer, disk) {
+        log::warn!(member = lost; "--force-new-cluster acts again, because the only other voter does not answer");
+        return Ok(());
+    }
     config.cluster.force_new = false;
     log::warn!(
         action = format!("remove the flag; to force again, first start once without it, or delete {}", marker.display()),
@@ -43,6 +50,20 @@ pub fn check_marker(config: &mut Config, disk: &dyn Disk) -> io::Result<()> {
         "ignoring --force-new-cluster: it has been set since its last use, and would drop the members added since"
     );
     Ok(())
+}
+
+/// Returns the name of the other voter, if there is exactly one, and nothing listens at its address for a request timeout.
+fn lost_partner(config: &Config, dialer: &Dialer, disk: &dyn Disk) -> Option<String> {
+    let others = preview::other_voters(disk, &settings::layout(config)).ok()?;
+    let [other] = &others[..] else { return None };
+    let (end, pause) = (Instant::now() + config.timing.request_timeout(), config.timing.election_timeout());
+    while Instant::now() < end {
+        if other.peer_urls.iter().any(|url| bootstrap::is_listening(url, dialer, pause)) {
+            return None;
+        }
+        thread::sleep(pause / 4);
+    }
+    Some(other.name_or_id())
 }
 
 /// Durably creates the marker if the flag is in effect. Call this after the data directory is opened.

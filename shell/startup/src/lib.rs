@@ -16,6 +16,7 @@ mod new_cluster;
 mod refusal;
 pub mod security;
 pub mod settings;
+mod swap;
 
 pub use bootstrap::Start;
 pub use data_dir::{
@@ -26,3 +27,4 @@ pub use in_use::wait_for_database;
 pub use inconsistency::check_initial_hashes;
 pub use joining::Remote;
 pub use listeners::{Listener, bind, client_listeners, metrics_listeners, peer_listeners};
+pub use swap::check_swap;

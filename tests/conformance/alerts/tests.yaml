@@ -251,6 +251,39 @@ tests:
             exp_annotations: {summary: "The keys of a differ from those of 2 of its peers. See docs/recovery.md."}
       - {eval_time: 2m, alertname: EtcdMembersDiffer, exp_alerts: []}
 
+  - name: nobody can tell who is right, and strangers call, for a minute
+    interval: 1m
+    input_series:
+      - {series: 'quorate_hash_undecided{job="etcd", instance="a"}', values: 0 1 0}
+      - {series: 'quorate_hash_undecided{job="etcd", instance="b"}', values: 0 1 0}
+      - {series: 'quorate_unknown_callers{job="etcd", instance="a"}', values: 0 2 0}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: EtcdDataUndecided, exp_alerts: []}
+      - eval_time: 1m
+        alertname: EtcdDataUndecided
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd}
+            exp_annotations: {summary: "The members' keys differ, and nobody can tell which are right. Delete no data. See docs/recovery.md."}
+      - eval_time: 1m
+        alertname: EtcdUnknownCallers
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a}
+            exp_annotations: {summary: "Members of another cluster with the same ID call a. Two clusters may be serving. See docs/recovery.md."}
+      - {eval_time: 2m, alertname: EtcdUnknownCallers, exp_alerts: []}
+
+  - name: a read fails once
+    interval: 1m
+    input_series:
+      - {series: 'quorate_last_failed_read_timestamp_seconds{job="etcd", instance="a"}', values: 0 0 100x70}
+    alert_rule_test:
+      - {eval_time: 1m, alertname: EtcdReadFailed, exp_alerts: []}
+      - eval_time: 2m
+        alertname: EtcdReadFailed
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "Member a has restarted after a failed read. Its files are intact. Check its storage."}
+      - {eval_time: 63m, alertname: EtcdReadFailed, exp_alerts: []}
+
   - name: the audit log drops lines for a minute
     interval: 1m
     input_series:

@@ -37,7 +37,7 @@ const LAYERS: &[Layer] = &[
     layer("wal", "core/wal", &["disk", "proto"]),
     layer("backend", "core/backend", &["bolt", "disk", "proto"]),
     layer("mvcc", "core/mvcc", &["backend", "bolt", "proto", "messages"]),
-    layer("state", "core/state", &["call", "mvcc", "backend", "bolt", "proto", "notation"]),
+    layer("state", "core/state", &["call", "mvcc", "backend", "bolt", "proto", "notation", "messages"]),
     layer(
         "member",
         "core/member",
@@ -133,6 +133,7 @@ const LAYERS: &[Layer] = &[
             "initial_cluster",
             "logging",
             "member",
+            "messages",
             "mvcc",
             "notation",
             "peer",
@@ -188,7 +189,7 @@ const LAYERS: &[Layer] = &[
         "tools/follow",
         &[
             "ctl", "client", "cobra", "terminal", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto",
-            "notation",
+            "messages", "notation",
         ],
     ),
     layer("backup", "tools/backup", &["follow", "ctl", "cobra", "terminal", "proto", "notation"]),

@@ -62,7 +62,7 @@ impl Replay<'_> {
                         format!("entry {} follows entry {}", entry.index(), replica.index()),
                     ));
                 }
-                replica.apply(entry)?;
+                replica.apply(entry, header.txn_checks)?;
             }
             if is_reached(&replica) {
                 time = time.or(header

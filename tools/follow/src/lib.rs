@@ -22,4 +22,5 @@ pub use member::{Hash, Member, Probe, Sink};
 pub use remote::Remote;
 pub use replica::{Kind, Replica};
 pub use scratch::Scratch;
+pub use state::TxnChecks;
 pub use tail::{Log, LogEnd, Position, Tail};

@@ -2,6 +2,7 @@
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
+use state::TxnChecks;
 
 use crate::Error;
 
@@ -35,6 +36,8 @@ pub struct Probe {
     /// The index and the term of the last applied entry, if the member applied none during the probe. Otherwise the two
     /// numbers could belong to different entries.
     pub applied: Option<(u64, u64)>,
+    /// A replica must apply the member's entries with these.
+    pub txn_checks: TxnChecks,
 }
 
 /// A result of `HashKV`. Two hashes are comparable if both revisions are equal.

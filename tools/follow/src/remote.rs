@@ -7,10 +7,12 @@ use std::{
     time::Duration,
 };
 
-use client::{CallOptions, Client, Code, Config, ServerStream, method};
+use client::{CallOptions, Client, Code, Config, ServerStream, http, method};
 use ctl::Session;
 use jiff::Timestamp;
+use messages::log::Survivor;
 use proto::etcdserverpb as pb;
+use state::{TxnChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
 
 use crate::{Error, Hash, Log, Member, Probe, Sink, error::explained};
@@ -81,6 +83,20 @@ impl Remote {
         self.remember(None);
         Err(Error::Unreachable { id, reasons })
     }
+
+    /// Go's checks follow from its version. Quorate announces 3.7, or the first patch of an older release, and must be asked.
+    async fn txn_checks(&self, client: &Client, status: &pb::StatusResponse) -> TxnChecks {
+        let of_go = TxnChecks::of_go(&status.version).unwrap_or_default();
+        let is_old = |version: &str| Version::parse(version).is_ok_and(|version| version < V3_7);
+        let may_be_quorate = !is_old(&status.version) || status.version.ends_with(".0");
+        if !may_be_quorate || !status.storage_version.is_empty() && !is_old(&status.storage_version) {
+            return of_go;
+        }
+        let endpoint = &client.config().endpoints[0];
+        let page = http::request(client, "GET", endpoint, messages::log::PATH, self.session.call()).await;
+        let survivor = page.ok().and_then(|page| serde_json::from_str::<Survivor>(&page.body).ok());
+        survivor.map_or(of_go, |survivor| survivor.txn_checks)
+    }
 }
 
 impl Member for Remote {
@@ -101,6 +117,7 @@ impl Member for Remote {
                 commit: after.raft_index,
                 revision,
                 applied: Some(applied(&after)).filter(|after| *after == applied(&before)),
+                txn_checks: self.txn_checks(&client, &after).await,
             })
         })
     }

@@ -7,7 +7,7 @@ use disk::RealDisk;
 use mvcc::{CompactionStep, HashJob, Indexer};
 use proto::raftpb::{Entry, EntryType};
 use sha2::{Digest as _, Sha256};
-use state::{Context, Effect, Options, Reply, State, Unreadable};
+use state::{Context, Effect, Options, Reply, State, TxnChecks, Unreadable};
 use terminal::Progress;
 
 use crate::{CHECKSUM_BYTES, Error, Hash, Scratch};
@@ -17,8 +17,6 @@ const BATCH_CHANGES: usize = 50_000;
 const BATCH_BYTES: usize = 16 << 20;
 /// Bytes read at a time for the checksum.
 const CHUNK_BYTES: u64 = 1 << 20;
-/// A member over its quota applies the entry all the same, and raises the alarm with a later entry.
-const CONTEXT: Context = Context { member_id: 0, backend_bytes: 0, quota_bytes: None };
 
 /// The kind of an applied entry, as etcd's metrics name it.
 pub type Kind = &'static str;
@@ -61,12 +59,16 @@ impl Replica {
         self.state.mvcc().compact_revision().max(0)
     }
 
-    /// Applies the entry after [`Replica::index`].
-    pub fn apply(&mut self, entry: &Entry) -> Result<Kind, Error> {
-        let kind = self.try_apply(entry).map_err(|error| match error {
-            state::Error::Backend(_) => self.failed(error),
-            error => Error::Unapplied(error),
-        })?;
+    /// Applies the entry after [`Replica::index`], with the checks of the member that has applied it first.
+    pub fn apply(&mut self, entry: &Entry, txn_checks: TxnChecks) -> Result<Kind, Error> {
+        // There is no quota. A member over its quota applies the entry all the same, and raises the alarm with a later entry.
+        let kind =
+            self.try_apply(entry, &Context { txn_checks, ..Context::default() }).map_err(
+                |error| match error {
+                    state::Error::Backend(_) => self.failed(error),
+                    error => Error::Unapplied(error),
+                },
+            )?;
         self.batch_bytes += entry.data().len();
         if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
             self.commit().map_err(|error| self.failed(error))?;
@@ -111,11 +113,11 @@ impl Replica {
         Ok(scratch)
     }
 
-    fn try_apply(&mut self, entry: &Entry) -> Result<Kind, state::Error> {
-        let applied = match self.state.apply(entry, &CONTEXT) {
+    fn try_apply(&mut self, entry: &Entry, context: &Context) -> Result<Kind, state::Error> {
+        let applied = match self.state.apply(entry, context) {
             // The member rows of etcd 3.5 may be incomplete. A restore replaces them anyway.
             Err(state::Error::Entry { reason: Unreadable::UnknownMember(_), .. }) => {
-                self.state.apply(&Entry { data: None, ..entry.clone() }, &CONTEXT)
+                self.state.apply(&Entry { data: None, ..entry.clone() }, context)
             }
             applied => applied,
         }?;

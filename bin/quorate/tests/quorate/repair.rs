@@ -1,10 +1,12 @@
 //! Real members with damaged files: they repair themselves, wait, or exit with the remedy.
 
 use crate::site::Site;
+use disk::RealDisk;
 use std::{
     fs,
     os::unix::fs::FileExt,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 const SEGMENT: &str = "member/wal/0000000000000000-0000000000000000.wal";
@@ -103,4 +105,58 @@ fn a_sole_member_names_the_place_and_the_remedy() {
     fs::remove_dir_all(file(&site, 1, "member/wal")).unwrap();
     assert!(last_words(&site, 1, "").contains("there is no log"));
     assert!(!file(&site, 1, "member/damaged.json").exists() && file(&site, 1, DATABASE).exists());
+}
+
+#[test]
+fn an_emptied_member_refills_itself_if_its_cluster_is_said_to_exist() {
+    let mut site = filled(3);
+    site.kill(&[3]);
+    fs::remove_dir_all(site.dir().join("m3")).unwrap();
+    assert!(site.fail_to_start(3, "").contains("--initial-cluster-state=existing to refill it"));
+    site.start(3, "--initial-cluster-state=existing");
+    site.until("get key @3", 0, VALUE);
+    site.kill(&[1]);
+    site.until("put after yes @3", 0, "OK");
+}
+
+#[test]
+fn an_emptied_first_member_stops_and_rejoins_as_its_last_words_say() {
+    let mut site = filled(1);
+    let mut members = vec![site.member(1).entry()];
+    let join = |site: &mut Site, n, members: &[String]| {
+        site.member(n).initial_cluster = members.to_vec();
+        site.start(n, "--initial-cluster-state=existing");
+        site.until(&format!("get key @{n}"), 0, VALUE);
+    };
+    for n in [2, 3] {
+        site.until(&format!("member add m{n} --peer-urls=unix://localhost:2{n} @1"), 0, "added");
+        members.push(site.member(n).entry());
+        join(&mut site, n, &members);
+    }
+    site.kill(&[1]);
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    for start in ["first", "second"] {
+        assert!(last_words(&site, 1, "").contains("founded a cluster of its own"), "{start} start");
+    }
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    join(&mut site, 1, &members);
+}
+
+#[test]
+fn the_data_of_a_newer_release_is_left_alone() {
+    let mut site = filled(3);
+    site.kill(&[3]);
+    let mut store =
+        bolt::Store::open(Arc::new(RealDisk), &file(&site, 3, DATABASE), bolt::Options::default()).unwrap();
+    let mut tx = store.begin();
+    tx.put(b"meta", b"storageVersion", b"3.8.0", false).unwrap();
+    tx.commit().unwrap();
+    drop(store);
+    // A record of the newer release looks like damage.
+    spoil(&file(&site, 3, SEGMENT));
+    let contents = || [DATABASE, SEGMENT].map(|name| fs::read(file(&site, 3, name)).unwrap());
+    let before = contents();
+    let line = last_words(&site, 3, "");
+    assert!(line.contains("3.8"), "{line}");
+    assert!(contents() == before && !file(&site, 3, "member/damaged.json").exists());
 }

@@ -102,19 +102,20 @@ impl DeferredCalls {
     /// Ends the wait of the calls with such metadata.
     pub fn expire_if(&mut self, expires: impl Fn(&Metadata) -> bool) {
         for (id, deferred) in &mut self.calls {
-            if let Event::Call { metadata, .. } | Event::Open { metadata, .. } = &deferred.events[0]
-                && expires(metadata)
-            {
-                deferred.expire(*id, &mut self.by_time);
-            }
+            deferred.expire_if(*id, &expires, &mut self.by_time);
         }
     }
 
-    /// Ends the wait of the calls whose token this job has verified.
-    pub fn on_verified(&mut self, ticket: Ticket) {
-        let job = Awaited::Verification(ticket);
-        for (_, id) in self.by_awaited.range((job, FIRST_CALL)..).take_while(|(awaited, _)| *awaited == job) {
-            self.calls.get_mut(id).expect("an indexed call is deferred").expire(*id, &mut self.by_time);
+    /// Like [`DeferredCalls::expire_if`], among the calls that wait for `awaited`.
+    pub fn end_wait(&mut self, awaited: Awaited, expires: impl Fn(&Metadata) -> bool) {
+        for (_, id) in
+            self.by_awaited.range((awaited, FIRST_CALL)..).take_while(|(other, _)| *other == awaited)
+        {
+            self.calls.get_mut(id).expect("an indexed call is deferred").expire_if(
+                *id,
+                &expires,
+                &mut self.by_time,
+            );
         }
     }
 
@@ -146,7 +147,16 @@ impl DeferredCalls {
 }
 
 impl DeferredCall {
-    fn expire(&mut self, id: CallId, by_time: &mut BTreeSet<(u64, CallId)>) {
+    fn expire_if(
+        &mut self,
+        id: CallId,
+        expires: impl Fn(&Metadata) -> bool,
+        by_time: &mut BTreeSet<(u64, CallId)>,
+    ) {
+        if !matches!(&self.events[0], Event::Call { metadata, .. } | Event::Open { metadata, .. } if expires(metadata))
+        {
+            return;
+        }
         by_time.remove(&(self.until_ms, id));
         self.until_ms = 0;
         by_time.insert((0, id));
@@ -210,7 +220,7 @@ mod tests {
             defer(&mut deferred, stream, Awaited::Verification(u64::from(stream % 3)), budget);
         }
         assert!(deferred.release(u64::MAX, 1).is_empty());
-        deferred.on_verified(1);
+        deferred.end_wait(Awaited::Verification(1), |_| true);
         for (count, has_more) in [(EVENTS_PER_SLICE, true), (1, false)] {
             let events = deferred.release(0, 1);
             assert!(

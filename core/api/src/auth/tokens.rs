@@ -7,7 +7,11 @@
 use super::signed::{Claims, SignedTokens, Verify};
 use call::Budget;
 use rustc_hash::FxHashMap;
-use state::auth::{Caller, Event};
+use state::{
+    Version,
+    auth::{Caller, Event},
+    version::V3_4,
+};
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BinaryHeap, binary_heap::PeekMut},
@@ -111,20 +115,31 @@ impl Tokens {
             }
             (Event::LoggedIn { .. }, _) => {}
             (Event::LoggedOut { user }, _) => drop(self.users.remove(user.as_str())),
-            (Event::Disabled, _) => self.users.clear(),
+            (Event::AllLoggedOut, _) => self.users.clear(),
         }
     }
 
-    /// Returns the log index that must be applied before the token can be validated. Only simple tokens have one.
-    pub fn required_index(&self, token: &str) -> Option<u64> {
-        matches!(self.kind, Kind::Simple { .. }).then(|| login_index(token)).flatten()
+    /// Returns the log index that must be applied before an unknown simple token can be refused.
+    pub fn required_index(&self, token: &str, cluster: Option<Version>) -> Option<u64> {
+        let (_, number) = split(token).filter(|_| matches!(self.kind, Kind::Simple { .. }))?;
+        number.checked_add(u64::from(cluster != Some(V3_4)))
+    }
+
+    /// Finds a simple token. Its number is the index of its login up to etcd 3.5.2, and that of the entry before in later
+    /// releases. So the member that has issued it may differ from this one by 1.
+    fn login(&self, token: &str) -> Option<&Arc<Login>> {
+        self.logins.get(token).or_else(|| {
+            let (secret, number) = split(token)?;
+            let mut neighbors = [number.checked_sub(1), number.checked_add(1)].into_iter().flatten();
+            neighbors.find_map(|number| self.logins.get(format!("{secret}.{number}").as_str()))
+        })
     }
 
     /// Looks up a token. This verifies no signature, and does not count as a use of the token.
     pub fn session(&self, token: &str) -> Option<Session> {
         match &self.signed {
             Some(signed) => signed.cached(token).map(Session::Signed),
-            None => self.logins.get(token).cloned().map(Session::Simple),
+            None => self.login(token).cloned().map(Session::Simple),
         }
     }
 
@@ -132,7 +147,7 @@ impl Tokens {
     pub fn user_name(&self, token: &str) -> Option<Arc<str>> {
         match &self.signed {
             Some(signed) => signed.cached(token).map(|claims| claims.caller.name.as_str().into()),
-            None => Some(self.logins.get(token)?.user.upgrade()?.name.clone()),
+            None => Some(self.login(token)?.user.upgrade()?.name.clone()),
         }
     }
 
@@ -183,12 +198,11 @@ impl Tokens {
     }
 }
 
-/// Returns the log index of the login that issued a simple token. The number after the dot is the index of the
-/// preceding entry, so `abc.12` gives 13.
-fn login_index(token: &str) -> Option<u64> {
-    let (_, index) = token.split_once('.')?;
-    let digits = index.bytes().all(|b| b.is_ascii_digit());
-    digits.then(|| index.parse::<u64>().ok()?.checked_add(1)).flatten()
+/// Splits a simple token such as `abc.12` into its secret and its number.
+fn split(token: &str) -> Option<(&str, u64)> {
+    let (secret, number) =
+        token.split_once('.').filter(|(_, number)| number.bytes().all(|b| b.is_ascii_digit()))?;
+    Some((secret, number.parse().ok()?))
 }
 
 #[cfg(test)]
@@ -235,7 +249,7 @@ mod tests {
 
     #[test]
     fn a_name_that_is_kept_keeps_no_token_alive() {
-        for end in [Event::LoggedOut { user: "alice".into() }, Event::Disabled] {
+        for end in [Event::LoggedOut { user: "alice".into() }, Event::AllLoggedOut] {
             let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
             log_in(&mut tokens, "alice", "a.1", 0);
             let kept = tokens.user_name("a.1");
@@ -267,7 +281,7 @@ mod tests {
         assert_eq!(known(&mut tokens), [false, true, false]);
         log_in(&mut tokens, "alice", "d.4", 0);
         assert_eq!(known(&mut tokens), [false, true, false], "a new login revives no token");
-        tokens.observe(Event::Disabled, 0);
+        tokens.observe(Event::AllLoggedOut, 0);
         assert_eq!(known(&mut tokens), [false; 3]);
     }
 
@@ -282,8 +296,18 @@ mod tests {
             ("a.+1", None),
             ("a.", None),
         ] {
-            assert_eq!(tokens.required_index(token), from, "{token}");
+            assert_eq!(tokens.required_index(token, None), from, "{token}");
         }
-        assert_eq!(self::tokens(Kind::None).required_index("abc.12"), None);
+        assert_eq!(tokens.required_index("abc.12", Some(V3_4)), Some(12));
+        assert_eq!(self::tokens(Kind::None).required_index("abc.12", None), None);
+    }
+
+    #[test]
+    fn a_token_is_known_by_the_number_of_any_release() {
+        let mut tokens = tokens(Kind::Simple { ttl_ms: 100 });
+        log_in(&mut tokens, "alice", "abc.7", 0);
+        let known = ["abc.5", "abc.6", "abc.8", "abc.9", "abd.7", "abc"]
+            .map(|token| name(&mut tokens, token, 0).is_some());
+        assert_eq!(known, [false, true, true, false, false, false]);
     }
 }

@@ -24,8 +24,8 @@ impl Services {
     /// Resumes the calls that the member's turn has unblocked, then lets each service do a bounded amount of pending
     /// work.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
-        for event in mem::take(&mut env.out.logins) {
-            env.tokens.observe(event, env.now_ms);
+        if !env.out.logins.is_empty() {
+            self.auth.observe(mem::take(&mut env.out.logins), env);
         }
         self.start_deferred_calls(env);
         self.resume_unblocked(env);
@@ -96,6 +96,7 @@ impl Services {
         let Wait { requester, reason, next, since_ms, timing } = wait;
         env.timer.current = CallTiming { read_index_ms: env.now_ms - since_ms, ..timing };
         match next {
+            Continuation::Propose(postponed) => env.propose_postponed(requester.client(), &postponed),
             Continuation::Read(step) => self.ranges.read(requester.client(), step, env),
             Continuation::Lease(step) => self.leases.resume(requester, step, reason, env),
             Continuation::Auth(step) => self.auth.resume(requester.client(), step, env),

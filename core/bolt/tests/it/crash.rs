@@ -145,6 +145,27 @@ proptest! {
     }
 }
 
+/// Linux keeps the pages of a failed sync in its cache, and no later sync writes them.
+#[test]
+fn what_a_restart_finds_after_a_failed_sync_is_durable() {
+    let step = |first| {
+        let change = Change::PutMany { bucket: 1, first, count: 60, len: 30, append: false };
+        Step { changes: vec![change], commit: true, after: After::Nothing }
+    };
+    let (mut failures, mut commits_found) = (0, 0);
+    for after in 0..8 {
+        let disk = SimDisk::new();
+        disk.inject(Fault { on: FaultOn::Sync, after, error: io::ErrorKind::Other, lasting: false });
+        failures += usize::from(run(&disk, &[step(0), step(100)]).is_err());
+        disk.clear_faults();
+        let found = content(&open(&disk, CACHE_BYTES).unwrap().reader());
+        commits_found += usize::from(found != Model::new());
+        disk.crash(Crash::DropUnsynced);
+        assert_eq!(reopened(&disk), found, "sync {after}");
+    }
+    assert!(failures >= 4 && commits_found >= 2, "{failures} failures, {commits_found} commits");
+}
+
 #[test]
 fn a_full_disk_ends_a_defragmentation_and_nothing_else() {
     let disk = SimDisk::new();

@@ -1,5 +1,6 @@
 //! Committed entries that are not applied yet, and the work that waits for them.
 
+use super::TxnRule;
 use crate::consensus::{ReadRound, Turn};
 use proto::raftpb;
 use std::collections::VecDeque;
@@ -31,6 +32,7 @@ pub(super) struct ApplyQueue {
     /// Confirmed linearizable reads whose index is not applied yet.
     pub rounds: VecDeque<ReadRound>,
     pub campaigns_once_applied: bool,
+    pub txn_rule: TxnRule,
 }
 
 impl ApplyQueue {
@@ -47,13 +49,18 @@ impl ApplyQueue {
     }
 
     pub fn has_ready_entry(&self) -> bool {
-        self.rows != Rows::Loading && !self.long_entry_next && !self.entries.is_empty()
+        self.rows != Rows::Loading
+            && !self.long_entry_next
+            && !self.txn_rule.holds_entry
+            && !self.entries.is_empty()
     }
 
     /// Drops the queued entries, which a received snapshot covers.
     pub fn discard_entries(&mut self) {
         self.entries.clear();
         self.long_entry_next = false;
+        self.txn_rule.holds_entry = false;
+        self.txn_rule.changes += 1;
     }
 
     pub fn may_read(&self) -> bool {

@@ -178,6 +178,9 @@ impl Member {
     pub fn installed(&mut self, state: State, out: &mut Outputs) {
         let received = self.snapshots.received.pop_front().expect("a snapshot was being installed");
         let seen = self.state.revision();
+        if state.auth().revision() != self.state.auth().revision() {
+            out.logins.push(state::auth::Event::AllLoggedOut);
+        }
         self.stats.totals.operations = self.operations();
         (self.state, self.snapshots.lack) = (state, None);
         self.queue.applied_index = received.index;

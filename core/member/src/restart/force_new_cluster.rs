@@ -217,7 +217,7 @@ mod tests {
     #[test]
     fn a_learner_becomes_the_only_voter() {
         let Opened { mut state, log, .. } = force_after(|own| vec![add_learner(own)]).0.unwrap();
-        let context = state::Context { member_id: 7, backend_bytes: 0, quota_bytes: None };
+        let context = state::Context { member_id: 7, ..Default::default() };
         for entry in &log.entries {
             state.apply(entry, &context).unwrap();
             assert!(state.members().voters().next().is_some(), "entry {}", entry.index());

@@ -129,7 +129,9 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
 
     let commit = hard_state.commit().max(applied.index).max(implied_commit(&entries));
     let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.index() <= commit));
-    apply(&mut state, committed)?;
+    let txn_checks = super::checks_note::read(&**disk, layout).unwrap_or_default().checks;
+    let context = state::Context { txn_checks, ..Default::default() };
+    apply(&mut state, committed, &context)?;
     let survivor = Survivor {
         cluster_id: metadata.cluster_id(),
         member_id: metadata.node_id(),
@@ -137,14 +139,13 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
         commit,
         ..survivor::from_state(&state, rest.iter().cloned())
     };
-    apply(&mut state, rest)?;
+    apply(&mut state, rest, &context)?;
     Ok(Loaded { survivor, state, term: hard_state.term().max(last.term), database, backend })
 }
 
-fn apply(state: &mut State, entries: &[raftpb::Entry]) -> Result<(), Error> {
-    let context = state::Context { member_id: 0, backend_bytes: 0, quota_bytes: None };
+fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<(), Error> {
     for entry in entries {
-        if let Ok(state::Reply::Deferred(ranges)) = state.apply(entry, &context)?.result {
+        if let Ok(state::Reply::Deferred(ranges)) = state.apply(entry, context)?.result {
             state.discard_deferred(&ranges);
         }
     }

@@ -75,6 +75,16 @@ fn a_copy_with_the_same_flags_exits() {
 }
 
 #[test]
+fn a_copy_that_resolves_the_members_name_to_itself_exits() {
+    let mut hosts = Hosts::found("abc", |_| {});
+    let copy = start_copy(&mut hosts, "abc", "b", |_| {});
+    hosts.all[copy].own_name = Some(url("b"));
+    hosts.until(|all| all[copy].end.is_some());
+    hosts.pass_seconds(30);
+    assert_eq!([ORIGINAL, copy].map(|host| exit_of(&hosts.all[host])), [None, Some(Exit::Cloned)]);
+}
+
+#[test]
 fn an_old_copy_of_a_silent_member_counts_as_a_lost_log() {
     let mut hosts = Hosts::found("abc", |_| {});
     hosts.all[ORIGINAL].url = url("unreachable");

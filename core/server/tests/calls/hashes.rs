@@ -95,6 +95,7 @@ fn beside_a_go_member_there_is_only_an_alert() {
     let mut hosts = diverged("abc", &[ODD], checking);
     hosts.all[1].interceptor = like_go;
     expect_only_alert(&mut hosts, &[1, 1, 2]);
+    assert_eq!([0, ODD].map(|host| hosts.all[host].server.upkeep().is_outvoted()), [false, true]);
 }
 
 #[test]
@@ -129,6 +130,37 @@ fn one_member_is_repaired_at_a_time() {
     let id = |host: &Host| host.member().settings().member_id;
     let repaired: Vec<u64> = hosts.all.iter().filter(|host| host.end.is_some()).map(id).collect();
     assert_eq!(repaired, [id(&hosts.all[3]).min(id(&hosts.all[4]))]);
+}
+
+#[test]
+fn a_compaction_at_revision_0_does_not_upset_the_comparison() {
+    let mut hosts = Hosts::found("abc", checking);
+    hosts.put(0, "value");
+    for revision in [0, 2] {
+        hosts.call(0, "Compact", &pb::CompactionRequest { revision, physical: true });
+        hosts.pass_seconds(1);
+    }
+    expect_only_alert(&mut hosts, &[0, 0, 0]);
+}
+
+/// Host 1 is a copy of host 0, and both are wrong in the same way.
+#[test]
+fn a_member_and_its_copy_do_not_outvote_the_third() {
+    let mut hosts = diverged("abc", &[ODD], checking);
+    let source = hosts.all[0].member().settings().member_id;
+    hosts.all[1].server.member_mut().set_copy_source(Some(source));
+    expect_only_alert(&mut hosts, &[1, 1, 2]);
+    assert!(hosts.all.iter().all(|host| host.is_undecided && !host.server.upkeep().is_outvoted()));
+    assert_eq!(hosts.all[1].member().copy_source(), Some(source));
+}
+
+#[test]
+fn a_copy_is_confirmed_by_a_third_member() {
+    let mut hosts = Hosts::found("abc", checking);
+    let source = hosts.all[0].member().settings().member_id;
+    hosts.all[1].server.member_mut().set_copy_source(Some(source));
+    hosts.until(|all| all[1].member().copy_source().is_none());
+    assert_eq!(hosts.all[1].comparisons, [(2, 0)]);
 }
 
 #[test]

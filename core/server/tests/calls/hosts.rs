@@ -40,6 +40,8 @@ pub type Interceptor = fn(&Request, &Member) -> Option<HttpResponse>;
 pub struct Host {
     /// Requests for this URL reach the host.
     pub url: String,
+    /// If set, the host's own requests for this URL reach the host itself.
+    pub own_name: Option<String>,
     pub server: Server,
     pub driver: InlineDriver,
     pub interceptor: Interceptor,
@@ -47,12 +49,16 @@ pub struct Host {
     pub end: Option<Result<Exit, Fault>>,
     pub accepts_clients: bool,
     pub messages_sent: usize,
+    /// If set, no raft message reaches the host.
+    pub is_deaf: bool,
     /// The number of snapshots that the member has logged.
     pub disk_snapshots: usize,
     /// If set, the host receives its index in place of each `?` that follows `value` in an entry.
     pub garbles_entries: bool,
     /// The number of peers that were compared and that differ, for each comparison of hashes.
     pub comparisons: Vec<(usize, usize)>,
+    /// True if the last comparison could not tell who is right.
+    pub is_undecided: bool,
     pub space_notices: Vec<upkeep::SpaceNotice>,
 }
 
@@ -121,15 +127,18 @@ impl Hosts {
         configure(&mut config);
         self.all.push(Host {
             url: config.upkeep.process.peer_urls[0].clone(),
+            own_name: None,
             server: Server::new(config, opened.log, opened.state, self.now_ms).unwrap(),
             driver: InlineDriver::new(opened.committer, self.now_ms),
             interceptor: |_, _| None,
             end: None,
             accepts_clients: false,
             messages_sent: 0,
+            is_deaf: false,
             disk_snapshots: 0,
             garbles_entries: false,
             comparisons: Vec::new(),
+            is_undecided: false,
             space_notices: Vec::new(),
         });
         self.all.len() - 1
@@ -202,7 +211,8 @@ impl Hosts {
             Output::Response(id, response) => self.respond(id, Some(response)),
             Output::AcceptClients => self.all[from].accepts_clients = true,
             Output::Upkeep(upkeep::Event::Space(notice)) => self.all[from].space_notices.push(notice),
-            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing, .. }) => {
+            Output::Upkeep(upkeep::Event::HashesCompared { compared, differing, is_undecided }) => {
+                self.all[from].is_undecided = is_undecided;
                 self.all[from].comparisons.push((compared, differing));
             }
             _ => {}
@@ -212,7 +222,7 @@ impl Hosts {
     /// Every process with the receiver's ID gets the message.
     fn send(&mut self, from: usize, message: raftpb::Message) {
         self.all[from].messages_sent += 1;
-        let is_receiver = |host: &Host| host.member().settings().member_id == message.to();
+        let is_receiver = |host: &Host| !host.is_deaf && host.member().settings().member_id == message.to();
         for (index, host) in self.all.iter_mut().enumerate().filter(|(_, host)| is_receiver(host)) {
             let mut message = message.clone();
             for entry in message.entries.iter_mut().filter(|_| host.garbles_entries) {
@@ -229,8 +239,9 @@ impl Hosts {
     fn request(&mut self, from: usize, request: Request) {
         let id = RequestId(self.requests.len() as u64);
         self.requests.push((from, request.token));
-        let Some(host) = self.all.iter_mut().find(|host| host.end.is_none() && host.url == request.urls[0])
-        else {
+        let own = self.all[from].own_name.as_ref().filter(|name| **name == request.urls[0]).map(|_| from);
+        let other = || self.all.iter().position(|host| host.end.is_none() && host.url == request.urls[0]);
+        let Some(host) = own.or_else(other).map(|index| &mut self.all[index]) else {
             return self.respond(id, None);
         };
         if let Some(response) = (host.interceptor)(&request, host.server.member()) {

@@ -1,8 +1,12 @@
 //! Lease calls to a leader that has to confirm its leadership.
 
-use crate::cluster::{Cluster, FOLLOWER, LEADER, Process};
+use crate::{
+    cluster::{Cluster, FOLLOWER, LEADER, Process},
+    hosts::Hosts,
+};
 use call::{Event, ResponsePart};
 use proto::{Message, etcdserverpb as pb};
+use server::PeerEvent;
 
 const LEASE: i64 = 7;
 const THIRD: usize = 2;
@@ -86,4 +90,21 @@ fn a_burst_of_renewals_shares_a_confirmation() {
     cluster.processes[LEADER].driver.client_events.extend(burst);
     cluster.run();
     assert_eq!(cluster.message_counts[&id], 1 + BURST);
+}
+
+/// A Go leader that is cut off renews leases for up to two election timeouts.
+#[test]
+fn a_new_leader_extends_leases_for_longer_if_a_voter_may_be_go() {
+    for (is_known, extension_s) in [(true, 1), (false, 2)] {
+        let mut hosts = Hosts::found("abc", |_| {});
+        hosts.call(0, "LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
+        let ids: Vec<u64> = hosts.all.iter().map(|host| host.member().settings().member_id).collect();
+        for (id, honored) in [(ids[0], is_known), (ids[2], true)] {
+            hosts.all[1].driver.peer_events.push(PeerEvent::TermTags { id, honored });
+        }
+        hosts.step();
+        hosts.all[0].server.member_mut().transfer_leader(ids[1]);
+        hosts.until(|all| all[1].member().remaining(LEASE).is_some());
+        assert_eq!(hosts.all[1].member().remaining(LEASE), Some(100 + extension_s));
+    }
 }

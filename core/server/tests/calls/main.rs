@@ -15,6 +15,7 @@ mod restored;
 mod routes;
 mod scrub;
 mod space;
+mod strays;
 mod tokens;
 
 use cluster::{Cluster, FOLLOWER, LEADER};

@@ -37,7 +37,7 @@ fn send(
     match cluster.processes[LEADER].server.serve_route(route, &RouteRequest { token: 1, port, origin, http })
     {
         RouteReply::Now(response) => Some(response),
-        RouteReply::AfterVerdict(_) => None,
+        RouteReply::AfterVerdict(_) | RouteReply::Later => None,
     }
 }
 

@@ -33,20 +33,14 @@ impl Auth {
         caller: &Caller,
         request: Request,
     ) -> Done {
-        if request.needs_root() {
-            self.check_root(caller)?;
-        }
+        self.check_request(caller, &request)?;
         if !self.can_store(&request) {
             return Err(Refusal::TooLarge);
         }
         match request {
             Request::Enable => self.enable(buffer),
             Request::Disable => self.disable(buffer),
-            Request::Status => {
-                let (enabled, auth_revision) = (self.enabled, self.revision);
-                let status = pb::AuthStatusResponse { header: None, enabled, auth_revision };
-                Ok((Response::Status(status), None))
-            }
+            Request::Status => Ok((self.status(), None)),
             Request::Authenticate(request) => self.log_in(index, cluster, request),
             Request::UserAdd(request) => self.add_user(buffer, index, request),
             Request::UserDelete(request) => self.delete_user(buffer, request.name),
@@ -68,6 +62,28 @@ impl Auth {
             Request::RoleGrantPermission(request) => self.grant_permission(buffer, request),
             Request::RoleRevokePermission(request) => self.revoke_permission(buffer, &request),
         }
+    }
+
+    /// The checks that depend on no user or role but the caller.
+    pub(crate) fn check_request(&self, caller: &Caller, request: &Request) -> Result<(), Refusal> {
+        if request.needs_root() {
+            self.check_root(caller)?;
+        }
+        let Request::RoleGrantPermission(grant) = request else { return Ok(()) };
+        let permission = grant.perm.as_ref().ok_or(Refusal::PermissionNotGiven)?;
+        if ranges::is_valid(&permission.key, &permission.range_end) {
+            Ok(())
+        } else {
+            Err(Refusal::InvalidManagement)
+        }
+    }
+
+    pub fn status(&self) -> Response {
+        Response::Status(pb::AuthStatusResponse {
+            header: None,
+            enabled: self.enabled,
+            auth_revision: self.revision,
+        })
     }
 
     fn raise_revision(&mut self, buffer: &mut Buffer) {
@@ -125,7 +141,7 @@ impl Auth {
         self.put_enabled(buffer, false);
         self.raise_revision(buffer);
         log::info!("disabled authentication");
-        Ok((Response::Done, Some(Event::Disabled)))
+        Ok((Response::Done, Some(Event::AllLoggedOut)))
     }
 
     fn log_in(&self, index: u64, cluster: Option<Version>, request: pb::InternalAuthenticateRequest) -> Done {
@@ -290,9 +306,6 @@ impl Auth {
 
     fn grant_permission(&mut self, buffer: &mut Buffer, request: pb::AuthRoleGrantPermissionRequest) -> Done {
         let permission = request.perm.ok_or(Refusal::PermissionNotGiven)?;
-        if !ranges::is_valid(&permission.key, &permission.range_end) {
-            return Err(Refusal::InvalidManagement);
-        }
         let mut role = self.roles.get(&request.name).ok_or(Refusal::RoleNotFound)?.clone();
         let permissions = &mut role.key_permission;
         // As in etcd, only the first permission with this key can be updated. If its range end differs, the grant is

@@ -3,7 +3,7 @@
 //! All checks pass while authentication is disabled.
 
 use super::{Account, Auth, Caller, Refusal, ranges::Ranges};
-use crate::{Leases, command::Put, lease::Lease};
+use crate::{Leases, TxnChecks, command::Put, lease::Lease};
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request};
 
@@ -127,8 +127,14 @@ impl Auth {
         }
     }
 
-    /// Checks the compares and both branches at every nesting level, regardless of which branch will run.
-    pub fn check_txn(&self, caller: &Caller, leases: &Leases, request: &TxnRequest) -> Result<(), Refusal> {
+    /// Checks the compares and both branches, regardless of which branch will run.
+    pub fn check_txn(
+        &self,
+        caller: &Caller,
+        leases: &Leases,
+        request: &TxnRequest,
+        checks: TxnChecks,
+    ) -> Result<(), Refusal> {
         if !self.enabled {
             return Ok(());
         }
@@ -140,10 +146,13 @@ impl Auth {
             Some(Request::RequestRange(range)) => {
                 self.check(caller, Access::Read, &range.key, &range.range_end)
             }
-            Some(Request::RequestPut(request)) => self.check_put(caller, leases, request.into()),
+            Some(Request::RequestPut(put)) if checks.is_all() => self.check_put(caller, leases, put.into()),
+            Some(Request::RequestPut(put)) => self.check(caller, Access::Write, &put.key, b""),
             Some(Request::RequestDeleteRange(request)) => self.check_delete(caller, request),
-            Some(Request::RequestTxn(nested)) => self.check_txn(caller, leases, nested),
-            None => Ok(()),
+            Some(Request::RequestTxn(nested)) if checks >= TxnChecks::Nested => {
+                self.check_txn(caller, leases, nested, checks)
+            }
+            Some(Request::RequestTxn(_)) | None => Ok(()),
         })
     }
 }

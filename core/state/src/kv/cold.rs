@@ -19,6 +19,8 @@ pub enum Stop {
     LongEntry,
     #[error("it needs rows that are not in memory")]
     Cold(ColdRows),
+    #[error("its result depends on checks that are in doubt")]
+    Disputed,
     #[error(transparent)]
     Fault(#[from] Error),
 }

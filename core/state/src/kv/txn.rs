@@ -113,7 +113,7 @@ impl Checks<'_, '_> {
 
 /// Checks that the revision of a range in a transaction is readable. A negative revision below `compacted` is refused
 /// here, although a range outside a transaction accepts it.
-pub(super) fn check_revision(request: &pb::RangeRequest, current: i64, compacted: i64) -> Result<(), Reject> {
+pub(crate) fn check_revision(request: &pb::RangeRequest, current: i64, compacted: i64) -> Result<(), Reject> {
     if request.revision == 0 {
         Ok(())
     } else if request.revision > current {

@@ -5,7 +5,7 @@
 //! and only its response is an error. Otherwise members whose files differ in size would diverge.
 
 use crate::{
-    Applied, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, Unreadable, Version,
+    Applied, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, TxnChecks, Unreadable, Version,
     auth::{self, Caller},
     command,
     command::Command,
@@ -53,12 +53,12 @@ impl State {
     pub fn apply(&mut self, entry: &raftpb::Entry, context: &Context) -> Result<Applied, Error> {
         self.attempt(entry, context, None).map_err(|stop| match stop {
             Stop::Fault(fault) => fault,
-            Stop::Cold(_) | Stop::LongEntry => unreachable!("it may take its time"),
+            Stop::Cold(_) | Stop::LongEntry | Stop::Disputed => unreachable!("it may take its time"),
         })
     }
 
     /// Like [`State::apply`], but leaves the entry unapplied if it would be slow: if it compares or deletes `keys_max`
-    /// keys or more, or needs rows that are not in memory.
+    /// keys or more, or needs rows that are not in memory. See also [`Context::are_checks_in_doubt`].
     pub fn try_apply(
         &mut self,
         entry: &raftpb::Entry,
@@ -125,6 +125,9 @@ impl State {
             _ if !fresh => done,
             command => {
                 if let Some(keys_max) = keys_max {
+                    if context.are_checks_in_doubt && self.is_disputed(&caller, &command) {
+                        return Err(Stop::Disputed);
+                    }
                     if self.store.keys_visited(&command, keys_max) >= keys_max {
                         return Err(Stop::LongEntry);
                     }
@@ -132,7 +135,7 @@ impl State {
                         return Err(Stop::Cold(rows));
                     }
                 }
-                match self.refusal(&caller, &command) {
+                match self.refusal(&caller, &command, context) {
                     Some(reject) => Outcome::refused(reject),
                     None => self.execute(index, &caller, command, context)?,
                 }
@@ -142,7 +145,12 @@ impl State {
     }
 
     /// The rejection, if an alarm forbids the command or the caller lacks permission.
-    fn refusal(&self, caller: &Caller, command: &Command<'_>) -> Option<Reject> {
+    pub(super) fn refusal(
+        &self,
+        caller: &Caller,
+        command: &Command<'_>,
+        context: &Context,
+    ) -> Option<Reject> {
         let by_alarm = self.alarm_refusal(command);
         if by_alarm.is_some() || !self.auth.is_enabled() {
             return by_alarm;
@@ -151,7 +159,10 @@ impl State {
         let checked = match command {
             Command::Put(request) => auth.check_put(caller, leases, *request),
             Command::DeleteRange(request) => auth.check_delete(caller, request),
-            Command::Txn(request) => auth.check_txn(caller, leases, request),
+            Command::Txn(request) => {
+                let checks = if self.may_have_older_go() { context.txn_checks } else { TxnChecks::All };
+                auth.check_txn(caller, leases, request, checks)
+            }
             Command::LeaseRevoke(request) => auth.check_lease(caller, leases, request.id),
             // These commands are not checked here. `Auth::apply` checks auth requests, and the proposing member checks
             // the others where they need a permission.

@@ -155,7 +155,7 @@ fn auth_changes_emit_token_events() {
     assert_eq!(effect, Some(Effect::Auth(Event::LoggedOut { user: "alice".into() })));
     let disable = pb::AuthDisableRequest {};
     let (_, effect) = apply_as(&mut world, ("root", 1), |r| r.auth_disable = Some(disable));
-    assert_eq!(effect, Some(Effect::Auth(Event::Disabled)));
+    assert_eq!(effect, Some(Effect::Auth(Event::AllLoggedOut)));
 }
 
 /// etcd 3.4 ends a token with the index of the login entry itself. In a 3.4 cluster this member must do so too, or the

@@ -103,7 +103,7 @@ fn try_apply_stops_at_cold_rows() {
                 assert!(applied.result.is_ok(), "{text}");
                 0
             }
-            Err(Stop::LongEntry) => panic!("{text}: nothing is too many"),
+            Err(stop @ (Stop::LongEntry | Stop::Disputed)) => panic!("{text}: {stop}"),
             Err(Stop::Fault(fault)) => panic!("{text}: {fault}"),
             Err(Stop::Cold(cold)) => {
                 assert_eq!(
@@ -275,6 +275,35 @@ fn any_range() -> impl Strategy<Value = String> {
     );
     ("[a-d]", end, options, sorts)
         .prop_map(|(key, end, options, sort)| format!("get {key} {end} {options} {sort}"))
+}
+
+#[test]
+fn a_compaction_spares_an_old_value_that_a_deferred_transaction_has_found() {
+    let mut world = World::new(Options { txn_keys_max: 1, ..Options::default() });
+    ["put a old", "put a new", "put b 1", "put c 1"].into_iter().for_each(|text| _ = apply(&mut world, text));
+    let Reply::Deferred(deferred) = apply(&mut world, "txn then { put d 1; get a rev=2; get b 0 } else { }")
+    else {
+        panic!("answered at once")
+    };
+    apply(&mut world, "compact 6");
+    for _ in 0..10 {
+        world.compaction_step();
+        world.commit();
+    }
+    let mut task = world.state.read_deferred(*deferred);
+    let reply = loop {
+        match world.state.step_range(&mut task).unwrap() {
+            RangeStep::Again => {}
+            RangeStep::Reply(reply) => break reply,
+            RangeStep::Fetch(fetch) => break fetched(*fetch),
+        }
+    };
+    let Some(pb::response_op::Response::ResponseRange(range)) =
+        reply.message::<pb::TxnResponse>().unwrap().responses.remove(1).response
+    else {
+        panic!("no range")
+    };
+    assert_eq!(range.kvs[0].value, "old");
 }
 
 fn any_op() -> impl Strategy<Value = String> {

@@ -38,7 +38,7 @@ impl World {
 
     pub fn open(committer: Committer, options: Options) -> World {
         let state = State::open(committer.reader(), options.clone()).unwrap();
-        let context = Context { member_id: 1, backend_bytes: 0, quota_bytes: None };
+        let context = Context { member_id: 1, ..Context::default() };
         World { committer, state, context, options, sealed: VecDeque::new(), log: Vec::new(), term: 2 }
     }
 

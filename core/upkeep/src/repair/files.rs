@@ -9,7 +9,7 @@ use call::peer;
 use disk::{Disk, small_file};
 use member::{
     Cause, Fault, Part,
-    restart::{Layout, copy_note, damaged},
+    restart::{Layout, checks_note, copy_note, damaged},
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, path::PathBuf, sync::Arc};
@@ -203,6 +203,11 @@ impl Files {
     /// Records [`crate::Event::CopyConfirmed`].
     pub fn confirm_copy(&self) -> io::Result<()> {
         copy_note::remove(&*self.disk, &self.layout)
+    }
+
+    /// Records [`crate::Event::ChecksChosen`].
+    pub fn note_checks(&self, choice: messages::txn_checks::Choice) -> io::Result<()> {
+        checks_note::write(&*self.disk, &self.layout, choice)
     }
 
     fn history_path(&self) -> PathBuf {

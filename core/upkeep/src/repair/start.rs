@@ -9,7 +9,7 @@ use super::{
 use call::peer;
 use member::{
     Fault, Part,
-    restart::{self, Bootstrap, Opened, copy_note, damaged},
+    restart::{self, Bootstrap, Opened, checks_note, copy_note, damaged},
 };
 use proto::raftpb::HardState;
 use wal::Wal;
@@ -36,6 +36,10 @@ pub struct Findings {
     pub copy_source: Option<u64>,
     /// The time of this start, if it has read the files after an earlier read had failed.
     pub read_again_unix_ms: Option<u64>,
+    /// See [`checks_note`].
+    pub txn_checks: Option<messages::txn_checks::Choice>,
+    /// See [`StartOptions::seeds`].
+    pub seeds: Vec<Vec<String>>,
 }
 
 /// The reason why a member does not repair itself, with the remedy.
@@ -100,8 +104,14 @@ pub fn open(
             "a read had failed, but this member's files have now passed their check; going on with them"
         );
     }
-    let copy_source = copy_note::read(&*files.disk, &files.layout);
-    Ok((opened, Findings { repair, copy_source, read_again_unix_ms: passed.map(|_| options.unix_ms) }))
+    let findings = Findings {
+        repair,
+        copy_source: copy_note::read(&*files.disk, &files.layout),
+        read_again_unix_ms: passed.map(|_| options.unix_ms),
+        txn_checks: checks_note::read(&*files.disk, &files.layout),
+        seeds: options.seeds.clone(),
+    };
+    Ok((opened, findings))
 }
 
 fn open_or_plan(

@@ -261,6 +261,29 @@ fn nothing_is_acknowledged_after_a_failure() {
     }
 }
 
+/// Linux keeps the pages of a failed sync in its cache, and no later sync writes them.
+#[test]
+fn a_restart_after_a_failed_sync_leaves_no_hole() {
+    let disk = empty_disk();
+    let open = || Wal::open_sized(Arc::new(disk.clone()), Path::new(DIR), &snapshot(0, 0), SEGMENT).unwrap();
+    let entries = [1, 2, 3].map(|index| entry(1, index, vec![index as u8; 1500]));
+    let mut wal = Wal::create_sized(Arc::new(disk.clone()), Path::new(DIR), &metadata(), SEGMENT).unwrap();
+    wal.append_entry(&entries[0]);
+    wal.sync().unwrap();
+    disk.inject(Fault { on: FaultOn::Sync, after: 0, error: std::io::ErrorKind::Other, lasting: false });
+    wal.append_entry(&entries[1]);
+    assert!(wal.sync().is_err());
+    drop(wal);
+
+    let (mut wal, replay) = open();
+    assert_eq!(replay.entries, entries[..2]);
+    wal.append_entry(&entries[2]);
+    wal.sync().unwrap();
+    drop(wal);
+    disk.crash(Crash::DropUnsynced);
+    assert_eq!(open().1.entries, entries);
+}
+
 /// Unsynced entries use bounded memory, and the next sync reports a failure to write them.
 #[test]
 fn a_large_batch_is_written_before_its_sync() {

@@ -1,4 +1,4 @@
-//! Selection of `.snap` files, and handling of unreadable ones.
+//! Selection of `.snap` files, and handling of broken ones.
 
 use super::*;
 use proto::raftpb::{self, ConfState, SnapshotMetadata};
@@ -33,7 +33,7 @@ fn loads_the_newest_snapshot_that_the_log_records() {
 }
 
 #[test]
-fn unreadable_files_are_renamed() {
+fn broken_files_are_renamed() {
     let temporary = scratch();
     let dir = temporary.path();
     let good = save(dir, 1, 1);
@@ -58,4 +58,16 @@ fn unreadable_files_are_renamed() {
         assert!(!RealDisk.exists(&dir.join(name)).unwrap(), "{name}");
         assert!(RealDisk.exists(&dir.join(format!("{name}.broken"))).unwrap(), "{name}");
     }
+}
+
+#[test]
+fn a_file_is_not_renamed_after_a_failed_read() {
+    let (disk, dir) = (disk::sim::SimDisk::new(), Path::new("snap"));
+    disk.create_dir_all(dir).unwrap();
+    let metadata = SnapshotMetadata { conf_state: None, index: Some(1), term: Some(1) };
+    let saved = raftpb::Snapshot { data: Some(Bytes::from("x")), metadata: Some(metadata) };
+    snap::save(&disk, dir, &saved).unwrap();
+    disk.fail_reads(0..1);
+    assert!(snap::load_newest(&disk, dir, &[snapshot(1, 1)]).is_err());
+    assert_eq!(snap::load_newest(&disk, dir, &[snapshot(1, 1)]).unwrap(), Some(saved));
 }

@@ -302,7 +302,12 @@ impl Driver for Shell {
                 self.metrics.hash_comparisons.with([]).add(compared as u64);
                 self.metrics.hash_mismatches.with([]).set(differing as i64);
             }
-            Output::Upkeep(upkeep::Event::CopyConfirmed) => damage::confirm_copy(),
+            Output::Upkeep(upkeep::Event::CopyConfirmed) => {
+                damage::note("a copied database", upkeep::repair::Files::confirm_copy);
+            }
+            Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => {
+                damage::note("the checks of transactions", |files| files.note_checks(choice));
+            }
             Output::Upkeep(upkeep::Event::MeasureDisks) => stages.measure_disks(),
             Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),
             Output::Upkeep(upkeep::Event::Introduce(members)) => self.peers.introduce(members),

@@ -88,6 +88,7 @@ pub(super) fn start(
     let mut settings =
         settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
     settings.upkeep.findings = findings;
+    settings.upkeep.findings.seeds.extend(remotes.iter().map(|remote| remote.peer_urls.clone()));
     settings.upkeep.process.was_forced = startup::ban::was_forced(&config)?;
     let server = Server::new(settings, opened.log, opened.state, clock.now_ms())?;
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc)?;
@@ -147,7 +148,8 @@ fn open(
     startup::prepare_directories(&config.member)?;
     startup::wait_for_database(&config.member.backend_path());
     startup::ban::check(config, &**disk)?;
-    force_new_cluster::check_marker(config, &**disk)?;
+    force_new_cluster::check_marker(config, dialer, &**disk)?;
+    startup::check_swap(config, dialer, &**disk)?;
     damage::set_files(Files { disk: disk.clone(), layout: settings::layout(config) });
     let (mut opened, findings, remotes) = settings::open(config, start, dialer, disk, clock.unix_ms())
         .inspect_err(|error| log::error!(error:err = *error; "bootstrap failed"))?;

@@ -98,8 +98,8 @@ impl Init {
         }
     }
 
-    /// Sends the notifications that are due. Once the member has started, only the main loop calls this, so that the watchdog detects a stalled
-    /// loop.
+    /// Sends the notifications that are due. Once the member has started, only the main loop calls this, so that the
+    /// watchdog detects a stalled loop.
     pub fn turn(&mut self, now_ms: u64) {
         if self.ready_pending {
             self.notify_ready();
@@ -167,6 +167,25 @@ mod tests {
     fn watchdog_interval_is_half_the_timeout() {
         for (text, ms) in [("30000000", Some(15_000)), ("0", None), ("", None), ("soon", None)] {
             assert_eq!(half_in_ms(text), ms, "{text}");
+        }
+    }
+
+    #[test]
+    fn the_watchdog_is_notified_while_a_start_waits() {
+        let name = format!("quorate-start-{}", std::process::id());
+        let listener = UnixDatagram::bind_addr(&SocketAddr::from_abstract_name(&name).expect("short"));
+        let listener = listener.expect("a free name");
+        listener.set_read_timeout(Some(Duration::from_secs(60))).expect("a time limit");
+        let init = Init {
+            socket: Some(format!("@{name}")),
+            watchdog_interval_ms: Some(1),
+            ..Init::from_environment()
+        };
+        let _guard = init.keep_alive().expect("a thread");
+        for _ in 0..3 {
+            let mut buffer = [0; 16];
+            let length = listener.recv(&mut buffer).expect("a datagram");
+            assert_eq!(&buffer[..length], WATCHDOG);
         }
     }
 

@@ -68,6 +68,7 @@ impl Driver for SimDriver<'_, '_> {
                 cx.effects.extend((differing > 0).then_some(Effect::HashMismatch { is_undecided }));
             }
             Output::Upkeep(upkeep::Event::CopyConfirmed) => _ = host.files.confirm_copy(),
+            Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => _ = host.files.note_checks(choice),
             Output::Upkeep(upkeep::Event::Introduce(members)) => {
                 cx.effects.push(Effect::Auto(auto::Event::Introduce(members)))
             }

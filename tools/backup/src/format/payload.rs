@@ -1,6 +1,7 @@
 //! The content of a log object: a line of JSON, and then raft entries, each after its length as a varint.
 
 use bytes::Bytes;
+use follow::TxnChecks;
 use jiff::Timestamp;
 use proto::{Message as _, raftpb::Entry};
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,9 @@ pub struct Header {
     /// In a chain's first log object: the checksum at the end of the base snapshot, in hex.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_sha256: Option<String>,
+    /// The checks with which the member has applied the entries.
+    #[serde(default, skip_serializing_if = "TxnChecks::is_all")]
+    pub txn_checks: TxnChecks,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]

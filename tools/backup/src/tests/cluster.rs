@@ -6,7 +6,7 @@
 use std::{os::unix::fs::FileExt as _, path::Path, sync::Arc};
 
 use disk::sim::SimDisk;
-use follow::{Hash, Log, Probe, Replica, Scratch};
+use follow::{Hash, Log, Probe, Replica, Scratch, TxnChecks};
 use jiff::Timestamp;
 use proto::{
     Message as _, etcdserverpb as pb,
@@ -70,7 +70,7 @@ pub fn scratch() -> Scratch {
 
 fn replay(entries: &[Entry]) -> Replica {
     let mut replica = Replica::open(scratch()).unwrap();
-    entries.iter().for_each(|entry| _ = replica.apply(entry).unwrap());
+    entries.iter().for_each(|entry| _ = replica.apply(entry, TxnChecks::All).unwrap());
     replica
 }
 
@@ -157,7 +157,7 @@ impl Cluster {
     }
 
     fn append(&mut self, entry: Entry) {
-        self.replica().apply(&entry).unwrap();
+        self.replica().apply(&entry, TxnChecks::All).unwrap();
         self.histories.last_mut().unwrap().push(entry);
     }
 
@@ -253,8 +253,15 @@ impl Cluster {
         let (commit, term) = (self.commit(), self.history().last().unwrap().term());
         let applied = self.rng.percent(70).then_some((commit, term));
         let revision = self.replica().revision();
-        let probe =
-            Probe { cluster_id: CLUSTER_ID, member_id: n as u64 + 1, time, commit, revision, applied };
+        let probe = Probe {
+            cluster_id: CLUSTER_ID,
+            member_id: n as u64 + 1,
+            time,
+            commit,
+            revision,
+            applied,
+            txn_checks: TxnChecks::All,
+        };
         self.nodes[n].is_connected.then_some(probe)
     }
 

@@ -288,6 +288,48 @@ fn a_deposed_leader_cannot_confirm_a_read() {
 }
 
 #[test]
+fn a_node_with_a_vote_floor_elects_only_a_log_that_reaches_it() {
+    for (floor, role) in [((1, 1), Role::Leader), ((1, 2), Role::PreCandidate), ((2, 1), Role::PreCandidate)]
+    {
+        let mut nodes = cluster(3);
+        nodes[1].set_vote_floor(floor);
+        // Node 1 is gone. Node 2 stops counting on it, and node 3 campaigns.
+        nodes[1].set_abstaining(true);
+        (0..20).for_each(|_| nodes[1].tick());
+        nodes[1].set_abstaining(false);
+        (0..20).for_each(|_| nodes[2].tick());
+        for _ in 0..2 {
+            deliver(&mut nodes, 3, 2);
+            deliver(&mut nodes, 2, 3);
+        }
+        assert_eq!(nodes[2].status().role, role, "{floor:?}");
+        assert_eq!(nodes[1].is_barred(), role != Role::Leader);
+    }
+}
+
+/// Node 3 has committed the entry at index 2. The others have forgotten it, and have written another in a new term.
+#[test]
+fn a_leader_that_contradicts_a_committed_entry_is_not_acknowledged() {
+    let mut remembering = cluster(3);
+    assert!(remembering[0].propose(vec![Bytes::from_static(b"x")]));
+    exchange(&mut remembering);
+    let mut nodes = cluster(3);
+    nodes[0].transfer_leader(2);
+    exchange(&mut nodes[..2]);
+    nodes[2] = remembering.swap_remove(2);
+    let mut ticks = 0;
+    while nodes[2].lasting_conflict().is_none() {
+        nodes.iter_mut().for_each(Node::tick);
+        exchange(&mut nodes);
+        ticks += 1;
+        assert!(ticks < 50, "no conflict");
+    }
+    assert!(ticks > 30, "a leader without a majority would not have stepped down yet");
+    assert_eq!(nodes[2].lasting_conflict().map(|conflict| (conflict.leader, conflict.index)), Some((2, 2)));
+    assert_eq!((nodes[1].status().role, nodes[1].progress()[2].matched), (Role::Leader, 0));
+}
+
+#[test]
 fn a_new_commit_index_is_not_acknowledged_but_a_lost_acknowledgement_is_repeated() {
     let mut nodes = cluster(3);
     assert!(nodes[0].propose(vec![Bytes::from_static(b"x")]));

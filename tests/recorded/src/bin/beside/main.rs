@@ -52,6 +52,14 @@ const DIFFERENCES_MAX: usize = 5;
 const AGREE_TIMEOUT: Duration = Duration::from_secs(10);
 /// The number of ports that each parallel job (`--jobs`) uses: two servers with two ports each.
 const PORTS: u16 = 4;
+/// Flags for our server alone. They make its background checks meet every state of a history.
+const SHORT_TIMERS: [&str; 5] = [
+    "--quorate-hash-check-interval=100ms",
+    "--quorate-scrub-interval=1s",
+    "--corrupt-check-time=100ms",
+    "--feature-gates=CompactHashCheck=true",
+    "--compact-hash-check-time=100ms",
+];
 
 struct Arguments {
     reference: PathBuf,
@@ -210,10 +218,12 @@ impl<'a> Runner<'a> {
         let port = self.arguments.port + self.job * PORTS;
         let data =
             ["reference", "ours"].map(|name| self.arguments.directory.join(format!("{}/{name}", self.job)));
-        let setup = |binary, data, port| Setup { binary, other: None, etcdutl: None, data, port, flags: &[] };
+        let timers = SHORT_TIMERS.map(str::to_owned);
+        let setup =
+            |binary, data, port, flags| Setup { binary, other: None, etcdutl: None, data, port, flags };
         let setups = [
-            setup(&self.arguments.reference, &data[0], port),
-            setup(&self.arguments.server, &data[1], port + PORTS / 2),
+            setup(&self.arguments.reference, &data[0], port, &[]),
+            setup(&self.arguments.server, &data[1], port + PORTS / 2, &timers),
         ];
         let script = Script { flags: FLAGS.map(str::to_owned).into(), ..Script::default() };
         let runtime =

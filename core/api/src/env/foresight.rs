@@ -1,0 +1,53 @@
+//! Makes the checks of etcd 3.7 before a proposal, while older Go members may apply it with fewer.
+//!
+//! A member that lags may refuse wrongly, so a refused call is checked again after a read index.
+
+use super::Env;
+use crate::{
+    continuation::{Continuation, Postponed},
+    request::Call,
+    status,
+};
+use call::{CallId, Status};
+use member::proposal::{self, Payload};
+use proto::SharedWriter;
+use state::{auth::Caller, command};
+
+impl Env<'_> {
+    #[inline]
+    pub(super) fn needs_foresight(&self, payload: Payload<'_>) -> bool {
+        let state = self.member.state();
+        state.may_have_older_go()
+            && (state.auth().is_enabled()
+                || !state.alarms().is_empty()
+                || matches!(payload, Payload::Auth(_)))
+    }
+
+    pub(super) fn foresee(&self, caller: &Caller, payload: Payload<'_>) -> Result<(), Status> {
+        let data = proposal::encode(1, caller, payload, &mut SharedWriter::default());
+        let request = command::read(&data).map_err(|error| status::undecodable(&error))?;
+        let refusal = self.member.state().foresee_refusal(caller, &request.command);
+        refusal.map_or(Ok(()), |reject| Err(status::of_reject(&reject)))
+    }
+
+    pub fn postpone(&mut self, call: &Call, payload: Payload<'_>) {
+        let ((field, body), credentials) = (payload.field(), call.credentials.clone());
+        let _charge = self.budget.charge(body.len());
+        let postponed = Postponed { field, body: body.into_owned(), credentials, _charge };
+        self.wait_for_read_index(call.id, Continuation::Propose(Box::new(postponed)), call.deadline);
+    }
+
+    pub fn propose_postponed(&mut self, id: CallId, postponed: &Postponed) {
+        let payload = Payload::Field(postponed.field, &postponed.body);
+        let proposed = self.caller(&postponed.credentials).map_err(status::of_auth).and_then(|caller| {
+            self.foresee(&caller, payload)?;
+            self.queue_proposal(&caller, payload)
+        });
+        match proposed {
+            Ok(request_id) => {
+                self.wait_for_proposal(request_id, id, Continuation::Respond, self.server_deadline())
+            }
+            Err(status) => self.fail(id, &status),
+        }
+    }
+}

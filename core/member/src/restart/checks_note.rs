@@ -1,0 +1,20 @@
+//! The note with the member's choice of [`messages::txn_checks`]. It outlasts the Go members, since the log may still hold
+//! their entries. It is no row of the database, because a snapshot from a Go leader would remove that.
+
+use super::Layout;
+use disk::{Disk, small_file};
+use messages::txn_checks::Choice;
+use std::{io, path::PathBuf};
+
+fn path(layout: &Layout) -> PathBuf {
+    layout.snap_dir.with_file_name("txn-checks.json")
+}
+
+pub fn write(disk: &dyn Disk, layout: &Layout, choice: Choice) -> io::Result<()> {
+    small_file::replace(disk, &path(layout), &serde_json::to_vec(&choice)?)
+}
+
+/// Returns `None` also for a note that cannot be read. The member then learns the choice from its peers.
+pub fn read(disk: &dyn Disk, layout: &Layout) -> Option<Choice> {
+    serde_json::from_slice(&small_file::read(disk, &path(layout)).ok()??).ok()
+}

@@ -1,0 +1,68 @@
+//! A cluster that has grown from the member `a`, and a process that has founded a cluster with the same IDs.
+
+use crate::hosts::{Hosts, new_cluster, url};
+use disk::sim::SimDisk;
+use proto::etcdserverpb as pb;
+use server::{Config, Exit, PeerEvent};
+use std::sync::Arc;
+
+const CALLER: usize = 1;
+
+/// Returns the hosts of `a`, `b` and `c`, of which `a` has been killed.
+fn cluster_without_founder() -> Hosts {
+    let mut hosts = Hosts::found("a", |config| config.api.strict_reconfig_check = false);
+    for name in ["b", "c"] {
+        hosts.call(0, "MemberAdd", &pb::MemberAddRequest { peer_ur_ls: vec![url(name)], is_learner: false });
+        hosts.pass_seconds(1);
+        let members = hosts.all[0].member().state().members();
+        let id = members.iter().find(|member| member.peer_urls == [url(name)]).unwrap().id;
+        let joined = hosts.join(name, id, |_| {});
+        hosts.until(|all| all[joined].accepts_clients);
+    }
+    hosts.kill(0);
+    hosts
+}
+
+/// Starts `a` without data, and lets `b` call it for 20 seconds. The transport refuses `b`'s raft messages.
+fn start_empty(hosts: &mut Hosts, configure: impl Fn(&mut Config)) -> usize {
+    let empty = hosts.start(Arc::new(SimDisk::new()), new_cluster("a", 'a'), configure);
+    hosts.all[empty].is_deaf = true;
+    hosts.all[empty].server.member_mut().campaign_once_applied();
+    let id = hosts.all[CALLER].member().settings().member_id;
+    for _ in 0..20 {
+        hosts.all[empty].driver.peer_events.push(PeerEvent::Stranger { id, urls: vec![url("b")] });
+        hosts.pass_seconds(1);
+    }
+    empty
+}
+
+fn expect_only_alert(hosts: &mut Hosts, empty: usize) {
+    assert!(hosts.all[empty].end.is_none());
+    assert_eq!(hosts.all[empty].server.upkeep().strangers(), 1);
+    hosts.put(empty, "value");
+    hosts.pass_seconds(5);
+    assert_eq!(hosts.all[empty].server.upkeep().strangers(), 0, "the caller has fallen silent");
+}
+
+#[test]
+fn an_emptied_founder_stops_if_its_former_peers_have_a_leader() {
+    let mut hosts = cluster_without_founder();
+    let empty = start_empty(&mut hosts, |_| {});
+    assert!(matches!(hosts.all[empty].end, Some(Ok(Exit::Stray))));
+    hosts.put(CALLER, "value");
+}
+
+#[test]
+fn a_stale_host_without_a_leader_stops_nobody() {
+    let mut hosts = cluster_without_founder();
+    hosts.kill(2);
+    let empty = start_empty(&mut hosts, |_| {});
+    expect_only_alert(&mut hosts, empty);
+}
+
+#[test]
+fn data_that_was_forced_is_never_a_stray() {
+    let mut hosts = cluster_without_founder();
+    let empty = start_empty(&mut hosts, |config| config.upkeep.process.was_forced = true);
+    expect_only_alert(&mut hosts, empty);
+}

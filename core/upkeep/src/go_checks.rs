@@ -1,0 +1,168 @@
+//! Asks the peers which [`TxnChecks`] they apply, while the cluster version is below 3.7.
+//!
+//! Go members and earlier builds cannot adapt, so they decide. Without any of them, the Quorate members take the choice with the
+//! latest evidence. They keep it after the last Go member has left, so that it can return, and so that a member that replays
+//! old entries gets the same keys.
+
+use crate::{
+    Context, Event, Outputs, Response,
+    status::{self, Process},
+};
+use call::peer::Versions;
+use messages::{
+    process::{self, Status},
+    txn_checks::{self, Choice, TxnChecks},
+};
+use std::{cmp::Reverse, collections::BTreeMap};
+
+/// Election timeouts between two rounds while no member starts. A peer may have been silent in the last round.
+const INTERVAL_TIMEOUTS: u64 = 10;
+const REPORT_INTERVAL_MS: u64 = 60_000;
+
+#[derive(Debug)]
+struct Peer {
+    name: String,
+    urls: Vec<String>,
+    /// True once the peer has shown that it is not Quorate.
+    is_go: bool,
+}
+
+#[derive(Debug, Default)]
+struct Round {
+    /// See [`member::TxnRule::changes`].
+    asked_at: u64,
+    /// The peers by the token of their request.
+    pending: BTreeMap<u64, Peer>,
+    has_asked_seeds: bool,
+    /// The name and version of each Go member.
+    go: Vec<(String, String)>,
+    /// The checks of Go members and earlier builds.
+    fixed: Vec<TxnChecks>,
+    /// The choices of the other Quorate members.
+    choices: Vec<Choice>,
+}
+
+impl Round {
+    fn ask(&mut self, peer: Peer, cx: &Context<'_>, out: &mut Outputs) {
+        let path = if peer.is_go { "/version" } else { process::PATH };
+        let token = status::get(&peer.urls, path, String::new(), cx.member.settings().election_ms, cx, out);
+        self.pending.insert(token, peer);
+    }
+
+    fn has_answer(&self) -> bool {
+        !self.fixed.is_empty() || !self.choices.is_empty()
+    }
+
+    /// If the fixed checks differ, follows the most members, and then the fewest checks, which keep more writes.
+    fn choose(&self, own: Choice, commit: u64) -> Choice {
+        let known = self.choices.iter().copied().fold(own, Choice::max);
+        let support = |checks: &TxnChecks| {
+            (self.fixed.iter().filter(|other| *other == checks).count(), Reverse(*checks))
+        };
+        match self.fixed.iter().copied().max_by_key(support) {
+            Some(checks) if checks != known.checks || known.seen_at == 0 => {
+                Choice { seen_at: commit.max(known.seen_at.saturating_add(1)), checks }
+            }
+            _ => known,
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct GoChecks {
+    /// The peer URLs by which a joining member has found the cluster. Its state may list only members that have since left.
+    seeds: Vec<Vec<String>>,
+    is_stored: bool,
+    round: Option<Round>,
+    /// The `asked_at` of the last round, and the time of the next if no member starts.
+    last: Option<(u64, u64)>,
+    next_report_ms: u64,
+}
+
+impl GoChecks {
+    pub fn new(stored: Option<Choice>, seeds: Vec<Vec<String>>, member: &mut member::Member) -> GoChecks {
+        member.resume_txn_rule(stored.unwrap_or_default());
+        GoChecks { seeds, is_stored: stored.is_some(), round: None, last: None, next_report_ms: 0 }
+    }
+
+    pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
+        let (state, rule) = (cx.member.state(), cx.member.txn_rule());
+        let is_mixed = state.may_have_older_go() && state.members().version() >= Some(state::version::V3_4);
+        let is_due =
+            self.last.is_none_or(|(asked_at, next_ms)| asked_at != rule.changes() || cx.now_ms >= next_ms);
+        if self.round.is_none() && (is_mixed || rule.holds_entry()) && is_due {
+            let mut round = Round { asked_at: rule.changes(), ..Round::default() };
+            for peer in state.members().iter().filter(|peer| peer.id != cx.member.settings().member_id) {
+                round.ask(
+                    Peer { name: peer.name_or_id(), urls: peer.peer_urls.clone(), is_go: false },
+                    cx,
+                    out,
+                );
+            }
+            self.round = Some(round);
+        }
+        if let Some(round) = self.round.take_if(|round| round.pending.is_empty()) {
+            self.conclude(round, process, cx, out);
+        }
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>, out: &mut Outputs) {
+        let Some(round) = &mut self.round else { return };
+        let Some(peer) = round.pending.remove(&token) else { return };
+        if peer.is_go {
+            if let Some(Versions { server, .. }) = status::parse(response) {
+                round.fixed.extend(TxnChecks::of_go(&server));
+                round.go.push((peer.name, server));
+            }
+        } else if let Some(status) = status::parse::<Status>(response) {
+            let member::Settings { cluster_id, member_id, .. } = *cx.member.settings();
+            match status.txn_checks {
+                _ if status.cluster_id != cluster_id || status.member_id == member_id => {}
+                Some(choice) => round.choices.push(choice),
+                None => round.fixed.push(TxnChecks::All),
+            }
+        } else if response.as_ref().is_ok_and(|response| response.status == 404) {
+            round.ask(Peer { is_go: true, ..peer }, cx, out);
+        }
+    }
+
+    fn conclude(&mut self, mut round: Round, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
+        let is_ignorant = !round.has_answer() && !self.is_stored;
+        if is_ignorant && !std::mem::replace(&mut round.has_asked_seeds, true) {
+            for urls in &self.seeds {
+                round.ask(Peer { name: urls.join(","), urls: urls.clone(), is_go: false }, cx, out);
+            }
+            self.round = Some(round);
+            return;
+        }
+        let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
+        let is_alone =
+            process.was_forced || cx.member.state().members().voters().all(|voter| voter.id == member_id);
+        let may_report = cx.now_ms >= self.next_report_ms;
+        if is_ignorant && !is_alone {
+            self.last = Some((round.asked_at, cx.now_ms + election_ms));
+            if cx.member.txn_rule().holds_entry() && may_report {
+                self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
+                log::error!(see = "docs/upgrade.md"; "the result of the next entry depends on the release of the other members; waiting for one of them to answer");
+            }
+            return;
+        }
+        self.last = Some((round.asked_at, cx.now_ms + INTERVAL_TIMEOUTS * election_ms));
+        let before = cx.member.txn_rule().choice;
+        let choice = round.choose(before, cx.member.consensus().status().commit);
+        if !std::mem::replace(&mut self.is_stored, true) || choice != before {
+            out.events.push(Event::ChecksChosen(choice));
+        }
+        if choice.checks != before.checks {
+            log::info!(checks:serde = choice.checks, see = "docs/upgrade.md"; "applying transactions with the permission checks of the Go members");
+        }
+        let conflict = txn_checks::conflict(round.go.iter().map(|(name, version)| (&name[..], &version[..])));
+        if let Some(advice) =
+            conflict.as_ref().filter(|_| cx.member.state().auth().is_enabled() && may_report)
+        {
+            self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
+            log::warn!(see = "docs/upgrade.md"; "{advice}");
+        }
+        cx.member.confirm_txn_rule(choice, conflict, round.asked_at);
+    }
+}
