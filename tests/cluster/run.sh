@@ -104,6 +104,7 @@ plan faults --server "$bin/etcd" --etcdctl "$bin/etcdctl" --rounds 50
 if [ $# = 0 ]; then "$here/../conformance/oracles.sh" || [ $? = 3 ]; fi
 if [ -x "$go/etcd" ] && [ -x "$go/3.4/etcd" ] && [ -x "$go/3.5/etcd" ] && [ -x "$go/last-release/etcd" ]; then
     plan mixed --ours "$bin/etcd" --go "$go"
+    plan restricted --ours "$bin/etcd" --go "$go"
 else
     say "SKIPPED mixed clusters: no Go etcds in $go"
     status=3

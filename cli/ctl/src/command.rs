@@ -118,6 +118,8 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::ClusterKeep => keep::run(run).await,
         Action::ClusterRecover => recover::run(run).await,
         Action::SnapshotSave => snapshot::save(run).await,
+        Action::SnapshotRestore => snapshot::run_moved(&utl::RESTORE, run, argv),
+        Action::SnapshotStatus => snapshot::run_moved(&utl::STATUS, run, argv),
         Action::DowngradeValidate => downgrade::run(run, downgrade::Step::Validate).await,
         Action::DowngradeEnable => downgrade::run(run, downgrade::Step::Enable).await,
         Action::DowngradeCancel => downgrade::run(run, downgrade::Step::Cancel).await,

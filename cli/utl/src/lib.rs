@@ -25,9 +25,9 @@ use cobra::parse::Arg;
 use cobra::{completion, help};
 
 use state::version::SERVER;
-use table::{Action, Invocation, PROGRAM};
+use table::{Invocation, PROGRAM};
 
-pub use table::quorate;
+pub use table::{Action, RESTORE, STATUS, quorate};
 
 /// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {

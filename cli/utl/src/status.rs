@@ -12,6 +12,7 @@ use bolt::{ReadTx, Store};
 use cobra::exit::{self, Failure, Outcome};
 use cobra::format::Format;
 use disk::{Disk as _, OpenMode, RealDisk};
+use member::restart::restored::SALVAGE_HINT;
 use mvcc::KeyValueRef;
 use notation::si_size;
 
@@ -61,7 +62,7 @@ fn check_trailer(path: &Path) -> io::Result<Option<String>> {
 }
 
 fn damaged(reason: &str) -> String {
-    format!("DAMAGED: {reason}. Use another backup, or save a new one; see docs/recovery.md")
+    format!("DAMAGED: {reason}. Use another backup, or save a new one. {SALVAGE_HINT}")
 }
 
 /// Converts an error into a failure that reports the file as damaged. An I/O error, such as a missing permission, is

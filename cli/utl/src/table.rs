@@ -58,7 +58,7 @@ const DEFRAG: Command = leaf(
     Action::Defrag,
 );
 
-const RESTORE: Command = leaf(
+pub const RESTORE: Command = leaf(
     "restore <filename> --data-dir {output dir} [options]",
     "Restores a snapshot into a new data directory",
     &[
@@ -91,13 +91,13 @@ const RESTORE: Command = leaf(
     Action::SnapshotRestore,
 );
 
+pub const STATUS: Command =
+    leaf("status <filename>", "Checks a database file and prints a summary", &[], Action::SnapshotStatus);
+
 const SNAPSHOT: Command = Command {
     usage: "snapshot <subcommand>",
     short: "Restores and inspects snapshots",
-    children: &[
-        RESTORE,
-        leaf("status <filename>", "Checks a database file and prints a summary", &[], Action::SnapshotStatus),
-    ],
+    children: &[RESTORE, STATUS],
     ..Command::NONE
 };
 

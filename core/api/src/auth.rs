@@ -161,7 +161,7 @@ impl Auth {
             }
             Rpc::AuthStatus => Request::Status,
             Rpc::UserAdd => Request::UserAdd(call.decode()?),
-            Rpc::UserChangePassword => Request::UserChangePassword(call.decode()?),
+            Rpc::UserChangePassword => password_change(call.decode()?, env)?,
             Rpc::UserGet => Request::UserGet(call.decode()?),
             Rpc::UserList => Request::UserList,
             Rpc::UserDelete => Request::UserDelete(call.decode()?),
@@ -300,12 +300,23 @@ impl Auth {
 
 /// Refuses to enable authentication while the Go members would apply transactions differently.
 fn check_go_members(env: &Env<'_>) -> Result<(), Status> {
-    match &env.member.txn_rule().conflict {
+    match &env.member.apply_rule().conflict {
         Some(advice) if !env.is_auth_enabled() && env.member.state().may_have_older_go() => {
             Err(status::new(call::code::FAILED_PRECONDITION, &format!("etcdserver: {advice}")))
         }
         _ => Ok(()),
     }
+}
+
+/// etcd 3.4 ignores a hash, and would set the empty password instead.
+fn password_change(change: pb::AuthUserChangePasswordRequest, env: &Env<'_>) -> Result<Request, Status> {
+    if change.password.is_empty() && env.member.state().members().version() == Some(V3_4) {
+        return Err(status::new(
+            call::code::INVALID_ARGUMENT,
+            "etcdserver: the cluster version 3.4 needs a password that is neither empty nor hashed",
+        ));
+    }
+    Ok(Request::UserChangePassword(change))
 }
 
 /// Removes the password from a request that must be proposed with a hash instead.
@@ -317,8 +328,10 @@ fn take_password_to_hash(request: &mut Request, env: &Env<'_>) -> Option<String>
         _ => return None,
     };
     // In a 3.4 cluster the password stays in the request, because etcd 3.4 ignores an entry's hash and hashes the
-    // password field itself. An empty password is the exception: 3.4 sees an empty field either way.
-    let is_hashed_at_apply = !password.is_empty() && env.member.state().members().version() == Some(V3_4);
+    // password field itself. An empty password is the exception: 3.4 sees an empty field either way. So is
+    // one that is too long, which the caller refuses.
+    let is_hashed_at_apply = (1..=PASSWORD_BYTES_MAX).contains(&password.len())
+        && env.member.state().members().version() == Some(V3_4);
     (!is_hashed_at_apply).then(|| mem::take(password))
 }
 

@@ -35,6 +35,9 @@ pub struct Postponed {
     pub field: u32,
     pub body: Vec<u8>,
     pub credentials: Credentials,
+    /// The client's deadline, and whether the server sets one too.
+    pub client_ms: Option<u64>,
+    pub is_limited: bool,
     pub _charge: call::Charge,
 }
 

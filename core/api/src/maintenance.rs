@@ -149,6 +149,16 @@ pub fn alarm(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         AlarmAction::Activate | AlarmAction::Deactivate => Role::Root,
     };
     access::check_role(role, &call.credentials, env)?;
+    // Any other type would end every member of etcd 3.5.
+    let is_known = request.action() != AlarmAction::Activate || request.alarm() != pb::AlarmType::None;
+    if !is_known
+        && matches!(env.member.state().members().version(), Some(state::version::V3_4 | state::version::V3_5))
+    {
+        return Err(status::new(
+            call::code::INVALID_ARGUMENT,
+            "etcdserver: the alarm must be NOSPACE or CORRUPT",
+        ));
+    }
     env.propose(&call, Payload::Alarm(&request))
 }
 

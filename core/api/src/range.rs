@@ -157,7 +157,7 @@ impl Ranges {
         env: &mut Env<'_>,
     ) -> Result<(), Refusal> {
         access::check(credentials, env, |state, caller| {
-            state.auth().check_txn(caller, state.leases(), &request, state::TxnChecks::All)
+            state.auth().check_txn(caller, state.leases(), &request, state::ApplyChecks::All)
         })?;
         self.respond_or_scan(id, None, env.member.state_mut().txn_read(request), env);
         Ok(())

@@ -169,7 +169,6 @@ fn find_in_leaf(page: &Page, key: &[u8]) -> Option<Element> {
 #[derive(Clone, Copy, Debug)]
 pub enum Seek<'a> {
     First,
-    Last,
     /// Past the last element.
     End,
     Key(&'a [u8]),
@@ -206,7 +205,7 @@ impl Walk {
             let index = match target {
                 Seek::First => 0,
                 Seek::End if leaf => page.count(),
-                Seek::Last | Seek::End => last,
+                Seek::End => last,
                 Seek::Key(key) if leaf => page.lower_bound(key).0,
                 Seek::Key(key) => page.child_for(key),
             };

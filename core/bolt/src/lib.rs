@@ -15,6 +15,7 @@ mod file;
 mod flaw;
 mod freelist;
 mod image;
+pub mod loose;
 mod meta;
 mod page;
 mod placement;

@@ -151,7 +151,8 @@ impl Cursor {
 
     /// Moves to the last key. The next call of `next` returns it.
     pub fn seek_last(&mut self) -> Result<()> {
-        self.descend(Seek::Last)
+        self.seek_end()?;
+        self.previous().map(drop)
     }
 
     /// Moves past the last key. The next call of `previous` returns that key.

@@ -300,7 +300,7 @@ fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
 
 /// The valid meta with the higher transaction number. If the newest meta is damaged, this is the commit before it, and
 /// the log repeats the lost one. The scan fails if a later commit has already overwritten a page of that older tree.
-fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
+pub(crate) fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
     let at = |offset: u64| -> Result<std::result::Result<Meta, Flaw>> {
         let mut bytes = [0; META_BYTES];
         let read = file.read_at(&mut bytes, offset)?;

@@ -104,7 +104,9 @@ fn of_state(error: &state::Error) -> Cause {
         state::Error::Backend(error) => of_backend(error),
         state::Error::Row { .. } | state::Error::Inconsistent(_) => Cause::Damage(Part::Database),
         state::Error::Entry { .. } | state::Error::Gap { .. } => Cause::Bug,
-        state::Error::ClusterNewer { .. } | state::Error::V2UserData(_) => Cause::Environment,
+        state::Error::ClusterNewer { .. } | state::Error::V2UserData(_) | state::Error::NameNotText(_) => {
+            Cause::Environment
+        }
     }
 }
 

@@ -25,5 +25,5 @@ pub mod times;
 
 pub use backend::Abandoned;
 pub use fault::{Cause, Fault, Part};
-pub use member::{Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings, TxnRule};
+pub use member::{ApplyRule, Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
 pub use outputs::{InstallJob, Notice, Outputs, SnapshotJob, Totals};

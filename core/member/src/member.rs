@@ -5,6 +5,7 @@
 //! backend commit.
 
 mod apply_queue;
+mod apply_rule;
 mod batches;
 mod compaction;
 mod confirmation;
@@ -17,14 +18,13 @@ mod markers;
 mod snapshot_pauses;
 mod snapshots;
 mod stats;
-mod txn_rule;
 mod versions;
 mod watches;
 mod without_database;
 
+pub use apply_rule::ApplyRule;
 pub use confirmation::Confirmation;
 pub use long_entry::{LongEntry, LongEntryApplied, RaftHalf};
-pub use txn_rule::TxnRule;
 
 use apply_queue::{ApplyQueue, Rows};
 use batches::Batches;
@@ -451,7 +451,10 @@ impl Member {
             let Some(entry) = self.queue.entries.pop_front() else { break };
             let context = self.context();
             let applied = match std::mem::take(&mut self.queue.rows) {
-                Rows::Ready => self.state.apply(&entry, &context)?,
+                // After a snapshot, the rows may have been loaded for another entry.
+                Rows::Ready if self.queue.rows_index == entry.index() => {
+                    self.state.apply(&entry, &context)?
+                }
                 _ => match self.state.try_apply(&entry, &context, self.settings.entry_keys_max) {
                     Ok(applied) => applied,
                     Err(Stop::Fault(fault)) => return Err(fault),
@@ -462,10 +465,11 @@ impl Member {
                     }
                     Err(Stop::Disputed) => {
                         self.queue.entries.push_front(entry);
-                        self.queue.txn_rule.holds_entry = true;
+                        self.queue.apply_rule.holds_entry = true;
                         break;
                     }
                     Err(Stop::Cold(rows)) => {
+                        self.queue.rows_index = entry.index();
                         self.queue.entries.push_front(entry);
                         self.queue.rows = Rows::Loading;
                         out.reads.push(ReadJob::Rows(rows));
@@ -489,8 +493,8 @@ impl Member {
             member_id: self.settings.member_id,
             backend_bytes: self.state.read_tx().size(),
             quota_bytes: self.settings.quota_bytes,
-            txn_checks: self.queue.txn_rule.choice.checks,
-            are_checks_in_doubt: self.queue.txn_rule.is_in_doubt(),
+            apply_checks: self.queue.apply_rule.choice.checks,
+            are_checks_in_doubt: self.queue.apply_rule.is_in_doubt(),
         }
     }
 
@@ -518,7 +522,7 @@ impl Member {
         let weight = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
         self.stats.heaviest = self.stats.heaviest.max(weight);
         if let Some(op) = applied.op {
-            self.queue.txn_rule.changes += u64::from(op == Op::ClusterMemberAttrSet);
+            self.queue.apply_rule.changes += u64::from(op == Op::ClusterMemberAttrSet);
             self.stats.times.applied(op, matches!(applied.result, Ok(_) | Err(Reject::Compacted)));
         }
         if let Some(event) = &applied.lease {
@@ -555,7 +559,7 @@ impl Member {
     fn changed_members(&mut self, change: raftpb::ConfChange, out: &mut Outputs) {
         self.consensus.node_mut().apply_conf_change(&change);
         self.resume_snapshots(change.node_id());
-        self.queue.txn_rule.changes += 1;
+        self.queue.apply_rule.changes += 1;
         out.notices.push(Notice::MembersChanged(change));
     }
 

@@ -167,6 +167,12 @@ pub enum Error {
          if the data is left over from another cluster, move it away"
     )]
     LogMissing { data: String },
+    #[error(
+        "{empty} is empty, although {other} holds this member's data; nothing was changed. Mount its volume, or correct \
+         --data-dir and --wal-dir. If its files are lost, move the others aside too, and refill the member; see \
+         docs/recovery.md#one-members-data-is-lost"
+    )]
+    VolumeMissing { empty: String, other: String },
     /// The driver has found this member among the started members of a running cluster.
     #[error("member {0:x} has been started before, and its data is gone")]
     DataGone(u64),
@@ -252,7 +258,19 @@ fn open_with(
     let found = peek(&**disk, layout)?;
     let is_foreign = found.as_ref().is_some_and(|read_tx| !read_tx.is_last_commit_checksummed());
     let has_applied = found.is_some_and(|read_tx| consistent_index(&read_tx).is_ok_and(|index| index > 0));
-    let log_missing = || Error::LogMissing { data: layout.snap_dir.display().to_string() };
+    let [data, log] = [&layout.snap_dir, &layout.wal_dir].map(|dir| dir.display().to_string());
+    let is_split = layout.wal_dir != layout.snap_dir.with_file_name("wal");
+    // A log without a snapshot can fill a new database.
+    if is_split
+        && had_wal
+        && disk.list(&layout.snap_dir)?.is_empty()
+        && Wal::newest_snapshot(&**disk, &layout.wal_dir)?.is_some_and(|snapshot| snapshot.index() > 0)
+    {
+        return Err(Error::VolumeMissing { empty: data, other: log });
+    }
+    let log_missing = || {
+        if is_split { Error::VolumeMissing { empty: log, other: data } } else { Error::LogMissing { data } }
+    };
     if !had_wal && (has_applied || disk.list(&layout.snap_dir)?.iter().any(|name| name.ends_with(".snap"))) {
         return Err(log_missing());
     }
@@ -449,7 +467,7 @@ fn resume(
     let (wal, replay) = Wal::open_if(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes, check)?;
     let options = state::Options { replay_from: snapshot.index(), v2_store, ..options };
     let state = State::open_with(committer.reader(), rows, options)?;
-    if !existed && state.members().version().is_some() {
+    if !existed && snapshot.index() <= index && state.members().version().is_some() {
         return Err(Error::BackendMissing(layout.backend().display().to_string()));
     }
     let learners = state.members().iter().filter(|member| member.is_learner).count();

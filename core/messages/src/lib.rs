@@ -6,6 +6,7 @@
 //! - A new field has a default that is safe if the member does not send it.
 //! - A text is for people. A fact by which a program decides has its own field.
 
+pub mod apply_checks;
 pub mod keep;
 pub mod log;
 pub mod members;
@@ -13,7 +14,6 @@ pub mod process;
 pub mod rivals;
 pub mod stoppable;
 pub mod top;
-pub mod txn_checks;
 pub mod usage;
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The facts by which the survivors of a cluster are compared. Running and stopped members give the same report.
 
-use crate::txn_checks::TxnChecks;
+use crate::apply_checks::ApplyChecks;
 use serde::{Deserialize, Serialize};
 
 /// `GET` returns a [`Survivor`].
@@ -51,8 +51,8 @@ pub struct Survivor {
     /// The member's `--wal-dir`, if it has one.
     pub wal_dir: Option<String>,
     /// The checks with which a running member applies its log below the cluster version 3.7.
-    #[serde(default, skip_serializing_if = "TxnChecks::is_all")]
-    pub txn_checks: TxnChecks,
+    #[serde(default, skip_serializing_if = "ApplyChecks::is_all")]
+    pub apply_checks: ApplyChecks,
 }
 
 impl Survivor {

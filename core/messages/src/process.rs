@@ -1,6 +1,6 @@
 //! The description of a member's process and data, for its peers and for a member that joins.
 
-use crate::txn_checks::Choice;
+use crate::apply_checks::Choice;
 use serde::{Deserialize, Serialize};
 
 /// `GET` on the peer port returns a [`Status`].
@@ -42,7 +42,7 @@ pub struct Status {
     pub database_bytes: u64,
     pub quota_bytes: Option<u64>,
     /// `None` in the status of an earlier build, which always applies all checks.
-    pub txn_checks: Option<Choice>,
+    pub apply_checks: Option<Choice>,
 }
 
 /// Describes the leases and users, which the hash of the keys does not cover. It is equal on all members at one index.

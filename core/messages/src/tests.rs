@@ -97,8 +97,9 @@ fn load() {
 fn process() {
     pin::<process::Status>(
         r#"{"cluster_id":1, "member_id":2, "process":3, "build":"b", "has_corruption_checks":true, "index":4,
-            "revision":5, "counts":{"leases":6, "auth_revision":7, "is_auth_enabled":true}, "is_compacting":false,
-            "disarms":true, "database_bytes":8, "quota_bytes":null}"#,
+            "revision":5, "compact_revision":4, "counts":{"leases":6, "auth_revision":7, "is_auth_enabled":true},
+            "copied_from":9, "is_compacting":false, "is_repairing":false, "disarms":true, "database_bytes":8,
+            "quota_bytes":null, "apply_checks":{"seen_at":3, "checks":"any_grant"}}"#,
     );
     let earlier: process::Status = serde_json::from_str(r#"{"cluster_id":1}"#).unwrap();
     assert_eq!(earlier, process::Status { cluster_id: 1, ..Default::default() });

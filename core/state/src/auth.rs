@@ -92,11 +92,11 @@ impl Auth {
         }
         for (key, row) in rows::all(read_tx, Bucket::AuthRoles)? {
             let role = Role::decode(row).map_err(|e| Error::row(Bucket::AuthRoles, e))?;
-            auth.roles.insert(rows::text(Bucket::AuthRoles, &key)?.to_owned(), role);
+            auth.roles.insert(stored_name(Bucket::AuthRoles, &key, &role.name)?.to_owned(), role);
         }
         for (key, row) in rows::all(read_tx, Bucket::AuthUsers)? {
             let user = User::decode(row).map_err(|e| Error::row(Bucket::AuthUsers, e))?;
-            auth.insert_user(rows::text(Bucket::AuthUsers, &key)?, user);
+            auth.insert_user(stored_name(Bucket::AuthUsers, &key, &user.name)?, user);
         }
         Ok(auth)
     }
@@ -179,6 +179,13 @@ impl Auth {
         let (reads, writes) = (merged(Type::Read), merged(Type::Write));
         Account { is_root: has_role(&row, ROOT), row, reads, writes }
     }
+}
+
+/// A row repeats its key as `name`. Damage would not have changed both alike.
+fn stored_name<'a>(bucket: Bucket, key: &'a [u8], name: &[u8]) -> Result<&'a str, Error> {
+    rows::text(bucket, key).map_err(|damage| {
+        if key == name { Error::NameNotText(key.escape_ascii().to_string()) } else { damage }
+    })
 }
 
 fn has_no_password(user: &User) -> bool {

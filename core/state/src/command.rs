@@ -91,6 +91,12 @@ pub enum Command<'a> {
     Downgrade(membershippb::DowngradeInfoSetRequest),
     /// A request of the Auth service.
     Auth(request::Request),
+    /// Go etcd up to 3.6 proposes names that are not UTF-8, for any client. No stored name is such a one, so the request has
+    /// no effect unless it stores its text, and root has sent it.
+    UndecodableAuth {
+        error: prost::DecodeError,
+        stores_text: bool,
+    },
     /// A command without effect: a range, a `DowngradeVersionTestRequest`, or a v2 `SYNC` or `QGET`.
     Nothing,
 }
@@ -111,7 +117,7 @@ impl Command<'_> {
             Command::MemberAttributes { .. } => Op::ClusterMemberAttrSet,
             Command::Downgrade(_) => Op::DowngradeInfoSet,
             Command::Auth(request) => request.op(),
-            Command::Nothing => return None,
+            Command::UndecodableAuth { .. } | Command::Nothing => return None,
         })
     }
 }
@@ -225,7 +231,11 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
         }
         1302 => Command::Downgrade(membershippb::DowngradeInfoSetRequest::decode(body)?),
         9900 => Command::Nothing,
-        _ => return Ok(request::Request::read(tag, &body)?.map(Command::Auth)),
+        _ => match request::Request::read(tag, &body) {
+            Ok(request) => return Ok(request.map(Command::Auth)),
+            // The fields of `UserAdd`, `UserChangePassword` and `RoleAdd`.
+            Err(error) => Command::UndecodableAuth { error, stores_text: matches!(tag, 1100 | 1103 | 1200) },
+        },
     }))
 }
 

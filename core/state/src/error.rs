@@ -23,6 +23,9 @@ pub enum Error {
     /// A `.snap` file has keys or users of the v2 API under this top-level directory. The data is intact.
     #[error("v2 store: user data under /{0}; remove it with Go etcd first, see docs/upgrade.md#v2-data")]
     V2UserData(String),
+    /// Go etcd up to 3.6 stores such names. The data is intact.
+    #[error("the name of the user or role \"{0}\" is not UTF-8; delete it with Go etcd first")]
+    NameNotText(String),
     /// The cluster is newer than this server.
     #[error(
         "invalid downgrade; server version is lower than determined cluster version ({server} < {cluster})"

@@ -40,7 +40,7 @@ pub use kv::{
 pub use lease::{Deadlines, Leases};
 pub use machine::{Inadmissible, Options, State, is_legacy, past_reads};
 pub use member::Membership;
-pub use messages::txn_checks::TxnChecks;
+pub use messages::apply_checks::ApplyChecks;
 pub use op::Op;
 pub use space::{lease_grant_cost, put_cost, txn_cost};
 pub use status::status;
@@ -87,7 +87,7 @@ impl From<mvcc::Reject> for Reject {
     }
 }
 
-/// Member-local inputs to an apply. Only `txn_checks` affects the replicated state, so all members must agree on it.
+/// Member-local inputs to an apply. Only `apply_checks` affects the replicated state, so all members must agree on it.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Context {
     /// This member's ID, for the alarm that it raises.
@@ -97,8 +97,8 @@ pub struct Context {
     /// The limit on the backend file's size in bytes; `None` if there is no quota.
     pub quota_bytes: Option<u64>,
     /// Applies below the cluster version 3.7.
-    pub txn_checks: TxnChecks,
-    /// True if `txn_checks` may be outdated. [`State::try_apply`] then stops at an entry that depends on it.
+    pub apply_checks: ApplyChecks,
+    /// True if `apply_checks` may be outdated. [`State::try_apply`] then stops at an entry that depends on it.
     pub are_checks_in_doubt: bool,
 }
 

@@ -1,4 +1,4 @@
-//! Asks the peers which [`TxnChecks`] they apply, while the cluster version is below 3.7.
+//! Asks the peers which [`ApplyChecks`] they apply, while the cluster version is below 3.7.
 //!
 //! Go members and earlier builds cannot adapt, so they decide. Without any of them, the Quorate members take the choice with the
 //! latest evidence. They keep it after the last Go member has left, so that it can return, and so that a member that replays
@@ -10,8 +10,8 @@ use crate::{
 };
 use call::peer::Versions;
 use messages::{
+    apply_checks::{self, ApplyChecks, Choice},
     process::{self, Status},
-    txn_checks::{self, Choice, TxnChecks},
 };
 use std::{cmp::Reverse, collections::BTreeMap};
 
@@ -29,7 +29,7 @@ struct Peer {
 
 #[derive(Debug, Default)]
 struct Round {
-    /// See [`member::TxnRule::changes`].
+    /// See [`member::ApplyRule::changes`].
     asked_at: u64,
     /// The peers by the token of their request.
     pending: BTreeMap<u64, Peer>,
@@ -37,7 +37,7 @@ struct Round {
     /// The name and version of each Go member.
     go: Vec<(String, String)>,
     /// The checks of Go members and earlier builds.
-    fixed: Vec<TxnChecks>,
+    fixed: Vec<ApplyChecks>,
     /// The choices of the other Quorate members.
     choices: Vec<Choice>,
 }
@@ -56,7 +56,7 @@ impl Round {
     /// If the fixed checks differ, follows the most members, and then the fewest checks, which keep more writes.
     fn choose(&self, own: Choice, commit: u64) -> Choice {
         let known = self.choices.iter().copied().fold(own, Choice::max);
-        let support = |checks: &TxnChecks| {
+        let support = |checks: &ApplyChecks| {
             (self.fixed.iter().filter(|other| *other == checks).count(), Reverse(*checks))
         };
         match self.fixed.iter().copied().max_by_key(support) {
@@ -81,12 +81,12 @@ pub struct GoChecks {
 
 impl GoChecks {
     pub fn new(stored: Option<Choice>, seeds: Vec<Vec<String>>, member: &mut member::Member) -> GoChecks {
-        member.resume_txn_rule(stored.unwrap_or_default());
+        member.resume_apply_rule(stored.unwrap_or_default());
         GoChecks { seeds, is_stored: stored.is_some(), round: None, last: None, next_report_ms: 0 }
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
-        let (state, rule) = (cx.member.state(), cx.member.txn_rule());
+        let (state, rule) = (cx.member.state(), cx.member.apply_rule());
         let is_mixed = state.may_have_older_go() && state.members().version() >= Some(state::version::V3_4);
         let is_due =
             self.last.is_none_or(|(asked_at, next_ms)| asked_at != rule.changes() || cx.now_ms >= next_ms);
@@ -111,15 +111,15 @@ impl GoChecks {
         let Some(peer) = round.pending.remove(&token) else { return };
         if peer.is_go {
             if let Some(Versions { server, .. }) = status::parse(response) {
-                round.fixed.extend(TxnChecks::of_go(&server));
+                round.fixed.extend(ApplyChecks::of_go(&server));
                 round.go.push((peer.name, server));
             }
         } else if let Some(status) = status::parse::<Status>(response) {
             let member::Settings { cluster_id, member_id, .. } = *cx.member.settings();
-            match status.txn_checks {
+            match status.apply_checks {
                 _ if status.cluster_id != cluster_id || status.member_id == member_id => {}
                 Some(choice) => round.choices.push(choice),
-                None => round.fixed.push(TxnChecks::All),
+                None => round.fixed.push(ApplyChecks::All),
             }
         } else if response.as_ref().is_ok_and(|response| response.status == 404) {
             round.ask(Peer { is_go: true, ..peer }, cx, out);
@@ -141,28 +141,29 @@ impl GoChecks {
         let may_report = cx.now_ms >= self.next_report_ms;
         if is_ignorant && !is_alone {
             self.last = Some((round.asked_at, cx.now_ms + election_ms));
-            if cx.member.txn_rule().holds_entry() && may_report {
+            if cx.member.apply_rule().holds_entry() && may_report {
                 self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
                 log::error!(see = "docs/upgrade.md"; "the result of the next entry depends on the release of the other members; waiting for one of them to answer");
             }
             return;
         }
         self.last = Some((round.asked_at, cx.now_ms + INTERVAL_TIMEOUTS * election_ms));
-        let before = cx.member.txn_rule().choice;
+        let before = cx.member.apply_rule().choice;
         let choice = round.choose(before, cx.member.consensus().status().commit);
         if !std::mem::replace(&mut self.is_stored, true) || choice != before {
             out.events.push(Event::ChecksChosen(choice));
         }
         if choice.checks != before.checks {
-            log::info!(checks:serde = choice.checks, see = "docs/upgrade.md"; "applying transactions with the permission checks of the Go members");
+            log::info!(checks:serde = choice.checks, see = "docs/upgrade.md"; "applying entries with the permission checks of the Go members");
         }
-        let conflict = txn_checks::conflict(round.go.iter().map(|(name, version)| (&name[..], &version[..])));
+        let conflict =
+            apply_checks::conflict(round.go.iter().map(|(name, version)| (&name[..], &version[..])));
         if let Some(advice) =
             conflict.as_ref().filter(|_| cx.member.state().auth().is_enabled() && may_report)
         {
             self.next_report_ms = cx.now_ms + REPORT_INTERVAL_MS;
             log::warn!(see = "docs/upgrade.md"; "{advice}");
         }
-        cx.member.confirm_txn_rule(choice, conflict, round.asked_at);
+        cx.member.confirm_apply_rule(choice, conflict, round.asked_at);
     }
 }

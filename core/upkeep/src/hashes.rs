@@ -77,7 +77,8 @@ impl Round {
         common.filter(can_hash).unwrap_or(state.revision())
     }
 
-    /// Returns false if this member cannot hash its rows at the chosen revision.
+    /// Returns false if this member cannot hash its rows at the chosen revision. As in Go, a compaction at revision 0
+    /// leaves its hash in the place of the current one.
     fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> bool {
         let at = (self.revision(cx.member), cx.member.state().mvcc().compact_revision());
         let survey = Survey::start(|id| id != self.own.member_id, at, cx, out);
@@ -203,7 +204,8 @@ impl HashCheck {
                 self.round = Some(Round::start(process, cx, out));
             }
             Some(round @ Round { survey: None, .. }) if round.pending.is_empty() => {
-                if !round.start_hashing(cx, out) {
+                let has_started = round.start_hashing(cx, out);
+                if !has_started {
                     self.round = None;
                     self.plan_next_round(true, cx);
                 }

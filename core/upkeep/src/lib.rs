@@ -33,7 +33,7 @@ use go_checks::GoChecks;
 use hashes::HashCheck;
 use late_leader::LateLeader;
 use member::{Fault, Member};
-use messages::{process::Status, txn_checks::Choice};
+use messages::{apply_checks::Choice, process::Status};
 use mvcc::HashKv;
 use proto::raftpb::Message;
 use repair::{Progress, Repair, Step, Support};
@@ -109,7 +109,8 @@ impl Upkeep {
     /// Call this before the member's first turn.
     pub fn new(config: Config, member: &mut Member, now_ms: u64) -> Upkeep {
         let mut out = Outputs::default();
-        let repair::Findings { repair, copy_source, read_again_unix_ms, txn_checks, seeds } = config.findings;
+        let repair::Findings { repair, copy_source, read_again_unix_ms, apply_checks, seeds } =
+            config.findings;
         member.set_copy_source(copy_source);
         let repair = repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
         Upkeep {
@@ -117,7 +118,7 @@ impl Upkeep {
             clones: CloneCheck::new(member),
             relay: Relay::default(),
             strangers: Strangers::default(),
-            go_checks: GoChecks::new(txn_checks, seeds, member),
+            go_checks: GoChecks::new(apply_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(HashCheck::new),
             restored: repair.is_none().then(|| RestoreCheck::start(member)).flatten(),
@@ -160,7 +161,8 @@ impl Upkeep {
         if let Some(repair) = &mut self.repair {
             let rests = self.needs_restart || self.clones.is_undecided(&self.process, cx.member);
             let progress = if rests { None } else { repair.tick(cx, &mut self.out)? };
-            self.needs_restart |= matches!(progress, Some(Progress::Admitted(..) | Progress::ReadAgain));
+            self.needs_restart |=
+                matches!(progress, Some(Progress::Admitted(..) | Progress::ReadAgain { .. }));
             if matches!(progress, Some(Progress::Repaired(_))) {
                 self.repair = None;
                 let soon_ms = cx.now_ms + cx.member.settings().election_ms;

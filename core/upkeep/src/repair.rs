@@ -69,6 +69,8 @@ enum Task {
 enum Outcome {
     /// The task goes on. The text says what holds it up, and what an operator can do.
     Pending(Option<String>),
+    /// The member can get a database only by giving up its log too.
+    NeedsRefill,
     Admitted(Admission),
     Repaired,
 }
@@ -185,7 +187,8 @@ impl Repair {
         let (step, election_ms) = (self.step(), cx.member.settings().election_ms);
         let took_ms = cx.now_ms - self.started_ms;
         if self.waits {
-            return Ok((took_ms >= FIRST_READ_TIMEOUTS * election_ms).then_some(Progress::ReadAgain));
+            return Ok((took_ms >= FIRST_READ_TIMEOUTS * election_ms)
+                .then_some(Progress::ReadAgain { needs_refill: false }));
         }
         if self.last_step.replace(step) != Some(step) {
             log::warn!(step = step.label(), see = "docs/recovery.md"; "repairing this member: {step}");
@@ -196,7 +199,7 @@ impl Repair {
             self.sources.tick(&self.contacts, cx, out);
         }
         let outcome = match &mut self.task {
-            Task::Database(fetch) => fetch.tick(&mut self.contacts, &self.sources, cx)?,
+            Task::Database(fetch) => fetch.tick(&mut self.contacts, &self.sources, cx),
             Task::Admission(wait) => wait.tick(&mut self.contacts, &self.sources, cx),
             Task::Refill(refill) => refill.tick(&mut self.contacts, cx),
         };
@@ -209,7 +212,15 @@ impl Repair {
                 let is_due = took_ms >= PATIENT_TIMEOUTS * election_ms;
                 self.report(reason.filter(|_| is_due || step == Step::AwaitsNewTerm), cx);
                 let is_held_up = cx.now_ms - self.unhindered_ms >= NEXT_READ_TIMEOUTS * election_ms;
-                Ok((self.damage.is_failed_read && is_held_up).then_some(Progress::ReadAgain))
+                Ok((self.damage.is_failed_read && is_held_up)
+                    .then_some(Progress::ReadAgain { needs_refill: false }))
+            }
+            Outcome::NeedsRefill if self.damage.is_failed_read => {
+                Ok(Some(Progress::ReadAgain { needs_refill: true }))
+            }
+            Outcome::NeedsRefill => {
+                let evidence = "the database is damaged, and the other members send a new one only to a member without a log";
+                Err(Fault::Damage { part: Part::Log, evidence: evidence.into() })
             }
             Outcome::Admitted(admission) => {
                 log::warn!(term = admission.term; "the other members work without this one; moving its damaged files aside");

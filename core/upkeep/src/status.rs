@@ -54,7 +54,7 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
         disarms: false,
         database_bytes: state.read_tx().size(),
         quota_bytes: settings.quota_bytes,
-        txn_checks: Some(cx.member.txn_rule().choice),
+        apply_checks: Some(cx.member.apply_rule().choice),
     }
 }
 

@@ -162,7 +162,8 @@ fn child_named<A>(command: &'static Command<A>, word: &[u8], strict: bool) -> Op
     if let Some(exact) = command.children.iter().find(|child| child.name().as_bytes() == word) {
         return Some(exact);
     }
-    let mut matches = command.children.iter().filter(|child| child.name().as_bytes().starts_with(word));
+    let mut matches =
+        command.children.iter().filter(|child| !child.hidden && child.name().as_bytes().starts_with(word));
     let first = matches.next()?;
     (!strict && matches.next().is_none()).then_some(first)
 }

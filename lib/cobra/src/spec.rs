@@ -42,6 +42,8 @@ pub struct Command<A: 'static> {
     /// Set on a root to depart from cobra at all levels: a command cannot be abbreviated, and an unknown subcommand or
     /// help topic is an error.
     pub strict: bool,
+    /// A hidden command is not listed or completed, and cannot be abbreviated.
+    pub hidden: bool,
 }
 
 /// Which positional arguments the parser itself accepts.
@@ -69,6 +71,7 @@ impl<A> Command<A> {
         action: None,
         positional: Positional::Any,
         strict: false,
+        hidden: false,
     };
 
     #[must_use]
@@ -76,10 +79,11 @@ impl<A> Command<A> {
         self.usage.split(' ').next().unwrap_or("")
     }
 
-    /// The subcommands, sorted by name.
+    /// The subcommands that are not hidden, sorted by name.
     #[must_use]
     pub fn sorted_children(&self) -> Vec<&'static Command<A>> {
-        let mut children: Vec<&'static Command<A>> = self.children.iter().collect();
+        let mut children: Vec<&'static Command<A>> =
+            self.children.iter().filter(|child| !child.hidden).collect();
         children.sort_by_key(|child| child.name());
         children
     }

@@ -21,6 +21,7 @@ pub fn check_swap(config: &Config, dialer: &Dialer, disk: &dyn Disk) -> Result<(
         Some((member.name_or_id(), version))
     };
     let go: Vec<_> = data.others.iter().filter_map(ask).collect();
-    let conflict = messages::txn_checks::conflict(go.iter().map(|(name, version)| (&name[..], &version[..])));
+    let conflict =
+        messages::apply_checks::conflict(go.iter().map(|(name, version)| (&name[..], &version[..])));
     conflict.map_or(Ok(()), |advice| Err(Error::Swap(advice)))
 }

@@ -23,6 +23,7 @@ cluster faults   --server ETCD...                   load, one fault a round, ver
                  [--rounds 50] [--seed S] [--fault NAME|hosts] [--etcdctl ETCDCTL]  Quorate's etcdctl adds the lost-host faults
 cluster mixed    --ours ETCD --go DIR               Go's members and ours in one cluster; DIR has etcd,
                  [--release 3.4|3.5|3.6|3.7]        3.4/etcd, 3.5/etcd and last-release/etcd
+cluster restricted --ours ETCD --go DIR [--seed S]  random transactions of restricted users while 3.4 and 3.5 are migrated
 cluster corruption --server ETCD                    a value changed in one member's file is found
 cluster damage   --server ETCD --etcdctl ETCDCTL    load, one member's files damaged a round, its repair, verification;
                  [--rounds 100] [--seed S]          with DIR as for mixed, a fifth of the rounds (or N) have Go members

@@ -11,6 +11,7 @@ mod failover;
 mod faults;
 mod lagging;
 mod mixed;
+mod restricted;
 mod roll;
 mod runbook;
 mod users;
@@ -30,6 +31,7 @@ pub fn parse(plan: &str, words: impl Iterator<Item = String>) -> Result<Argument
         "corruption" => (&["dir", "server"], &[]),
         "damage" => (&["dir", "server", "etcdctl", "go", "rounds", "beside-go", "seed"], &[]),
         "mixed" => (&["dir", "ours", "go", "release"], &[]),
+        "restricted" => (&["dir", "ours", "go", "seed"], &[]),
         "roll" => (&["dir", "from", "to"], &[]),
         "failover" => (&["dir", "client", "rounds"], &["server"]),
         "lagging" => (&["dir", "server", "writes"], &[]),
@@ -51,6 +53,7 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
         "corruption" => corruption::run(arguments, &directory).await,
         "damage" => damage::run(arguments, &directory).await,
         "mixed" => mixed::run(arguments, &directory).await,
+        "restricted" => restricted::run(arguments, &directory).await,
         "roll" => roll::run(arguments, &directory).await,
         "failover" => failover::run(arguments, &directory).await,
         "lagging" => lagging::run(arguments, &directory).await,

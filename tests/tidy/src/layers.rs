@@ -106,8 +106,8 @@ const LAYERS: &[Layer] = &[
         "ctl",
         "cli/ctl",
         &[
-            "member", "state", "wal", "disk", "client", "tls", "proto", "notation", "cobra", "terminal",
-            "zap", "messages",
+            "utl", "member", "state", "wal", "disk", "client", "tls", "proto", "notation", "cobra",
+            "terminal", "zap", "messages",
         ],
     ),
     layer("otlp", "net/otlp", &[]),
@@ -194,6 +194,11 @@ const LAYERS: &[Layer] = &[
     ),
     layer("backup", "tools/backup", &["follow", "ctl", "cobra", "terminal", "proto", "notation"]),
     layer("trial", "tools/trial", &["follow", "ctl", "cobra"]),
+    layer(
+        "salvage",
+        "tools/salvage",
+        &["follow", "cobra", "terminal", "mvcc", "backend", "bolt", "disk", "proto", "notation"],
+    ),
     layer("top", "tools/top", &["ctl", "client", "cobra", "terminal", "proto", "notation", "messages"]),
     layer("kube", "tools/kube", &[]),
     layer(
@@ -221,8 +226,8 @@ const LAYERS: &[Layer] = &[
         "toolbox",
         "tools/toolbox",
         &[
-            "console", "doctor", "top", "keys", "backup", "trial", "daemon", "config", "proxy", "ctl", "utl",
-            "cobra", "state",
+            "console", "doctor", "top", "keys", "backup", "trial", "salvage", "daemon", "config", "proxy",
+            "ctl", "utl", "cobra", "state",
         ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),

@@ -62,7 +62,7 @@ impl Replay<'_> {
                         format!("entry {} follows entry {}", entry.index(), replica.index()),
                     ));
                 }
-                replica.apply(entry, header.txn_checks)?;
+                replica.apply(entry, header.apply_checks)?;
             }
             if is_reached(&replica) {
                 time = time.or(header

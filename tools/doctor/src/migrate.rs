@@ -31,7 +31,7 @@ pub fn plan_migration(survey: &Survey, shell: &Shell) -> Report {
             remaining.push((member, check_command_line(member, &mut report)));
         }
     }
-    check_txn_checks(survey, &mut report);
+    check_apply_checks(survey, &mut report);
     // Learners come first, and the leader last.
     remaining.sort_by_key(|(member, _)| (!member.is_learner, member.is_leader()));
     let migration = match (obstacle(survey, &report), remaining.first()) {
@@ -66,13 +66,13 @@ fn check_from_outside(member: &Member, report: &mut Report) {
 }
 
 /// Quorate refuses to join Go members that apply transactions differently, if authentication is on.
-fn check_txn_checks(survey: &Survey, report: &mut Report) {
+fn check_apply_checks(survey: &Survey, report: &mut Report) {
     let go: Vec<&Member> =
         survey.members.iter().filter(|member| member.is_quorate() == Some(false)).collect();
     let names = labels(go.iter().copied());
     let versions =
         go.iter().zip(&names).filter_map(|(member, name)| Some((&name[..], member.reading()?.version()?)));
-    let Some(advice) = messages::txn_checks::conflict(versions) else { return };
+    let Some(advice) = messages::apply_checks::conflict(versions) else { return };
     let (severity, step) = match survey.needs_user {
         Some(false) => (Severity::Warning, "Or leave authentication off until the last Go member has gone."),
         _ => (Severity::Critical, "Then compare the members' hashes, since they may differ already."),

@@ -22,5 +22,5 @@ pub use member::{Hash, Member, Probe, Sink};
 pub use remote::Remote;
 pub use replica::{Kind, Replica};
 pub use scratch::Scratch;
-pub use state::TxnChecks;
+pub use state::ApplyChecks;
 pub use tail::{Log, LogEnd, Position, Tail};

@@ -2,7 +2,7 @@
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
-use state::TxnChecks;
+use state::ApplyChecks;
 
 use crate::Error;
 
@@ -37,7 +37,7 @@ pub struct Probe {
     /// numbers could belong to different entries.
     pub applied: Option<(u64, u64)>,
     /// A replica must apply the member's entries with these.
-    pub txn_checks: TxnChecks,
+    pub apply_checks: ApplyChecks,
 }
 
 /// A result of `HashKV`. Two hashes are comparable if both revisions are equal.

@@ -12,7 +12,7 @@ use ctl::Session;
 use jiff::Timestamp;
 use messages::log::Survivor;
 use proto::etcdserverpb as pb;
-use state::{TxnChecks, Version, version::V3_7};
+use state::{ApplyChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
 
 use crate::{Error, Hash, Log, Member, Probe, Sink, error::explained};
@@ -30,12 +30,20 @@ pub struct Remote {
     log: Log,
     runtime: Handle,
     client: Mutex<Option<Client>>,
+    /// The last checks that a Quorate member has reported. They stand in for an answer that fails.
+    reported_checks: Mutex<Option<ApplyChecks>>,
 }
 
 impl Remote {
     /// Connects at the first call. Call this within [`crate::run_blocking`].
     pub fn new(session: Session, log: Log) -> Remote {
-        Remote { session, log, runtime: Handle::current(), client: Mutex::new(None) }
+        Remote {
+            session,
+            log,
+            runtime: Handle::current(),
+            client: Mutex::new(None),
+            reported_checks: Mutex::new(None),
+        }
     }
 
     fn remember(&self, client: Option<Client>) {
@@ -85,17 +93,19 @@ impl Remote {
     }
 
     /// Go's checks follow from its version. Quorate announces 3.7, or the first patch of an older release, and must be asked.
-    async fn txn_checks(&self, client: &Client, status: &pb::StatusResponse) -> TxnChecks {
-        let of_go = TxnChecks::of_go(&status.version).unwrap_or_default();
+    async fn apply_checks(&self, client: &Client, status: &pb::StatusResponse) -> ApplyChecks {
+        let of_go = ApplyChecks::of_go(&status.version).unwrap_or_default();
         let is_old = |version: &str| Version::parse(version).is_ok_and(|version| version < V3_7);
         let may_be_quorate = !is_old(&status.version) || status.version.ends_with(".0");
         if !may_be_quorate || !status.storage_version.is_empty() && !is_old(&status.storage_version) {
             return of_go;
         }
-        let endpoint = &client.config().endpoints[0];
+        let endpoint = &client.endpoints()[0];
         let page = http::request(client, "GET", endpoint, messages::log::PATH, self.session.call()).await;
         let survivor = page.ok().and_then(|page| serde_json::from_str::<Survivor>(&page.body).ok());
-        survivor.map_or(of_go, |survivor| survivor.txn_checks)
+        let mut reported = self.reported_checks.lock().unwrap_or_else(PoisonError::into_inner);
+        *reported = survivor.map(|survivor| survivor.apply_checks).or(*reported);
+        reported.unwrap_or(of_go)
     }
 }
 
@@ -117,7 +127,7 @@ impl Member for Remote {
                 commit: after.raft_index,
                 revision,
                 applied: Some(applied(&after)).filter(|after| *after == applied(&before)),
-                txn_checks: self.txn_checks(&client, &after).await,
+                apply_checks: self.apply_checks(&client, &after).await,
             })
         })
     }

@@ -7,7 +7,7 @@ use disk::RealDisk;
 use mvcc::{CompactionStep, HashJob, Indexer};
 use proto::raftpb::{Entry, EntryType};
 use sha2::{Digest as _, Sha256};
-use state::{Context, Effect, Options, Reply, State, TxnChecks, Unreadable};
+use state::{ApplyChecks, Context, Effect, Options, Reply, State, Unreadable};
 use terminal::Progress;
 
 use crate::{CHECKSUM_BYTES, Error, Hash, Scratch};
@@ -36,6 +36,11 @@ impl Replica {
             .metadata()
             .and_then(|file_info| file.set_len(file_info.len().saturating_sub(CHECKSUM_BYTES)));
         cut.map_err(|error| scratch.failed(error))?;
+        Replica::open_database(scratch)
+    }
+
+    /// Opens a database that ends without a checksum.
+    pub fn open_database(scratch: Scratch) -> Result<Replica, Error> {
         match load(&scratch) {
             Ok((committer, state)) => Ok(Replica { scratch, committer, state, batch_bytes: 0 }),
             Err(source) => Err(Error::Replay { dir: scratch.dir.clone(), source }),
@@ -60,15 +65,15 @@ impl Replica {
     }
 
     /// Applies the entry after [`Replica::index`], with the checks of the member that has applied it first.
-    pub fn apply(&mut self, entry: &Entry, txn_checks: TxnChecks) -> Result<Kind, Error> {
+    pub fn apply(&mut self, entry: &Entry, apply_checks: ApplyChecks) -> Result<Kind, Error> {
         // There is no quota. A member over its quota applies the entry all the same, and raises the alarm with a later entry.
         let kind =
-            self.try_apply(entry, &Context { txn_checks, ..Context::default() }).map_err(
-                |error| match error {
+            self.try_apply(entry, &Context { apply_checks, ..Context::default() }).map_err(|error| {
+                match error {
                     state::Error::Backend(_) => self.failed(error),
                     error => Error::Unapplied(error),
-                },
-            )?;
+                }
+            })?;
         self.batch_bytes += entry.data().len();
         if self.batch_bytes >= BATCH_BYTES || self.state.buffer_pending() >= BATCH_CHANGES {
             self.commit().map_err(|error| self.failed(error))?;

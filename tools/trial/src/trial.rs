@@ -81,7 +81,7 @@ impl Trial {
             let is_at_end = self.tail.advance(Some(probe), READ_BYTES)?;
             while let Some(entry) = self.tail.take(probe.commit) {
                 let before = self.replica.revision();
-                match self.replica.apply(&entry, probe.txn_checks) {
+                match self.replica.apply(&entry, probe.apply_checks) {
                     Ok(kind) => {
                         verdict.on_entry(kind, self.replica.revision() > before);
                         self.history.record(entry.index(), kind, self.replica.revision());

@@ -160,3 +160,80 @@ fn the_data_of_a_newer_release_is_left_alone() {
     assert!(line.contains("3.8"), "{line}");
     assert!(contents() == before && !file(&site, 3, "member/damaged.json").exists());
 }
+
+#[test]
+fn a_volume_that_is_not_mounted_starts_no_repair() {
+    let flags = "--wal-dir wal# --snapshot-count 1";
+    let mut site = Site::electing(3, flags);
+    kit::wait::until(|| {
+        site.until(&format!("put key {VALUE} @3"), 0, "OK");
+        site.member(3).logged_from(0).contains("saved snapshot").then_some(()).ok_or("no snapshot".to_owned())
+    })
+    .unwrap();
+    site.until("put later 1 @3", 0, "OK");
+    site.kill(&[3]);
+    for volume in ["wal3", "m3"] {
+        let [mounted, away] = [volume, "away"].map(|name| site.dir().join(name));
+        fs::rename(&mounted, &away).unwrap();
+        fs::create_dir(&mounted).unwrap();
+        assert!(last_words(&site, 3, flags).contains("Mount its volume"), "{volume}");
+        fs::remove_dir_all(&mounted).unwrap();
+        fs::rename(&away, &mounted).unwrap();
+    }
+    site.start(3, flags);
+    site.until("get key @3", 0, VALUE);
+    assert!(!file(&site, 3, "member/repairs").exists());
+}
+
+#[test]
+fn a_second_forced_start_acts_only_if_the_one_other_voter_is_gone() {
+    let mut site = filled(2);
+    site.kill(&[1, 2]);
+    fs::remove_dir_all(site.dir().join("m2")).unwrap();
+    site.start(1, "--force-new-cluster");
+    site.until("member add m2 --peer-urls=unix://localhost:22 @1", 0, "added");
+    site.start(2, "--initial-cluster-state=existing");
+    site.until("put both yes @2", 0, "OK");
+    for (killed, members) in [(&[1][..], 2), (&[1, 2], 1)] {
+        site.kill(killed);
+        site.start(1, "--force-new-cluster");
+        site.until("put again yes @1", 0, "OK");
+        assert_eq!(site.until("member list @1", 0, "m1").matches("started").count(), members);
+    }
+}
+
+#[test]
+fn a_damaged_copy_is_salvaged_and_restored_by_the_commands_of_etcd_3_5() {
+    let mut site = Site::new(1, "--bcrypt-cost=4");
+    // Each of these values gets a page of its own.
+    for (key, value) in [("a", "a"), ("lost", VALUE), ("b", "b"), ("deleted", "d")] {
+        site.expect(&format!("put {key} {value}{} @1", "x".repeat(20_000)), 0, "OK");
+    }
+    site.prepare(&[
+        "del deleted",
+        "user add root:secret",
+        "auth enable",
+        "snapshot save copy --user root:secret",
+    ]);
+    site.kill(&[1]);
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    spoil(&site.dir().join("copy"));
+    site.expect("snapshot status copy", 1, "quorate salvage");
+    site.expect("snapshot restore copy --skip-hash-check", 1, "quorate salvage");
+
+    let salvage = |line: &str| crate::command("quorate", site.dir(), &format!("salvage {line}")).run();
+    assert!(salvage("copy --output copy").stderr.contains("does not exist yet"));
+    assert!(salvage("m1.log --output new").stderr.contains("no intact page"));
+    assert!(salvage("copy --output new --revision 7").stderr.contains("from 1 to 6"));
+    let report = salvage("copy --output new").stdout;
+    assert!(
+        report.contains("revision 6: 2 keys, 0 leases, 1 user") && report.contains("writes at revision 3."),
+        "{report}"
+    );
+    assert!(site.expect("snapshot status new -w json", 0, r#""revision":6"#).contains("Deprecated"));
+    let member = "--name m1 --initial-cluster m1=unix://localhost:21 --initial-advertise-peer-urls unix://localhost:21";
+    site.expect(&format!("snapshot restore new --data-dir m1 {member}"), 0, "restored snapshot");
+    site.start(1, "");
+    site.until("get a z --keys-only --user root:secret @1", 0, "a\n\nb\n");
+    site.expect("get a @1", 1, "user name is empty");
+}

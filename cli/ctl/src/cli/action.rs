@@ -31,6 +31,8 @@ pub enum Action {
     ClusterKeep,
     ClusterRecover,
     SnapshotSave,
+    SnapshotRestore,
+    SnapshotStatus,
     DowngradeValidate,
     DowngradeEnable,
     DowngradeCancel,

@@ -253,15 +253,24 @@ const MOVE_LEADER: Command = Command {
 const SNAPSHOT_EXAMPLE: &str = "  etcdctl snapshot save /backup/etcd.db\n  etcdctl snapshot save \
                                 --endpoints=10.0.0.1:2379 /backup/etcd.db";
 
+/// A command that etcdctl had up to 3.5. It is hidden, so that `snapshot s` still means `save`.
+const fn moved(command: &spec::Command<utl::Action>, action: Action) -> Command {
+    Command { hidden: true, ..leaf(command.usage, command.short, command.flags, action) }
+}
+
 const SNAPSHOT: Command = Command {
     usage: "snapshot <subcommand>",
     short: "Commands for backups of a member",
     example: SNAPSHOT_EXAMPLE,
     group: group::MAINTENANCE,
-    children: &[Command {
-        example: SNAPSHOT_EXAMPLE,
-        ..leaf("save <filename>", "Saves a member's database to a file", &[], Action::SnapshotSave)
-    }],
+    children: &[
+        Command {
+            example: SNAPSHOT_EXAMPLE,
+            ..leaf("save <filename>", "Saves a member's database to a file", &[], Action::SnapshotSave)
+        },
+        moved(&utl::RESTORE, Action::SnapshotRestore),
+        moved(&utl::STATUS, Action::SnapshotStatus),
+    ],
     ..Command::NONE
 };
 

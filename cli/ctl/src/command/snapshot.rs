@@ -1,4 +1,4 @@
-//! `snapshot save`.
+//! `snapshot save`, and the two subcommands that have moved to etcdutl.
 //!
 //! The snapshot is written to `<file>.part`, synced and then renamed, so that an incomplete file never has the final
 //! name. The server appends a checksum to the database. This command checks from the length that the checksum is
@@ -19,6 +19,7 @@ use crate::cli::Invocation;
 use crate::logging;
 use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
+use cobra::{complain, parse::Arg, resolve, spec::Command};
 use zap::Level;
 
 /// A database's size is a multiple of this many bytes. Dividing a snapshot's size by it leaves the size of the checksum
@@ -30,6 +31,13 @@ const CHECKSUM_BYTES: u64 = 32;
 const FILE_MODE: u32 = 0o600;
 /// The `caller` field of this module's log lines.
 const CALLER: &str = "command/snapshot.rs";
+
+/// Runs etcdutl's command, for the scripts of etcd 3.4 and 3.5.
+pub fn run_moved(command: &'static Command<utl::Action>, run: &Invocation, argv: &[Arg]) -> Outcome {
+    complain!("Deprecated: Use `etcdutl snapshot {}` instead.\n", command.name());
+    let path = resolve::Path { commands: vec![command] };
+    utl::run(resolve::Invocation { path, flags: run.flags.clone(), args: run.args.clone() }, argv)
+}
 
 pub async fn save(run: &mut Invocation) -> Outcome {
     let [path] = run.args.as_slice() else {

@@ -186,7 +186,8 @@ mod tests {
     }
 
     fn defer(deferred: &mut DeferredCalls, stream: u32, awaited: Awaited, budget: &Budget) {
-        let queued = deferred.defer(id(stream), awaited, 100, Event::HalfClose { id: id(stream) }, budget);
+        let open = Event::Open { id: id(stream), method: 0, metadata: Metadata::default() };
+        let queued = deferred.defer(id(stream), awaited, 100, open, budget);
         assert!(matches!(queued, Intercepted::Queued));
     }
 
@@ -199,7 +200,7 @@ mod tests {
         assert!(matches!(deferred.intercept(message(1), budget), Intercepted::Queued));
         assert!(matches!(deferred.intercept(message(3), budget), Intercepted::NotDeferred(_)));
         assert!(deferred.release(6, 99).is_empty());
-        assert!(matches!(deferred.release(7, 0)[..], [Event::HalfClose { .. }, Event::Message { .. }]));
+        assert!(matches!(deferred.release(7, 0)[..], [Event::Open { .. }, Event::Message { .. }]));
         assert!(
             matches!(deferred.intercept(message(1), budget), Intercepted::NotDeferred(_)),
             "it waits no more"
@@ -223,9 +224,7 @@ mod tests {
         deferred.end_wait(Awaited::Verification(1), |_| true);
         for (count, has_more) in [(EVENTS_PER_SLICE, true), (1, false)] {
             let events = deferred.release(0, 1);
-            assert!(
-                events.iter().all(|event| matches!(event, Event::HalfClose { id } if id.stream % 3 == 1))
-            );
+            assert!(events.iter().all(|event| matches!(event, Event::Open { id, .. } if id.stream % 3 == 1)));
             assert_eq!((events.len(), deferred.has_more()), (count, has_more));
         }
     }

@@ -2,7 +2,7 @@
 //!
 //! A member that lags may refuse wrongly, so a refused call is checked again after a read index.
 
-use super::Env;
+use super::{Deadline, Env};
 use crate::{
     continuation::{Continuation, Postponed},
     request::Call,
@@ -33,7 +33,14 @@ impl Env<'_> {
     pub fn postpone(&mut self, call: &Call, payload: Payload<'_>) {
         let ((field, body), credentials) = (payload.field(), call.credentials.clone());
         let _charge = self.budget.charge(body.len());
-        let postponed = Postponed { field, body: body.into_owned(), credentials, _charge };
+        let postponed = Postponed {
+            field,
+            body: body.into_owned(),
+            credentials,
+            client_ms: call.deadline.client_ms,
+            is_limited: call.deadline.server_ms != Deadline::NONE.server_ms,
+            _charge,
+        };
         self.wait_for_read_index(call.id, Continuation::Propose(Box::new(postponed)), call.deadline);
     }
 
@@ -45,7 +52,13 @@ impl Env<'_> {
         });
         match proposed {
             Ok(request_id) => {
-                self.wait_for_proposal(request_id, id, Continuation::Respond, self.server_deadline())
+                let limit = if postponed.is_limited { self.server_deadline() } else { Deadline::NONE };
+                self.wait_for_proposal(
+                    request_id,
+                    id,
+                    Continuation::Respond,
+                    Deadline { client_ms: postponed.client_ms, ..limit },
+                )
             }
             Err(status) => self.fail(id, &status),
         }

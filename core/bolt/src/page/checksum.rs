@@ -6,11 +6,15 @@
 //!
 //! An element finds its key by an offset, so bbolt reads such a page like any other. It leaves no gap in the pages that
 //! it writes, which are therefore *unchecked*. An inline bucket has no checksum of its own, because bbolt copies it
-//! into other pages; the page around it covers it. An empty leaf has none either, and must be blank.
+//! into other pages; the page around it covers it. An empty leaf has none either.
 //!
-//! Invariant: no change of a single byte makes a checked page pass as unchecked.
+//! `bbolt surgery` removes a page's last elements by lowering its count, and leaves their table in place. Such a page is
+//! unchecked too.
+//!
+//! Invariant: no change of a single byte makes a checked page pass as unchecked. So a checked page that is intact but for
+//! its count is damage, although surgery may have left it so.
 
-use super::{BUCKET_FLAG, ELEMENT, PAGE_HEADER, Page, u32_at, u64_at};
+use super::{BUCKET_FLAG, ELEMENT, Header, PAGE_HEADER, Page, u32_at, u64_at};
 use crate::flaw::Flaw;
 
 /// Bytes of the gap. This is no multiple of [`ELEMENT`], so a changed count of elements cannot close the gap.
@@ -51,23 +55,44 @@ impl Page {
         if !is_sum_correct(&self.bytes, self.table_end()) {
             return Err(Flaw::Checksum);
         }
-        match u64_at(&self.bytes, self.table_end()) {
-            written if may_reach(txid, written) => Ok(()),
-            written => Err(Flaw::Overwritten { written, txid }),
+        match self.written_by() {
+            Some(written) if !may_reach(txid, written) => Err(Flaw::Overwritten { written, txid }),
+            _ => Ok(()),
         }
+    }
+
+    /// The commit that wrote the page, if it has a checksum.
+    pub fn written_by(&self) -> Option<u64> {
+        self.has_checksum().then(|| u64_at(&self.bytes, self.table_end()))
     }
 
     /// Tells a page that never had a checksum from one whose gap is hidden by damage.
     fn is_as_bbolt_writes(&self, txid: u64) -> bool {
         if self.count() == 0 {
-            return self.bytes[PAGE_HEADER..].iter().all(|byte| *byte == 0);
+            let (pos, key_len) = (u32_at(&self.bytes, PAGE_HEADER + 4), u32_at(&self.bytes, PAGE_HEADER + 8));
+            return self.bytes[PAGE_HEADER..].iter().all(|byte| *byte == 0)
+                || key_len > 0 && self.is_shortened(PAGE_HEADER + pos as usize);
         }
         let first = self.data(0);
+        let follows_table = first.start == self.table_end() || self.is_shortened(first.start);
         // A branch that is taken for a leaf shows an offset in place of the flags.
-        if first.start != self.table_end() || (self.leaf && self.element(0).flags > BUCKET_FLAG) {
+        if !follows_table || (self.leaf && self.element(0).flags > BUCKET_FLAG) {
             return false;
         }
         if self.count() > 1 { self.data(1).start == first.end } else { !self.is_valid_with_gap(txid) }
+    }
+
+    /// Whether data at `start` follows a longer table, of a page that had no correct checksum with that table.
+    fn is_shortened(&self, start: usize) -> bool {
+        let (count, gap) = ((start - PAGE_HEADER) / ELEMENT, (start - PAGE_HEADER) % ELEMENT);
+        let Some(count) = u16::try_from(count).ok().filter(|count| *count > self.count) else { return false };
+        let was_intact = || {
+            let mut bytes = Vec::with_capacity(self.bytes.len());
+            Header { count, ..Header::decode(&self.bytes) }.encode(&mut bytes);
+            bytes.extend_from_slice(&self.bytes[PAGE_HEADER..]);
+            is_sum_correct(&bytes, start - GAP)
+        };
+        gap == 0 || gap == GAP && !was_intact()
     }
 
     /// Whether a page with one element would have a correct checksum if that element pointed behind a gap.

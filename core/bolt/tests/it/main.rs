@@ -11,4 +11,5 @@ mod golden;
 mod history;
 mod layout;
 mod model;
+mod surgery;
 mod threads;

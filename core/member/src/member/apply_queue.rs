@@ -1,6 +1,6 @@
 //! Committed entries that are not applied yet, and the work that waits for them.
 
-use super::TxnRule;
+use super::ApplyRule;
 use crate::consensus::{ReadRound, Turn};
 use proto::raftpb;
 use std::collections::VecDeque;
@@ -24,6 +24,8 @@ pub(super) struct ApplyQueue {
     pub entries: VecDeque<raftpb::Entry>,
     pub applied_index: u64,
     pub rows: Rows,
+    /// The entry for which `rows` were asked.
+    pub rows_index: u64,
     /// Ticks for which the current rows have been loading.
     pub loading_ticks: u64,
     pub long_entry_next: bool,
@@ -32,7 +34,7 @@ pub(super) struct ApplyQueue {
     /// Confirmed linearizable reads whose index is not applied yet.
     pub rounds: VecDeque<ReadRound>,
     pub campaigns_once_applied: bool,
-    pub txn_rule: TxnRule,
+    pub apply_rule: ApplyRule,
 }
 
 impl ApplyQueue {
@@ -51,7 +53,7 @@ impl ApplyQueue {
     pub fn has_ready_entry(&self) -> bool {
         self.rows != Rows::Loading
             && !self.long_entry_next
-            && !self.txn_rule.holds_entry
+            && !self.apply_rule.holds_entry
             && !self.entries.is_empty()
     }
 
@@ -59,8 +61,8 @@ impl ApplyQueue {
     pub fn discard_entries(&mut self) {
         self.entries.clear();
         self.long_entry_next = false;
-        self.txn_rule.holds_entry = false;
-        self.txn_rule.changes += 1;
+        self.apply_rule.holds_entry = false;
+        self.apply_rule.changes += 1;
     }
 
     pub fn may_read(&self) -> bool {

@@ -1,13 +1,13 @@
-//! The note with the member's choice of [`messages::txn_checks`]. It outlasts the Go members, since the log may still hold
+//! The note with the member's choice of [`messages::apply_checks`]. It outlasts the Go members, since the log may still hold
 //! their entries. It is no row of the database, because a snapshot from a Go leader would remove that.
 
 use super::Layout;
 use disk::{Disk, small_file};
-use messages::txn_checks::Choice;
+use messages::apply_checks::Choice;
 use std::{io, path::PathBuf};
 
 fn path(layout: &Layout) -> PathBuf {
-    layout.snap_dir.with_file_name("txn-checks.json")
+    layout.snap_dir.with_file_name("apply-checks.json")
 }
 
 pub fn write(disk: &dyn Disk, layout: &Layout, choice: Choice) -> io::Result<()> {

@@ -129,8 +129,8 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
 
     let commit = hard_state.commit().max(applied.index).max(implied_commit(&entries));
     let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.index() <= commit));
-    let txn_checks = super::checks_note::read(&**disk, layout).unwrap_or_default().checks;
-    let context = state::Context { txn_checks, ..Default::default() };
+    let apply_checks = super::checks_note::read(&**disk, layout).unwrap_or_default().checks;
+    let context = state::Context { apply_checks, ..Default::default() };
     apply(&mut state, committed, &context)?;
     let survivor = Survivor {
         cluster_id: metadata.cluster_id(),

@@ -14,10 +14,14 @@ use proto::{etcdserverpb, raftpb, walpb};
 use state::member::{Member, Membership, add_context, cluster_id};
 use wal::{Wal, snap};
 
+/// Ends the refusal of a damaged database.
+pub const SALVAGE_HINT: &str =
+    "If this is the only one, `quorate salvage FILE --output NEW` saves what is left; see docs/recovery.md";
+
 /// Why a database cannot become that of a new cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("DAMAGED: {0}. Use another copy; see docs/recovery.md")]
+    #[error("DAMAGED: {0}. Use another copy. {SALVAGE_HINT}")]
     Damaged(backend::Error),
     #[error(transparent)]
     Database(backend::Error),
@@ -28,10 +32,10 @@ pub enum Error {
 }
 
 impl Error {
-    /// Sets a damaged page apart from other failures, because it has a remedy.
+    /// Sets damage apart from other failures, because it has a remedy.
     pub fn of_database(error: backend::Error) -> Error {
         match error {
-            backend::Error::Corrupt { .. } => Error::Damaged(error),
+            backend::Error::Corrupt { .. } | backend::Error::Invalid(_) => Error::Damaged(error),
             error => Error::Database(error),
         }
     }

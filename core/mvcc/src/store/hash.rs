@@ -73,8 +73,7 @@ impl Mvcc {
     /// revision, its hash is returned at once.
     pub fn hash_kv(&mut self, buffer: &mut Buffer, revision: i64) -> Result<HashJob, Reject> {
         let current_revision = self.current;
-        // A compaction at revision 0 stores a hash too.
-        if let Some(known) = self.hashes.hashes.iter().find(|h| h.revision == revision && revision != 0) {
+        if let Some(known) = self.hashes.hashes.iter().find(|h| h.revision == revision) {
             return Ok(HashJob::Done(HashKv {
                 hash: known.hash,
                 hash_revision: known.revision,

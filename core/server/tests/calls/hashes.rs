@@ -140,6 +140,8 @@ fn a_compaction_at_revision_0_does_not_upset_the_comparison() {
         hosts.call(0, "Compact", &pb::CompactionRequest { revision, physical: true });
         hosts.pass_seconds(1);
     }
+    hosts.pass_seconds(2 * INTERVAL_S);
+    hosts.put(0, "later");
     expect_only_alert(&mut hosts, &[0, 0, 0]);
 }
 

@@ -5,7 +5,10 @@
 use super::{
     Auth, Caller, ENABLED_KEY, Event, ROOT, Refusal, Request, Response, has_no_password, has_role, ranges,
 };
-use crate::version::{V3_4, Version};
+use crate::{
+    ApplyChecks,
+    version::{V3_4, Version},
+};
 use backend::{Bucket, Buffer};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bytes::Bytes;
@@ -32,8 +35,9 @@ impl Auth {
         (index, cluster): (u64, Option<Version>),
         caller: &Caller,
         request: Request,
+        checks: ApplyChecks,
     ) -> Done {
-        self.check_request(caller, &request)?;
+        self.check_request(caller, &request, checks)?;
         if !self.can_store(&request) {
             return Err(Refusal::TooLarge);
         }
@@ -65,13 +69,18 @@ impl Auth {
     }
 
     /// The checks that depend on no user or role but the caller.
-    pub(crate) fn check_request(&self, caller: &Caller, request: &Request) -> Result<(), Refusal> {
+    pub(crate) fn check_request(
+        &self,
+        caller: &Caller,
+        request: &Request,
+        checks: ApplyChecks,
+    ) -> Result<(), Refusal> {
         if request.needs_root() {
             self.check_root(caller)?;
         }
         let Request::RoleGrantPermission(grant) = request else { return Ok(()) };
         let permission = grant.perm.as_ref().ok_or(Refusal::PermissionNotGiven)?;
-        if ranges::is_valid(&permission.key, &permission.range_end) {
+        if checks == ApplyChecks::AnyGrant || ranges::is_valid(&permission.key, &permission.range_end) {
             Ok(())
         } else {
             Err(Refusal::InvalidManagement)

@@ -3,7 +3,7 @@
 //! All checks pass while authentication is disabled.
 
 use super::{Account, Auth, Caller, Refusal, ranges::Ranges};
-use crate::{Leases, TxnChecks, command::Put, lease::Lease};
+use crate::{ApplyChecks, Leases, command::Put, lease::Lease};
 use bytes::Bytes;
 use proto::etcdserverpb::{DeleteRangeRequest, RequestOp, TxnRequest, request_op::Request};
 
@@ -107,6 +107,22 @@ impl Auth {
         self.check_leased(caller, Access::Write, leases.get(lease))
     }
 
+    pub(crate) fn check_revoke(
+        &self,
+        caller: &Caller,
+        leases: &Leases,
+        lease: i64,
+        checks: ApplyChecks,
+    ) -> Result<(), Refusal> {
+        if self.enabled
+            && checks <= ApplyChecks::CurrentRoot
+            && leases.get(lease).is_some_and(|lease| !lease.keys.is_empty())
+        {
+            self.current_account(caller)?;
+        }
+        self.check_lease(caller, leases, lease)
+    }
+
     pub(crate) fn check_put(
         &self,
         caller: &Caller,
@@ -133,7 +149,7 @@ impl Auth {
         caller: &Caller,
         leases: &Leases,
         request: &TxnRequest,
-        checks: TxnChecks,
+        checks: ApplyChecks,
     ) -> Result<(), Refusal> {
         if !self.enabled {
             return Ok(());
@@ -149,7 +165,7 @@ impl Auth {
             Some(Request::RequestPut(put)) if checks.is_all() => self.check_put(caller, leases, put.into()),
             Some(Request::RequestPut(put)) => self.check(caller, Access::Write, &put.key, b""),
             Some(Request::RequestDeleteRange(request)) => self.check_delete(caller, request),
-            Some(Request::RequestTxn(nested)) if checks >= TxnChecks::Nested => {
+            Some(Request::RequestTxn(nested)) if checks >= ApplyChecks::Nested => {
                 self.check_txn(caller, leases, nested, checks)
             }
             Some(Request::RequestTxn(_)) | None => Ok(()),

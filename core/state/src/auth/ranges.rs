@@ -20,10 +20,12 @@ pub fn is_valid(key: &[u8], range_end: &[u8]) -> bool {
 }
 
 impl Ranges {
-    /// Merges (key, range end) pairs, given as in requests.
+    /// Merges (key, range end) pairs, given as in requests. Old releases have stored invalid ones, which grant nothing.
     pub fn new<'a>(given: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Ranges {
-        let mut ranges: Vec<Range> =
-            given.map(|(key, range_end)| (key.clone(), end(key, range_end))).collect();
+        let mut ranges: Vec<Range> = given
+            .filter(|(key, range_end)| is_valid(key, range_end))
+            .map(|(key, range_end)| (key.clone(), end(key, range_end)))
+            .collect();
         ranges.sort_by(|a, b| a.0.cmp(&b.0));
         let mut merged: Vec<Range> = Vec::with_capacity(ranges.len());
         for (begin, end) in ranges {

@@ -80,6 +80,7 @@ impl State {
             Command::Auth(request) if !self.auth.may_propose(&request) => {
                 return Err(Inadmissible::LargeAuthRow);
             }
+            Command::UndecodableAuth { error, .. } => return Err(error.into()),
             Command::Txn(request) if check::ignore_flags(&request).is_err() => {
                 return Err(Inadmissible::KeepsDeleted);
             }

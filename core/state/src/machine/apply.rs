@@ -5,7 +5,8 @@
 //! and only its response is an error. Otherwise members whose files differ in size would diverge.
 
 use crate::{
-    Applied, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, TxnChecks, Unreadable, Version,
+    Applied, ApplyChecks, Context, Effect, Error, Failure, Op, Reject, Reply, State, Stop, Unreadable,
+    Version,
     auth::{self, Caller},
     command,
     command::Command,
@@ -159,11 +160,10 @@ impl State {
         let checked = match command {
             Command::Put(request) => auth.check_put(caller, leases, *request),
             Command::DeleteRange(request) => auth.check_delete(caller, request),
-            Command::Txn(request) => {
-                let checks = if self.may_have_older_go() { context.txn_checks } else { TxnChecks::All };
-                auth.check_txn(caller, leases, request, checks)
+            Command::Txn(request) => auth.check_txn(caller, leases, request, self.checks(context)),
+            Command::LeaseRevoke(request) => {
+                auth.check_revoke(caller, leases, request.id, self.checks(context))
             }
-            Command::LeaseRevoke(request) => auth.check_lease(caller, leases, request.id),
             // These commands are not checked here. `Auth::apply` checks auth requests, and the proposing member checks
             // the others where they need a permission.
             Command::Compaction(_)
@@ -174,6 +174,7 @@ impl State {
             | Command::MemberAttributes { .. }
             | Command::Downgrade(_)
             | Command::Auth(_)
+            | Command::UndecodableAuth { .. }
             | Command::Nothing => Ok(()),
         };
         checked.err().map(Reject::from)
@@ -197,6 +198,7 @@ impl State {
             | Command::MemberAttributes { .. }
             | Command::Downgrade(_)
             | Command::Auth(_)
+            | Command::UndecodableAuth { .. }
             | Command::Nothing => false,
         };
         if changes_keys && self.alarms.any(AlarmType::Corrupt) {
@@ -251,15 +253,31 @@ impl State {
                 self.members.set_downgrade(&mut self.store.buffer, downgrade);
                 Outcome::reply(Reply::Done)
             }
-            Command::Auth(request) => self.change_auth(index, caller, request),
-            Command::ClusterVersion(_) | Command::MemberAttributes { .. } | Command::Nothing => {
-                Outcome::reply(Reply::Done)
+            Command::Auth(request) => self.change_auth(index, caller, request, self.checks(context)),
+            Command::UndecodableAuth { error, stores_text: true } if self.auth.check_root(caller).is_ok() => {
+                return Err(Error::Entry { index, reason: error.into() });
             }
+            Command::UndecodableAuth { .. }
+            | Command::ClusterVersion(_)
+            | Command::MemberAttributes { .. }
+            | Command::Nothing => Outcome::reply(Reply::Done),
         })
     }
 
-    fn change_auth(&mut self, index: u64, caller: &Caller, request: auth::Request) -> Outcome {
-        match self.auth.apply(&mut self.store.buffer, (index, self.members.version()), caller, request) {
+    fn change_auth(
+        &mut self,
+        index: u64,
+        caller: &Caller,
+        request: auth::Request,
+        checks: ApplyChecks,
+    ) -> Outcome {
+        match self.auth.apply(
+            &mut self.store.buffer,
+            (index, self.members.version()),
+            caller,
+            request,
+            checks,
+        ) {
             Ok((answer, event)) => {
                 let reply = Reply::Auth { revision: self.store.mvcc.revision(), response: answer };
                 Outcome { effect: event.map(Effect::Auth), ..Outcome::reply(reply) }

@@ -1,10 +1,10 @@
 //! The entries that etcd 3.7 refuses, but that an older Go release applies. `docs/upgrade.md` lists the differences.
 //!
 //! A member proposes no such entry while Go members may be in the cluster. Those that Go members propose are applied with
-//! [`Context::txn_checks`].
+//! [`Context::apply_checks`].
 
 use crate::{
-    Context, Reject, State, TxnChecks, auth::Caller, command::Command, kv::check_revision, version::V3_7,
+    ApplyChecks, Context, Reject, State, auth::Caller, command::Command, kv::check_revision, version::V3_7,
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
 
@@ -13,17 +13,28 @@ impl State {
         self.members.version().is_none_or(|version| version < V3_7)
     }
 
-    /// True if the command's result depends on [`Context::txn_checks`].
+    pub(super) fn checks(&self, context: &Context) -> ApplyChecks {
+        if self.may_have_older_go() { context.apply_checks } else { ApplyChecks::All }
+    }
+
+    /// True if the command's result depends on [`Context::apply_checks`].
     pub(super) fn is_disputed(&self, caller: &Caller, command: &Command<'_>) -> bool {
-        let Command::Txn(request) = command else { return false };
-        let passes = |checks| self.auth.check_txn(caller, &self.store.leases, request, checks).is_ok();
-        self.may_have_older_go() && !passes(TxnChecks::All) && passes(TxnChecks::Outer)
+        let (auth, leases) = (&self.auth, &self.store.leases);
+        let passes = |checks| match command {
+            Command::Txn(request) => auth.check_txn(caller, leases, request, checks).is_ok(),
+            Command::LeaseRevoke(request) => auth.check_revoke(caller, leases, request.id, checks).is_ok(),
+            Command::Auth(request) => auth.check_request(caller, request, checks).is_ok(),
+            _ => true,
+        };
+        self.may_have_older_go() && passes(ApplyChecks::All) != passes(ApplyChecks::AnyGrant)
     }
 
     /// The reason not to propose a command beside older Go members.
     pub fn foresee_refusal(&self, caller: &Caller, command: &Command<'_>) -> Option<Reject> {
         self.refusal(caller, command, &Context::default()).or_else(|| match command {
-            Command::Auth(request) => self.auth.check_request(caller, request).err().map(Reject::from),
+            Command::Auth(request) => {
+                self.auth.check_request(caller, request, ApplyChecks::All).err().map(Reject::from)
+            }
             // The branch that will run is not known yet.
             Command::Txn(request) => past_reads(request).find_map(|range| {
                 check_revision(range, self.revision(), self.mvcc().compact_revision()).err()

@@ -42,7 +42,8 @@ impl Membership {
     /// Checks that the cluster can be downgraded to `target` now.
     pub fn validate_downgrade(&self, target: Version) -> Result<(), DowngradeRefusal> {
         let cluster = self.version().ok_or(DowngradeRefusal::VersionUnavailable)?;
-        if cluster.downgrade_target() != Some(target) {
+        // The entry of a downgrade would end every member of etcd 3.4.
+        if cluster.downgrade_target() != Some(target) || cluster == version::V3_4 {
             return Err(DowngradeRefusal::InvalidTarget);
         }
         if self.downgrade().enabled { Err(DowngradeRefusal::InProcess) } else { Ok(()) }

@@ -351,3 +351,59 @@ fn grants_do_not_grow_a_role_without_bound() {
     assert_eq!(change(&mut world, ("root", 8), &large(b'x')), Ok(Response::Done));
     assert!(!world.state.auth().may_propose(&large(b'y')));
 }
+
+#[test]
+fn an_entry_meets_the_checks_of_the_go_members() {
+    use state::ApplyChecks::{All, AnyGrant, CurrentRoot, Nested, Outer};
+    let txn = |request| pb::TxnRequest {
+        success: vec![pb::RequestOp { request: Some(request) }],
+        ..Default::default()
+    };
+    let put_in_txn = |key, prev_kv, lease| txn(request_op::Request::RequestPut(put(key, prev_kv, lease)));
+    for (checks, expected) in [
+        (AnyGrant, [true, true, true, false, true]),
+        (CurrentRoot, [true, true, true, false, false]),
+        (Outer, [true, true, true, true, false]),
+        (Nested, [false, true, true, true, false]),
+        (All, [false, false, false, true, false]),
+    ] {
+        let mut world = world();
+        world.context.apply_checks = checks;
+        apply_as(&mut world, ("root", 8), |r| r.lease_grant = Some(pb::LeaseGrantRequest { id: 7, ttl: 60 }))
+            .0
+            .unwrap();
+        apply_as(&mut world, ("root", 8), |r| r.put = Some(put("z", false, 7))).0.unwrap();
+        let nested = txn(request_op::Request::RequestTxn(put_in_txn("y", false, 0)));
+        let [nested, previous, leased] = [nested, put_in_txn("c", true, 0), put_in_txn("b", false, 7)]
+            .map(|txn| apply_as(&mut world, ("alice", 8), |r| r.txn = Some(txn)).0.is_ok());
+        let revoked =
+            apply_as(&mut world, ("root", 7), |r| r.lease_revoke = Some(pb::LeaseRevokeRequest { id: 7 }))
+                .0
+                .is_ok();
+        let granted = change(&mut world, ("root", 8), &allow("r", Type::Write, "", "\0")).is_ok();
+        assert_eq!([nested, previous, leased, revoked, granted], expected, "{checks:?}");
+        let outside = apply_as(&mut world, ("alice", 9), |r| r.put = Some(put("z", false, 0))).0;
+        assert_eq!(
+            outside.err(),
+            Some(Reject::Auth(Refusal::Denied)),
+            "a range from the empty key grants nothing"
+        );
+    }
+}
+
+#[test]
+fn a_name_that_is_not_text_ends_a_member_only_if_root_stores_it() {
+    // The fields of `UserGet`, `RoleDelete` and `RoleAdd`.
+    for (caller, field, goes_on) in
+        [("", 1102, true), ("root", 1201, true), ("alice", 1200, true), ("root", 1200, false)]
+    {
+        let header = pb::RequestHeader { id: 1, username: caller.into(), auth_revision: 8 };
+        let mut data = pb::InternalRaftRequest { header: Some(header), ..Default::default() }.encode_to_vec();
+        prost::encoding::bytes::encode(field, &b"\x0a\x01\xff".to_vec(), &mut data);
+        assert_eq!(
+            world().apply_data(EntryType::EntryNormal, data.into()).is_ok(),
+            goes_on,
+            "{caller} {field}"
+        );
+    }
+}

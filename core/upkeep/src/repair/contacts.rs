@@ -13,7 +13,7 @@ const CONTACTS_MAX: usize = 64;
 pub(super) enum Reply {
     #[default]
     None,
-    Answer(Answer),
+    Answer(Box<Answer>),
     /// The contact is Go etcd or an earlier build, which know nothing of repairs. This is its member list, which is
     /// empty until it has been asked.
     Unaware(Vec<peer::Member>),
@@ -22,7 +22,8 @@ pub(super) enum Reply {
 impl Reply {
     fn members(&self) -> &[peer::Member] {
         match self {
-            Reply::Answer(Answer { members, .. }) | Reply::Unaware(members) => members,
+            Reply::Answer(answer) => &answer.members,
+            Reply::Unaware(members) => members,
             Reply::None => &[],
         }
     }
@@ -164,7 +165,7 @@ impl Contacts {
             // A successor may have taken over the address of a removed member.
             _ => status::parse(response)
                 .filter(|answer: &Answer| [0, answer.member_id].contains(&contact.member.id))
-                .map(Reply::Answer),
+                .map(|answer| Reply::Answer(Box::new(answer))),
         };
         (contact.in_flight, contact.reply) = (None, reply.unwrap_or_default());
         let members = contact.reply.members().to_vec();
@@ -176,8 +177,10 @@ impl Contacts {
         let describe = |contact: &Contact| {
             let condition = match &contact.reply {
                 Reply::None => "does not answer",
-                Reply::Answer(Answer { step: Some(Step::FetchesDatabase), .. }) => "has a damaged database",
-                Reply::Answer(Answer { step: Some(_), .. }) => "has a damaged log",
+                Reply::Answer(answer) if answer.step == Some(Step::FetchesDatabase) => {
+                    "has a damaged database"
+                }
+                Reply::Answer(answer) if answer.step.is_some() => "has a damaged log",
                 Reply::Answer(_) | Reply::Unaware(_) => "answers",
             };
             format!("{} {condition}", contact.name())

@@ -9,7 +9,6 @@ use super::{
     sources::Sources,
 };
 use crate::Context;
-use member::{Fault, Part};
 
 /// The pause before the next request doubles with each one that brings no database, up to this many election timeouts.
 const PAUSE_TIMEOUTS_MAX: u64 = 16;
@@ -28,20 +27,15 @@ pub(super) struct Fetch {
 }
 
 impl Fetch {
-    pub fn tick(
-        &mut self,
-        contacts: &mut Contacts,
-        compared: &Sources,
-        cx: &mut Context<'_>,
-    ) -> Result<Outcome, Fault> {
+    pub fn tick(&mut self, contacts: &mut Contacts, compared: &Sources, cx: &mut Context<'_>) -> Outcome {
         if !cx.member.lacks_database() {
-            return Ok(Outcome::Repaired);
+            return Outcome::Repaired;
         }
         self.hand_over(contacts, cx);
         let wrong_leader = compared.replace_leader(cx.member.consensus().status().leader, contacts);
         let is_sending = contacts.answers().any(|answer| answer.is_sending);
         if is_sending || !cx.member.needs_offer() {
-            return Ok(Outcome::Pending(wrong_leader));
+            return Outcome::Pending(wrong_leader);
         }
         let applied = cx.member.applied_index();
         let offering = contacts.answers().filter(|answer| answer.can_offer && answer.applied >= applied);
@@ -53,10 +47,12 @@ impl Fetch {
         let Some(source) = sources.get(self.requests as usize % sources.len().max(1)).map(|a| a.member_id)
         else {
             if compared.is_comparing() {
-                return Ok(Outcome::Pending(None));
+                return Outcome::Pending(None);
             }
-            self.check_unaware(contacts, cx)?;
-            return Ok(Outcome::Pending(Some(contacts.describe_lack_of_majority())));
+            if self.has_only_unaware(contacts, cx) {
+                return Outcome::NeedsRefill;
+            }
+            return Outcome::Pending(Some(contacts.describe_lack_of_majority()));
         };
         self.only_unaware_since_ms = None;
         if cx.now_ms >= self.next_request_ms
@@ -70,7 +66,7 @@ impl Fetch {
         }
         let reason =
             "no copy of the database has arrived; check the free disk space, and the other members' logs";
-        Ok(Outcome::Pending((self.requests > 2).then(|| reason.into())))
+        Outcome::Pending((self.requests > 2).then(|| reason.into()))
     }
 
     /// Transfers the leadership to the intact voters in turn.
@@ -88,20 +84,15 @@ impl Fetch {
         }
     }
 
-    /// Go etcd and earlier builds send a database only to a member whose log is behind. Fails with damage to the log if
+    /// Go etcd and earlier builds send a database only to a member whose log is behind. Returns true if
     /// they are all that is left to ask, and can do without this member.
-    fn check_unaware(&mut self, contacts: &Contacts, cx: &Context<'_>) -> Result<(), Fault> {
+    fn has_only_unaware(&mut self, contacts: &Contacts, cx: &Context<'_>) -> bool {
         let voters = || cx.member.state().members().voters();
         let unaware =
             voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_unaware)).count();
         let is_majority = unaware > voters().count() / 2;
         self.only_unaware_since_ms = is_majority.then(|| self.only_unaware_since_ms.unwrap_or(cx.now_ms));
         let patience_ms = UNAWARE_TIMEOUTS * cx.member.settings().election_ms;
-        if self.only_unaware_since_ms.is_none_or(|since_ms| cx.now_ms - since_ms < patience_ms) {
-            return Ok(());
-        }
-        let evidence =
-            "the database is damaged, and the other members send a new one only to a member without a log";
-        Err(Fault::Damage { part: Part::Log, evidence: evidence.into() })
+        self.only_unaware_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= patience_ms)
     }
 }

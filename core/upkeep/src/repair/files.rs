@@ -53,7 +53,10 @@ pub enum Progress {
     /// The server then exits with a request to start again.
     Admitted(Damage, Admission),
     /// The only evidence is a failed read, and the server exits to let another start read the files again.
-    ReadAgain,
+    /// `needs_refill` is true if the others would send a database only to a member without a log.
+    ReadAgain {
+        needs_refill: bool,
+    },
     Repaired(Part),
 }
 
@@ -84,6 +87,8 @@ pub(super) struct FailedRead {
     pub evidence: String,
     /// True if a start has met the error too.
     pub has_failed_start: bool,
+    /// See [`Progress::ReadAgain`].
+    pub needs_refill: bool,
 }
 
 #[derive(Clone, Debug)]
@@ -111,7 +116,7 @@ impl Files {
     /// then only meet it again.
     pub fn record(&self, mut damage: Damage) -> io::Result<bool> {
         if damage.is_failed_read {
-            self.note_failed_read(&FailedRead { evidence: damage.evidence, has_failed_start: false })?;
+            self.note_failed_read(&FailedRead { evidence: damage.evidence, ..FailedRead::default() })?;
             return Ok(true);
         }
         let before = self.read_mark()?;
@@ -133,29 +138,43 @@ impl Files {
     }
 
     pub fn advance(&self, progress: Progress, unix_ms: u64) -> io::Result<()> {
-        if progress != Progress::ReadAgain {
-            self.take_failed_read()?;
-        }
-        if !matches!(progress, Progress::ReadAgain | Progress::Repaired(Part::Log)) {
-            let times: Vec<String> =
-                self.recent_repairs(unix_ms)?.iter().chain([&unix_ms]).map(u64::to_string).collect();
-            small_file::replace(&*self.disk, &self.history_path(), times.join("\n").as_bytes())?;
-        }
         match progress {
-            Progress::ReadAgain => Ok(()),
+            Progress::ReadAgain { needs_refill: false } => Ok(()),
+            Progress::ReadAgain { needs_refill } => {
+                self.note_failed_read(&FailedRead { needs_refill, ..self.failed_read().unwrap_or_default() })
+            }
+            // The next start takes the log that has appeared.
+            Progress::Admitted(..) if self.is_log_back()? => Ok(()),
             Progress::Admitted(damage, admission) => {
+                self.count_repair(unix_ms)?;
                 self.write_mark(&Mark { damage, stage: Stage::RemoveOldCopies, admission: Some(admission) })
             }
-            // Damage to the log may have been marked since the database arrived.
-            Progress::Repaired(part) => match self.read_mark()? {
-                Some(mark)
-                    if mark.stage == Stage::Found && mark.damage.part == Part::Log && part != Part::Log =>
-                {
-                    Ok(())
-                }
-                _ => self.remove_mark().and_then(|()| damaged::remove_stand_in(&*self.disk, &self.layout)),
-            },
+            Progress::Repaired(Part::Log) => self.end_repair(),
+            Progress::Repaired(Part::Database) => {
+                self.count_repair(unix_ms)?;
+                // Damage to the log may have been marked since the database arrived.
+                let is_marked = |mark: Mark| mark.stage == Stage::Found && mark.damage.part == Part::Log;
+                if self.read_mark()?.is_some_and(is_marked) { Ok(()) } else { self.end_repair() }
+            }
         }
+    }
+
+    /// Records that files are given up, and with them any that could not be read.
+    fn count_repair(&self, unix_ms: u64) -> io::Result<()> {
+        self.take_failed_read()?;
+        let times: Vec<String> =
+            self.recent_repairs(unix_ms)?.iter().chain([&unix_ms]).map(u64::to_string).collect();
+        small_file::replace(&*self.disk, &self.history_path(), times.join("\n").as_bytes())
+    }
+
+    fn end_repair(&self) -> io::Result<()> {
+        self.remove_mark().and_then(|()| damaged::remove_stand_in(&*self.disk, &self.layout))
+    }
+
+    /// See [`Stage::NoLog`].
+    pub(super) fn is_log_back(&self) -> io::Result<bool> {
+        let was_missing = self.read_mark()?.is_some_and(|mark| mark.stage == Stage::NoLog);
+        Ok(was_missing && wal::Wal::exists(&*self.disk, &self.layout.wal_dir).map_err(io::Error::other)?)
     }
 
     pub(super) fn read_mark(&self) -> io::Result<Option<Mark>> {
@@ -206,7 +225,7 @@ impl Files {
     }
 
     /// Records [`crate::Event::ChecksChosen`].
-    pub fn note_checks(&self, choice: messages::txn_checks::Choice) -> io::Result<()> {
+    pub fn note_checks(&self, choice: messages::apply_checks::Choice) -> io::Result<()> {
         checks_note::write(&*self.disk, &self.layout, choice)
     }
 

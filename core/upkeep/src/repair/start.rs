@@ -37,7 +37,7 @@ pub struct Findings {
     /// The time of this start, if it has read the files after an earlier read had failed.
     pub read_again_unix_ms: Option<u64>,
     /// See [`checks_note`].
-    pub txn_checks: Option<messages::txn_checks::Choice>,
+    pub apply_checks: Option<messages::apply_checks::Choice>,
     /// See [`StartOptions::seeds`].
     pub seeds: Vec<Vec<String>>,
 }
@@ -108,7 +108,7 @@ pub fn open(
         repair,
         copy_source: copy_note::read(&*files.disk, &files.layout),
         read_again_unix_ms: passed.map(|_| options.unix_ms),
-        txn_checks: checks_note::read(&*files.disk, &files.layout),
+        apply_checks: checks_note::read(&*files.disk, &files.layout),
         seeds: options.seeds.clone(),
     };
     Ok((opened, findings))
@@ -122,11 +122,10 @@ fn open_or_plan(
 ) -> Result<(Opened, Option<Plan>), StartError> {
     let (disk, layout) = (&files.disk, &files.layout);
     restart::recover::finish(&**disk, layout)?;
-    let mut mark = files.read_mark()?;
-    if mark.as_ref().is_some_and(|mark| mark.stage == Stage::NoLog) && has_log(files)? {
+    if files.is_log_back()? {
         files.remove_mark()?;
-        mark = None;
     }
+    let mark = files.read_mark()?;
     let admission = mark.as_ref().and_then(|mark| mark.admission.clone());
     let is_refilling = mark.as_ref().is_some_and(|mark| mark.stage > Stage::Found && admission.is_some());
     if let Some(Mark { damage, .. }) = mark.clone().filter(|_| !is_refilling && !options.forces_new_cluster) {
@@ -203,6 +202,9 @@ fn begin(
     if let Some(obstacle) = obstacle {
         return refuse(files, damage, obstacle);
     }
+    if damage.is_failed_read && files.failed_read().is_some_and(|note| note.needs_refill) {
+        damage.part = Part::Log;
+    }
     if damage.part == Part::Database {
         let opened = damaged::open_without_database(disk, layout, options.state.clone());
         match opened.and_then(|opened| Ok((damaged::is_sole_voter(&opened)?, opened))).map_err(Fault::from) {
@@ -242,7 +244,11 @@ fn begin(
 fn plan(files: &Files, damage: Damage, task: Task, contacts: Vec<peer::Member>) -> std::io::Result<Plan> {
     let waits = damage.is_failed_read && !files.failed_read().is_some_and(|note| note.has_failed_start);
     if waits {
-        files.note_failed_read(&FailedRead { evidence: damage.evidence.clone(), has_failed_start: true })?;
+        files.note_failed_read(&FailedRead {
+            evidence: damage.evidence.clone(),
+            has_failed_start: true,
+            needs_refill: false,
+        })?;
     }
     Ok(Plan { damage, task, contacts, waits })
 }

@@ -306,7 +306,7 @@ impl Driver for Shell {
                 damage::note("a copied database", upkeep::repair::Files::confirm_copy);
             }
             Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => {
-                damage::note("the checks of transactions", |files| files.note_checks(choice));
+                damage::note("the Go members' checks", |files| files.note_checks(choice));
             }
             Output::Upkeep(upkeep::Event::MeasureDisks) => stages.measure_disks(),
             Output::Upkeep(upkeep::Event::Space(notice)) => notice.log(),

@@ -48,12 +48,12 @@ pub async fn shared(members: &[usize]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn at(member: usize) -> Api {
+pub fn at(member: usize) -> Api {
     Api::new(member, WAIT_MAX)
 }
 
 /// Creates a user whose password equals the user name, and grants it a new role.
-async fn make(member: usize, user: &str, role: &str) -> Result<(), Failure> {
+pub async fn make(member: usize, user: &str, role: &str) -> Result<(), Failure> {
     let mut api = at(member);
     let request = pb::AuthUserAddRequest { name: user.into(), password: user.into(), ..Default::default() };
     api.call(&method::USER_ADD, request).await?;
@@ -63,7 +63,7 @@ async fn make(member: usize, user: &str, role: &str) -> Result<(), Failure> {
     Ok(())
 }
 
-async fn log_in(member: usize, name: &str, password: &str) -> Result<String, Failure> {
+pub async fn log_in(member: usize, name: &str, password: &str) -> Result<String, Failure> {
     let request = pb::AuthenticateRequest { name: name.into(), password: password.into() };
     Ok(at(member).call(&method::AUTHENTICATE, request).await?.token)
 }

@@ -1,7 +1,7 @@
 //! The content of a log object: a line of JSON, and then raft entries, each after its length as a varint.
 
 use bytes::Bytes;
-use follow::TxnChecks;
+use follow::ApplyChecks;
 use jiff::Timestamp;
 use proto::{Message as _, raftpb::Entry};
 use serde::{Deserialize, Serialize};
@@ -34,8 +34,8 @@ pub struct Header {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_sha256: Option<String>,
     /// The checks with which the member has applied the entries.
-    #[serde(default, skip_serializing_if = "TxnChecks::is_all")]
-    pub txn_checks: TxnChecks,
+    #[serde(default, skip_serializing_if = "ApplyChecks::is_all")]
+    pub apply_checks: ApplyChecks,
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]

@@ -6,7 +6,7 @@
 use std::{os::unix::fs::FileExt as _, path::Path, sync::Arc};
 
 use disk::sim::SimDisk;
-use follow::{Hash, Log, Probe, Replica, Scratch, TxnChecks};
+use follow::{ApplyChecks, Hash, Log, Probe, Replica, Scratch};
 use jiff::Timestamp;
 use proto::{
     Message as _, etcdserverpb as pb,
@@ -70,7 +70,7 @@ pub fn scratch() -> Scratch {
 
 fn replay(entries: &[Entry]) -> Replica {
     let mut replica = Replica::open(scratch()).unwrap();
-    entries.iter().for_each(|entry| _ = replica.apply(entry, TxnChecks::All).unwrap());
+    entries.iter().for_each(|entry| _ = replica.apply(entry, ApplyChecks::All).unwrap());
     replica
 }
 
@@ -157,7 +157,7 @@ impl Cluster {
     }
 
     fn append(&mut self, entry: Entry) {
-        self.replica().apply(&entry, TxnChecks::All).unwrap();
+        self.replica().apply(&entry, ApplyChecks::All).unwrap();
         self.histories.last_mut().unwrap().push(entry);
     }
 
@@ -260,7 +260,7 @@ impl Cluster {
             commit,
             revision,
             applied,
-            txn_checks: TxnChecks::All,
+            apply_checks: ApplyChecks::All,
         };
         self.nodes[n].is_connected.then_some(probe)
     }

@@ -7,7 +7,7 @@ mod extras;
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use follow::{Base, Lost, Position, Probe, Tail, TxnChecks};
+use follow::{ApplyChecks, Base, Lost, Position, Probe, Tail};
 use jiff::{SignedDuration, Timestamp};
 
 use super::{context::Context, lookout::Resumption, reports::Activity, upload::Upload};
@@ -57,7 +57,7 @@ pub struct Shipper {
     /// Set once it takes no further marks: the time after which it stops waiting for their entries.
     closing: Option<Duration>,
     /// `None` until the first probe.
-    txn_checks: Option<TxnChecks>,
+    apply_checks: Option<ApplyChecks>,
 }
 
 impl Shipper {
@@ -124,7 +124,7 @@ impl Shipper {
             extras,
             condemned: None,
             closing: None,
-            txn_checks: None,
+            apply_checks: None,
         }
     }
 
@@ -179,7 +179,7 @@ impl Shipper {
 
     pub fn is_finished(&self) -> bool {
         self.closing.is_some()
-            && (self.marks.is_empty() || self.txn_checks.is_none())
+            && (self.marks.is_empty() || self.apply_checks.is_none())
             && self.upload.is_idle()
     }
 
@@ -232,7 +232,7 @@ impl Shipper {
         if !self.is_own_member(probe) || probe.commit < self.tail.committed() {
             return Err(Lost::Diverged(self.tail.committed()));
         }
-        self.txn_checks = Some(probe.txn_checks);
+        self.apply_checks = Some(probe.apply_checks);
         if self.closing.is_none() && self.marks.len() < MARKS_MAX {
             self.marks.push_back(Mark::new(probe.time, probe.commit, probe.revision));
         }
@@ -254,7 +254,7 @@ impl Shipper {
     /// Makes an object of the marks whose entries are ready. Its marks have no hole between them, so that its name tells
     /// which times it covers. No entry is shipped before a mark: a member that is cut off must let its line go stale.
     fn seal(&mut self, cx: &Arc<Context>, is_full: bool) {
-        let Some(txn_checks) = self.txn_checks else { return };
+        let Some(apply_checks) = self.apply_checks else { return };
         let (mut marks, committed) = (Vec::<Mark>::new(), self.tail.committed());
         while let Some(mark) = self.marks.front().filter(|mark| mark.index <= committed) {
             let pause =
@@ -275,7 +275,7 @@ impl Shipper {
             writer: self.member_id,
             previous: self.tip().digest,
         };
-        self.send(cx, Payload { header: Header { marks, base_sha256: None, txn_checks }, entries });
+        self.send(cx, Payload { header: Header { marks, base_sha256: None, apply_checks }, entries });
     }
 
     fn send(&mut self, cx: &Arc<Context>, payload: Payload) {

@@ -232,6 +232,10 @@ impl Node {
     /// Advances the election timer of a node that does not lead.
     pub(super) fn tick_election(&mut self) {
         let is_leaderless = self.raw.raft.leader_id == INVALID_ID;
+        if self.is_barred() && self.raw.raft.election_elapsed < self.election.ticks {
+            // Raft votes only after a timeout without a leader's message.
+            self.raw.raft.election_elapsed += 1;
+        }
         if !self.may_campaign() || is_leaderless && self.pace.oldest().is_some() {
             return;
         }

@@ -24,7 +24,7 @@ pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply
     RouteReply::Now(json(&Survivor {
         data_dir: shown(&process.data_dir),
         wal_dir: shown(&process.wal_dir),
-        txn_checks: member.txn_rule().choice.checks,
+        apply_checks: member.apply_rule().choice.checks,
         ..recover::describe_running(
             settings.cluster_id,
             settings.member_id,

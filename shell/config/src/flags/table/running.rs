@@ -91,7 +91,7 @@ pub const ROWS: &[Row] = &[
         "Entries kept in memory for members that lag behind.",
     )
     .unit("entries"),
-    row("force-new-cluster", Kind::Bool, "false", Unsafe, "Remove all other members and continue as a single-member cluster. Acts again only after a start without it."),
+    row("force-new-cluster", Kind::Bool, "false", Unsafe, "Remove all other members and continue as a single-member cluster. Acts again only after a start without it, or if the only other voter is gone."),
     row("unsafe-no-fsync", Kind::Bool, "false", Unsafe, "Disable fsync. A crash can lose data."),
     row(
         "quorate-cluster-version-max",

@@ -1,39 +1,44 @@
-//! The permission checks that a transaction meets when its entry is applied. Go etcd has added some in patch releases.
+//! The checks that a request meets when its entry is applied. Go etcd has changed some in patch releases.
 //!
 //! Members that apply one entry with different checks get different keys. So below the cluster version 3.7, Quorate uses
 //! the checks of its Go peers.
 
 use serde::{Deserialize, Serialize};
 
-/// For each minor release of etcd 3, the first patch releases with [`TxnChecks::Nested`] and with [`TxnChecks::All`].
-const FIRST_PATCHES: [(u64, u64, u64); 3] = [(4, 42, 44), (5, 28, 30), (6, 9, 11)];
+/// For each minor release of etcd 3, the first patch release of each variant after [`ApplyChecks::AnyGrant`].
+const FIRST_PATCHES: [(u64, [u64; 4]); 3] = [(4, [25, 27, 42, 44]), (5, [8, 10, 28, 30]), (6, [0, 0, 9, 11])];
 
-/// Each variant includes the checks of the one before.
+/// Each variant differs from the one before as its comment says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum TxnChecks {
-    /// The keys of the outermost transaction.
+#[serde(rename_all = "snake_case")]
+pub enum ApplyChecks {
+    /// A role can be granted a range that holds no key.
+    AnyGrant,
+    /// Such a grant is refused. Even root needs the current auth revision to revoke a lease with keys.
+    CurrentRoot,
+    /// Root may always revoke a lease. Only the keys of the outermost transaction are checked so far.
     Outer,
-    /// The keys of nested transactions.
+    /// The keys of nested transactions are checked too.
     Nested,
-    /// The lease and the `prev_kv` of each put, as in etcd 3.7.
+    /// So are the lease and the `prev_kv` of each put, as in etcd 3.7.
     #[default]
     All,
 }
 
-impl TxnChecks {
+impl ApplyChecks {
     /// The checks of a version of Go etcd, such as `3.5.16`.
-    pub fn of_go(version: &str) -> Option<TxnChecks> {
+    pub fn of_go(version: &str) -> Option<ApplyChecks> {
         let (minor, patch) = minor_and_patch(version)?;
-        Some(match FIRST_PATCHES.iter().find(|(of, ..)| *of >= minor) {
-            Some((of, nested, _)) if *of > minor || patch < *nested => TxnChecks::Outer,
-            Some((.., all)) if patch < *all => TxnChecks::Nested,
-            _ => TxnChecks::All,
-        })
+        use ApplyChecks::{All, AnyGrant, CurrentRoot, Nested, Outer};
+        let Some((of, patches)) = FIRST_PATCHES.iter().find(|(of, _)| *of >= minor) else { return Some(All) };
+        Some(
+            [AnyGrant, CurrentRoot, Outer, Nested, All]
+                [patches.partition_point(|first| (*of, *first) <= (minor, patch))],
+        )
     }
 
     pub fn is_all(&self) -> bool {
-        *self == TxnChecks::All
+        *self == ApplyChecks::All
     }
 }
 
@@ -42,18 +47,21 @@ fn minor_and_patch(version: &str) -> Option<(u64, u64)> {
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
-/// Takes the names and versions of the Go members. If their checks differ, says which release to install where.
+/// Takes the names and versions of the Go members. If their checks of transactions differ, says which release to install
+/// where. Only root can meet the other differences.
 pub fn conflict<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<String> {
     let members: Vec<_> = members
         .into_iter()
-        .filter_map(|(name, version)| Some((name, version, TxnChecks::of_go(version)?)))
+        .filter_map(|(name, version)| {
+            Some((name, version, ApplyChecks::of_go(version)?.max(ApplyChecks::Outer)))
+        })
         .collect();
     if members.iter().all(|(.., checks)| *checks == members[0].2) {
         return None;
     }
-    let step = |(name, version, _): &(&str, &str, TxnChecks)| {
+    let step = |(name, version, _): &(&str, &str, ApplyChecks)| {
         let (minor, _) = minor_and_patch(version)?;
-        let (minor, _, patch) = FIRST_PATCHES.iter().find(|(of, ..)| *of >= minor)?;
+        let (minor, [.., patch]) = FIRST_PATCHES.iter().find(|(of, ..)| *of >= minor)?;
         Some(format!("3.{minor}.{patch} or later on {name} (now {version})"))
     };
     let steps: Vec<String> =
@@ -70,24 +78,26 @@ pub fn conflict<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> Op
 pub struct Choice {
     /// About the log index at which Go members were first seen to have these checks; 0 if none was ever seen.
     pub seen_at: u64,
-    pub checks: TxnChecks,
+    pub checks: ApplyChecks,
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{TxnChecks::*, *};
+    use super::{ApplyChecks::*, *};
 
     #[test]
     fn each_release_has_its_checks() {
         for (checks, versions) in [
-            (Some(Outer), "3.3.27 3.4.23 3.4.41 3.5.0 3.5.27 3.6.0-rc.1 3.6.8"),
+            (Some(AnyGrant), "3.3.27 3.4.23 3.5.0 3.5.7"),
+            (Some(CurrentRoot), "3.4.25 3.4.26 3.5.8 3.5.9"),
+            (Some(Outer), "3.4.27 3.4.41 3.5.10 3.5.27 3.6.0-rc.1 3.6.8"),
             (Some(Nested), "3.4.42 3.4.43 3.5.28 3.5.29 3.6.9 3.6.10"),
             (Some(All), "3.4.44 3.5.30 3.6.11 3.7.0 3.8.0-alpha.0"),
             (None, "3.5 not_decided"),
         ] {
             versions
                 .split(' ')
-                .for_each(|version| assert_eq!(TxnChecks::of_go(version), checks, "{version}"));
+                .for_each(|version| assert_eq!(ApplyChecks::of_go(version), checks, "{version}"));
         }
     }
 

@@ -1,0 +1,75 @@
+//! The command line of `quorate salvage`.
+
+use std::{ffi::OsStr, fmt::Display, os::unix::ffi::OsStrExt as _, path::Path, sync::Arc};
+
+use backend::Committer;
+use bolt::loose::Pages;
+use cobra::{
+    exit::{self, Failure, Outcome, write_out},
+    flag::Flag,
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use disk::RealDisk;
+use follow::{Replica, Scratch};
+
+use crate::{finds::Finds, rebuild, rows::Rows};
+
+pub static COMMAND: Command<()> = Command {
+    usage: "salvage FILE --output SNAPSHOT [options]",
+    short: "Saves what is left of a torn or damaged database",
+    long: "Makes a snapshot from the intact pages of a torn or damaged database, and reports what is lost or doubtful.\n\
+           Use it only if no intact copy exists. FILE is not changed.\n",
+    example: "  quorate salvage copy/member/snap/db --output salvaged.db",
+    flags: &[
+        Flag::string("output", "", "the snapshot to create, for `etcdutl snapshot restore` (required)")
+            .required(),
+        Flag::int("revision", "leave out later changes of keys (default: keep all that are found)"),
+    ],
+    action: Some(()),
+    positional: Positional::Exactly(1),
+    ..Command::NONE
+};
+
+/// # Errors
+/// The file holds no key, or the snapshot cannot be written.
+pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    let (input, output) = (Path::new(OsStr::from_bytes(&run.args[0])), Path::new(run.flags.string("output")));
+    if output.file_name().is_none() || output.symlink_metadata().is_ok() {
+        return Err(Failure::new(exit::BAD_ARGS, "--output must name a file that does not exist yet"));
+    }
+    let unwritten = |error: &dyn Display| {
+        Failure::new(exit::ERROR, format!("{} was not written: {error}", output.display()))
+    };
+    let dir = output.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    let scratch = Scratch::new(dir).map_err(|error| unwritten(&error))?;
+    let pages = Pages::open(&RealDisk, input).map_err(exit::with(exit::ERROR))?;
+    let finds = Finds::collect(&pages).map_err(exit::with(exit::ERROR))?;
+    let rows = Rows::choose(&finds);
+    if rows.places.is_empty() {
+        return Err(Failure::new(
+            exit::ERROR,
+            format!("{} has no intact page with keys of etcd", input.display()),
+        ));
+    }
+    let (oldest, newest) = (rows.compacted.unwrap_or(0).max(1), rows.revision());
+    let revision = if run.flags.changed("revision") { run.flags.int("revision") } else { newest };
+    if !(oldest..=newest).contains(&revision) {
+        return Err(Failure::new(
+            exit::BAD_ARGS,
+            format!("--revision must be from {oldest} to {newest} for this file"),
+        ));
+    }
+    // Publishing syncs the file.
+    let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
+    let report = Committer::open(Arc::new(RealDisk), &scratch.path(), options)
+        .and_then(|mut target| rebuild::write(&pages, &finds, &rows, revision, &mut target))
+        .map_err(|error| unwritten(&error))?;
+    // This also shows that a member can open the result.
+    let snapshot = Replica::open_database(scratch)
+        .and_then(Replica::into_snapshot)
+        .map_err(|error| unwritten(&error))?;
+    snapshot.publish(output).map_err(|error| unwritten(&notation::os_error(&error)))?;
+    write_out(report.text().as_bytes())
+}
