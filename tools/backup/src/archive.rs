@@ -57,7 +57,7 @@ impl Archive {
 
     /// Returns the objects of a chain whose names sort after `after`. Other files are ignored.
     pub fn objects(&self, chain: ChainName, after: &str) -> Result<Vec<Object>, Error> {
-        let names = self.store.list(&chain.to_string(), after)?;
+        let names = self.store.list(&chain.to_string(), after, None)?;
         Ok(names.into_iter().filter_map(|(name, bytes)| Object::parse(chain, &name, bytes)).collect())
     }
 

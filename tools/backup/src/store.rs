@@ -22,8 +22,8 @@ pub trait Store: Send + Sync {
 
     fn folders(&self) -> Result<Vec<String>, Error>;
 
-    /// Returns the names in `folder` that sort after `after`, each with its size in bytes.
-    fn list(&self, folder: &str, after: &str) -> Result<Vec<(String, u64)>, Error>;
+    /// Returns the names in `folder` that sort after `after` and before `before`, each with its size in bytes.
+    fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error>;
 
     /// A missing object is no error.
     fn delete(&self, folder: &str, names: &[String]) -> Result<(), Error>;

@@ -74,7 +74,7 @@ impl Store for Cloud {
         Ok(folders.iter().filter_map(|folder| folder.filename().map(str::to_owned)).collect())
     }
 
-    fn list(&self, folder: &str, after: &str) -> Result<Vec<(String, u64)>, Error> {
+    fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
         let path = self.path(&[folder]);
         let named = |object: ObjectMeta| {
             let name = object.location.as_ref().strip_prefix(path.as_ref()).unwrap_or_default();
@@ -85,7 +85,9 @@ impl Store for Cloud {
                 "" => self.bucket.list(Some(&path)),
                 after => self.bucket.list_with_offset(Some(&path), &self.path(&[folder, after])),
             };
-            objects.map_ok(named).try_collect().await
+            let is_wanted =
+                |(name, _): &(String, u64)| ready(Ok(before.is_none_or(|end| name.as_str() < end)));
+            objects.map_ok(named).try_take_while(is_wanted).try_collect().await
         })
     }
 

@@ -60,11 +60,11 @@ impl Store for Directory {
         names(&self.0).map_err(failed("list", &self.0))
     }
 
-    fn list(&self, folder: &str, after: &str) -> Result<Vec<(String, u64)>, Error> {
+    fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
         // Retention may remove the folder and its files meanwhile.
         let (folder, mut found) = (self.0.join(folder), Vec::new());
         for name in if_present(names(&folder)).map_err(failed("list", &folder))?.unwrap_or_default() {
-            if name.as_str() > after {
+            if name.as_str() > after && before.is_none_or(|end| name.as_str() < end) {
                 let file = if_present(fs::metadata(folder.join(&name))).map_err(failed("list", &folder))?;
                 found.extend(file.map(|file| (name, file.len())));
             }

@@ -38,6 +38,8 @@ pub enum Cause {
     Clock,
     Authority,
     NoObject,
+    /// The store has no space left, or its quota is used up.
+    Full,
     /// Any other failure, which may pass.
     Failure,
 }
@@ -85,6 +87,7 @@ impl Display for Error {
             Cause::Authority => {
                 "the store's certificate is from an unknown CA: name its file in AWS_CA_BUNDLE"
             }
+            Cause::Full => "the store is full",
             Cause::NoObject => "it does not exist",
             Cause::Failure => return write!(f, "cannot {operation}: {detail}"),
         };

@@ -66,10 +66,12 @@ impl Store for Memory {
         Ok(folders)
     }
 
-    fn list(&self, folder: &str, after: &str) -> Result<Vec<(String, u64)>, Error> {
+    fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
         let content = self.reach()?;
-        let found =
-            content.objects.iter().filter(|((within, name), _)| within == folder && name.as_str() > after);
+        let later = content.objects.range((folder.to_owned(), format!("{after}\0"))..);
+        let found = later.take_while(|((within, name), _)| {
+            within == folder && before.is_none_or(|end| name.as_str() < end)
+        });
         Ok(found.map(|((_, name), stored)| (name.clone(), stored.len() as u64)).collect())
     }
 
