@@ -73,7 +73,7 @@ pub fn conflict<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> Op
     ))
 }
 
-/// The checks that a member has chosen. Of two choices, the greater rests on the later evidence.
+/// The checks that a member has chosen. The greater of two choices rests on the later evidence.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Choice {
     /// About the log index at which Go members were first seen to have these checks; 0 if none was ever seen.

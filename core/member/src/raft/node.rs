@@ -113,6 +113,16 @@ pub struct PeerProgress {
     pub state: &'static str,
 }
 
+/// The reasons for which the node trusts its own log, or a leader's, less than raft would.
+#[derive(Default)]
+struct Doubts {
+    abstains: bool,
+    /// See [`Node::set_vote_floor`].
+    vote_floor: (u64, u64),
+    lost_entries: Option<LostEntries>,
+    conflict: Option<Conflict>,
+}
+
 pub struct Node {
     raw: RawNode<LogWindow>,
     election: Election,
@@ -134,11 +144,7 @@ pub struct Node {
     released: Vec<raftpb::Message>,
     /// Results of `reads.rs` for the next poll.
     read_indexes: Vec<ReadIndex>,
-    abstains: bool,
-    /// See [`Node::set_vote_floor`].
-    vote_floor: (u64, u64),
-    lost_entries: Option<LostEntries>,
-    conflict: Option<Conflict>,
+    doubts: Doubts,
     lateness: Lateness,
     snapshot_sender: u64,
 }
@@ -180,10 +186,7 @@ impl Node {
             lazy_state: None,
             released: Vec::new(),
             read_indexes: Vec::new(),
-            abstains: false,
-            vote_floor: (0, 0),
-            lost_entries: None,
-            conflict: None,
+            doubts: Doubts::default(),
             lateness: Lateness::default(),
             snapshot_sender: 0,
         };
@@ -195,7 +198,7 @@ impl Node {
         self.pace.tick(self.raw.raft.raft_log.committed);
         self.election.tick();
         self.lateness.tick();
-        self.conflict.iter_mut().for_each(Conflict::tick);
+        self.doubts.conflict.iter_mut().for_each(Conflict::tick);
         if self.raw.raft.state == StateRole::Leader {
             self.probe_inactive_peers();
             self.raw.tick();

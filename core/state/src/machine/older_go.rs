@@ -1,6 +1,6 @@
 //! The entries that etcd 3.7 refuses, but that an older Go release applies. `docs/upgrade.md` lists the differences.
 //!
-//! A member proposes no such entry while Go members may be in the cluster. Those that Go members propose are applied with
+//! A member proposes no such entry while Go members may be in the cluster. The proposals of Go members are applied with
 //! [`Context::apply_checks`].
 
 use crate::{

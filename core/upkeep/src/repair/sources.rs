@@ -1,7 +1,7 @@
 //! Compares the hashes of the members that a damaged member could copy, before it takes anything from one.
 //!
 //! The sources whose hash has the most [`witnesses`], and at least two, are *backed*. One whose hash has fewer is
-//! *contradicted*, and stays so until a later comparison backs it. Of two sources neither can be contradicted, so they
+//! *contradicted*, and stays so until a later comparison backs it. Two sources cannot outvote each other, so they
 //! are compared only after the repair.
 
 use super::contacts::{Contact, Contacts};

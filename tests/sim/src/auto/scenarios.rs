@@ -157,6 +157,10 @@ impl AutoWorld {
             waiting.retain_mut(|(slot, token, deadline)| {
                 let verdict = token.and_then(|token: usize| world.clients.stop_requests[token].is_allowed);
                 if verdict == Some(true) {
+                    // The other requests may be with the member that is about to stop.
+                    if world.counted(Count::StopRefused) == 0 {
+                        return true;
+                    }
                     stop(world, *slot);
                     let running = world.voters().into_iter().filter(|slot| world.is_up(*slot)).count();
                     world.check(ensure(running >= 2, || format!("stopping m{slot} has cost the quorum")));

@@ -59,7 +59,10 @@ impl World {
         if self.env.is_any_shutting_down() {
             return Err("a process is shutting down".into());
         }
-        let leader = self.leader().ok_or("there is no leader")?;
+        let leader = self.leader().ok_or_else(|| {
+            let step = |slot| Some(format!("; m{slot}: {}", self.env.process(slot)?.repair_step()?));
+            format!("there is no leader{}", (0..self.hosts.len()).filter_map(step).collect::<String>())
+        })?;
         let Some(process) = &self.env.machines[leader].process else { return Err("no process".into()) };
         let last = process.member().consensus().node().last_index();
         for member in process.member().state().members().iter() {

@@ -34,14 +34,15 @@ impl Node {
     /// Returns the conflict with a leader that has shown a majority without this node.
     #[inline]
     pub fn lasting_conflict(&self) -> Option<Conflict> {
-        self.conflict
+        self.doubts
+            .conflict
             .filter(|conflict| conflict.age_at_heartbeat > OUTLASTED_TIMEOUTS * self.election_ticks())
     }
 
     /// Returns true if raft must not see this validated message.
     pub(super) fn shuns(&mut self, message: &Message) -> bool {
         let (ticks, leader, term) = (self.election_ticks(), message.from, message.term);
-        if let Some(conflict) = self.conflict.as_mut().filter(|conflict| conflict.leader == leader) {
+        if let Some(conflict) = self.doubts.conflict.as_mut().filter(|conflict| conflict.leader == leader) {
             match message.msg_type {
                 MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
                     return conflict.age < NO_VOTE_TIMEOUTS * ticks;
@@ -63,7 +64,7 @@ impl Node {
             "leader-member-id":% = notation::hex(leader), term, index, see = "docs/recovery.md";
             "the leader's log contradicts a committed entry of this member; ignoring that leader"
         );
-        self.conflict = Some(Conflict { leader, index, term, age: 0, age_at_heartbeat: 0 });
+        self.doubts.conflict = Some(Conflict { leader, index, term, age: 0, age_at_heartbeat: 0 });
         true
     }
 

@@ -16,34 +16,34 @@ pub struct LostEntries {
 impl Node {
     /// Stops or resumes voting and campaigning. A node that abstains still takes and acknowledges entries.
     pub fn set_abstaining(&mut self, abstains: bool) {
-        self.abstains = abstains;
+        self.doubts.abstains = abstains;
     }
 
     /// Lets the node vote only for a log whose last entry has at least this term and index. That includes its own log.
     pub fn set_vote_floor(&mut self, floor: (u64, u64)) {
-        self.vote_floor = floor;
+        self.doubts.vote_floor = floor;
     }
 
     /// True if the node must not campaign.
     pub(super) fn is_barred(&self) -> bool {
-        self.abstains
-            || self.vote_floor > (0, 0)
-                && (self.raw.raft.raft_log.last_term(), self.last_index()) < self.vote_floor
+        self.doubts.abstains
+            || self.doubts.vote_floor > (0, 0)
+                && (self.raw.raft.raft_log.last_term(), self.last_index()) < self.doubts.vote_floor
     }
 
     /// True if raft must not see this request for a vote or a pre-vote.
     pub(super) fn withholds_vote(&self, request: &Message) -> bool {
-        self.abstains || (request.log_term, request.index) < self.vote_floor
+        self.doubts.abstains || (request.log_term, request.index) < self.doubts.vote_floor
     }
 
     #[inline]
     pub fn has_lost_entries(&self) -> bool {
-        self.lost_entries.is_some()
+        self.doubts.lost_entries.is_some()
     }
 
     /// Returns the latest proof that the log has lost entries, once. The node abstains from such a proof on.
     pub fn take_lost_entries(&mut self) -> Option<LostEntries> {
-        self.lost_entries.take()
+        self.doubts.lost_entries.take()
     }
 
     /// Returns true if a validated message proves that the log has lost entries. Raft must not see such a message.
@@ -54,7 +54,7 @@ impl Node {
             && message.commit > last_index;
         if is_proof {
             let Message { from: leader, term, commit, .. } = *message;
-            (self.abstains, self.lost_entries) =
+            (self.doubts.abstains, self.doubts.lost_entries) =
                 (true, Some(LostEntries { leader, term, commit, last_index }));
         }
         is_proof

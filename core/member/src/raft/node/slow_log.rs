@@ -64,7 +64,7 @@ impl Node {
         if !waits_for_log
             || !self.applies_early
             || self.sync_ticks() == 0
-            || self.abstains
+            || self.doubts.abstains
             || self.awaits_snapshot()
         {
             return None;
