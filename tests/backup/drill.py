@@ -87,11 +87,14 @@ class History:
 
     def __init__(self):
         self.gateway, self.numbers, self.points = Gateway(members.addresses, PASSWORD), itertools.count(1), []
+        self.app = Gateway(members.addresses, PASSWORD, "app")
 
     def step(self):
         number, gateway = next(self.numbers), self.gateway
         gateway.attempt("lease/grant", ID=number, TTL=86400)
         revision = gateway.put(f"leased/{number}", "value", lease=number)
+        # Older releases let a transaction join a lease that holds another user's key, and newer ones refuse it.
+        self.app.attempt("kv/txn", success=[{"request_put": {"key": encoded("app"), "lease": number}}])
         gateway.attempt("lease/revoke", ID=random.randint(1, number))
         gateway.attempt("auth/user/add", name=f"user{number}", options={"no_password": True})
         gateway.attempt("auth/user/delete", name=f"user{random.randint(1, number)}")
@@ -211,14 +214,29 @@ def destroy(writers, load):
     report = restore("latest.db")
     for n in range(3):
         command = re.search(rf"^  (etcdutl .* --name m{n} .*)", report, re.MULTILINE)[1]
-        raised = re.search(r"^  (--bump-revision .*)", report, re.MULTILINE)[1]
         command = command.replace(" DIR ", f" {shlex.quote(members.directory)}/m{n} ")
-        subprocess.run(["sh", "-c", f"{command} {raised}"], capture_output=True, check=True)
+        subprocess.run(["sh", "-c", command], capture_output=True, check=True)
     members.start(0, 1, 2)
     kept = int(members.ctl("get", "load", "--print-value-only").stdout)
     lost = destroyed - min([destroyed, *load.acknowledged[kept + 1 :]])
     check(lost <= LOSS_SECONDS_MAX, f"the cluster lacks the last {lost:.1f} s")
     return lost
+
+
+def go_on(writers):
+    """The restored cluster continues the history, and begins a chain on request."""
+
+    def chains():
+        return [one for one in json.loads(backup("list", "--from", store.url, "-w", "json"))["chains"] if one["state"] == "restorable"]
+
+    revision = Gateway(members.addresses, PASSWORD).put("restored", "yes")
+    writers.start(0)
+    until("the restored cluster has a backup", writers.current)
+    count = len(chains())
+    backup("new-base", "--from", store.url)
+    until("it has a new base", lambda: len(chains()) > count)
+    check({one["history"] for one in chains()} == {1}, f"several histories: {chains()}")
+    check(f"Restored revision {revision}," in restore("again.db"), "the latest state is not the restored cluster's")
 
 
 def open_without_quorate():
@@ -258,6 +276,10 @@ def main():
     os.environ.update(store.variables)
     members.ctl("user", "add", f"root:{PASSWORD}")
     members.ctl("user", "grant-role", "root", "root")
+    members.ctl("user", "add", f"app:{PASSWORD}")
+    members.ctl("role", "add", "app")
+    members.ctl("role", "grant-permission", "app", "readwrite", "app")
+    members.ctl("user", "grant-role", "app", "app")
     members.ctl("auth", "enable")
     os.environ.update(ETCDCTL_USER="root", ETCDCTL_PASSWORD=PASSWORD)
     backup("keygen", "--output", key)
@@ -277,6 +299,7 @@ def main():
     lost = destroy(writers, load)
     print(backup("list", "--from", store.url), backup("verify", "--from", store.url, "--identity", key, "--all"))
     compare(random.sample(points, RESTORES))
+    go_on(writers)
     logs = "".join(printed + [path.read_text() for path in dir.glob("writer-*.log")])
     for secret in (stores.SECRET, stores.KEY_ID[:-2], PASSWORD, key.read_text().split()[-1]):
         check(secret not in logs, f"the output shows {secret}")

@@ -18,8 +18,8 @@ class Refused(Exception):
 
 
 class Gateway:
-    def __init__(self, addresses, password=None):
-        self.addresses, self.password = itertools.cycle(addresses), password
+    def __init__(self, addresses, password=None, user="root"):
+        self.addresses, self.password, self.user = itertools.cycle(addresses), password, user
         self.connection, self.token = None, None
 
     def call(self, path, seconds=PATIENCE, **request):
@@ -29,7 +29,7 @@ class Gateway:
                 if self.connection is None:
                     self.connection, self.token = http.client.HTTPConnection(next(self.addresses), timeout=10), None
                     if self.password:
-                        self.token = self.post("auth/authenticate", {"name": "root", "password": self.password})["token"]
+                        self.token = self.post("auth/authenticate", {"name": self.user, "password": self.password})["token"]
                 return self.post(path, request)
             except (OSError, http.client.HTTPException) as error:
                 self.connection = None
@@ -43,7 +43,7 @@ class Gateway:
         body = response.read()
         if response.status == 200:
             return json.loads(body)
-        if response.status in (400, 404, 409, 412) and b"auth" not in body:
+        if response.status in (400, 403, 404, 409, 412) and b"auth" not in body:
             raise Refused(body.decode())
         raise ConnectionError(body.decode())
 

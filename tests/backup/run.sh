@@ -4,7 +4,7 @@
 #
 #   run.sh [CASE...]   by default all cases
 #
-#   STORE-SERVER       drill.py, with the store directory, garage or seaweedfs, beside the server ours or go
+#   STORE-SERVER       drill.py, with the store directory, garage or seaweedfs, beside the server ours, go or 3.5
 #   trial-RELEASE      trial.py, beside Go etcd 3.5 or 3.7
 #
 #   QUORATE_ORACLE     the directory for Go's programs (tests/conformance/oracles.sh)
@@ -13,9 +13,9 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 oracle=${QUORATE_ORACLE:-$target/oracle} stores=$target/backup/stores
-[ $# != 0 ] || set -- {directory,garage,seaweedfs}-{ours,go} trial-{3.5,3.7}
+[ $# != 0 ] || set -- {directory,garage,seaweedfs}-{ours,go} directory-3.5 trial-{3.5,3.7}
 for name; do
-    [[ $name =~ ^((directory|garage|seaweedfs)-(ours|go)|trial-3\.[57])$ ]] || { echo "backup: no case '$name'" >&2; exit 2; }
+    [[ $name =~ ^((directory|garage|seaweedfs)-(ours|go|3\.5)|trial-3\.[57])$ ]] || { echo "backup: no case '$name'" >&2; exit 2; }
 done
 
 skip() {
@@ -37,7 +37,7 @@ run_case() {
     local dir=$target/backup/$1 server=$oracle/etcd command begun=$SECONDS
     export STORE_PORT=3900
     case $1 in
-        trial-3.5) server=$oracle/3.5/etcd ;;
+        *-3.5) server=$oracle/3.5/etcd ;;
         *-ours) server=$bin/etcd STORE_PORT=3910 ;;
     esac
     command=(python3 tests/backup/trial.py "$server" "$dir")

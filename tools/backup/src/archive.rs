@@ -8,7 +8,7 @@ use crate::{
     error::Error,
     format::{
         keys::{Keys, Unopened},
-        name::{ChainName, Digest, Kind, Object},
+        name::{ChainName, Digest, Kind, Note, Object},
         payload::Payload,
     },
     store::{Cause, Store},
@@ -29,8 +29,18 @@ pub struct Sealed {
 }
 
 impl Archive {
-    pub fn seal(&self, chain: ChainName, kind: Kind, payload: Vec<u8>) -> Result<Sealed, Error> {
-        let stored = self.keys.encode(payload, chain.key.is_some()).map_err(Error::Encode)?;
+    /// Each `variant` gives the object another name. A note has no payload, and needs no key.
+    pub fn seal(
+        &self,
+        chain: ChainName,
+        kind: Kind,
+        payload: Vec<u8>,
+        variant: u32,
+    ) -> Result<Sealed, Error> {
+        let stored = match kind {
+            Kind::Note(_) => format!("{variant}\n").into(),
+            _ => self.keys.encode(payload, chain.key.is_some(), variant).map_err(Error::Encode)?,
+        };
         let digest = Digest::of(chain, kind, &stored);
         Ok(Sealed {
             object: Object { chain, kind, digest, stored_bytes: stored.len() as u64 },
@@ -40,6 +50,21 @@ impl Archive {
 
     pub fn put(&self, sealed: &Sealed) -> Result<(), Error> {
         Ok(self.store.put(&sealed.object.chain.to_string(), &sealed.object.name(), sealed.stored.clone())?)
+    }
+
+    pub fn note(&self, chain: ChainName, note: Note) -> Result<Object, Error> {
+        let sealed = self.seal(chain, Kind::Note(note), Vec::new(), 0)?;
+        self.put(&sealed).map(|()| sealed.object)
+    }
+
+    /// Deletes objects of one chain.
+    pub fn delete<'a>(
+        &self,
+        chain: ChainName,
+        objects: impl Iterator<Item = &'a Object>,
+    ) -> Result<(), Error> {
+        let names: Vec<String> = objects.map(Object::name).collect();
+        Ok(self.store.delete(&chain.to_string(), &names)?)
     }
 
     /// Returns the chains, oldest first.
@@ -55,9 +80,9 @@ impl Archive {
         Ok(self.store.folders()?.into_iter().find(|name| ChainName::is_of_later_format(name)))
     }
 
-    /// Returns the objects of a chain whose names sort after `after`. Other files are ignored.
-    pub fn objects(&self, chain: ChainName, after: &str) -> Result<Vec<Object>, Error> {
-        let names = self.store.list(&chain.to_string(), after, None)?;
+    /// Returns the objects of a chain whose names sort between `after` and `before`. Other files are ignored.
+    pub fn objects(&self, chain: ChainName, after: &str, before: Option<&str>) -> Result<Vec<Object>, Error> {
+        let names = self.store.list(&chain.to_string(), after, before)?;
         Ok(names.into_iter().filter_map(|(name, bytes)| Object::parse(chain, &name, bytes)).collect())
     }
 

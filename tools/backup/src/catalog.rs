@@ -1,20 +1,25 @@
 //! The contents of a store, as far as the names tell them.
 
 mod choice;
+mod history;
 mod line;
 
 use std::collections::{BTreeMap, HashSet};
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 pub use choice::{Target, choose};
+pub use history::{Era, Relation, eras, histories};
 pub use line::{Flaw, HOLE, Line, Span, spans};
 
 use crate::{
     archive::Archive,
     error::Error,
-    format::name::{ChainName, Digest, Kind, Object},
+    format::name::{ChainName, Digest, End, Kind, Note, Object},
 };
+
+/// A listing of a chain's end begins this early, to find the objects of a writer whose clock is behind.
+const LOOK_BACK: SignedDuration = SignedDuration::from_mins(2);
 
 #[derive(Clone, Debug)]
 pub struct Chain {
@@ -23,10 +28,31 @@ pub struct Chain {
 }
 
 impl Chain {
+    pub fn empty(name: ChainName) -> Chain {
+        Chain { name, objects: BTreeMap::new() }
+    }
+
     pub fn load(archive: &Archive, name: ChainName) -> Result<Chain, Error> {
-        let mut chain = Chain { name, objects: BTreeMap::new() };
-        chain.add(archive.objects(name, "")?);
+        let mut chain = Chain::empty(name);
+        chain.add(archive.objects(name, "", None)?);
         Ok(chain)
+    }
+
+    /// Lists the notes, and the log objects from a little before `time` on.
+    pub fn list_end(&mut self, archive: &Archive, time: Timestamp) -> Result<(), Error> {
+        let since = time.saturating_sub(LOOK_BACK).unwrap_or(time);
+        let found = archive.objects(self.name, &Kind::before_logs(since), None)?;
+        self.objects.retain(|_, object| !matches!(object.kind, Kind::Note(_)));
+        self.add(found);
+        Ok(())
+    }
+
+    /// Lists the base anew. A store that loses objects, as by a lifecycle rule, loses these first.
+    pub fn list_base(&mut self, archive: &Archive) -> Result<(), Error> {
+        let found = archive.objects(self.name, "", Some(Kind::BEFORE_LOGS))?;
+        self.objects.retain(|_, object| !matches!(object.kind, Kind::Base { .. }));
+        self.add(found);
+        Ok(())
     }
 
     /// Loads all chains, oldest first.
@@ -45,6 +71,43 @@ impl Chain {
     /// The time of the last mark.
     pub fn until(&self) -> Timestamp {
         self.logs().map(|log| log.stretch().until).max().unwrap_or(self.name.started)
+    }
+
+    pub fn end(&self) -> End {
+        let index = self.logs().map(|log| log.stretch().last.index).max().unwrap_or(0);
+        End { time: self.until().max(self.name.started), index }
+    }
+
+    /// The highest revision in any name.
+    pub fn revision(&self) -> i64 {
+        self.logs().map(|log| log.stretch().revision).max().unwrap_or(0)
+    }
+
+    /// The first log object, which describes the base.
+    pub fn root(&self) -> Option<Object> {
+        self.logs().find(|log| log.stretch().previous == Digest::NONE).copied()
+    }
+
+    pub fn notes(&self) -> impl Iterator<Item = Note> {
+        self.objects().filter_map(|object| if let Kind::Note(note) = object.kind { Some(note) } else { None })
+    }
+
+    pub fn has(&self, note: Note) -> bool {
+        self.notes().any(|other| other == note)
+    }
+
+    /// The time at which the chain was last found to be damaged.
+    pub fn unsound(&self) -> Option<Timestamp> {
+        self.notes().filter_map(|note| if let Note::Unsound(time) = note { Some(time) } else { None }).max()
+    }
+
+    pub fn is_restorable(&self) -> bool {
+        self.unsound().is_none() && self.best_line().is_some()
+    }
+
+    /// True if the base is still on its way, or its writer has given up.
+    pub fn is_unfinished(&self) -> bool {
+        self.logs().next().is_none() || matches!(self.base(), Err(Flaw::NoPart { was_whole: false, .. }))
     }
 
     /// The time of the last verification.
@@ -101,12 +164,12 @@ impl Chain {
             Ok(base) => (base, (!is_rooted).then_some(Flaw::NoPredecessor)),
             Err(flaw) => (Vec::new(), Some(flaw)),
         };
-        let notes =
+        let proofs =
             self.objects().filter(|object| matches!(object.kind, Kind::Hash { .. } | Kind::Verified { .. }));
-        Line { base, logs, notes: notes.copied().collect(), flaw }
+        Line { base, logs, proofs: proofs.copied().collect(), flaw, is_unsound: self.unsound().is_some() }
     }
 
-    fn logs(&self) -> impl Iterator<Item = &Object> {
+    pub fn logs(&self) -> impl Iterator<Item = &Object> {
         self.objects().filter(|object| is_log(object))
     }
 }

@@ -1,9 +1,13 @@
 //! The command line of `quorate backup`, one file for each command.
 
 mod exits;
+mod expire;
 mod keygen;
 mod list;
+mod machine;
 mod metrics_page;
+mod new_base;
+mod options;
 mod restore;
 mod ship;
 mod table;
@@ -26,14 +30,16 @@ const GRACE: Duration = Duration::from_secs(15);
 
 /// # Errors
 /// The command fails.
-pub fn run(mut run: Invocation, _argv: &[Arg]) -> Outcome {
+pub fn run(run: Invocation, _argv: &[Arg]) -> Outcome {
     let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
     refuse_idle_flags(&run, action)?;
     follow::run_blocking(GRACE, move |interrupt| match action {
-        Action::Run => ship::run(&mut run, &interrupt),
+        Action::Run => ship::run(&run, &interrupt),
         Action::Restore => restore::run(&run.flags, &interrupt),
         Action::List => list::run(&run.flags),
         Action::Verify => verify::run(&run.flags, &interrupt),
+        Action::Expire => expire::run(&run.flags, &interrupt),
+        Action::NewBase => new_base::run(&run.flags),
         Action::Keygen => keygen::run(&run.flags),
     })
 }

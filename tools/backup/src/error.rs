@@ -1,6 +1,9 @@
 //! Why a backup cannot be written or restored.
 
-use crate::store;
+use crate::{
+    candidate::Candidate,
+    store::{self, Cause},
+};
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -23,6 +26,20 @@ pub enum Error {
          as {object} records"
     )]
     Different { object: String, revision: i64, recorded: u32, found: u32 },
+    #[error(
+        "DIFFERENT: after entry {index} the replay is at revision {found}, but the cluster was at {recorded}, as {object} records"
+    )]
+    OtherRevision { object: String, index: u64, recorded: i64, found: i64 },
+    #[error("{}", Candidate::offer(.0))]
+    Choice(Vec<Candidate>),
+    #[error(
+        "the newest chain, {0}, is encrypted, and this writer has no key; pass --recipient, or --unencrypted to go on in plain text"
+    )]
+    KeyForgotten(String),
+    #[error(
+        "another cluster writes to this store, in {0}, so this one does not; give each cluster its own URL"
+    )]
+    Occupied(String),
     /// No line, or more than one, holds the target. The text lists the choices.
     #[error("{0}")]
     Target(String),
@@ -31,7 +48,32 @@ pub enum Error {
 impl Error {
     /// True if the stored chain is at fault, and not the machine, the network or the user.
     pub fn is_damage(&self) -> bool {
-        matches!(self, Error::Damaged { .. } | Error::Missing(_) | Error::Different { .. })
+        matches!(
+            self,
+            Error::Damaged { .. }
+                | Error::Missing(_)
+                | Error::Different { .. }
+                | Error::OtherRevision { .. }
+                | Error::Follow(follow::Error::Unapplied(_))
+        )
+    }
+
+    pub fn store_cause(&self) -> Option<Cause> {
+        if let Error::Store(error) = self { Some(error.cause) } else { None }
+    }
+
+    /// True if waiting will not help, but new settings, credentials or mounts may.
+    pub fn needs_restart(&self) -> bool {
+        use follow::{
+            Error::{Log, Lost, NotLocal, OtherLog},
+            Lost::{Behind, Diverged},
+        };
+        matches!(self.store_cause(), Some(Cause::Credentials | Cause::Denied | Cause::Authority))
+            || matches!(
+                self,
+                Error::KeyForgotten(_)
+                    | Error::Follow(Log { .. } | NotLocal(_) | OtherLog(_) | Lost(Behind(_) | Diverged(_)))
+            )
     }
 }
 

@@ -4,9 +4,14 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, Chain, Flaw, Line, Span},
+    catalog::{self, Chain, Flaw, Line, Span, histories},
     error::Error,
+    moment::show,
+    retention::last_chains,
 };
+
+/// The present chain is among this many newest ones, since hosts that start at once begin one each.
+const CHAINS_GLANCED: usize = 8;
 
 #[derive(Clone, Debug, Default)]
 pub struct Inventory {
@@ -32,6 +37,10 @@ pub struct ChainSummary {
     pub stored_bytes: u64,
     pub verified: Option<Timestamp>,
     pub problem: Option<String>,
+    /// The number of its history; 1 is the one that was written last.
+    pub history: usize,
+    /// True if it may hold the newest state of its history.
+    pub is_last: bool,
 }
 
 /// How current the chains of one cluster are.
@@ -44,6 +53,34 @@ pub struct Freshness {
     pub has_others: bool,
 }
 
+impl Freshness {
+    /// Lists only the ends of the newest chains. It leaves a loss in the middle of a chain to the writer, which notes it.
+    pub(crate) fn read(archive: &Archive, cluster_id: u64, now: Timestamp) -> Result<Freshness, Error> {
+        let (own, others): (Vec<_>, Vec<_>) =
+            archive.chains()?.into_iter().partition(|name| name.cluster_id == cluster_id);
+        let mut freshness = Freshness { has_others: !others.is_empty(), ..Freshness::default() };
+        for name in own.iter().rev().take(CHAINS_GLANCED) {
+            let mut chain = Chain::empty(*name);
+            chain.list_end(archive, now)?;
+            if chain.unsound().is_some() {
+                continue;
+            }
+            freshness.verified = freshness.verified.max(chain.verified());
+            if chain.logs().next().is_some() {
+                chain.list_base(archive)?;
+                freshness.newest = freshness.newest.max(chain.base().ok().map(|_| chain.until()));
+            }
+        }
+        for name in own.iter().rev() {
+            if freshness.newest.is_none() {
+                let line = Chain::load(archive, *name)?.best_line().filter(|line| !line.is_unsound);
+                freshness.newest = line.map(|line| line.last().until);
+            }
+        }
+        Ok(freshness)
+    }
+}
+
 impl Inventory {
     pub(crate) fn of(archive: &Archive, cluster_id: Option<u64>) -> Result<Inventory, Error> {
         let (own, others): (Vec<_>, Vec<_>) =
@@ -51,7 +88,14 @@ impl Inventory {
         let chains = own.into_iter().map(|name| Chain::load(archive, name)).collect::<Result<Vec<_>, _>>()?;
         let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
         let spans = catalog::spans(lines.iter().flatten());
-        let chains = chains.iter().zip(&lines).map(|(chain, lines)| summary(chain, lines)).collect();
+        let histories = histories(&chains);
+        let last: Vec<_> = histories.iter().flat_map(|history| last_chains(history)).collect();
+        let summary = |(chain, lines): (&Chain, &Vec<Line>)| {
+            let newer =
+                histories.iter().take_while(|history| !history.iter().any(|era| era.holds(chain.name)));
+            summary(chain, lines, newer.count() + 1, last.contains(&chain.name))
+        };
+        let chains = chains.iter().zip(&lines).map(summary).collect();
         Ok(Inventory {
             gaps: gaps(&spans),
             spans,
@@ -66,7 +110,7 @@ impl Inventory {
         let own = || self.chains.iter().filter(|chain| chain.cluster_id == cluster_id);
         Freshness {
             newest: own().filter_map(|chain| Some(chain.span?.until)).max(),
-            verified: own().filter_map(|chain| chain.verified).max(),
+            verified: own().filter_map(|chain| chain.span.and(chain.verified)).max(),
             has_others: own().count() < self.chains.len() + self.other_chains,
         }
     }
@@ -84,13 +128,17 @@ fn gaps(spans: &[Span]) -> Vec<Span> {
     gaps
 }
 
-fn summary(chain: &Chain, lines: &[Line]) -> ChainSummary {
-    let best = lines.iter().filter(|line| line.flaw.is_none()).max_by_key(|line| line.reach());
+fn summary(chain: &Chain, lines: &[Line], history: usize, is_last: bool) -> ChainSummary {
+    let best =
+        lines.iter().filter(|line| line.flaw.is_none() && !line.is_unsound).max_by_key(|line| line.reach());
     let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));
-    let (state, problem) = match flawed {
-        Some((_, Flaw::NoPart { was_whole: false, .. })) => ("unfinished", None),
-        Some((line, flaw)) => ("damaged", Some(line.describe(flaw))),
-        None => (if best.is_some() { "restorable" } else { "unfinished" }, None),
+    let (state, problem) = match (flawed, chain.unsound()) {
+        (Some((_, Flaw::NoPart { was_whole: false, .. })), None) => ("unfinished", None),
+        (Some((line, flaw)), _) => ("damaged", Some(line.describe(flaw))),
+        (None, Some(time)) => {
+            ("damaged", Some(format!("{} has failed a verification at {}", chain.name, show(time))))
+        }
+        (None, None) => (if best.is_some() { "restorable" } else { "unfinished" }, None),
     };
     let cluster_id = chain.name.cluster_id;
     let span = best.map(|line| (line.first(), line.last())).map(|(first, last)| Span {
@@ -102,5 +150,15 @@ fn summary(chain: &Chain, lines: &[Line]) -> ChainSummary {
     });
     let (name, stored_bytes) =
         (chain.name.to_string(), chain.objects().map(|object| object.stored_bytes).sum());
-    ChainSummary { name, cluster_id, state, span, stored_bytes, verified: chain.verified(), problem }
+    ChainSummary {
+        name,
+        cluster_id,
+        state,
+        span,
+        stored_bytes,
+        verified: chain.verified(),
+        problem,
+        history,
+        is_last,
+    }
 }

@@ -6,18 +6,21 @@
 //!
 //! Invariants:
 //! - A line holds only committed entries, of one history, without a gap.
+//! - Two chains are of one history only on evidence, and nothing is deleted for the sake of another history.
 //! - A restore reads only objects whose digest it has checked.
 //! - Standing by, continuing a line and retention need only the names, and so no private key.
 //!
 //! Start at [`writer`] and [`replay`].
 
 mod archive;
+mod candidate;
 mod catalog;
 mod commands;
 mod error;
 pub mod flags;
 mod format;
 mod inventory;
+mod label;
 mod location;
 pub mod moment;
 mod replay;

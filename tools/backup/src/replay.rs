@@ -1,4 +1,4 @@
-//! Rebuilds the state at a target: writes a line's base to a file, applies its entries, and compares its hashes.
+//! Rebuilds the state at a target: writes a line's base to a file, applies its entries, and compares its revisions and hashes.
 
 use std::ops::ControlFlow;
 
@@ -24,6 +24,8 @@ pub struct Replay<'a> {
     pub target: Target,
     /// The hash objects to compare. Each comparison reads the whole database.
     pub hashes: &'a [Object],
+    /// If false, the revisions in the marks are not compared.
+    pub checks_revisions: bool,
     pub interrupt: &'a Interrupt,
 }
 
@@ -34,6 +36,8 @@ pub struct Replayed {
     pub time: Timestamp,
     pub entries: u64,
     pub hashes_compared: usize,
+    /// The highest revision whose hash was equal, or 0.
+    pub proved_revision: i64,
 }
 
 impl Replay<'_> {
@@ -51,6 +55,8 @@ impl Replay<'_> {
             self.interrupt.check()?;
             let Payload { header, entries } =
                 Payload::decode(content).map_err(|reason| damaged(object, reason))?;
+            let mut marks = if self.checks_revisions { &header.marks[..] } else { &[] };
+            check_revision(&mut marks, &replica, object)?;
             for entry in &entries {
                 comparisons.compare(&mut replica)?;
                 if is_reached(&replica) {
@@ -62,7 +68,8 @@ impl Replay<'_> {
                         format!("entry {} follows entry {}", entry.index(), replica.index()),
                     ));
                 }
-                replica.apply(entry, header.apply_checks)?;
+                replica.apply_unless_v2(entry, header.apply_checks)?;
+                check_revision(&mut marks, &replica, object)?;
             }
             if is_reached(&replica) {
                 time = time.or(header
@@ -84,7 +91,14 @@ impl Replay<'_> {
             return Err(damaged(&self.line.tip(), format!("it ends at revision {}", replica.revision())));
         }
         let (time, entries) = (time.unwrap_or(self.line.last().until), replica.index() - first_index);
-        Ok(Replayed { replica, chain: self.line.chain(), time, entries, hashes_compared: comparisons.count })
+        Ok(Replayed {
+            replica,
+            chain: self.line.chain(),
+            time,
+            entries,
+            hashes_compared: comparisons.count,
+            proved_revision: comparisons.proved_revision,
+        })
     }
 
     /// Finds the last mark at or before `time`. Objects without marks may lie between it and the line's end.
@@ -121,11 +135,29 @@ impl Replay<'_> {
     }
 }
 
+/// Compares the replica with those of an object's marks that it has just reached, and removes them.
+fn check_revision(marks: &mut &[Mark], replica: &Replica, object: &Object) -> Result<(), Error> {
+    let (index, found) = (replica.index(), replica.revision());
+    while let Some((mark, rest)) = marks.split_first().filter(|(mark, _)| mark.index <= index) {
+        if found < mark.revision || mark.exact && mark.index == index && found != mark.revision {
+            return Err(Error::OtherRevision {
+                object: object.to_string(),
+                index,
+                recorded: mark.revision,
+                found,
+            });
+        }
+        *marks = rest;
+    }
+    Ok(())
+}
+
 /// The recorded hashes that the replay has not reached yet.
 struct Comparisons {
     /// The next one is last.
     waiting: Vec<(Hash, Object)>,
     count: usize,
+    proved_revision: i64,
 }
 
 impl Comparisons {
@@ -137,7 +169,7 @@ impl Comparisons {
             waiting.push((hash, *object));
         }
         waiting.sort_by_key(|(hash, _)| std::cmp::Reverse((hash.compact_revision, hash.revision)));
-        Ok(Comparisons { waiting, count: 0 })
+        Ok(Comparisons { waiting, count: 0, proved_revision: 0 })
     }
 
     /// A hash depends on the compaction before it, so it is due when the replica has reached both of its revisions.
@@ -159,7 +191,11 @@ impl Comparisons {
                         found: found.hash,
                     });
                 }
-                found => self.count += usize::from(found == Some(recorded)),
+                Some(found) if found == recorded => {
+                    self.count += 1;
+                    self.proved_revision = self.proved_revision.max(found.revision);
+                }
+                _ => {}
             }
         }
         Ok(())

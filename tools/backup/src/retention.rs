@@ -1,12 +1,12 @@
-//! Decides which chains to delete. A chain needs no other, so deleting one breaks none.
+//! Decides which chains of one history to delete. A chain needs no other, so deleting one breaks none.
 
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     archive::Archive,
-    catalog::Chain,
+    catalog::{Chain, Era, HOLE, eras},
     error::Error,
-    format::name::{ChainName, Kind, Object},
+    format::name::{ChainName, Kind, Note},
 };
 
 /// A chain that was written within this time may be another writer's, and stays whatever the settings are.
@@ -21,67 +21,136 @@ pub struct Retention {
     pub count: usize,
 }
 
-#[derive(Clone, Copy, Debug)]
-pub struct Summary {
-    pub name: ChainName,
-    pub until: Timestamp,
-    pub is_restorable: bool,
-    pub is_verified: bool,
+impl Retention {
+    /// Returns the chains to delete, oldest first. `history` has the newest era first.
+    pub fn expired(&self, history: &[Era<'_>], now: Timestamp) -> Vec<ChainName> {
+        let chains: Vec<&Chain> = history.iter().flat_map(|era| era.chains.iter().rev().copied()).collect();
+        let restorable: Vec<&Chain> = chains.iter().copied().filter(|chain| chain.is_restorable()).collect();
+        let verified = restorable.iter().find(|chain| chain.verified().is_some());
+        let mut kept = last_chains(history);
+        kept.extend(restorable.iter().take(self.count).chain(verified).map(|chain| chain.name));
+        let old =
+            chains.iter().rev().filter(|chain| now.duration_since(chain.until()) > self.age.max(IN_USE));
+        old.map(|chain| chain.name).filter(|name| !kept.contains(name)).collect()
+    }
+
+    /// True if the history was silent for longer than chains are kept, and has been written for less than `length` since.
+    /// All its older chains would expire at once, and the cause may be a clock.
+    pub fn follows_gap(&self, history: &[Era<'_>], now: Timestamp, length: SignedDuration) -> bool {
+        let logs = history.iter().flat_map(|era| &era.chains).flat_map(|chain| chain.logs());
+        let mut times: Vec<Timestamp> =
+            logs.map(|log| log.stretch().until).filter(|time| *time < now).chain([now]).collect();
+        times.sort_unstable();
+        let pauses: Vec<SignedDuration> =
+            times.windows(2).map(|pair| pair[1].duration_since(pair[0])).collect();
+        let gap = pauses.iter().rposition(|pause| *pause > self.age.max(IN_USE));
+        gap.is_some_and(|gap| {
+            pauses[gap + 1..].iter().map(|pause| HOLE.min(*pause)).sum::<SignedDuration>() < length
+        })
+    }
 }
 
-impl Summary {
-    pub fn of(chain: &Chain) -> Summary {
-        let is_restorable = chain.best_line().is_some();
-        Summary {
-            name: chain.name,
-            until: chain.until(),
-            is_restorable,
-            is_verified: chain.verified().is_some(),
+/// The chains that may hold the newest state of a history, which no setting deletes: those that no newer, restorable chain has overtaken.
+pub fn last_chains(history: &[Era<'_>]) -> Vec<ChainName> {
+    let mut last = Vec::new();
+    for era in history {
+        let mut reached = None;
+        for chain in era.chains.iter().rev().filter(|chain| chain.base().is_ok()) {
+            if reached < Some(chain.end().index) {
+                last.push(chain.name);
+            }
+            reached = reached
+                .max(chain.best_line().filter(|line| !line.is_unsound).map(|line| line.last().last.index));
+        }
+        if reached.is_some() {
+            break;
         }
     }
+    last
 }
 
-impl Retention {
-    /// Returns the chains to delete, oldest first.
-    pub fn expired(&self, mut chains: Vec<Summary>, now: Timestamp) -> Vec<ChainName> {
-        chains.sort_by_key(|chain| (chain.until, chain.name));
-        let restorable = || chains.iter().rev().filter(|chain| chain.is_restorable);
-        let newest_verified = restorable().find(|chain| chain.is_verified);
-        let kept: Vec<ChainName> =
-            restorable().take(self.count).chain(newest_verified).map(|chain| chain.name).collect();
-        let is_old = |chain: &&Summary| now.duration_since(chain.until) > self.age.max(IN_USE);
-        chains.iter().filter(is_old).map(|chain| chain.name).filter(|name| !kept.contains(name)).collect()
+/// Deletes one of `chains`, from the store and from the list.
+///
+/// The base goes first, so that an interrupted deletion leaves nothing that looks like a shorter chain. The notes go last, after
+/// the other chains have got those that keep them together.
+pub fn delete(archive: &Archive, chains: &mut Vec<Chain>, name: ChainName) -> Result<(), Error> {
+    let Some(at) = chains.iter().position(|chain| chain.name == name) else { return Ok(()) };
+    let delete = |chain: &Chain, is_doomed: fn(Kind) -> bool| {
+        archive.delete(name, chain.objects().filter(|object| is_doomed(object.kind)))
+    };
+    delete(&chains[at], |kind| matches!(kind, Kind::Base { .. }))?;
+    for (heir, note) in inheritance(chains, name) {
+        let stored = archive.note(heir, note)?;
+        chains.iter_mut().filter(|chain| chain.name == heir).for_each(|chain| chain.add(vec![stored]));
     }
-}
-
-/// Deletes the base first, so that an interrupted deletion leaves nothing that looks like a shorter chain.
-pub fn delete(archive: &Archive, chain: ChainName) -> Result<(), Error> {
-    let (base, rest): (Vec<Object>, Vec<Object>) =
-        archive.objects(chain, "")?.into_iter().partition(|object| matches!(object.kind, Kind::Base { .. }));
-    for objects in [base, rest] {
-        archive.store.delete(&chain.to_string(), &objects.iter().map(Object::name).collect::<Vec<_>>())?;
-    }
+    delete(&chains[at], |kind| !matches!(kind, Kind::Base { .. } | Kind::Note(_)))?;
+    delete(&chains[at], |kind| matches!(kind, Kind::Note(_)))?;
+    chains.remove(at);
     Ok(())
+}
+
+/// The notes that restore each relation which only the doomed chain has proved, and the chains that get them.
+fn inheritance(chains: &[Chain], doomed: ChainName) -> Vec<(ChainName, Note)> {
+    let (before, after) = (eras(chains), eras(chains.iter().filter(|chain| chain.name != doomed)));
+    let former = |era: &Era<'_>| {
+        before.iter().find(|former| former.holds(era.newest().name)).expect("each chain has an era")
+    };
+    let mut notes = Vec::new();
+    for (at, heir) in after.iter().enumerate() {
+        for older in &after[..at] {
+            let relation = former(heir).relation(former(older));
+            if heir.relation(older) < relation {
+                notes.extend(older.note_for(relation).map(|note| (heir.newest().name, note)));
+            }
+        }
+    }
+    notes
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use follow::Position;
 
-    /// Each letter is a chain, a day newer than the one before: `r` restorable, `v` verified, `x` verified but damaged.
+    use super::*;
+    use crate::format::name::{Digest, Object, Stretch};
+
+    fn day(number: u32) -> Timestamp {
+        Timestamp::from_second(i64::from(number) * 86_400).unwrap()
+    }
+
+    fn chain((random, letter): (u32, char)) -> Chain {
+        let (time, last) = (day(random), Position { index: random.into(), term: 1, request: 1 });
+        let mut chain = Chain::empty(ChainName { started: time, cluster_id: 1, key: None, random });
+        let kinds = [
+            Some(Kind::Base { part: 1, parts: 1 }).filter(|_| letter != 'x'),
+            Some(Kind::Log(Stretch {
+                from: time,
+                until: time,
+                revision: 1,
+                last,
+                writer: 1,
+                previous: Digest::NONE,
+            })),
+            Some(Kind::Note(Note::Follows(0))),
+            Some(Kind::Note(Note::Unsound(time))).filter(|_| letter == 'u'),
+            Some(Kind::Verified { time, at: Digest::NONE }).filter(|_| letter != 'r'),
+        ];
+        let object =
+            |(number, kind)| Object { chain: chain.name, kind, digest: Digest(number), stored_bytes: 0 };
+        chain.add((1..).zip(kinds.into_iter().flatten()).map(object).collect());
+        chain
+    }
+
+    /// Each letter is a chain, a day newer than the one before: `r` restorable, `v` verified, `x` without its base, `u` unsound.
     /// The last one ends now.
-    fn expired(chains: &str, days: i64, count: usize) -> Vec<u32> {
-        let day = |number: u32| Timestamp::from_second(i64::from(number) * 86_400).unwrap();
-        let summary = |(random, letter): (u32, char)| Summary {
-            name: ChainName { started: day(random), cluster_id: 1, key: None, random },
-            until: day(random),
-            is_restorable: letter != 'x',
-            is_verified: letter != 'r',
-        };
+    fn expired(letters: &str, days: i64, count: usize) -> Vec<u32> {
+        let chains: Vec<Chain> = (0..).zip(letters.chars()).map(chain).collect();
         let retention = Retention { age: SignedDuration::from_hours(24 * days), count };
-        let doomed =
-            retention.expired((0..).zip(chains.chars()).map(summary).collect(), day(chains.len() as u32 - 1));
-        doomed.iter().map(|name| name.random).collect()
+        retention
+            .expired(&eras(&chains), day(chains.len() as u32 - 1))
+            .iter()
+            .map(|name| name.random)
+            .collect()
     }
 
     #[test]
@@ -95,5 +164,6 @@ mod tests {
     fn the_newest_verified_chain_stays_and_a_damaged_one_does_not_count() {
         assert_eq!(expired("vvrrr", 0, 1), [0, 2, 3]);
         assert_eq!(expired("vrxxx", 0, 1), [2, 3]);
+        assert_eq!(expired("ururux", 0, 1), [0, 1, 2]);
     }
 }

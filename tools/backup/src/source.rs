@@ -5,14 +5,14 @@ use cobra::{
     flag::Flags,
 };
 use follow::{Interrupt, Scratch};
-use jiff::Zoned;
+use jiff::{Timestamp, Zoned};
 
 use crate::{
     archive::Archive,
     catalog::{Chain, Target, choose},
     error::Error,
     flags::{TO_REVISION, TO_TIME},
-    inventory::Inventory,
+    inventory::{Freshness, Inventory},
     location::{self, Location},
     moment,
     replay::{Replay, Replayed},
@@ -36,6 +36,11 @@ impl Source {
         Inventory::of(&self.archive, cluster_id)
     }
 
+    /// Like [`Inventory::freshness`], with a few requests however large the store is.
+    pub fn freshness(&self, cluster_id: u64) -> Result<Freshness, Error> {
+        Freshness::read(&self.archive, cluster_id, Timestamp::now())
+    }
+
     /// Rebuilds the state at `target` in `scratch`. `selector` is the value of [`crate::flags::CHAIN`].
     pub fn replay(
         &self,
@@ -45,10 +50,36 @@ impl Source {
         scratch: Scratch,
         interrupt: &Interrupt,
     ) -> Result<Replayed, Error> {
-        let line = choose(&self.archive, &Chain::load_all(&self.archive)?, target, selector)?;
+        self.replay_among(
+            &Chain::load_all(&self.archive)?,
+            (target, selector),
+            checks_hash,
+            scratch,
+            interrupt,
+        )
+    }
+
+    pub(crate) fn replay_among(
+        &self,
+        chains: &[Chain],
+        (target, selector): (Target, &str),
+        checks_hash: bool,
+        scratch: Scratch,
+        interrupt: &Interrupt,
+    ) -> Result<Replayed, Error> {
+        let line = choose(&self.archive, chains, target, selector)?;
         let hashes = if checks_hash { line.hashes() } else { Vec::new() };
-        let last_hash = &hashes[hashes.len().saturating_sub(1)..];
-        Replay { archive: &self.archive, line: &line, target, hashes: last_hash, interrupt }.run(scratch)
+        // The last one may lie just beyond the target.
+        let hashes = &hashes[hashes.len().saturating_sub(2)..];
+        Replay {
+            archive: &self.archive,
+            line: &line,
+            target,
+            hashes,
+            checks_revisions: checks_hash,
+            interrupt,
+        }
+        .run(scratch)
     }
 }
 

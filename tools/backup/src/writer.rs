@@ -5,6 +5,7 @@
 
 mod chores;
 mod context;
+mod descent;
 mod lookout;
 mod reports;
 mod shipper;
@@ -13,29 +14,35 @@ mod upload;
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use ctl::TOOL_LOGGER as LOGGER;
-use follow::{Base, Probe, Tail};
-use jiff::{SignedDuration, Timestamp};
+use follow::Probe;
 use notation::hex;
 
 pub use context::{Context, Host, Settings, Verification};
-pub use reports::Reports;
+pub use reports::{Activity, Reports};
 
 use crate::{
     error::Error,
-    format::{name::ChainName, payload::Mark},
+    format::{
+        name::{ChainName, Note},
+        payload::Mark,
+    },
 };
-use chores::Finding;
+use chores::{Finding, Own};
 use context::{Job, discard};
+use descent::Founding;
 use lookout::{Advice, Lookout, Role, STALE};
-use reports::Activity;
 use shipper::Shipper;
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
-/// A writer lists the store less often than a standby, since it only looks for a second writer.
+/// A writer lists the store less often than a standby, since it only checks its chain, and looks for a second writer.
 const STANDBY_SURVEY_INTERVAL: Duration = Duration::from_secs(10);
 const WRITER_SURVEY_INTERVAL: Duration = Duration::from_secs(30);
 const CHORES_INTERVAL: Duration = Duration::from_secs(3600);
 const CHORES_RETRY_PAUSE: Duration = Duration::from_secs(300);
+/// Retention runs this often while the store is full.
+const FULL_CHORES_INTERVAL: Duration = Duration::from_secs(30);
+/// The metric follows the writer's chain for this long after a listing has last shown its base.
+const CONFIRMATION: Duration = Duration::from_secs(45);
 /// The pause between two snapshots doubles within these bounds until a base is whole, to spare the member.
 const BASE_PAUSE_MIN: Duration = Duration::from_secs(5);
 const BASE_PAUSE_MAX: Duration = Duration::from_secs(600);
@@ -54,17 +61,22 @@ pub struct Writer {
     lookout: Option<Lookout>,
     survey: Option<Job<(Lookout, Result<Advice, Error>)>>,
     survey_due: Duration,
-    /// The latest time that is known to be in the store.
-    horizon: Option<Timestamp>,
+    /// The time of the last survey that has confirmed the chain, or of the last shipper that has become whole.
+    confirmed: Duration,
+    /// See [`Lookout::rival`].
+    rival: Option<ChainName>,
+    /// The marks that the older of two shippers had taken when the newer one began.
+    handover_marks: usize,
     /// False after a line has ended where it was resumed, as it would again.
     may_resume: bool,
-    base: Option<Job<Result<(Base, Tail), Error>>>,
+    base: Option<Job<Result<Founding, Error>>>,
     base_due: Duration,
     base_pause: Duration,
     chores: Option<Job<(ChainName, Finding)>>,
     chores_due: Duration,
-    /// The earliest time at which a damaged chain is replaced.
-    repair_due: Duration,
+    chores_begun: Option<Duration>,
+    /// The time at which a chain was last found to be damaged.
+    last_damage: Option<Duration>,
     is_stopping: bool,
 }
 
@@ -79,14 +91,17 @@ impl Writer {
             lookout: Some(Lookout::default()),
             survey: None,
             survey_due: Duration::ZERO,
-            horizon: None,
+            confirmed: Duration::ZERO,
+            rival: None,
+            handover_marks: 0,
             may_resume: true,
             base: None,
             base_due: Duration::ZERO,
             base_pause: BASE_PAUSE_MIN,
             chores: None,
             chores_due: Duration::ZERO,
-            repair_due: Duration::ZERO,
+            chores_begun: None,
+            last_damage: None,
             is_stopping: false,
         }
     }
@@ -105,9 +120,17 @@ impl Writer {
             }
         }
         self.cx.reports.set_writing(!self.shippers.is_empty());
+        let now = self.cx.host.uptime();
+        match self.shippers.iter().rfind(|shipper| shipper.is_whole()) {
+            Some(shipper) if !shipper.is_sound() => self.cx.reports.on_shipped(None, now),
+            Some(shipper) if self.cx.settings.is_write_only || now < self.confirmed + CONFIRMATION => {
+                self.cx.reports.on_shipped(Some(shipper.tip().stretch().until), now)
+            }
+            _ => {}
+        }
     }
 
-    /// Ships what is committed now, and nothing after it. Go on stepping until [`Writer::is_idle`].
+    /// Ships what is committed now, and a hash of it. Go on stepping until [`Writer::is_idle`].
     pub fn stop(&mut self) {
         for unfinished in self.shippers.extract_if(.., |shipper| !shipper.may_be_whole()) {
             discard(&self.cx, unfinished);
@@ -115,6 +138,10 @@ impl Writer {
         if !self.shippers.is_empty() {
             let probe = self.probe();
             self.ship(probe.as_ref());
+            self.shippers
+                .iter_mut()
+                .filter(|_| probe.is_some())
+                .for_each(|shipper| shipper.conclude(&self.cx));
         }
         self.close();
         self.is_stopping = true;
@@ -127,6 +154,11 @@ impl Writer {
 
     pub fn is_idle(&self) -> bool {
         self.shippers.is_empty()
+    }
+
+    /// True after [`Writer::stop`] if at most the hash is missing.
+    pub fn has_shipped_all(&self) -> bool {
+        self.shippers.iter().all(Shipper::has_shipped_all)
     }
 
     fn probe(&mut self) -> Option<Probe> {
@@ -152,19 +184,29 @@ impl Writer {
         if self.marks.len() == MARKS_KEPT {
             self.marks.pop_front();
         }
-        self.marks.push_back(Mark::new(probe.time, probe.commit, probe.revision));
+        // A restart can go unnoticed, so these marks claim no revision.
+        self.marks.push_back(Mark::new(probe.time, probe.commit, 0));
         Some(probe)
     }
 
     fn ship(&mut self, probe: Option<&Probe>) {
         let (cx, now) = (&self.cx, self.cx.host.uptime());
-        let oldest_index = self.shippers.first().map_or(0, Shipper::stored_index);
-        let ended = self.shippers.extract_if(.., |shipper| match shipper.step(cx, probe, oldest_index) {
+        // A new chain becomes whole only once the old one has gone beyond its base. The next writer continues only the new
+        // chain, so the time between would be missing. The old line also proves that no restore has come in between.
+        let may_complete = match &mut self.shippers[..] {
+            [old, new] if old.marks_stored() > self.handover_marks => {
+                new.add_note(Note::Follows(old.chain().token()));
+                true
+            }
+            shippers => shippers.len() < 2,
+        };
+        let ended = self.shippers.extract_if(.., |shipper| match shipper.step(cx, probe, may_complete) {
             Ok(has_news) => {
                 if has_news {
                     (self.chores_due, self.base_pause, self.may_resume) = (now, BASE_PAUSE_MIN, true);
+self.confirmed = now;
                 }
-                shipper.is_finished()
+                shipper.is_finished(now)
             }
             Err(error) => {
                 log::warn!(target: LOGGER, chain:% = shipper.chain(), error:% = error; "cannot continue the chain");
@@ -180,7 +222,7 @@ impl Writer {
         if let [old, new] = &mut self.shippers[..]
             && new.is_whole()
         {
-            old.close(now);
+            old.conclude(cx);
         }
     }
 
@@ -189,8 +231,11 @@ impl Writer {
         if now >= self.survey_due
             && let Some(mut lookout) = self.lookout.take()
         {
-            let (role, interval) = match self.shippers.first() {
-                Some(shipper) => (Role::Writer { is_whole: shipper.is_whole() }, WRITER_SURVEY_INTERVAL),
+            let (role, interval) = match self.shippers.iter().max_by_key(|shipper| shipper.is_whole()) {
+                Some(shipper) => (
+                    Role::Writer { chain: shipper.chain(), is_whole: shipper.is_whole() },
+                    WRITER_SURVEY_INTERVAL,
+                ),
                 None => (
                     Role::Standby { may_resume: self.may_resume && self.base.is_none() },
                     STANDBY_SURVEY_INTERVAL,
@@ -202,36 +247,64 @@ impl Writer {
                 (lookout, advice)
             }));
         }
-        let [shipper] = &self.shippers[..] else { return };
-        if shipper.is_whole()
-            && now >= self.chores_due
-            && self.chores.is_none()
-            && !self.cx.settings.is_write_only
-        {
-            let tip = shipper.tip();
-            self.chores_due = now + CHORES_INTERVAL;
-            self.chores = Some(Job::start(&self.cx, move |cx| (tip.chain, chores::run(cx, tip))));
-        }
-        if shipper.wants_successor(&self.cx) {
+        self.plan_chores();
+        if matches!(&self.shippers[..], [shipper] if shipper.wants_successor(&self.cx)) {
             self.start_base();
         }
     }
 
+    /// The chores wait for a new chain to take over, unless the store refuses it.
+    fn plan_chores(&mut self) {
+        let now = self.cx.host.uptime();
+        let (Some(shipper), refusal) = (self.shippers.last(), self.cx.reports.refusal(now)) else { return };
+        let is_store_full = refusal == Some(true);
+        let is_due = now >= self.chores_due
+            || is_store_full && self.chores_begun.is_none_or(|begun| now >= begun + FULL_CHORES_INTERVAL);
+        let is_settled = self.shippers.len() == 1 && shipper.is_whole();
+        if is_due
+            && (is_settled || refusal.is_some())
+            && self.chores.is_none()
+            && !self.cx.settings.is_write_only
+        {
+            let tip = shipper.is_sound().then(|| shipper.tip());
+            let own = Own { chain: shipper.chain(), notes: shipper.notes().to_vec(), tip, is_store_full };
+            (self.chores_due, self.chores_begun) = (now + CHORES_INTERVAL, Some(now));
+            self.chores = Some(Job::start(&self.cx, move |cx| (own.chain, chores::run(cx, &own))));
+        }
+    }
+
+    fn stand_by(&mut self) {
+        if self.base.is_some() || !self.shippers.is_empty() {
+            discard(&self.cx, (self.base.take(), std::mem::take(&mut self.shippers)));
+        }
+        self.may_resume = true;
+        self.survey_due = self.survey_due.min(self.cx.host.uptime() + STANDBY_SURVEY_INTERVAL);
+    }
+
     fn finish_survey(&mut self) {
-        let Some((lookout, advice)) = Job::finish(&mut self.survey) else { return };
-        self.horizon = self.horizon.max(lookout.horizon());
+        let Some((lookout, mut advice)) = Job::finish(&mut self.survey) else { return };
+        let now = self.cx.host.uptime();
+        self.rival = lookout.rival();
         self.lookout = Some(lookout);
+        if let Ok(Advice::Yield(chain)) = advice {
+            self.stand_by();
+            advice = Err(Error::Occupied(chain.to_string()));
+        }
         match self.cx.check(Activity::Survey, advice) {
-            Some(Advice::StandBy) => {
-                if self.base.is_some() || !self.shippers.is_empty() {
-                    discard(&self.cx, (self.base.take(), std::mem::take(&mut self.shippers)));
-                }
-                self.may_resume = true;
-                self.survey_due = self.survey_due.min(self.cx.host.uptime() + STANDBY_SURVEY_INTERVAL);
+            None => self.survey_due = self.survey_due.min(now + STANDBY_SURVEY_INTERVAL),
+            Some(Advice::StandBy) => self.stand_by(),
+            Some(Advice::Report { chain, finding, is_base_wanted }) => {
+                self.confirmed = now;
+                self.on_finding(chain, finding);
+                self.shippers
+                    .iter_mut()
+                    .filter(|shipper| is_base_wanted && shipper.chain() == chain)
+                    .for_each(|shipper| shipper.retire_by(now));
             }
             Some(Advice::Resume(resumption)) if self.shippers.is_empty() => {
                 let shipper = Shipper::resume(&self.cx, *resumption, &self.marks);
                 log::info!(target: LOGGER, chain:% = shipper.chain(); "continuing the chain");
+                self.confirmed = now;
                 self.shippers.push(shipper);
             }
             Some(Advice::Found) if self.shippers.is_empty() => self.start_base(),
@@ -241,39 +314,54 @@ impl Writer {
 
     fn start_base(&mut self) {
         if self.base.is_none() && self.cx.host.uptime() >= self.base_due {
-            let take = |cx: &Context| Ok(Base::take(&*cx.member, &cx.log, &cx.settings.work_dir)?);
-            self.base = Some(Job::start(&self.cx, take));
+            let rival = self.rival;
+            self.base = Some(Job::start(&self.cx, move |cx| descent::found(cx, rival)));
         }
     }
 
     fn finish_base(&mut self) {
         let Some(taken) = Job::finish(&mut self.base) else { return };
         self.base_due = self.cx.host.uptime() + self.base_pause;
-        self.base_pause = (self.base_pause * 2).min(BASE_PAUSE_MAX);
-        let Some((base, tail)) = self.cx.check(Activity::Snapshot, taken) else { return };
+        // The listing comes before the snapshot, so its failure has cost the member nothing.
+        if !matches!(taken, Err(Error::Store(_))) {
+            self.base_pause = (self.base_pause * 2).min(BASE_PAUSE_MAX);
+        }
+        let Some(founding) = self.cx.check(Activity::Snapshot, taken) else { return };
+        let base = &founding.base;
         let (revision, bytes, member) = (base.revision, base.bytes, hex(base.origin.member_id));
-        let earliest = self.horizon.and_then(|time| time.checked_add(SignedDuration::from_millis(1)).ok());
-        let started = earliest.map_or(base.time, |earliest| earliest.max(base.time));
-        self.horizon = Some(started);
-        let shipper = Shipper::found(&self.cx, started, base, tail, &self.marks);
+        self.handover_marks = self.shippers.first().map_or(0, Shipper::marks_taken);
+        let shipper = Shipper::found(&self.cx, founding, &self.marks);
         log::info!(target: LOGGER, chain:% = shipper.chain(), revision, bytes, member:% = member; "beginning a chain");
         self.shippers.push(shipper);
     }
 
     fn finish_chores(&mut self) {
-        let now = self.cx.host.uptime();
-        match (Job::finish(&mut self.chores), &mut self.shippers[..]) {
-            (Some((_, Finding::Unknown)), _) => {
-                self.chores_due = self.chores_due.min(now + CHORES_RETRY_PAUSE)
+        match Job::finish(&mut self.chores) {
+            Some((_, Finding::Unknown)) => {
+                self.chores_due = self.chores_due.min(self.cx.host.uptime() + CHORES_RETRY_PAUSE)
             }
-            (Some((chain, Finding::Damaged)), [shipper]) if shipper.chain() == chain => {
-                // A fault that every chain has must not cause a snapshot every few seconds.
-                shipper.condemn(now.max(self.repair_due));
-                if now >= self.repair_due {
-                    self.repair_due = now + CHORES_INTERVAL;
-                }
+            Some((chain, finding)) => self.on_finding(chain, finding),
+            None => {}
+        }
+    }
+
+    fn on_finding(&mut self, chain: ChainName, finding: Finding) {
+        // A fault that every chain has must not cause a snapshot every few seconds.
+        let (pause, reason) = match finding {
+            Finding::Sound | Finding::Unknown => return,
+            Finding::Damaged => (CHORES_INTERVAL, "a verification has failed"),
+            Finding::Incomplete => {
+                (CHORES_RETRY_PAUSE, "objects of the chain have disappeared from the store")
             }
-            _ => {}
+        };
+        if let Some(shipper) =
+            self.shippers.iter_mut().find(|shipper| shipper.chain() == chain && shipper.is_sound())
+        {
+            let due = self.last_damage.map_or(Duration::ZERO, |last| last + pause).max(self.cx.host.uptime());
+            self.cx.reports.on_gap(shipper.tip(), reason);
+            shipper.condemn();
+            shipper.retire_by(due);
+            self.last_damage = Some(self.cx.host.uptime());
         }
     }
 }

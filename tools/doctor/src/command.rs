@@ -145,10 +145,7 @@ async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
     if let Some(source) = source {
         let cluster_id = survey.cluster_id.unwrap_or(0);
         let reading = tokio::task::spawn_blocking(move || {
-            source
-                .inventory(Some(cluster_id))
-                .map(|found| found.freshness(cluster_id))
-                .map_err(|error| error.to_string())
+            source.freshness(cluster_id).map_err(|error| error.to_string())
         });
         let freshness = match tokio::time::timeout(timeout, reading).await {
             Ok(done) => done.unwrap_or_else(|error| Err(error.to_string())),

@@ -15,6 +15,8 @@ use crate::{Error, Log, Member, Position, Probe, Scratch, Tail, held::Held};
 
 /// A snapshot is a database, followed by its SHA-256 of this many bytes.
 pub const CHECKSUM_BYTES: u64 = 32;
+/// A row of the bucket `meta`, which every member keeps and ignores.
+pub(crate) const LABEL_KEY: &[u8] = b"quorateRestoredFrom";
 /// The log is looked at again after this many bytes of the snapshot.
 const KEEP_UP_BYTES: u64 = 4 << 20;
 /// Bytes of pages cached while a few rows are read.
@@ -33,6 +35,8 @@ pub struct Base {
     pub time: Timestamp,
     /// The member, just before the snapshot.
     pub origin: Probe,
+    /// See [`crate::Replica::into_labeled_snapshot`].
+    pub label: Option<Vec<u8>>,
 }
 
 impl Base {
@@ -51,13 +55,14 @@ impl Base {
         let unusable = |error: bolt::Error| Error::Snapshot(error.to_string());
         let database = bolt::Store::read(&RealDisk, &snapshot.path(), CACHE_BYTES).map_err(unusable)?;
         let (position, revision) = place(&database).map_err(unusable)?;
+        let label = database.get(Bucket::Meta.name(), LABEL_KEY).map_err(unusable)?.map(|row| row.to_vec());
         if position.term == 0 {
             return Err(Error::Snapshot("it records no term; this needs etcd 3.5 or newer".into()));
         }
         let (tail, position) = Tail::after_held(log, held, position)?;
         // A log that goes on from before the snapshot proves that no restore came in between.
         end.advance()?;
-        Ok((Base { snapshot, bytes, checksum, position, revision, time, origin }, tail))
+        Ok((Base { snapshot, bytes, checksum, position, revision, time, origin, label }, tail))
     }
 }
 

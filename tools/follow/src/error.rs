@@ -10,8 +10,11 @@ pub enum Error {
     Log { dir: PathBuf, source: wal::Error },
     #[error(transparent)]
     Lost(#[from] Lost),
-    #[error("cannot ask the local member {id:x}: {reasons}")]
-    Unreachable { id: u64, reasons: String },
+    #[error("cannot ask the local member: {reasons}")]
+    Unreachable { reasons: String },
+    /// Every endpoint answers, so the member is not just down.
+    #[error("no member at --endpoints writes the log in --data-dir: {0}")]
+    NotLocal(String),
     #[error("the member has refused {call}: {}", explained(.source))]
     Refused { call: &'static str, source: client::Error },
     #[error("the log in {0:?} is not the one that the running member writes; check --data-dir and --wal-dir")]

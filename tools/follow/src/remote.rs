@@ -55,21 +55,32 @@ impl Remote {
         if let Some(client) = known {
             return Ok(client);
         }
-        let (id, mut reasons) = (self.log.metadata()?.node_id(), Vec::new());
+        let id = self.log.metadata().map(|metadata| metadata.node_id());
+        let mut reasons =
+            vec![id.as_ref().map_or_else(ToString::to_string, |id| format!("the log is of member {id:x}"))];
+        let mut answers = 0;
         for endpoint in &self.session.config.endpoints {
             match self.connect(endpoint).await {
-                Ok((client, found)) if found == id => {
+                Ok((client, found)) if id.as_ref().is_ok_and(|id| *id == found) => {
                     self.remember(Some(client.clone()));
                     return Ok(client);
                 }
-                Ok((_, found)) => reasons.push(format!("{endpoint} is member {found:x}")),
+                Ok((_, found)) => {
+                    answers += 1;
+                    reasons.push(format!("{endpoint} is member {found:x}"));
+                }
                 Err(client::Error::DeadlineExceeded) => {
                     reasons.push(format!("{endpoint} does not answer; check --endpoints and the TLS flags"));
                 }
                 Err(error) => reasons.push(format!("{endpoint}: {}", explained(&error))),
             }
         }
-        Err(Error::Unreachable { id, reasons: reasons.join("; ") })
+        let reasons = reasons.join("; ");
+        Err(if answers == self.session.config.endpoints.len() {
+            Error::NotLocal(reasons)
+        } else {
+            Error::Unreachable { reasons }
+        })
     }
 
     /// Returns a client of `endpoint`, and the ID of the member there.
@@ -82,14 +93,14 @@ impl Remote {
     }
 
     async fn status(&self, client: &Client) -> Result<pb::StatusResponse, Error> {
-        let id = self.log.metadata()?.node_id();
+        let id = self.log.metadata().inspect_err(|_| self.remember(None))?.node_id();
         let reasons = match client.call(&method::STATUS, self.session.call(), pb::StatusRequest {}).await {
             Ok(status) if status.header.is_some_and(|header| header.member_id == id) => return Ok(status),
             Ok(_) => "another member has its address now".to_owned(),
             Err(error) => explained(&error),
         };
         self.remember(None);
-        Err(Error::Unreachable { id, reasons })
+        Err(Error::Unreachable { reasons })
     }
 
     /// Go's checks follow from its version. Quorate announces 3.7, or the first patch of an older release, and must be asked.

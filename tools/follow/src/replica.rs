@@ -84,6 +84,18 @@ impl Replica {
         Ok(kind)
     }
 
+    /// Like [`Replica::apply`], but skips a write through the v2 API, whose data no snapshot holds.
+    pub fn apply_unless_v2(&mut self, entry: &Entry, apply_checks: ApplyChecks) -> Result<Kind, Error> {
+        match self.apply(entry, apply_checks) {
+            Err(Error::Unapplied(state::Error::Entry { reason: Unreadable::Request { v3, v2 }, .. }))
+                if [&*v3, &*v2].iter().any(|reason| matches!(reason, Unreadable::V2UserRequest { .. })) =>
+            {
+                self.apply(&Entry { data: None, ..entry.clone() }, apply_checks)
+            }
+            applied => applied,
+        }
+    }
+
     /// Computes `HashKV`. Returns `None` if the revision is compacted, or does not exist yet.
     pub fn hash(&mut self, revision: i64) -> Result<Option<Hash>, Error> {
         // 0 avoids the hash that a compaction at the current revision has stored.
@@ -106,13 +118,29 @@ impl Replica {
     }
 
     /// Turns the copy into a snapshot of the present state, and returns the file. It is not synced.
-    pub fn into_snapshot(mut self) -> Result<Scratch, Error> {
+    pub fn into_snapshot(self) -> Result<Scratch, Error> {
+        self.finish(None)
+    }
+
+    /// Like [`Replica::into_snapshot`]. Each [`crate::Base`] of a cluster that is restored from the file has `label`.
+    pub fn into_labeled_snapshot(self, label: Vec<u8>) -> Result<Scratch, Error> {
+        self.finish(Some(label))
+    }
+
+    fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
         // The schema follows the cluster's version, which an upgrade or a downgrade may have changed.
         if let Some(target) = self.state.storage_target() {
             let _left_to_the_member = self.state.migrate_storage(target, None);
         }
         self.commit().map_err(|error| self.failed(error))?;
-        let bytes = self.state.read_tx().size();
+        let mut buffer = backend::Buffer::new(self.committer.reader());
+        label
+            .into_iter()
+            .for_each(|label| buffer.put(backend::Bucket::Meta, crate::base::LABEL_KEY.into(), label.into()));
+        if let Some(batch) = buffer.seal() {
+            self.committer.commit(&batch).map_err(|error| self.failed(error.into()))?;
+        }
+        let bytes = self.committer.reader().size();
         let Replica { scratch, .. } = self;
         append_checksum(&scratch, bytes).map_err(|error| scratch.failed(error))?;
         Ok(scratch)

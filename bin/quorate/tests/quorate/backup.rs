@@ -108,8 +108,11 @@ fn a_writer_that_only_writes_waits_for_its_member() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();
     let mut run = quorate(dir, "backup run --data-dir data --to store --write-only --keep-trying");
-    let mut writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
-    wait::until(|| dir.join("store").exists().then_some(()).ok_or("no store")).expect("it has started");
+    let mut writer = run
+        .spawn(Stdio::null(), fs::File::create(dir.join("log")).expect("a file").into())
+        .expect("it starts");
+    let has_failed = || fs::read_to_string(dir.join("log")).is_ok_and(|log| log.contains("no such file"));
+    wait::until(|| has_failed().then_some(()).ok_or("no complaint")).expect("it has started");
     let _member = start(dir, "data");
     let list = || quorate(dir, "backup list --from store").run().stdout;
     wait::until(|| list().contains("restorable").then_some(()).ok_or("no chain")).expect("a chain");
@@ -117,6 +120,57 @@ fn a_writer_that_only_writes_waits_for_its_member() {
     writer.signal(Signal::SIGTERM).expect("it runs");
     assert!(writer.wait().expect("it exits").success());
     expect(quorate(dir, "backup restore --from store --output db"), 0, "Restored revision 2,");
+}
+
+/// Runs a writer until the store has `chains` whole chains.
+fn ship_until(dir: &Path, data: &str, chains: usize) {
+    let mut run = quorate(dir, &format!("backup run --data-dir {data} --to store --write-only"));
+    let mut writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
+    let has_hash =
+        |chain: &&String| names(&dir.join("store").join(chain)).iter().any(|name| name.starts_with("hash-"));
+    wait::until(|| {
+        (names(&dir.join("store")).iter().filter(has_hash).count() == chains).then_some(()).ok_or("no chain")
+    })
+    .expect("a chain");
+    expect(named("etcdctl", dir, "put last write"), 0, "OK");
+    writer.signal(Signal::SIGTERM).expect("it runs");
+    assert!(writer.wait().expect("it exits").success());
+}
+
+#[test]
+fn an_emptied_cluster_is_not_taken_for_the_real_one() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    fs::create_dir(dir.join("store")).expect("a directory");
+    let backup = |line: &str| quorate(dir, &format!("backup {line} --from store"));
+    let mut member = start(dir, "real");
+    expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
+    ship_until(dir, "real", 1);
+    expect(backup("verify --max-age 1h"), 0, "The hashes prove the keys up to revision 3.");
+    expect(backup("verify --max-age 1ms"), 1, "--max-age is 1ms");
+    member.kill();
+    member = start(dir, "empty");
+    ship_until(dir, "empty", 2);
+    member.kill();
+
+    let chains = names(&dir.join("store"));
+    assert!(expect(backup("restore --output db"), 1, "revision 3, 2 keys").contains("revision 2, 1 key,"));
+    assert_eq!(expect(backup("list"), 0, "several histories").matches("last of its history").count(), 2);
+    expect(backup("expire --keep-for 1s --keep-chains 1 --apply"), 0, "No chain has expired");
+    let said = expect(backup(&format!("restore --output db --chain {}", chains[0])), 0, " old.");
+    let printed = said.lines().find_map(|line| line.strip_prefix("  etcdutl ")).expect("a command");
+    expect(named("etcdutl", dir, &printed.replace('\'', "")), 0, "");
+    let _member = start(dir, "DIR");
+    ship_until(dir, "DIR", 3);
+    expect(backup("restore --output again"), 0, "Restored revision 1000000004,");
+    expect(backup("restore --output earlier --to-revision 3"), 0, "--bump-revision 2000000001 ");
+
+    let expire = |flags: &str| backup(&format!("expire --history {} {flags}", chains[1]));
+    wait::until(|| expire("").run().stdout.contains("THE LAST STATE").then_some(()).ok_or("too recent"))
+        .expect("a plan");
+    assert!(names(&dir.join("store")).contains(&chains[1]));
+    expect(expire("--apply"), 0, "Deleted 1 chain.");
+    assert!(!expect(backup("list"), 0, &chains[0]).contains(&chains[1]));
 }
 
 #[test]
@@ -133,6 +187,9 @@ fn bad_settings_are_named_before_anything_is_written() {
         ("run --data-dir . --to store --keep-chains 0", "at least 1"),
         ("run --data-dir . --to store --write-only --keep-for 1d", "--write-only forbids"),
         ("run --data-dir . --to store --work-dir absent", "choose another --work-dir"),
+        ("run --data-dir . --to store/inner", "lies inside --data-dir"),
+        ("expire --from store --chain a --keep-for 1d", "give only one of"),
+        ("verify --from store --max-age old", "is no duration"),
         ("list --from ftp://host/path", "unknown kind of store"),
         ("list --from s3://user:secret@bucket", "must be s3://BUCKET/PREFIX"),
         ("list --from store --cacert file", "has no use for --cacert"),

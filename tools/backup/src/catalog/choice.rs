@@ -1,18 +1,17 @@
 //! Chooses the line that holds a target, or says why there is none.
 //!
 //! A restored cluster repeats the revisions of its source, and two clusters may write to one store. So several lines
-//! that hold the target must agree on an entry, which by raft's rules makes all entries before it equal.
+//! that hold the target must agree on an entry, which by raft's rules makes all entries before it equal. The latest state
+//! is that of the newest era, if that is known to continue or replace all others.
 
 use follow::Position;
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Chain, Flaw, HOLE, Line, spans};
-use crate::{archive::Archive, error::Error, moment::show};
+use super::{Chain, Era, Flaw, HOLE, Line, Relation, eras, histories, spans};
+use crate::{archive::Archive, candidate::Candidate, error::Error, moment::show};
 
 /// Lines that end within this time of the newest may all be the latest. A writer takes less to stand down.
 const RIVALRY: SignedDuration = SignedDuration::from_secs(60);
-/// Digits of a digest that select a line.
-const SELECTOR_DIGITS: usize = 8;
 /// An error lists this many of the newest spans.
 const SPANS_SHOWN: usize = 10;
 
@@ -31,7 +30,11 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
             "{later:?} has a later format; use a newer quorate, or name a --chain"
         )));
     }
-    let lines = select(chains, selector)?;
+    let (mut lines, eras) = (select(chains, selector)?, eras(chains));
+    if target == Target::Latest && selector.is_empty() {
+        let present = present_eras(archive, &eras).ok_or_else(|| offer_histories(archive, chains))?;
+        lines.retain(|line| present.iter().any(|era| era.holds(line.chain())));
+    }
     let sound = lines.iter().filter(|line| line.flaw.is_none());
     let mut holders: Vec<Line> = match target {
         Target::Latest => latest(archive, &lines)?,
@@ -52,10 +55,19 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
         Target::Revision(_) => u64::MAX,
     };
     // The newest base leaves the least to replay.
-    holders.sort_by_key(|line| (merit(line), line.chain().started, line.reach()));
+    holders.sort_by_key(|line| {
+        (
+            target == Target::Latest || !line.is_unsound,
+            merit(line),
+            !line.is_unsound,
+            line.chain().started,
+            line.reach(),
+        )
+    });
     let Some(best) = holders.pop() else { return Err(outside(&lines, target)) };
     for other in &holders {
-        if !is_one_history(archive, &best, other)? {
+        let is_one_era = eras.iter().any(|era| era.holds(best.chain()) && era.holds(other.chain()));
+        if !is_one_history(archive, [&best, other], is_one_era)? {
             return Err(ambiguous([other, &best]));
         }
     }
@@ -78,14 +90,59 @@ fn select(chains: &[Chain], selector: &str) -> Result<Vec<Line>, Error> {
     }
 }
 
+/// Returns the newest era, those that share an entry with it, and the unfinished ones. Returns `None` if another remains that
+/// no restore has replaced.
+fn present_eras<'a>(archive: &Archive, eras: &'a [Era<'a>]) -> Option<Vec<&'a Era<'a>>> {
+    let (unfinished, mut others): (Vec<_>, Vec<_>) = eras.iter().partition(|era| era.is_unfinished());
+    let mut present: Vec<&Era<'_>> = others.pop().into_iter().collect();
+    // Hosts that begin at once, or that may not list the store, have no notes of each other.
+    let overlaps = |one: &Era<'_>, other: &Era<'_>| {
+        let lines = other.lines();
+        one.lines().iter().any(|a| lines.iter().any(|b| extends(archive, a, b) || extends(archive, b, a)))
+    };
+    let mut next = 0;
+    while let Some(era) = present.get(next).copied() {
+        others.retain(|other| era.relation(other) == Relation::Unknown);
+        present.extend(others.extract_if(.., |other| overlaps(era, other)));
+        next += 1;
+    }
+    others.is_empty().then(|| [present, unfinished].concat())
+}
+
+fn offer_histories(archive: &Archive, chains: &[Chain]) -> Error {
+    let mut candidates = Vec::new();
+    for history in histories(chains) {
+        let Some(lines) = history.iter().find(|era| !era.is_unfinished()).map(Era::lines) else { continue };
+        match latest(archive, &lines) {
+            Err(Error::Choice(several)) => candidates.extend(several),
+            _ => {
+                let line = furthest(archive, &lines).or(lines.iter().max_by_key(|line| line.reach()));
+                candidates.extend(line.map(|line| Candidate::new(line.tip())));
+            }
+        }
+    }
+    Error::Choice(candidates)
+}
+
+/// Returns the newest restorable line, or one that goes beyond it with earlier times, because one of the clocks was wrong.
+fn furthest<'a>(archive: &Archive, lines: &'a [Line]) -> Option<&'a Line> {
+    let sound = || lines.iter().filter(|line| line.flaw.is_none());
+    let further = |short: &&'a Line| {
+        sound().find(|long| long.last().last.index > short.last().last.index && extends(archive, short, long))
+    };
+    std::iter::successors(sound().max_by_key(|line| line.reach()), further).last()
+}
+
 /// Returns the lines that were being written at the end. Refuses to pass over a newer line that is damaged.
 fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
-    let sound = || lines.iter().filter(|line| line.flaw.is_none());
-    let Some(newest) = sound().max_by_key(|line| line.reach()) else { return Ok(Vec::new()) };
-    let until = newest.last().until;
-    // A line that goes beyond the newest with earlier times has a writer whose clock is behind.
-    let is_further =
-        |line: &Line| line.chain() == newest.chain() && line.last().last.index > newest.last().last.index;
+    let Some(newest) = furthest(archive, lines) else { return Ok(Vec::new()) };
+    let (until, end) = (newest.last().until, newest.last().last);
+    // A forced start goes back by some entries, and writes others in their place.
+    let is_further = |line: &Line| {
+        line.chain().cluster_id == newest.chain().cluster_id
+            && line.last().last.index > end.index
+            && !matches!(has_entry(archive, line, end), Ok(Some(false)))
+    };
     for line in lines {
         let is_newer = match line.flaw {
             None => continue,
@@ -102,56 +159,50 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
             )));
         }
     }
-    let mut rivals = Vec::new();
-    for line in sound() {
-        let last = line.last();
-        let is_recent = last.until >= newest.chain().started && until.duration_since(last.until) <= RIVALRY;
-        if line.tip() == newest.tip()
-            || is_recent
-            || is_further(line) && is_one_history(archive, newest, line)?
-        {
-            rivals.push(line.clone());
-        }
+    let sound = || lines.iter().filter(|line| line.flaw.is_none());
+    if let Some(other) = sound().find(|line| is_further(line)) {
+        return Err(ambiguous([other, newest]));
     }
-    Ok(rivals)
+    let is_recent = |line: &Line| {
+        line.last().until >= newest.chain().started
+            && until.duration_since(line.last().until).abs() <= RIVALRY
+    };
+    Ok(sound().filter(|line| line.tip() == newest.tip() || is_recent(line)).cloned().collect())
 }
 
-fn is_one_history(archive: &Archive, one: &Line, other: &Line) -> Result<bool, Error> {
-    let (short, long) =
-        if one.last().last.index <= other.last().last.index { (one, other) } else { (other, one) };
+/// Returns `None` if the entry's index is outside the line.
+fn has_entry(archive: &Archive, line: &Line, entry: Position) -> Result<Option<bool>, Error> {
+    let holder = line.logs.iter().find(|log| log.stretch().last.index >= entry.index);
+    let Some(holder) = holder.filter(|_| entry.index >= line.first().last.index) else { return Ok(None) };
+    if holder.stretch().last.index == entry.index {
+        return Ok(Some(holder.stretch().last.agrees(entry)));
+    }
+    Ok(Some(archive.read_log(holder)?.entries.iter().any(|found| Position::of(found).agrees(entry))))
+}
+
+/// True if `long` is proved to hold the last entry of `short`.
+fn extends(archive: &Archive, short: &Line, long: &Line) -> bool {
+    let has = |entry| matches!(has_entry(archive, long, entry), Ok(Some(true)));
+    let is_anchored =
+        || short.anchors().next().map_or(short.chain() == long.chain(), |anchor| has(anchor.stretch().last));
+    short.chain().cluster_id == long.chain().cluster_id && has(short.last().last) && is_anchored()
+}
+
+fn is_one_history(archive: &Archive, mut lines: [&Line; 2], is_one_era: bool) -> Result<bool, Error> {
+    lines.sort_by_key(|line| line.last().last.index);
+    let [short, long] = lines;
     let (end, start) = (short.last(), long.first());
     if short.chain().cluster_id != long.chain().cluster_id {
         return Ok(false);
     }
-    if end.last.index < start.last.index {
-        // They share no entry, so one must have begun where the other has ended.
-        return Ok(end.revision <= start.revision && end.until.duration_since(start.from) <= HOLE);
-    }
-    let holder = long.clone().cut(|stretch| stretch.last.index >= end.last.index).tip();
-    if holder.stretch().last.index == end.last.index {
-        return Ok(holder.stretch().last.agrees(end.last));
-    }
-    let entries = archive.read_log(&holder)?.entries;
-    Ok(entries.iter().any(|entry| entry.index() == end.last.index && Position::of(entry).agrees(end.last)))
+    // Without a common entry, one must have begun where the other has ended.
+    let is_adjacent =
+        is_one_era && end.revision <= start.revision && end.until.duration_since(start.from) <= HOLE;
+    Ok(has_entry(archive, long, end.last)?.unwrap_or(is_adjacent))
 }
 
 fn ambiguous(lines: [&Line; 2]) -> Error {
-    let mut text = "two different histories hold this target; choose one:".to_owned();
-    for line in lines {
-        let (first, last, digest) = (line.first(), line.last(), line.tip().digest.to_string());
-        text += &format!(
-            "\n  --chain {}/{}    cluster {:x}, begins at {} with revision {}; member {:x} wrote revision {} by {}",
-            line.chain(),
-            &digest[..SELECTOR_DIGITS],
-            line.chain().cluster_id,
-            show(first.from),
-            first.revision,
-            last.writer,
-            last.revision,
-            show(last.until),
-        );
-    }
-    Error::Target(text)
+    Error::Choice(lines.map(|line| Candidate::new(line.tip())).into())
 }
 
 fn outside(lines: &[Line], target: Target) -> Error {

@@ -27,8 +27,10 @@ pub struct Line {
     /// Oldest first; never empty.
     pub logs: Vec<Object>,
     /// The hashes and verifications of all lines of the chain.
-    pub(super) notes: Vec<Object>,
+    pub(super) proofs: Vec<Object>,
     pub flaw: Option<Flaw>,
+    /// True if the chain was found to be damaged. A restore to a target before the damage may still succeed.
+    pub is_unsound: bool,
 }
 
 /// A time in which every second can be restored.
@@ -63,17 +65,22 @@ impl Line {
         (self.last().until.max(self.chain().started), self.last().last.index)
     }
 
+    /// The log objects that end with a request ID, newest first. Only such an entry tells two histories apart.
+    pub fn anchors(&self) -> impl Iterator<Item = Object> {
+        self.logs.iter().rev().filter(|log| log.stretch().last.request != 0).copied()
+    }
+
     /// Returns the hashes that this line must reproduce, oldest first.
     pub fn hashes(&self) -> Vec<Object> {
         let own: HashSet<Digest> = self.logs.iter().map(|log| log.digest).collect();
         let is_own = |note: &&Object| matches!(note.kind, Kind::Hash { at, .. } if own.contains(&at));
-        let mut hashes: Vec<Object> = self.notes.iter().filter(is_own).copied().collect();
+        let mut hashes: Vec<Object> = self.proofs.iter().filter(is_own).copied().collect();
         hashes.sort_by_key(Object::name);
         hashes
     }
 
     pub fn is_verified_to_end(&self) -> bool {
-        self.notes
+        self.proofs
             .iter()
             .any(|note| matches!(note.kind, Kind::Verified { at, .. } if at == self.tip().digest))
     }
@@ -141,8 +148,11 @@ fn is_pause(before: Stretch, after: Stretch) -> bool {
 
 /// Returns the spans of all restorable lines, oldest first, with those joined that continue each other.
 pub fn spans<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Span> {
-    let mut all: Vec<Span> =
-        lines.into_iter().filter(|line| line.flaw.is_none()).flat_map(Line::spans).collect();
+    let mut all: Vec<Span> = lines
+        .into_iter()
+        .filter(|line| line.flaw.is_none() && !line.is_unsound)
+        .flat_map(Line::spans)
+        .collect();
     all.sort_by_key(|span| (span.from, span.until));
     let mut joined: Vec<Span> = Vec::new();
     for span in all {

@@ -46,6 +46,10 @@ struct ChainRow {
     stored_bytes: u64,
     verified: Option<String>,
     problem: Option<String>,
+    /// 1 is the history that was written last.
+    history: usize,
+    /// Why no writer deletes the chain; `None` if it expires.
+    kept: Option<&'static str>,
 }
 
 pub fn run(flags: &Flags) -> Outcome {
@@ -76,7 +80,10 @@ pub fn run(flags: &Flags) -> Outcome {
         let revisions = match span.first_revision.cmp(&span.last_revision) {
             Ordering::Equal if state == "GAP" => "its revisions can be restored".to_owned(),
             Ordering::Greater => {
-                format!("back from {} to {}, by a restore", span.first_revision, span.last_revision)
+                format!(
+                    "back from {} to {}, by a restore or another cluster",
+                    span.first_revision, span.last_revision
+                )
             }
             _ => format!("{} to {}", span.first_revision, span.last_revision),
         };
@@ -86,10 +93,13 @@ pub fn run(flags: &Flags) -> Outcome {
         headings: vec!["time", "from", "until", "revisions"],
         rows: times.into_iter().map(time_row).collect(),
     };
-    let problems: Vec<String> =
+    let mut problems: Vec<String> =
         rows.iter().filter_map(|row| Some(format!("{}\n", row.problem.as_ref()?))).collect();
+    if rows.iter().any(|row| row.history > 1) {
+        problems.push("The store holds several histories; 1 was written last. `quorate backup expire --history CHAIN` deletes one.\n".into());
+    }
     let chains = Table {
-        headings: vec!["chain", "state", "revisions", "stored", "verified"],
+        headings: vec!["chain", "state", "revisions", "stored", "verified", "history", "always kept"],
         rows: rows.iter().map(cells).collect(),
     };
     write_out((times.draw() + &chains.draw() + &problems.concat()).as_bytes())
@@ -101,9 +111,10 @@ fn period(span: &Span) -> Period {
 }
 
 fn row(chain: &ChainSummary) -> ChainRow {
-    let ChainSummary { name, state, stored_bytes, problem, .. } = chain.clone();
+    let ChainSummary { name, state, stored_bytes, problem, history, is_last, .. } = chain.clone();
+    let kept = if is_last { Some("last of its history") } else { (history > 1).then_some("other history") };
     let (period, verified) = (chain.span.as_ref().map(period), chain.verified.map(show));
-    ChainRow { name, state, period, stored_bytes, verified, problem }
+    ChainRow { name, state, period, stored_bytes, verified, problem, history, kept }
 }
 
 fn cells(row: &ChainRow) -> Vec<String> {
@@ -116,5 +127,7 @@ fn cells(row: &ChainRow) -> Vec<String> {
         revisions.unwrap_or_default(),
         si_size(row.stored_bytes),
         verified,
+        row.history.to_string(),
+        row.kept.unwrap_or_default().into(),
     ]
 }

@@ -1,6 +1,11 @@
 //! Serves `/metrics` for `backup run`.
 
-use std::{convert::Infallible, io, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    io,
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use bytes::Bytes;
 use http::{Request, Response, StatusCode, header::CONTENT_TYPE};
@@ -9,14 +14,14 @@ use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use tokio::{net::TcpListener, task::JoinSet, time};
 
-use crate::writer::Context;
+use crate::writer::Reports;
 
 /// Limits the connections at a time, and the life of each.
 const CONNECTIONS_MAX: usize = 16;
 const CONNECTION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Serves on the event loop of [`follow::run_blocking`] until the process ends.
-pub fn serve(address: &str, cx: Arc<Context>) -> io::Result<()> {
+pub fn serve(address: &str, reports: Arc<Reports>, started: Instant) -> io::Result<()> {
     let address = if address.starts_with(':') { format!("0.0.0.0{address}") } else { address.to_owned() };
     let listener = std::net::TcpListener::bind(address)?;
     listener.set_nonblocking(true)?;
@@ -31,9 +36,10 @@ pub fn serve(address: &str, cx: Arc<Context>) -> io::Result<()> {
                 time::sleep(Duration::from_secs(1)).await;
                 continue;
             };
-            let cx = cx.clone();
-            let service =
-                service_fn(move |request| std::future::ready(Ok::<_, Infallible>(answer(&request, &cx))));
+            let reports = reports.clone();
+            let service = service_fn(move |request| {
+                std::future::ready(Ok::<_, Infallible>(answer(&request, &reports, started)))
+            });
             let connection =
                 http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
             connections.spawn(time::timeout(CONNECTION_TIMEOUT, connection));
@@ -42,9 +48,9 @@ pub fn serve(address: &str, cx: Arc<Context>) -> io::Result<()> {
     Ok(())
 }
 
-fn answer(request: &Request<Incoming>, cx: &Context) -> Response<Full<Bytes>> {
+fn answer(request: &Request<Incoming>, reports: &Reports, started: Instant) -> Response<Full<Bytes>> {
     let (status, body) = match request.uri().path() {
-        "/metrics" => (StatusCode::OK, cx.reports.metrics(cx.host.now())),
+        "/metrics" => (StatusCode::OK, reports.metrics(jiff::Timestamp::now(), started.elapsed())),
         _ => (StatusCode::NOT_FOUND, "404 page not found\n".to_owned()),
     };
     let response =

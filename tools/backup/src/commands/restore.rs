@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use cobra::{
+    complain,
     exit::{self, Failure, Outcome, write_out},
     flag::Flags,
 };
@@ -12,15 +13,20 @@ use notation::os_error;
 use terminal::argument;
 
 use crate::{
+    candidate::age,
+    catalog::Chain,
     error::Error,
     flags::{CHAIN, FROM},
+    label::Label,
     moment::show,
     replay::Replayed,
     source::{Source, target},
 };
 
-/// Raises the revision above any that a client has seen since the target.
-const RAISE: &str = "--bump-revision 1000000000 --mark-compacted";
+/// The restored revision is this far above the highest in the store, for the writes that were never shipped.
+const REVISION_MARGIN: i64 = 1_000_000_000;
+/// The keys of only this many candidates are counted, since each takes a restore.
+const CANDIDATES_COUNTED: usize = 4;
 
 pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let (target, output) = (target(flags)?, flags.string("output"));
@@ -36,39 +42,56 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let scratch = Scratch::new(dir).map_err(Error::from)?;
 
     let source = Source::open(flags.string(FROM.name), flags)?;
-    let Replayed { replica, chain, time, entries, .. } = source.replay(
-        target,
-        flags.string(CHAIN.name),
-        !flags.bool("skip-hash-check"),
-        scratch,
-        interrupt,
-    )?;
+    let chains = Chain::load_all(&source.archive)?;
+    let (selector, checks_hash) = (flags.string(CHAIN.name), !flags.bool("skip-hash-check"));
+    let mut outcome = source.replay_among(&chains, (target, selector), checks_hash, scratch, interrupt);
+    if let Err(Error::Choice(candidates)) = &mut outcome {
+        complain!("The store holds several histories. Counting their keys; Ctrl-C skips that.");
+        for candidate in candidates.iter_mut().take(CANDIDATES_COUNTED) {
+            let replay = |scratch| {
+                source.replay_among(&chains, (target, &candidate.selector()), false, scratch, interrupt).ok()
+            };
+            candidate.keys = Scratch::new(dir)
+                .ok()
+                .and_then(replay)
+                .map(|found| found.replica.state().mvcc().keys_live() as u64);
+        }
+    }
+    let Replayed { replica, chain, time, entries, .. } = outcome?;
 
     let state = replica.state();
     let mut report = format!(
-        "Restored revision {}, as of {}, to {}.\nKeys: {}. Leases: {}. Entries replayed: {entries}, from {chain}.\n",
+        "Restored revision {}, as of {}, to {}.\nKeys: {}. Leases: {}. Entries replayed: {entries}, from {chain}.\nThis state is {}.\n",
         replica.revision(),
         show(time),
         argument(output),
         state.mvcc().keys_live(),
         state.leases().len(),
+        age(time),
     );
     let voters = state
         .members()
         .voters()
         .filter_map(|member| Some((member.name_or_id(), member.peer_urls.first()?.clone())));
-    report += &next_steps(output, &voters.collect::<Vec<_>>(), Timestamp::now().as_second());
-    let snapshot = replica.into_snapshot().map_err(Error::from)?;
+    let ahead = chains.iter().map(|chain| chain.revision() - replica.revision()).fold(0, i64::max);
+    report += &next_steps(
+        output,
+        &voters.collect::<Vec<_>>(),
+        ahead.saturating_add(REVISION_MARGIN),
+        Timestamp::now().as_second(),
+    );
+    let snapshot = replica.into_labeled_snapshot(Label::new(chain, &chains).encode()).map_err(Error::from)?;
     interrupt.check().map_err(Error::from)?;
     snapshot.publish(path).map_err(failed)?;
     write_out(report.as_bytes())
 }
 
 /// `voters` has the name and a peer URL of each.
-fn next_steps(output: &str, voters: &[(String, String)], unique: i64) -> String {
+fn next_steps(output: &str, voters: &[(String, String)], bump: i64, unique: i64) -> String {
+    let raise = format!("--bump-revision {bump} --mark-compacted");
     let file = if output.starts_with('-') { format!("./{output}") } else { output.to_owned() };
     let restore = format!(
-        "etcdutl snapshot restore {} --data-dir DIR --initial-cluster-token restored-{unique}",
+        "etcdutl snapshot restore {} --data-dir DIR --initial-cluster-token restored-{unique} {raise}",
         argument(&file)
     );
     let cluster: Vec<String> = voters.iter().map(|(name, url)| format!("{name}={url}")).collect();
@@ -85,8 +108,8 @@ fn next_steps(output: &str, voters: &[(String, String)], unique: i64) -> String 
     }
     text + &format!(
         "\nUnder auto, run this on one host only:\n\n  {restore}\n\n\
-         For Kubernetes, and for any client that watches, add this to the command, and restart kube-apiserver:\n\n  {RAISE}\n\n\
-         Give DIR to the user that runs the member, and start all members as usual.\n"
+         These flags raise the revision above all that the backup has seen, so that clients read their keys again:\n\n  {raise}\n\n\
+         Give DIR to the user that runs the member, and start all members as usual. Restart kube-apiserver, if there is one.\n"
     )
 }
 
@@ -94,10 +117,10 @@ fn next_steps(output: &str, voters: &[(String, String)], unique: i64) -> String 
 mod tests {
     #[test]
     fn names_stay_text_in_the_printed_commands() {
-        let text = super::next_steps("-my $x.db", &[("a;b\x1b".into(), "http://a:1".into())], 7);
+        let text = super::next_steps("-my $x.db", &[("a;b\x1b".into(), "http://a:1".into())], 9, 7);
         assert!(
             text.contains(
-                "restore './-my $x.db' --data-dir DIR --initial-cluster-token restored-7 --name $'a;b\\x1b' "
+                "restore './-my $x.db' --data-dir DIR --initial-cluster-token restored-7 --bump-revision 9 --mark-compacted --name $'a;b\\x1b' "
             ),
             "{text}"
         );

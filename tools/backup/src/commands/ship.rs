@@ -1,9 +1,7 @@
-//! `backup run`: checks the settings, and drives the writer on a real machine.
+//! `backup run`: checks the settings, and drives the writer.
 
 use std::{
-    ffi::OsString,
-    os::unix::process::CommandExt as _,
-    process::{Command, Stdio},
+    path::{Path, PathBuf},
     sync::Arc,
     thread,
     time::{Duration, Instant},
@@ -14,24 +12,20 @@ use cobra::{
     flag::Flags,
 };
 use ctl::{Session, TOOL_LOGGER as LOGGER};
-use follow::{Interrupt, Remote};
-use jiff::{SignedDuration, Timestamp};
+use follow::{
+    Interrupt, Remote,
+    flags::{DATA_DIR, WAL_DIR},
+};
+use jiff::SignedDuration;
 use notation::os_error;
 
-use super::{
-    exits::{DAMAGED, bad_args},
-    metrics_page,
-    table::Invocation,
-};
+use super::{exits::bad_args, machine::Machine, metrics_page, options, table::Invocation};
 use crate::{
     archive::Archive,
-    flags::{IDENTITY, INSTANCE},
-    format::name::Object,
+    flags::IDENTITY,
     location::{self, Location},
-    moment::parse_duration,
-    retention::Retention,
     store::{Cause, Directory},
-    writer::{Context, Host, Reports, Settings, Verification, Writer},
+    writer::{Activity, Context, Reports, Settings, Writer},
 };
 
 const STEP_PAUSE: Duration = Duration::from_millis(100);
@@ -43,87 +37,145 @@ const OBJECT_BYTES: usize = 16 << 20;
 const LOG_BYTES_MIN: u64 = 1 << 30;
 /// A chain needs some seconds to get its first hash.
 const BASE_INTERVAL_MIN: SignedDuration = SignedDuration::from_secs(10);
-/// A verification yields the processor to the member, and is the first process that the kernel kills for memory.
-const CHILD_NICENESS: i32 = 10;
-const CHILD_OOM_SCORE: &str = "1000";
+/// The log objects of about an hour: the time that an operator has from a restore to the stop of the old cluster.
+const SWITCH_LOGS_MAX: usize = 720;
+/// The steps that `--keep-trying` waits before it opens everything again.
+const REOPEN_STEPS: usize = 20;
 
-pub fn run(run: &mut Invocation, interrupt: &Interrupt) -> Outcome {
-    let session = Session::open(run)?;
-    let flags = &run.flags;
-    if !flags.bool("keep-trying") {
-        follow::flags::check_data_dir(flags)?;
-    }
-    let (log, settings) = (follow::flags::log(flags), settings(flags)?);
-    let archive = archive(flags, &settings)?;
-    let host = Machine { started: Instant::now(), verify_arguments: verify_arguments(flags, &settings) };
-    let member = Box::new(Remote::new(session, log.clone()));
-    let cx = Arc::new(Context {
-        host: Box::new(host),
-        member,
-        log,
-        archive,
-        settings,
-        reports: Reports::default(),
-    });
-    let address = flags.string("listen-metrics");
+/// The state that outlasts a [`Context`].
+struct Process {
+    reports: Arc<Reports>,
+    started: Instant,
+    /// True once a store in a directory has been created. See [`Directory::create`].
+    has_store: bool,
+}
+
+pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
+    let mut process = Process { reports: Arc::default(), started: Instant::now(), has_store: false };
+    let address = run.flags.string("listen-metrics");
     if !address.is_empty() {
-        metrics_page::serve(address, cx.clone())
+        metrics_page::serve(address, process.reports.clone(), process.started)
             .map_err(|error| bad_args(format!("--listen-metrics {address:?}: {}", os_error(&error))))?;
     }
+    while !interrupt.is_raised() {
+        // A session adds the variables to the flags, and would refuse them a second time.
+        let run = Invocation { path: run.path.clone(), flags: run.flags.clone(), args: Vec::new() };
+        let keeps_trying = run.flags.bool("keep-trying");
+        match open(run, &mut process).and_then(|cx| write(cx, interrupt)) {
+            Err(Failure { message, .. }) if keeps_trying && !interrupt.is_raised() => {
+                process.reports.set_writing(false);
+                process.reports.on_failure(
+                    Activity::Start,
+                    &message.unwrap_or_default(),
+                    process.started.elapsed(),
+                );
+                (0..REOPEN_STEPS)
+                    .take_while(|_| !interrupt.is_raised())
+                    .for_each(|_| thread::sleep(STEP_PAUSE));
+            }
+            outcome => return outcome,
+        }
+    }
+    Ok(())
+}
+
+/// A mistake in the settings is an error, but a store or a member that is only away is not.
+fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Failure> {
+    let session = Session::open(&mut run)?;
+    let flags = &run.flags;
+    follow::flags::check_data_dir(flags)?;
+    let (log, settings) = (follow::flags::log(flags), settings(flags)?);
+    let archive = archive(flags, &settings)?;
+    if let Location::Directory(path) = Location::parse(flags.string("to"))?
+        && !process.has_store
+    {
+        check_apart(Path::new(path), flags)?;
+        Directory(path.into()).create().map_err(exit::with(exit::ERROR))?;
+        process.has_store = true;
+    }
+    let host = Box::new(Machine::new(flags, &settings, process.started));
+    let member = Box::new(Remote::new(session, log.clone()));
+    let cx = Context { host, member, log, archive, settings, reports: process.reports.clone() };
+    if !cx.settings.is_write_only
+        && let Err(error) = cx.archive.chains().and_then(|chains| cx.check_key(&chains))
+        && !matches!(error.store_cause(), Some(Cause::Failure | Cause::Full))
+    {
+        return Err(error.into());
+    }
+    cx.reports.on_success(Activity::Start);
     let (is_encrypted, verifies) = (cx.archive.keys.id().is_some(), cx.settings.verifies);
     log::info!(target: LOGGER, to = flags.string("to"), encrypted = is_encrypted, verifies; "started the backup");
-    let mut writer = Writer::new(cx);
+    Ok(Arc::new(cx))
+}
+
+/// Returns after a signal, or when the writer is stuck.
+fn write(cx: Arc<Context>, interrupt: &Interrupt) -> Outcome {
+    let mut writer = Writer::new(cx.clone());
     while !interrupt.is_raised() {
         writer.step();
+        if let Some(reason) = cx.reports.take_stuck() {
+            return Err(Failure::new(exit::ERROR, format!("the backup cannot go on: {reason}")));
+        }
         thread::sleep(STEP_PAUSE);
     }
     writer.stop();
     let deadline = Instant::now() + STOP_TIMEOUT;
-    while !writer.is_idle() {
-        if Instant::now() > deadline {
-            return Err(Failure::new(
-                exit::ERROR,
-                "stopped before the last entries were stored; the next writer ships them",
-            ));
-        }
+    while !writer.is_idle() && Instant::now() < deadline {
         thread::sleep(STEP_PAUSE);
         writer.step();
+    }
+    if !writer.has_shipped_all() {
+        return Err(Failure::new(
+            exit::ERROR,
+            "stopped before the last entries were stored; the next writer ships them",
+        ));
     }
     log::info!(target: LOGGER, "stopped the backup");
     Ok(())
 }
 
+/// Refuses a store that would be lost, or moved away, with the member's data.
+fn check_apart(store: &Path, flags: &Flags) -> Outcome {
+    let real = |path: &Path| -> Option<PathBuf> {
+        std::path::absolute(path).ok()?.ancestors().find_map(|dir| dir.canonicalize().ok())
+    };
+    let holds_store = |name: &&str| {
+        Path::new(flags.string(name))
+            .canonicalize()
+            .is_ok_and(|dir| real(store).is_some_and(|store| store.starts_with(dir)))
+    };
+    match [DATA_DIR.name, WAL_DIR.name].into_iter().find(holds_store) {
+        Some(name) => {
+            Err(bad_args(format!("the store {store:?} lies inside --{name}, and would be lost with it")))
+        }
+        None => Ok(()),
+    }
+}
+
 fn settings(flags: &Flags) -> Result<Settings, Failure> {
-    let duration =
-        |name| parse_duration(flags.string(name)).map_err(|reason| bad_args(format!("--{name}: {reason}")));
-    let (base_interval, is_write_only) = (duration("base-interval")?, flags.bool("write-only"));
+    let (base_interval, is_write_only) =
+        (options::duration(flags, "base-interval")?, flags.bool("write-only"));
     if base_interval < BASE_INTERVAL_MIN {
         return Err(bad_args(format!("--base-interval must be at least {BASE_INTERVAL_MIN:#}")));
-    }
-    if flags.uint("keep-chains") == 0 {
-        return Err(bad_args("--keep-chains must be at least 1"));
     }
     let needs_reading =
         ["keep-for", "keep-chains", "verify", IDENTITY.name].into_iter().find(|name| flags.changed(name));
     if let Some(name) = needs_reading.filter(|_| is_write_only) {
         return Err(bad_args(format!("--{name} needs to read the store, which --write-only forbids")));
     }
-    let retention = match flags.string("keep-for") {
-        "forever" => None,
-        _ => Some(Retention { age: duration("keep-for")?, count: flags.uint("keep-chains") as usize }),
-    };
     Ok(Settings {
         work_dir: follow::flags::work_dir(flags)?,
         base_interval,
         log_bytes_min: LOG_BYTES_MIN,
         object_bytes: OBJECT_BYTES,
-        retention,
+        retention: options::retention(flags)?,
+        switch_logs_max: SWITCH_LOGS_MAX,
+        may_drop_key: flags.bool("unencrypted"),
         verifies: flags.bool("verify") || flags.changed(IDENTITY.name) && !flags.changed("verify"),
         is_write_only,
     })
 }
 
-/// Opens the store. A mistake in its settings ends the start, but a store that is only away does not.
 fn archive(flags: &Flags, settings: &Settings) -> Result<Archive, Failure> {
     let (location, mut keys) = (Location::parse(flags.string("to"))?, location::keys(flags)?);
     for recipient in flags.strings("recipient") {
@@ -141,77 +193,5 @@ fn archive(flags: &Flags, settings: &Settings) -> Result<Archive, Failure> {
         )),
         _ => location.open(flags),
     }?;
-    if let Location::Directory(path) = location {
-        Directory(path.into()).create().map_err(exit::with(exit::ERROR))?;
-    }
-    match if settings.is_write_only || flags.bool("keep-trying") { None } else { store.folders().err() } {
-        Some(error) if error.cause != Cause::Failure => Err(Failure::new(exit::ERROR, error)),
-        _ => Ok(Archive { store, keys }),
-    }
-}
-
-fn verify_arguments(flags: &Flags, settings: &Settings) -> Vec<OsString> {
-    let mut arguments: Vec<OsString> =
-        ["backup", "verify", "--from", flags.string("to")].map(OsString::from).into();
-    arguments.extend(["--work-dir".into(), settings.work_dir.clone().into()]);
-    if flags.changed(IDENTITY.name) {
-        arguments.extend(["--identity", flags.string(IDENTITY.name)].map(OsString::from));
-    }
-    arguments.extend(flags.bool(INSTANCE.name).then(|| format!("--{}", INSTANCE.name).into()));
-    arguments
-}
-
-struct Machine {
-    started: Instant,
-    verify_arguments: Vec<OsString>,
-}
-
-impl Host for Machine {
-    fn now(&self) -> Timestamp {
-        Timestamp::now()
-    }
-
-    fn uptime(&self) -> Duration {
-        self.started.elapsed()
-    }
-
-    fn random(&self) -> u32 {
-        let mut random = [0; 4];
-        aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
-        u32::from_be_bytes(random)
-    }
-
-    fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
-        thread::spawn(work);
-    }
-
-    /// A child process returns its memory when it ends, and can be killed alone.
-    fn verify(&self, tip: Object) -> Verification {
-        // This path still works after an upgrade has replaced the program.
-        let mut command = Command::new("/proc/self/exe");
-        command
-            .arg0("quorate")
-            .args(&self.verify_arguments)
-            .arg(format!("--chain={}/{}", tip.chain, tip.digest));
-        let ended =
-            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().and_then(
-                |child| {
-                    let _as_before = rustix::process::setpriority_process(
-                        Some(rustix::process::Pid::from_child(&child)),
-                        CHILD_NICENESS,
-                    );
-                    let _as_before =
-                        std::fs::write(format!("/proc/{}/oom_score_adj", child.id()), CHILD_OOM_SCORE);
-                    child.wait_with_output()
-                },
-            );
-        match ended.map(|ended| (ended.status, String::from_utf8_lossy(&ended.stderr).trim().to_owned())) {
-            Ok((status, _)) if status.success() => Verification::Passed,
-            Ok((status, said)) if status.code() == Some(DAMAGED) => Verification::Damaged(said),
-            Ok((status, said)) => Verification::Failed(format!("{said} ({status})")),
-            Err(error) => {
-                Verification::Failed(format!("cannot start the verification: {}", os_error(&error)))
-            }
-        }
-    }
+    Ok(Archive { store, keys })
 }

@@ -14,6 +14,8 @@ pub enum Action {
     Restore,
     List,
     Verify,
+    Expire,
+    NewBase,
     Keygen,
 }
 
@@ -23,6 +25,11 @@ pub type Invocation = cobra::resolve::Invocation<Action>;
 const fn leaf(usage: &'static str, short: &'static str, flags: &'static [Flag], action: Action) -> Command {
     Command { usage, short, flags, action: Some(action), positional: Positional::Exactly(0), ..Command::NONE }
 }
+
+const KEEP_FOR: Flag =
+    Flag::string("keep-for", "7d", "keep the chains that hold any of this time; \"forever\" deletes nothing");
+const KEEP_CHAINS: Flag =
+    Flag::new("keep-chains", Kind::Uint, "2", "keep at least this many chains of a history, however old");
 
 const RUN: Command = Command {
     long: "Ships a snapshot of the local member, and then every committed entry, at most 10 s behind.\n\
@@ -41,20 +48,13 @@ const RUN: Command = Command {
             Flag::new("recipient", Kind::Strings, "", "public key to encrypt for; may be repeated"),
             Flag::string("identity", "", "file with a private key: encrypt for it, and verify each chain"),
             Flag::bool("verify", "restore each chain and compare hashes; on by default with --identity"),
-            Flag::bool("unencrypted", "write to a bucket without a key"),
+            Flag::bool("unencrypted", "write without a key, to a bucket or after an encrypted chain"),
             INSTANCE,
             Flag::string("base-interval", "24h", "begin a new chain after this time"),
-            Flag::string(
-                "keep-for",
-                "7d",
-                "keep the chains that hold any of this time; \"forever\" deletes nothing",
-            ),
-            Flag::new("keep-chains", Kind::Uint, "2", "keep at least this many chains, however old"),
+            KEEP_FOR,
+            KEEP_CHAINS,
             Flag::bool("write-only", "never list, read or delete; every host then writes its own chains"),
-            Flag::bool(
-                "keep-trying",
-                "do not exit if, at the start, the store refuses or --data-dir is missing",
-            ),
+            Flag::bool("keep-trying", "never exit; open the member and the store again instead"),
             Flag::string("listen-metrics", "", "serve /metrics at this address, such as 127.0.0.1:2382"),
         ],
         Action::Run,
@@ -78,7 +78,7 @@ const RESTORE: Command = Command {
             CHAIN,
             Flag::bool(
                 "skip-hash-check",
-                "do not compare with the last hash of the cluster before the target",
+                "do not compare with the hashes and revisions that the cluster had",
             ),
         ],
         Action::Restore,
@@ -97,15 +97,39 @@ const VERIFY: Command = Command {
             INSTANCE,
             CHAIN,
             Flag::bool("all", "verify every chain"),
+            Flag::string(
+                "max-age",
+                "",
+                "also fail if the newest moment of the backup is older than this, such as 10m",
+            ),
             WORK_DIR,
             Flag::new(
                 "record",
                 Kind::Bool,
                 "true",
-                "note a success in the store, for `list`, retention and metrics",
+                "note the result in the store, for `list`, retention and metrics",
             ),
         ],
         Action::Verify,
+    )
+};
+
+const EXPIRE: Command = Command {
+    long: "Shows the chains that retention would delete in each history, and deletes them with --apply. That keeps the last\n\
+           chain of each history. --chain and --history delete what they name, whatever its age.\n",
+    ..leaf(
+        "expire --from URL [options]",
+        "Deletes old chains, or a whole history",
+        &[
+            FROM.required(),
+            INSTANCE,
+            KEEP_FOR,
+            KEEP_CHAINS,
+            Flag::string("chain", "", "delete only this chain"),
+            Flag::string("history", "", "delete all chains of the history that has the chain of this name"),
+            Flag::bool("apply", "delete; without it, nothing is changed"),
+        ],
+        Action::Expire,
     )
 };
 
@@ -122,6 +146,13 @@ pub static COMMAND: Command = Command {
             Action::List,
         ),
         VERIFY,
+        EXPIRE,
+        leaf(
+            "new-base --from URL [options]",
+            "Asks the writer to begin a new chain",
+            &[FROM.required(), INSTANCE],
+            Action::NewBase,
+        ),
         leaf(
             "keygen --output FILE",
             "Writes a private key, and prints its public key",

@@ -10,79 +10,175 @@ use cobra::{
 use follow::{Interrupt, Scratch};
 use jiff::Timestamp;
 
+use super::options;
 use crate::{
     archive::Archive,
-    catalog::{Chain, Flaw, Line, Target, choose},
+    candidate::age,
+    catalog::{Chain, Line, Target, choose},
     error::Error,
     flags::{CHAIN, FROM},
-    format::name::Kind,
+    format::name::{Kind, Note},
     moment::show,
     replay::{Replay, Replayed},
     source::Source,
 };
 
+struct Verifier<'a> {
+    archive: &'a Archive,
+    chains: &'a [Chain],
+    work_dir: &'a Path,
+    flags: &'a Flags,
+    interrupt: &'a Interrupt,
+}
+
 pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     if flags.bool("all") && flags.changed(CHAIN.name) {
         return Err(Failure::new(exit::BAD_ARGS, "give --all or --chain, not both"));
     }
+    let age_max = flags.changed("max-age").then(|| options::duration(flags, "max-age")).transpose()?;
     let (archive, work_dir) =
         (Source::open(flags.string(FROM.name), flags)?.archive, follow::flags::work_dir(flags)?);
     let (selector, names) = (flags.string(CHAIN.name), archive.chains()?);
     let names =
         names.into_iter().filter(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
     let chains = names.map(|name| Chain::load(&archive, name)).collect::<Result<Vec<_>, _>>()?;
-    let verify = |selector: &str| {
-        let line = choose(&archive, &chains, Target::Latest, selector)?;
-        verify_line(&archive, &line, &work_dir, flags, interrupt)
+    let listed = Timestamp::now();
+    let verifier = Verifier { archive: &archive, chains: &chains, work_dir: &work_dir, flags, interrupt };
+    let finished: Vec<&Chain> = chains.iter().filter(|chain| !chain.is_unfinished()).collect();
+    let times = if flags.bool("all") && !finished.is_empty() {
+        verifier.verify_all(&finished)?
+    } else {
+        vec![verifier.verify(selector)?]
     };
-    let is_unfinished = |chain: &&Chain| matches!(chain.base(), Err(Flaw::NoPart { was_whole: false, .. }));
-    let finished: Vec<&Chain> = chains.iter().filter(|chain| !is_unfinished(chain)).collect();
-    if !flags.bool("all") || finished.is_empty() {
-        return verify(selector);
+    let distance = |time: &Timestamp| listed.duration_since(*time).abs();
+    match times.into_iter().min_by_key(distance).zip(age_max) {
+        Some((time, age_max)) if distance(&time) > age_max => Err(Failure::new(
+            exit::ERROR,
+            format!(
+                "the backup's newest moment is {}, and --max-age is {age_max:#}; check the writers",
+                age(time)
+            ),
+        )),
+        _ => Ok(()),
     }
-    let mut codes = Vec::new();
-    for chain in &finished {
-        interrupt.check().map_err(Error::from)?;
-        if let Err(Failure { code, message }) = verify(&chain.name.to_string()) {
-            complain!("Error: {}", message.unwrap_or_default());
-            codes.push(code);
-        }
-    }
-    let failure =
-        |code| Failure::new(code, format!("{} of {} chains are not verified", codes.len(), finished.len()));
-    codes.iter().max().map_or(Ok(()), |code| Err(failure(*code)))
 }
 
-fn verify_line(
-    archive: &Archive,
-    line: &Line,
-    work_dir: &Path,
-    flags: &Flags,
-    interrupt: &Interrupt,
-) -> Outcome {
-    let mut scratch = Scratch::new(work_dir).map_err(Error::from)?;
-    // The writer verifies beside a member, whose disk must not fill up. No part is larger than the first.
-    let base_bytes = archive.read(&line.base[0])?.len() * line.base.len();
-    scratch.limit_space(base_bytes as u64).map_err(Error::from)?;
-    let replay = Replay { archive, line, target: Target::Latest, hashes: &line.hashes(), interrupt };
-    let Replayed { replica, chain, time, entries, hashes_compared } = replay.run(scratch)?;
-    let revision = replica.revision();
-    replica.into_snapshot().map_err(Error::from)?;
-    let restored = format!("restored {entries} entries, up to revision {revision} at {}", show(time));
-    if hashes_compared == 0 {
-        // A chain that lasted only seconds has no hash. That is no damage, and no verification either.
-        let text = format!("{chain}: {restored}; not verified, since it has no hash to compare");
-        return if flags.bool("all") { write_line(&text) } else { Err(Failure::new(exit::ERROR, text)) };
+impl Verifier<'_> {
+    fn verify_all(&self, chains: &[&Chain]) -> Result<Vec<Timestamp>, Failure> {
+        let (mut times, mut codes) = (Vec::new(), Vec::new());
+        for chain in chains {
+            self.interrupt.check().map_err(Error::from)?;
+            match self.verify(&chain.name.to_string()) {
+                Ok(time) => times.push(time),
+                Err(Failure { code, message }) => {
+                    complain!("Error: {}", message.unwrap_or_default());
+                    codes.push(code);
+                }
+            }
+        }
+        let failure =
+            |code| Failure::new(code, format!("{} of {} chains are not verified", codes.len(), chains.len()));
+        codes.iter().max().map_or(Ok(times), |code| Err(failure(*code)))
     }
-    if flags.bool("record") {
-        let time = Timestamp::from_millisecond(Timestamp::now().as_millisecond()).unwrap_or(time);
-        let content = serde_json::json!({"revision": revision, "hashes": hashes_compared}).to_string();
-        let sealed =
-            archive.seal(chain, Kind::Verified { time, at: line.tip().digest }, content.into_bytes())?;
-        let unrecorded = |error| {
-            format!("{chain} is sound, but {error}; --record=false verifies without a note in the store")
+
+    /// Returns the time of the last moment.
+    fn verify(&self, selector: &str) -> Result<Timestamp, Failure> {
+        let line = match choose(self.archive, self.chains, Target::Latest, selector) {
+            Err(Error::Choice(candidates)) if selector.is_empty() && !candidates.is_empty() => {
+                complain!(
+                    "The store holds several histories, so a restore will need --chain. Verifying the one that was written last."
+                );
+                return self.verify(&candidates[0].selector());
+            }
+            Err(error) if error.is_damage() => {
+                let is_broken = |chain: &&Chain| {
+                    !chain.is_unfinished() && chain.lines().iter().any(|line| line.flaw.is_some())
+                };
+                self.chains.iter().filter(is_broken).for_each(|chain| self.record_failure(chain));
+                return Err(error.into());
+            }
+            line => line?,
         };
-        archive.put(&sealed).map_err(|error| Failure::new(exit::ERROR, unrecorded(error)))?;
+        let chain =
+            self.chains.iter().find(|chain| chain.name == line.chain()).expect("the line is of these chains");
+        let Replayed { replica, time, entries, hashes_compared, proved_revision, .. } =
+            self.replay(&line).inspect_err(|error| {
+                if error.is_damage() {
+                    self.record_failure(chain);
+                }
+            })?;
+        let (name, revision) = (chain.name, replica.revision());
+        replica.into_snapshot().map_err(Error::from)?;
+        let restored = format!("restored {entries} entries, up to revision {revision} at {}", show(time));
+        if hashes_compared == 0 {
+            // A chain that lasted only seconds has no hash. That is no damage, and no verification either.
+            let text = format!("{name}: {restored}; not verified, since it has no hash to compare");
+            return if self.flags.bool("all") {
+                write_line(&text).map(|()| time)
+            } else {
+                Err(Failure::new(exit::ERROR, text))
+            };
+        }
+        let content = serde_json::json!({"revision": revision, "hashes": hashes_compared, "proved_revision": proved_revision});
+        self.record_success(chain, &line, content.to_string()).map_err(|error| {
+            Failure::new(
+                exit::ERROR,
+                format!("{name} is sound, but {error}; --record=false verifies without a note in the store"),
+            )
+        })?;
+        write_line(&format!(
+            "{name}: verified; {restored}; hashes that match the cluster's: {hashes_compared}"
+        ))?;
+        let rest =
+            if proved_revision < revision { "; after it, only the revisions were compared" } else { "" };
+        write_line(&format!(
+            "The hashes prove the keys up to revision {proved_revision}{rest}. The end is {}.",
+            age(time)
+        ))?;
+        Ok(time)
     }
-    write_line(&format!("{chain}: verified; {restored}; hashes that match the cluster's: {hashes_compared}"))
+
+    fn replay(&self, line: &Line) -> Result<Replayed, Error> {
+        let Verifier { archive, interrupt, .. } = *self;
+        let mut scratch = Scratch::new(self.work_dir)?;
+        // The writer verifies beside a member, whose disk must not fill up. No part is larger than the first.
+        scratch.limit_space((archive.read(&line.base[0])?.len() * line.base.len()) as u64)?;
+        Replay {
+            archive,
+            line,
+            target: Target::Latest,
+            hashes: &line.hashes(),
+            checks_revisions: true,
+            interrupt,
+        }
+        .run(scratch)
+    }
+
+    fn record_success(&self, chain: &Chain, line: &Line, content: String) -> Result<(), Error> {
+        if !self.flags.bool("record") {
+            return Ok(());
+        }
+        let kind = Kind::Verified { time: Timestamp::now(), at: line.tip().digest };
+        self.archive.put(&self.archive.seal(chain.name, kind, content.into(), 0)?)?;
+        // Somebody has put the damaged object back.
+        if line.is_unsound && line.last().last.index == chain.end().index {
+            self.archive.delete(
+                chain.name,
+                chain.objects().filter(|object| matches!(object.kind, Kind::Note(Note::Unsound(_)))),
+            )?;
+        }
+        Ok(())
+    }
+
+    fn record_failure(&self, chain: &Chain) {
+        // Retention may have deleted the chain meanwhile.
+        let exists = || self.archive.chains().is_ok_and(|names| names.contains(&chain.name));
+        if self.flags.bool("record")
+            && chain.unsound().is_none()
+            && exists()
+            && let Err(error) = self.archive.note(chain.name, Note::Unsound(Timestamp::now()))
+        {
+            complain!("The writer will not learn of this failure: {error}");
+        }
+    }
 }

@@ -17,6 +17,8 @@ use sha2::{Digest as _, Sha256};
 use zstd::{bulk::Compressor, zstd_safe::CParameter};
 
 const LEVEL: i32 = 3;
+/// The magic number of a frame that zstd ignores.
+const SKIPPABLE_FRAME: u32 = 0x184d_2a50;
 /// The window spans a whole object of 16 MiB, because successive versions of a value are nearly equal.
 const WINDOW_LOG: u32 = 24;
 /// Limits the decompressed size of an object, in bytes. An object ends with the entry that fills it, and an entry
@@ -87,12 +89,17 @@ impl Keys {
         (!lines.is_empty()).then(|| u32::from_be_bytes([sum[0], sum[1], sum[2], sum[3]]))
     }
 
-    pub fn encode(&self, payload: Vec<u8>, is_encrypted: bool) -> io::Result<Vec<u8>> {
+    /// Each `variant` gives other bytes, which decode to the same payload.
+    pub fn encode(&self, payload: Vec<u8>, is_encrypted: bool, variant: u32) -> io::Result<Vec<u8>> {
         let mut compressor = Compressor::new(LEVEL)?;
         compressor.set_parameter(CParameter::WindowLog(WINDOW_LOG))?;
         compressor.set_parameter(CParameter::EnableLongDistanceMatching(true))?;
         compressor.set_parameter(CParameter::ChecksumFlag(true))?;
-        let compressed = compressor.compress(&payload)?;
+        let mut compressed = compressor.compress(&payload)?;
+        if variant > 0 {
+            compressed
+                .extend([SKIPPABLE_FRAME, size_of::<u32>() as u32, variant].map(u32::to_le_bytes).concat());
+        }
         drop(payload);
         if !is_encrypted {
             return Ok(compressed);
@@ -147,7 +154,7 @@ mod tests {
         let [first, second, other] = [(); 3].map(|()| Keys::generate());
         let mut public = Keys::default();
         [&first.1, &second.1].into_iter().for_each(|key| public.add_recipient(key).unwrap());
-        let stored = public.encode(b"secret".to_vec(), true).unwrap();
+        let stored = public.encode(b"secret".to_vec(), true, 1).unwrap();
         for file in [first.0.clone(), format!("\u{feff}{}", second.0.replace('\n', "\r\n"))] {
             assert_eq!(with_identity(&file).decode(&stored, true).unwrap(), b"secret");
         }

@@ -70,6 +70,11 @@ impl ChainName {
             && fields.next().and_then(parse_time).is_some()
     }
 
+    /// Stands for this chain in the notes of others.
+    pub fn token(self) -> u64 {
+        token(&self.to_string())
+    }
+
     fn suffix(self) -> &'static str {
         if self.key.is_some() { ".zst.age" } else { ".zst" }
     }
@@ -85,6 +90,70 @@ impl Display for ChainName {
             self.cluster_id,
             self.random
         )
+    }
+}
+
+/// The first 8 bytes of a SHA-256.
+pub fn token(text: &str) -> u64 {
+    Sha256::digest(text)[..8].iter().fold(0, |number, byte| number << 8 | u64::from(*byte))
+}
+
+/// The latest time and the highest index in some chains. One of them rises if any chain goes on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct End {
+    pub time: Timestamp,
+    pub index: u64,
+}
+
+/// A fact about a chain that needs no content. Other chains appear in it as their [`ChainName::token`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Note {
+    /// The chain's founder has looked for the chains that it continues.
+    Traced,
+    /// Both chains are of one cluster, without a restore between them.
+    Follows(u64),
+    /// The cluster was restored after the era of that chain had reached `end`. With `is_source`, it was restored from that era's history.
+    Replaces { token: u64, end: End, is_source: bool },
+    /// A member with this data directory is in the cluster.
+    Directory(u64),
+    /// A verification has failed, or objects have disappeared.
+    Unsound(Timestamp),
+    /// An operator has asked for a new base.
+    BaseWanted(Timestamp),
+}
+
+impl Note {
+    fn parse(fields: &[&str]) -> Option<Note> {
+        let hex = |text| u64::from_str_radix(text, 16).ok();
+        Some(match *fields {
+            ["traced"] => Note::Traced,
+            ["follows", token] => Note::Follows(hex(token)?),
+            [verb @ ("restores" | "passes"), token, time, index] => Note::Replaces {
+                token: hex(token)?,
+                end: End { time: parse_time(time)?, index: index.parse().ok()? },
+                is_source: verb == "restores",
+            },
+            ["directory", token] => Note::Directory(hex(token)?),
+            ["unsound", time] => Note::Unsound(parse_time(time)?),
+            ["base", "wanted", time] => Note::BaseWanted(parse_time(time)?),
+            _ => return None,
+        })
+    }
+}
+
+impl Display for Note {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Note::Traced => write!(f, "traced"),
+            Note::Follows(token) => write!(f, "follows-{token:016x}"),
+            Note::Replaces { token, end: End { time, index }, is_source } => {
+                let verb = if *is_source { "restores" } else { "passes" };
+                write!(f, "{verb}-{token:016x}-{}-{index}", time.strftime(TIME))
+            }
+            Note::Directory(token) => write!(f, "directory-{token:016x}"),
+            Note::Unsound(time) => write!(f, "unsound-{}", time.strftime(TIME)),
+            Note::BaseWanted(time) => write!(f, "base-wanted-{}", time.strftime(TIME)),
+        }
     }
 }
 
@@ -116,6 +185,7 @@ pub enum Kind {
         at: Digest,
     },
     Log(Stretch),
+    Note(Note),
     /// The line up to the log object `at` was restored and compared.
     Verified {
         time: Timestamp,
@@ -124,7 +194,10 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// A name before those of the log objects from `time` on, and before all `Verified` objects.
+    /// A name after those of the base and the hashes, and before all others.
+    pub const BEFORE_LOGS: &str = "log";
+
+    /// A name before those of the log objects from `time` on, and before all notes and `Verified` objects.
     pub fn before_logs(time: Timestamp) -> String {
         format!("log-{}", time.strftime(TIME))
     }
@@ -136,6 +209,7 @@ impl Kind {
                 Kind::Base { part: part.parse().ok()?, parts: parts.parse().ok()? }
             }
             ["hash", time, at] => Kind::Hash { time: parse_time(time)?, at: Digest::parse(at)? },
+            ["note", ref fields @ ..] => Kind::Note(Note::parse(fields)?),
             ["verified", time, at] => Kind::Verified { time: parse_time(time)?, at: Digest::parse(at)? },
             ["log", until, length_ms, revision, index, term, request, writer, previous] => {
                 let until = parse_time(until)?;
@@ -163,6 +237,7 @@ impl Display for Kind {
         match self {
             Kind::Base { part, parts } => write!(f, "base-{part:06}-of-{parts:06}"),
             Kind::Hash { time, at } => write!(f, "hash-{}-{at}", time.strftime(TIME)),
+            Kind::Note(note) => write!(f, "note-{note}"),
             Kind::Verified { time, at } => write!(f, "verified-{}-{at}", time.strftime(TIME)),
             Kind::Log(Stretch { from, until, revision, last, writer, previous }) => {
                 let (before, length_ms) =
@@ -229,6 +304,13 @@ mod tests {
             format!("hash-20261226T094505.000Z-{digest}"),
             format!("log-20261226T094505.000Z-4010-77-90-2-a1-b2-{digest}"),
             format!("verified-20261226T094505.000Z-{digest}"),
+            "note-traced".to_owned(),
+            "note-follows-00000000000000a1".to_owned(),
+            "note-restores-00000000000000a1-20261226T094505.000Z-90".to_owned(),
+            "note-passes-00000000000000a1-20261226T094505.000Z-90".to_owned(),
+            "note-directory-00000000000000a1".to_owned(),
+            "note-unsound-20261226T094505.000Z".to_owned(),
+            "note-base-wanted-20261226T094505.000Z".to_owned(),
         ] {
             let name = format!("{kind}-{digest}.zst");
             assert_eq!(Object::parse(chain, &name, 0).unwrap().name(), name);

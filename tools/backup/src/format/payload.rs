@@ -1,7 +1,7 @@
 //! The content of a log object: a line of JSON, and then raft entries, each after its length as a varint.
 
 use bytes::Bytes;
-use follow::ApplyChecks;
+use follow::{ApplyChecks, Probe};
 use jiff::Timestamp;
 use proto::{Message as _, raftpb::Entry};
 use serde::{Deserialize, Serialize};
@@ -14,11 +14,19 @@ pub struct Mark {
     pub index: u64,
     /// At most the revision at `index`.
     pub revision: i64,
+    /// True if it is exactly that revision.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub exact: bool,
 }
 
 impl Mark {
     pub fn new(time: Timestamp, index: u64, revision: i64) -> Mark {
-        Mark { time_ms: time.as_millisecond(), index, revision }
+        Mark { time_ms: time.as_millisecond(), index, revision, exact: false }
+    }
+
+    pub fn of(probe: &Probe) -> Mark {
+        let exact = probe.applied.is_some_and(|(applied, _)| applied == probe.commit);
+        Mark { exact, ..Mark::new(probe.time, probe.commit, probe.revision) }
     }
 
     pub fn time(self) -> Timestamp {
@@ -45,11 +53,11 @@ pub struct Payload {
 }
 
 impl Payload {
-    pub fn encode(self) -> Vec<u8> {
+    pub fn encode(&self) -> Vec<u8> {
         let mut bytes = serde_json::to_vec(&self.header).expect("the header has only numbers and text");
         bytes.push(b'\n');
         bytes.reserve_exact(self.entries.iter().map(|entry| entry.encoded_len() + size_of::<u32>()).sum());
-        for entry in self.entries {
+        for entry in &self.entries {
             entry.encode_length_delimited(&mut bytes).expect("a vector grows");
         }
         bytes

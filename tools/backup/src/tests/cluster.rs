@@ -17,7 +17,7 @@ use seeded::Rng;
 use wal::Wal;
 
 pub const MEMBERS: usize = 3;
-const CLUSTER_ID: u64 = 0xc1;
+const FIRST_CLUSTER_ID: u64 = 0xc1;
 const DIR: &str = "member/wal";
 const SEGMENT_BYTES: u64 = 4096;
 
@@ -25,6 +25,9 @@ pub struct Cluster {
     /// The committed entries of each history, from index 1. The last history is the present one.
     pub histories: Vec<Vec<Entry>>,
     pub nodes: Vec<Node>,
+    id: u64,
+    /// The label of the snapshot from which it was restored.
+    label: Option<Vec<u8>>,
     term: u64,
     /// A member that was forced to start has no leader yet.
     must_elect: bool,
@@ -35,6 +38,8 @@ pub struct Cluster {
 
 pub struct Node {
     pub log: Log,
+    /// Changes with each new data directory.
+    pub directory: u64,
     wal: Option<Wal>,
     /// The log equals the history up to this index, and ends at `last`.
     matching: u64,
@@ -79,12 +84,14 @@ impl Cluster {
         let next_request = rng.between(1 << 50, 1 << 51);
         let node = |_| {
             let log = Log { disk: Arc::new(SimDisk::new()), dir: DIR.into() };
-            Node { log, wal: None, matching: 0, last: 0, commit: 0, is_connected: true }
+            Node { log, directory: 0, wal: None, matching: 0, last: 0, commit: 0, is_connected: true }
         };
         let nodes = (0..MEMBERS).map(node).collect();
         let mut cluster = Cluster {
             histories: Vec::new(),
             nodes,
+            id: FIRST_CLUSTER_ID,
+            label: None,
             term: 0,
             must_elect: false,
             replica: None,
@@ -210,10 +217,10 @@ impl Cluster {
 
     fn empty_log(&mut self, n: usize) {
         let node = &mut self.nodes[n];
-        node.wal = None;
+        (node.wal, node.directory) = (None, self.rng.below(u64::MAX));
         let _absent = node.log.disk.remove_dir_all(Path::new(DIR));
         node.log.disk.create_dir_all(Path::new("member")).unwrap();
-        let ids = pb::Metadata { node_id: Some(n as u64 + 1), cluster_id: Some(CLUSTER_ID) };
+        let ids = pb::Metadata { node_id: Some(n as u64 + 1), cluster_id: Some(self.id) };
         node.wal =
             Some(Wal::create_sized(node.log.disk.clone(), Path::new(DIR), &ids, SEGMENT_BYTES).unwrap());
         (node.matching, node.last, node.commit, node.is_connected) = (0, 0, 0, true);
@@ -229,9 +236,37 @@ impl Cluster {
     pub fn restore(&mut self, is_long: bool) {
         let length = self.histories.last().map_or(0, Vec::len) as u64;
         self.histories.push(Vec::new());
+        self.label = None;
         (self.term, self.replica) = (1, Some(replay(&[])));
         (0..MEMBERS).for_each(|n| self.empty_log(n));
         self.write(if is_long { length + 3 } else { 3 });
+    }
+
+    /// Begins another history as the commands of `backup restore` do. A writer does not look at the keys, so they are not copied.
+    pub fn restore_labeled(&mut self, label: Vec<u8>) {
+        self.id = self.rng.below(u64::MAX);
+        self.restore(false);
+        self.label = Some(label);
+    }
+
+    /// Changes the keys without an entry that tells so, as a member does that applies an entry by other rules.
+    pub fn misapply(&mut self) {
+        let index = self.commit() + 1;
+        let put = Some(pb::PutRequest { key: "unlogged".into(), ..Default::default() });
+        let data = pb::InternalRaftRequest { put, ..Default::default() }.encode_to_vec();
+        self.append(Entry::new(EntryType::EntryNormal, self.term, index, data.into()));
+        self.histories.last_mut().unwrap()[index as usize - 1].data = None;
+        self.write(0);
+    }
+
+    /// Commits a write through the v2 API.
+    pub fn write_v2(&mut self) {
+        // The fields ID, Method and Path of `etcdserverpb.Request`.
+        let data = b"\x08\x07\x12\x03PUT\x1a\x04/1/k".to_vec();
+        let entry = Entry::new(EntryType::EntryNormal, self.term, self.commit() + 1, data.into());
+        self.append(Entry { data: None, ..entry.clone() });
+        *self.histories.last_mut().unwrap().last_mut().unwrap() = entry;
+        self.write(0);
     }
 
     /// Does what `--force-new-cluster` does: overwrites the entries after one log's commit index, in the same term.
@@ -254,7 +289,7 @@ impl Cluster {
         let applied = self.rng.percent(70).then_some((commit, term));
         let revision = self.replica().revision();
         let probe = Probe {
-            cluster_id: CLUSTER_ID,
+            cluster_id: self.id,
             member_id: n as u64 + 1,
             time,
             commit,
@@ -266,7 +301,11 @@ impl Cluster {
     }
 
     pub fn snapshot(&mut self) -> Vec<u8> {
-        let saved = self.replica.take().unwrap().into_snapshot().unwrap();
+        let replica = self.replica.take().unwrap();
+        let saved = match self.label.clone() {
+            Some(label) => replica.into_labeled_snapshot(label).unwrap(),
+            None => replica.into_snapshot().unwrap(),
+        };
         let mut bytes = vec![0; saved.file.metadata().unwrap().len() as usize];
         saved.file.read_exact_at(&mut bytes, 0).unwrap();
         self.replica = Some(Replica::open(saved).unwrap());

@@ -99,6 +99,6 @@ fn a_state_that_differs_from_the_recorded_hash_is_refused() {
     let note = line.hashes()[0];
     let recorded: Hash = serde_json::from_slice(&archive.read(&note).unwrap()).unwrap();
     let other = serde_json::to_vec(&Hash { hash: !recorded.hash, ..recorded }).unwrap();
-    archive.put(&archive.seal(note.chain, note.kind, other).unwrap()).unwrap();
+    archive.put(&archive.seal(note.chain, note.kind, other, 0).unwrap()).unwrap();
     assert!(matches!(world.restore(Target::Latest, ""), Err(Error::Different { .. })));
 }

@@ -9,28 +9,13 @@ use crate::{
     retention::Retention,
 };
 
-/// A world in which member 0 writes, and the others stand by.
-fn writing() -> World {
-    let mut world = World::new(1);
-    world.start(0);
-    world.run(10, 1);
-    (1..3).for_each(|n| world.start(n));
-    world.run(20, 1);
-    assert_eq!(world.writing(), [0]);
-    world
-}
-
 fn spans(world: &World) -> Vec<Span> {
     catalog::spans(&world.chains().iter().flat_map(Chain::lines).collect::<Vec<_>>())
 }
 
-fn refusal(world: &World, target: Target) -> String {
-    world.restore(target, "").err().expect("a refusal").to_string()
-}
-
 #[test]
 fn a_standby_takes_over_within_a_minute_and_leaves_no_gap() {
-    let mut world = writing();
+    let mut world = World::settled();
     world.writers[0] = None;
     world.run(50, 1);
     assert!(
@@ -42,7 +27,7 @@ fn a_standby_takes_over_within_a_minute_and_leaves_no_gap() {
 
 #[test]
 fn each_second_restores_to_the_writes_before_it() {
-    let mut world = writing();
+    let mut world = World::settled();
     let mut moments = Vec::new();
     for second in 0..40 {
         // The store is away for a while, so some marks are shipped late.
@@ -63,7 +48,7 @@ fn each_second_restores_to_the_writes_before_it() {
 
 #[test]
 fn a_log_that_was_purged_while_the_store_was_away_is_a_reported_gap() {
-    let mut world = writing();
+    let mut world = World::settled();
     world.store.content().failing_percent = 100;
     world.run(30, 4);
     let lost = world.shared().cluster.replica().revision();
@@ -77,7 +62,7 @@ fn a_log_that_was_purged_while_the_store_was_away_is_a_reported_gap() {
     world.run(90, 1);
     assert!((0..3).any(|n| world.metric(n, "gaps_total") == 1.0));
     assert_eq!(spans(&world).len(), 2);
-    let text = refusal(&world, Target::Revision(lost));
+    let text = world.refusal(Target::Revision(lost));
     assert!(
         text.contains(&format!("does not hold revision {lost}")) && text.matches("revisions").count() == 2,
         "{text}"
@@ -86,31 +71,17 @@ fn a_log_that_was_purged_while_the_store_was_away_is_a_reported_gap() {
 
 #[test]
 fn two_histories_with_one_revision_are_listed_and_can_be_chosen() {
-    let mut world = writing();
+    let mut world = World::settled();
     world.shared().cluster.restore(false);
     world.run(200, 1);
     let revision = spans(&world).last().unwrap().first_revision.max(spans(&world)[0].first_revision);
     let revision = revision.min(spans(&world)[0].last_revision);
-    let text = refusal(&world, Target::Revision(revision));
+    let text = world.refusal(Target::Revision(revision));
     let selectors = text.split("--chain ").skip(1).map(|rest| rest.split(' ').next().unwrap());
     let found: Vec<Truth> = selectors
         .map(|selector| Truth::of(&mut world.restore(Target::Revision(revision), selector).unwrap().replica))
         .collect();
     assert!(found.len() == 2 && found[0] != found[1], "{text}");
-}
-
-#[test]
-fn a_second_cluster_in_the_same_store_gets_its_own_backup() {
-    let (mut first, mut second) = (writing(), World::new(2));
-    second.run(30, 2);
-    second.store = first.store.clone();
-    second.start(1);
-    for _ in 0..60 {
-        first.run(1, 1);
-        second.run(1, 1);
-    }
-    assert_eq!((first.writing(), second.writing()), (vec![0], vec![1]));
-    assert!(refusal(&first, Target::Latest).contains("two different histories"));
 }
 
 #[test]
@@ -129,8 +100,8 @@ fn new_chains_overlap_and_old_ones_expire() {
 
 #[test]
 fn a_writer_whose_clock_is_behind_still_writes_the_latest_state() {
-    let mut world = writing();
-    world.skews[1] = SignedDuration::from_mins(-10);
+    let mut world = World::settled();
+    world.shared().skews[1] = SignedDuration::from_mins(-10);
     (world.writers[0], world.writers[2]) = (None, None);
     world.start(1);
     world.run(60, 1);
@@ -144,7 +115,7 @@ fn a_writer_whose_clock_is_behind_still_writes_the_latest_state() {
 
 #[test]
 fn a_new_key_begins_a_new_chain_which_the_old_key_does_not_open() {
-    let mut world = writing();
+    let mut world = World::settled();
     world.key_file = Some(Keys::generate().0);
     world.start(0);
     world.run(20, 1);
@@ -154,24 +125,24 @@ fn a_new_key_begins_a_new_chain_which_the_old_key_does_not_open() {
     );
     world.restore(Target::Latest, "").unwrap();
     world.key_file = Some(Keys::generate().0);
-    assert!(refusal(&world, Target::Latest).starts_with("wrong key: v1-"));
+    assert!(world.refusal(Target::Latest).starts_with("wrong key: v1-"));
     world.key_file = None;
-    assert!(refusal(&world, Target::Latest).ends_with("pass the private key with --identity"));
+    assert!(world.refusal(Target::Latest).ends_with("pass the private key with --identity"));
 }
 
 #[test]
 fn a_chain_that_has_lost_an_object_gets_a_successor() {
-    let mut world = writing();
+    let mut world = World::settled();
     world.store.content().objects.retain(|(_, name), _| !name.starts_with("base-000002"));
-    assert!(refusal(&world, Target::Latest).contains("/base-000002-… is missing"));
+    assert!(world.refusal(Target::Latest).contains("/base-000002-… is missing"));
     world.run(3700, 0);
     assert!(world.now().duration_since(world.restore(Target::Latest, "").unwrap().time).as_secs() < 10);
 }
 
 #[test]
 fn a_new_chain_is_the_latest_even_if_its_clock_is_behind() {
-    let mut world = writing();
-    (world.writers, world.skews[0]) = (Default::default(), SignedDuration::from_mins(-10));
+    let mut world = World::settled();
+    (world.writers, world.shared().skews[0]) = (Default::default(), SignedDuration::from_mins(-10));
     world.shared().cluster.replace(0);
     world.shared().cluster.write(20);
     world.shared().cluster.replace(0);
@@ -187,11 +158,11 @@ fn a_new_chain_is_the_latest_even_if_its_clock_is_behind() {
 
 #[test]
 fn a_clock_that_jumps_and_comes_back_hides_no_time() {
-    let mut world = writing();
+    let mut world = World::settled();
     world.writers = Default::default();
     world.run(10, 0);
     for (hours, load) in [(1, 0), (0, 1)] {
-        world.skews[0] = SignedDuration::from_hours(hours);
+        world.shared().skews[0] = SignedDuration::from_hours(hours);
         world.start(0);
         world.run(20, load);
     }
@@ -204,7 +175,7 @@ fn a_clock_that_jumps_and_comes_back_hides_no_time() {
 #[test]
 fn a_time_without_a_writer_is_a_gap_if_any_entry_falls_into_it() {
     for has_entry in [false, true] {
-        let mut world = writing();
+        let mut world = World::settled();
         world.run(10, 0);
         world.writers = Default::default();
         world.run(30, 0);
@@ -222,7 +193,7 @@ fn a_time_without_a_writer_is_a_gap_if_any_entry_falls_into_it() {
 #[test]
 fn a_writer_that_stops_under_load_ships_all_that_was_committed() {
     for seconds in 0..10 {
-        let mut world = writing();
+        let mut world = World::settled();
         world.run(seconds, 3);
         world.shared().cluster.write(2);
         let committed = world.shared().cluster.history().len() as u64;
@@ -235,13 +206,13 @@ fn a_writer_that_stops_under_load_ships_all_that_was_committed() {
 
 #[test]
 fn a_later_format_stops_no_writer_and_is_not_passed_over() {
-    let mut world = writing();
+    let mut world = World::settled();
     let chain = world.chains()[0].name.to_string();
     world.store.content().objects.insert((chain.replace("v1", "v2"), "object".into()), Vec::new().into());
     world.start(0);
     world.run(30, 1);
     assert!(world.now().duration_since(world.restore(Target::Latest, &chain).unwrap().time).as_secs() < 10);
-    assert!(refusal(&world, Target::Latest).contains("has a later format"));
+    assert!(world.refusal(Target::Latest).contains("has a later format"));
 }
 
 #[test]
@@ -264,7 +235,7 @@ fn a_snapshot_may_take_longer_than_the_member_keeps_its_log() {
 
 #[test]
 fn a_writer_whose_member_is_replaced_leaves_the_line_to_a_standby() {
-    let mut world = writing();
+    let mut world = World::settled();
     world.shared().cluster.write(5);
     world.shared().cluster.replace(0);
     world.run(90, 1);

@@ -22,8 +22,14 @@ fn version_1_restores_to_the_hash_that_go_reported() {
     let chains = Chain::load_all(&archive).unwrap();
     assert!(chains[0].verified().is_some() && chains[0].name.key == archive.keys.id());
     let (line, target) = (&choose(&archive, &chains, Target::Latest, "").unwrap(), Target::Latest);
-    let replay =
-        Replay { archive: &archive, line, target, hashes: &line.hashes(), interrupt: &Interrupt::default() };
+    let replay = Replay {
+        archive: &archive,
+        line,
+        target,
+        hashes: &line.hashes(),
+        checks_revisions: true,
+        interrupt: &Interrupt::default(),
+    };
     let mut replayed = replay.run(scratch()).unwrap();
     assert_eq!((replayed.hashes_compared, replayed.replica.state().leases().len()), (1, 1));
     assert_eq!(

@@ -17,7 +17,18 @@ pub struct Content {
     pub objects: BTreeMap<(String, String), Bytes>,
     /// The share of the requests that fail. Half of the failed puts store their object all the same.
     pub failing_percent: u64,
+    /// The most bytes that it holds.
+    pub capacity: Option<usize>,
+    pub denies_overwrites: bool,
+    /// The names that listings have returned.
+    pub names_listed: usize,
     rng: Rng,
+}
+
+impl Content {
+    pub fn bytes(&self) -> usize {
+        self.objects.values().map(Bytes::len).sum()
+    }
 }
 
 impl Memory {
@@ -25,6 +36,9 @@ impl Memory {
         Memory(Arc::new(Mutex::new(Content {
             objects: BTreeMap::new(),
             failing_percent: 0,
+            capacity: None,
+            denies_overwrites: false,
+            names_listed: 0,
             rng: Rng::new(seed),
         })))
     }
@@ -48,6 +62,12 @@ impl Store for Memory {
     fn put(&self, folder: &str, name: &str, stored: Bytes) -> Result<(), Error> {
         let outcome = self.reach().map(drop);
         let mut content = self.content();
+        if content.capacity.is_some_and(|capacity| content.bytes() + stored.len() > capacity) {
+            return outcome.and(Err(error(Cause::Full)));
+        }
+        if content.denies_overwrites && content.objects.contains_key(&(folder.into(), name.into())) {
+            return outcome.and(Err(error(Cause::Denied)));
+        }
         if outcome.is_ok() || content.failing_percent < 100 && content.rng.percent(50) {
             let before = content.objects.insert((folder.into(), name.into()), stored.clone());
             assert!(before.is_none_or(|before| before == stored), "{folder}/{name} has changed");
@@ -67,12 +87,14 @@ impl Store for Memory {
     }
 
     fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
-        let content = self.reach()?;
+        let mut content = self.reach()?;
         let later = content.objects.range((folder.to_owned(), format!("{after}\0"))..);
         let found = later.take_while(|((within, name), _)| {
             within == folder && before.is_none_or(|end| name.as_str() < end)
         });
-        Ok(found.map(|((_, name), stored)| (name.clone(), stored.len() as u64)).collect())
+        let names: Vec<_> = found.map(|((_, name), stored)| (name.clone(), stored.len() as u64)).collect();
+        content.names_listed += names.len();
+        Ok(names)
     }
 
     fn delete(&self, folder: &str, names: &[String]) -> Result<(), Error> {

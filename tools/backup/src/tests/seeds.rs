@@ -9,13 +9,16 @@ use super::{
     cluster::{Cluster, MEMBERS, Truth},
     world::World,
 };
-use crate::catalog::{Chain, Line, Target};
+use crate::{
+    catalog::{Chain, Line, Target},
+    error::Error,
+};
 
 /// The variable `QUORATE_SEEDS=FIRST..END` selects others.
-fn seeds() -> Range<u64> {
+pub fn seeds(sample: u64, full: u64) -> Range<u64> {
     let parse =
         |text: String| text.split_once("..").map(|(first, end)| first.parse().unwrap()..end.parse().unwrap());
-    std::env::var("QUORATE_SEEDS").ok().and_then(parse).unwrap_or(0..sample::size(8, 60))
+    std::env::var("QUORATE_SEEDS").ok().and_then(parse).unwrap_or(0..sample::size(sample, full))
 }
 
 const FAULTS: usize = 30;
@@ -85,7 +88,8 @@ fn check(world: &World, line: &Line) -> Result<(), String> {
 fn troubled(seed: u64) -> World {
     let mut world = World::new(seed);
     world.base_interval = SignedDuration::from_secs(*world.rng.pick(&[100, 100_000]));
-    (0..MEMBERS).for_each(|n| world.start(n));
+    world.store.content().denies_overwrites = seed % 2 == 1;
+    world.start_all();
     for _ in 0..FAULTS {
         let (seconds, load) = (*world.rng.pick(&[0, 1, 3, 7, 30]), *world.rng.pick(&[0, 1, 1, 3]));
         world.run(seconds, load);
@@ -107,7 +111,8 @@ fn a_seed_replays_the_same_objects() {
 #[test]
 fn no_line_holds_an_uncommitted_entry_or_two_histories() {
     let (mut lines, mut forks, mut takeovers, mut histories) = (0, 0, 0, 0);
-    for seed in seeds() {
+    let seeds = seeds(8, 60);
+    for seed in seeds.clone() {
         let mut world = troubled(seed);
         calm_down(&mut world, seed);
         for chain in world.chains() {
@@ -123,7 +128,7 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
     }
     let counts = [lines, forks, takeovers, histories];
     assert!(
-        !sample::is_full_size() || counts.iter().all(|count| *count >= seeds().count() / 10),
+        !sample::is_full_size() || counts.iter().all(|count| *count >= seeds.clone().count() / 10),
         "the seeds have lost their bite: {counts:?}"
     );
 }
@@ -143,6 +148,13 @@ fn calm_down(world: &mut World, seed: u64) {
     world.run(5, 1);
     world.run(10, 0);
     assert_eq!(world.writing().len(), 1, "seed {seed}");
-    let mut latest = world.restore(Target::Latest, "").unwrap_or_else(|error| panic!("seed {seed}: {error}"));
+    let latest = match world.restore(Target::Latest, "") {
+        Err(Error::Choice(candidates)) if world.shared().cluster.histories.len() > 1 => world.restore(
+            Target::Latest,
+            &candidates.iter().max_by_key(|found| found.tip.stretch().until).unwrap().selector(),
+        ),
+        latest => latest,
+    };
+    let mut latest = latest.unwrap_or_else(|error| panic!("seed {seed}: {error}"));
     assert_eq!(Truth::of(&mut latest.replica), Truth::of(world.shared().cluster.replica()), "seed {seed}");
 }

@@ -1,6 +1,7 @@
 //! A writer beside each member, one store and one clock. Jobs run on the test's thread, at seeded moments.
 
 use std::{
+    collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -10,7 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use seeded::Rng;
 
 use super::{
-    cluster::{Cluster, MEMBERS, scratch},
+    cluster::{Cluster, MEMBERS, Truth, scratch},
     memory::Memory,
 };
 use crate::{
@@ -18,21 +19,34 @@ use crate::{
     catalog::{Chain, Line, Target, choose},
     error::Error,
     format::{keys::Keys, name::Object},
+    label::Label,
     replay::{Replay, Replayed},
     retention::Retention,
-    writer::{Context, Host, Reports, Settings, Verification, Writer},
+    store::Store,
+    writer::{Context, Host, Settings, Verification, Writer},
 };
 
 const STEPS_PER_SECOND: u64 = 4;
 /// The clock's start, in seconds since 1970.
 const EPOCH: i64 = 1_800_000_000;
 
+/// The log objects of two minutes.
+pub const SWITCH_LOGS_MAX: usize = 24;
+
+/// Makes the writers' view of the store.
+type Lens = Box<dyn Fn(Memory) -> Box<dyn Store>>;
 type Work = Box<dyn FnOnce() + Send>;
 type Upheaval = Box<dyn FnOnce(&mut Cluster) + Send>;
 
 pub struct Shared {
     pub cluster: Cluster,
-    uptime: Duration,
+    pub uptime: Duration,
+    /// The error of each host's clock.
+    pub skews: [SignedDuration; MEMBERS],
+    /// The history of each member's last snapshot.
+    saved: [usize; MEMBERS],
+    /// The history of each chain's base, by the random part of its name.
+    pub origins: BTreeMap<u32, usize>,
     rng: Rng,
     jobs: Vec<Work>,
     /// Happens while the next snapshot is being saved.
@@ -49,12 +63,12 @@ impl Shared {
 struct Seat {
     shared: Arc<Mutex<Shared>>,
     n: usize,
-    skew: SignedDuration,
 }
 
 impl Host for Seat {
     fn now(&self) -> Timestamp {
-        self.shared.lock().unwrap().now() + self.skew
+        let shared = self.shared.lock().unwrap();
+        shared.now() + shared.skews[self.n]
     }
 
     fn uptime(&self) -> Duration {
@@ -62,7 +76,14 @@ impl Host for Seat {
     }
 
     fn random(&self) -> u32 {
-        self.shared.lock().unwrap().rng.below(1 << 32) as u32
+        let shared = &mut *self.shared.lock().unwrap();
+        let random = shared.rng.below(1 << 32) as u32;
+        shared.origins.insert(random, shared.saved[self.n]);
+        random
+    }
+
+    fn directories(&self) -> Vec<u64> {
+        vec![self.shared.lock().unwrap().cluster.nodes[self.n].directory]
     }
 
     fn spawn(&self, work: Work) {
@@ -78,12 +99,13 @@ impl Member for Seat {
     fn probe(&self) -> Result<Probe, follow::Error> {
         let time = self.now();
         let probe = self.shared.lock().unwrap().cluster.probe(self.n, time);
-        probe.ok_or(follow::Error::Unreachable { id: self.n as u64 + 1, reasons: "cut off".into() })
+        probe.ok_or(follow::Error::Unreachable { reasons: "cut off".into() })
     }
 
     fn snapshot(&self, sink: &mut Sink<'_>) -> Result<Timestamp, follow::Error> {
         let time = self.probe()?.time;
         let mut shared = self.shared.lock().unwrap();
+        shared.saved[self.n] = shared.cluster.histories.len() - 1;
         for (number, piece) in shared.cluster.snapshot().chunks(1 << 20).enumerate() {
             // A large snapshot takes so long that the member purges its log meanwhile.
             if number > 0 {
@@ -114,7 +136,7 @@ pub struct World {
     pub key_file: Option<String>,
     pub base_interval: SignedDuration,
     pub retention: Option<Retention>,
-    pub skews: [SignedDuration; MEMBERS],
+    pub lens: Lens,
 }
 
 impl World {
@@ -123,6 +145,9 @@ impl World {
         let shared = Shared {
             cluster: Cluster::new(rng.fork()),
             uptime: Duration::ZERO,
+            skews: Default::default(),
+            saved: Default::default(),
+            origins: BTreeMap::new(),
             rng: Rng::new(!seed),
             jobs: Vec::new(),
             during_snapshot: None,
@@ -135,8 +160,19 @@ impl World {
             key_file: None,
             base_interval: SignedDuration::from_hours(24),
             retention: None,
-            skews: Default::default(),
+            lens: Box::new(|store| Box::new(store)),
         }
+    }
+
+    /// A world in which member 0 writes, and the others stand by.
+    pub fn settled() -> World {
+        let mut world = World::new(1);
+        world.start(0);
+        world.run(10, 1);
+        (1..MEMBERS).for_each(|n| world.start(n));
+        world.run(20, 1);
+        assert_eq!(world.writing(), [0]);
+        world
     }
 
     pub fn shared(&self) -> MutexGuard<'_, Shared> {
@@ -155,26 +191,42 @@ impl World {
 
     /// Starts a writer in place of the one that may be there, whose jobs still run.
     pub fn start(&mut self, n: usize) {
-        let seat = || Box::new(Seat { shared: self.shared.clone(), n, skew: self.skews[n] });
+        let seat = || Box::new(Seat { shared: self.shared.clone(), n });
         let settings = Settings {
             work_dir: std::env::temp_dir(),
             base_interval: self.base_interval,
             log_bytes_min: 1 << 20,
             object_bytes: 8192,
             retention: self.retention,
+            switch_logs_max: SWITCH_LOGS_MAX,
+            may_drop_key: false,
             verifies: false,
             is_write_only: false,
         };
-        let (log, archive) = (self.shared().cluster.nodes[n].log.clone(), self.archive());
+        let (log, archive) = (
+            self.shared().cluster.nodes[n].log.clone(),
+            Archive { store: (self.lens)(self.store.clone()), ..self.archive() },
+        );
         let cx = Arc::new(Context {
             host: seat(),
             member: seat(),
             log,
             archive,
             settings,
-            reports: Reports::default(),
+            reports: Arc::default(),
         });
         self.writers[n] = Some((Writer::new(cx.clone()), cx));
+    }
+
+    pub fn start_all(&mut self) {
+        (0..MEMBERS).for_each(|n| self.start(n));
+    }
+
+    /// Ends all writers and their jobs at once.
+    pub fn lose_power(&mut self) {
+        self.writers = Default::default();
+        let jobs = std::mem::take(&mut self.shared().jobs);
+        drop(jobs);
     }
 
     /// Lets time pass, with up to `load` requests in each step.
@@ -199,7 +251,10 @@ impl World {
 
     /// The value of a metric of writer `n`, which is 0 if it does not run.
     pub fn metric(&self, n: usize, name: &str) -> f64 {
-        let page = self.writers[n].as_ref().map(|(_, cx)| cx.reports.metrics(self.now())).unwrap_or_default();
+        let page = self.writers[n]
+            .as_ref()
+            .map(|(_, cx)| cx.reports.metrics(cx.host.now(), cx.host.uptime()))
+            .unwrap_or_default();
         let value = page.lines().find_map(|line| line.strip_prefix(&format!("quorate_backup_{name} ")));
         value.map_or(0.0, |value| value.parse().unwrap())
     }
@@ -218,9 +273,28 @@ impl World {
             line,
             target,
             hashes: &line.hashes(),
+            checks_revisions: true,
             interrupt: &Interrupt::default(),
         }
         .run(scratch())
+    }
+
+    /// Replaces the cluster with one that is restored from this state by the printed commands.
+    pub fn adopt(&self, restored: &Replayed) {
+        let label = Label::new(restored.chain, &self.chains()).encode();
+        self.shared().cluster.restore_labeled(label);
+    }
+
+    /// Asserts that a restore without a target needs no choice, and gives the cluster's state.
+    #[track_caller]
+    pub fn assert_latest(&mut self) {
+        self.run(10, 0);
+        let mut latest = self.restore(Target::Latest, "").unwrap_or_else(|error| panic!("{error}"));
+        assert_eq!(Truth::of(&mut latest.replica), Truth::of(self.shared().cluster.replica()));
+    }
+
+    pub fn refusal(&self, target: Target) -> String {
+        self.restore(target, "").err().expect("a refusal").to_string()
     }
 
     pub fn restore(&self, target: Target, selector: &str) -> Result<Replayed, Error> {

@@ -7,10 +7,9 @@ use super::{
     reports::Activity,
 };
 use crate::{
-    catalog::Chain,
-    error::Error,
-    format::name::{Kind, Object},
-    retention::{self, Summary},
+    catalog::{Chain, histories},
+    format::name::{ChainName, Kind, Note, Object},
+    retention::{self, Retention},
 };
 
 /// Only this many of the newest chains are verified, so that an old store does not delay the present one.
@@ -22,38 +21,91 @@ pub enum Finding {
     Sound,
     /// Some of the work has failed, for a reason outside the chains.
     Unknown,
+    /// A verification has failed.
     Damaged,
+    Incomplete,
+}
+
+/// The writer's newest chain.
+pub struct Own {
+    pub chain: ChainName,
+    /// A full store may not have taken them.
+    pub notes: Vec<Note>,
+    /// The end of its line, once the chain is whole.
+    pub tip: Option<Object>,
+    pub is_store_full: bool,
+}
+
+pub fn run(cx: &Context, own: &Own) -> Finding {
+    let Some(mut chains) = cx.check(Activity::Survey, Chain::load_all(&cx.archive)) else {
+        return Finding::Unknown;
+    };
+    let holds = |chain: &Chain, tip: Object| {
+        chain.objects().any(|object| *object == tip) && chain.line(tip).flaw.is_none()
+    };
+    let is_incomplete = own.tip.is_some_and(|tip| !chains.iter().any(|chain| holds(chain, tip)));
+    if is_incomplete {
+        // A standby lists only the ends of the chain.
+        cx.check(Activity::Note, cx.archive.note(own.chain, Note::Unsound(cx.host.now())));
+    }
+    if let Some(retention) = cx.settings.retention {
+        expire(cx, retention, &mut chains, own);
+    }
+    match own.tip {
+        _ if is_incomplete => Finding::Incomplete,
+        Some(tip) if cx.settings.verifies => verify(cx, unverified(&chains, tip), tip),
+        _ => Finding::Sound,
+    }
+}
+
+fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own) {
+    let mut noted =
+        chains.extract_if(.., |chain| chain.name == own.chain).next().unwrap_or(Chain::empty(own.chain));
+    noted.add(
+        own.notes
+            .iter()
+            .filter_map(|note| {
+                Some(cx.archive.seal(own.chain, Kind::Note(*note), Vec::new(), 0).ok()?.object)
+            })
+            .collect(),
+    );
+    chains.push(noted);
+    let (histories, now) = (histories(&*chains), cx.host.now());
+    // A cluster that a restore has replaced deletes nothing.
+    let Some(history) = histories.iter().find(|history| history[0].holds(own.chain)) else { return };
+    let mut expired = retention.expired(history, now);
+    expired.retain(|chain| *chain != own.chain);
+    if !expired.is_empty()
+        && !own.is_store_full
+        && retention.follows_gap(history, now, cx.settings.base_interval)
+    {
+        return log::info!(target: LOGGER, chains = expired.len(); "keeping the expired chains for one base interval after a long gap");
+    }
+    for chain in expired {
+        if cx.check(Activity::Retention, retention::delete(&cx.archive, chains, chain)).is_some() {
+            log::info!(target: LOGGER, chain:% = chain; "deleted an expired chain");
+        }
+    }
 }
 
 /// `tip` is the end of the writer's line.
-pub fn run(cx: &Context, tip: Object) -> Finding {
-    let Some((summaries, unverified, is_complete)) = cx.check(Activity::Survey, inspect(cx, tip)) else {
-        return Finding::Unknown;
-    };
-    let mut finding = if is_complete { Finding::Sound } else { Finding::Damaged };
-    if let Some(retention) = cx.settings.retention {
-        for chain in
-            retention.expired(summaries, cx.host.now()).into_iter().filter(|chain| *chain != tip.chain)
-        {
-            if cx.check(Activity::Retention, retention::delete(&cx.archive, chain)).is_some() {
-                log::info!(target: LOGGER, chain:% = chain; "deleted an expired chain");
-            }
-        }
-    }
-    for end in unverified.into_iter().rev().filter(|_| cx.settings.verifies) {
+fn verify(cx: &Context, ends: Vec<Object>, tip: Object) -> Finding {
+    let mut finding = Finding::Sound;
+    for end in ends {
         let verification = cx.host.verify(end);
         finding = finding.max(match verification {
             Verification::Damaged(_) if end.chain == tip.chain => Finding::Damaged,
             Verification::Failed(_) => Finding::Unknown,
             _ => Finding::Sound,
         });
-        let outcome = match verification {
-            Verification::Passed => Ok(()),
-            Verification::Damaged(reason) | Verification::Failed(reason) => {
-                Err(format!("{}: {reason}", end.chain))
-            }
-        };
-        if cx.check(Activity::Verification, outcome).is_some() {
+        if let Verification::Damaged(reason) | Verification::Failed(reason) = verification {
+            cx.reports.on_failure(
+                Activity::Verification,
+                &format!("{}: {reason}", end.chain),
+                cx.host.uptime(),
+            );
+        } else {
+            cx.reports.on_success(Activity::Verification);
             cx.reports.on_verified(cx.host.now());
             log::info!(target: LOGGER, chain:% = end.chain, revision = end.stretch().revision; "verified the chain");
         }
@@ -61,26 +113,30 @@ pub fn run(cx: &Context, tip: Object) -> Finding {
     finding
 }
 
-/// Returns the summaries of all chains, the tips to verify, and whether the line that ends with `tip` is complete.
-/// A chain is verified once it has a hash, and again when it has ended.
-fn inspect(cx: &Context, tip: Object) -> Result<(Vec<Summary>, Vec<Object>, bool), Error> {
-    let (mut summaries, mut candidates, mut is_complete) = (Vec::new(), Vec::new(), false);
-    for name in cx.archive.chains()? {
-        let chain = Chain::load(&cx.archive, name)?;
-        summaries.push(Summary::of(&chain));
-        let line = if name == tip.chain { Some(chain.line(tip)) } else { chain.best_line() };
-        let Some(line) = line.filter(|line| line.flaw.is_none()) else { continue };
-        is_complete |= name == tip.chain && chain.objects().any(|object| *object == tip);
-        if name.key == tip.chain.key && !line.hashes().is_empty() {
-            let was_verified = chain.objects().any(|object| matches!(object.kind, Kind::Verified { .. }));
-            let is_done = if name == tip.chain { was_verified } else { line.is_verified_to_end() };
-            candidates.push((line.reach(), line.tip(), is_done));
+/// Returns the tips to verify, newest first. A chain is verified once it has a hash, and again when it has ended.
+fn unverified(chains: &[Chain], tip: Object) -> Vec<Object> {
+    let history =
+        histories(chains).into_iter().find(|history| history.iter().any(|era| era.holds(tip.chain)));
+    let mut candidates = Vec::new();
+    for chain in history
+        .into_iter()
+        .flatten()
+        .flat_map(|era| era.chains)
+        .filter(|chain| chain.name.key == tip.chain.key)
+    {
+        let is_own = chain.name == tip.chain;
+        let line = if is_own { Some(chain.line(tip)) } else { chain.best_line() };
+        if let Some(line) = line.filter(|line| !line.is_unsound && !line.hashes().is_empty()) {
+            let is_done = if is_own { chain.verified().is_some() } else { line.is_verified_to_end() };
+            candidates.push(((is_own, line.reach()), line.tip(), is_done));
         }
     }
-    if !is_complete {
-        log::error!(target: LOGGER, chain:% = tip.chain; "objects of the chain have disappeared from the store");
-    }
-    candidates.sort_by_key(|(reach, end, _)| (end.chain == tip.chain, *reach));
-    let newest = candidates.iter().skip(candidates.len().saturating_sub(CHAINS_VERIFIED));
-    Ok((summaries, newest.filter(|(_, _, is_done)| !is_done).map(|(_, end, _)| *end).collect(), is_complete))
+    candidates.sort_by_key(|(rank, ..)| *rank);
+    candidates
+        .iter()
+        .rev()
+        .take(CHAINS_VERIFIED)
+        .filter(|(.., is_done)| !is_done)
+        .map(|(_, end, _)| *end)
+        .collect()
 }

@@ -1,7 +1,6 @@
 //! The surroundings that a writer shares with its jobs.
 
 use std::{
-    fmt::Display,
     path::PathBuf,
     sync::{
         Arc,
@@ -14,7 +13,12 @@ use follow::{Log, Member};
 use jiff::{SignedDuration, Timestamp};
 
 use super::reports::{Activity, Reports};
-use crate::{archive::Archive, format::name::Object, retention::Retention};
+use crate::{
+    archive::Archive,
+    error::Error,
+    format::name::{ChainName, Object},
+    retention::Retention,
+};
 
 /// The clocks, random numbers, threads and processes of a machine.
 pub trait Host: Send + Sync {
@@ -24,6 +28,10 @@ pub trait Host: Send + Sync {
     fn uptime(&self) -> Duration;
 
     fn random(&self) -> u32;
+
+    /// Numbers that identify the member's data directory, and then those from which it was recovered. A directory that is made
+    /// anew gets another number. Empty if the file system cannot tell.
+    fn directories(&self) -> Vec<u64>;
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>);
 
@@ -47,6 +55,10 @@ pub struct Settings {
     /// The most bytes in an object before compression, but for its last entry. A multiple of 512.
     pub object_bytes: usize,
     pub retention: Option<Retention>,
+    /// A cluster that has written more log objects than this since a restore was copied by it, and not replaced.
+    pub switch_logs_max: usize,
+    /// True if a chain without a key may follow an encrypted one.
+    pub may_drop_key: bool,
     pub verifies: bool,
     /// The store is never listed or read.
     pub is_write_only: bool,
@@ -58,17 +70,27 @@ pub struct Context {
     pub log: Log,
     pub archive: Archive,
     pub settings: Settings,
-    pub reports: Reports,
+    pub reports: Arc<Reports>,
 }
 
 impl Context {
     /// Reports the outcome of an activity that is tried again after a failure.
-    pub(super) fn check<T>(&self, activity: Activity, outcome: Result<T, impl Display>) -> Option<T> {
+    pub(super) fn check<T>(&self, activity: Activity, outcome: Result<T, impl Into<Error>>) -> Option<T> {
+        let outcome = outcome.map_err(Into::into);
         match &outcome {
             Ok(_) => self.reports.on_success(activity),
-            Err(error) => self.reports.on_failure(activity, error, self.host.uptime()),
+            Err(error) => self.reports.on_error(activity, error, self.host.uptime()),
         }
         outcome.ok()
+    }
+
+    /// Refuses to go on in plain text by mistake. `chains` has the oldest first.
+    pub fn check_key(&self, chains: &[ChainName]) -> Result<(), Error> {
+        let is_plain = self.archive.keys.id().is_none() && !self.settings.may_drop_key;
+        chains
+            .last()
+            .filter(|chain| is_plain && chain.key.is_some())
+            .map_or(Ok(()), |chain| Err(Error::KeyForgotten(chain.to_string())))
     }
 }
 

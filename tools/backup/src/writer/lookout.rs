@@ -1,8 +1,11 @@
 //! Lists the store, and advises a host to stand by, to continue a line, or to begin a chain.
 //!
 //! A line is *active* while its tip keeps changing, by this host's own clock. A host stands by only for an active line
-//! whose last entry is in its member's log, so that a second cluster in the same store never goes without a backup.
-//! If two hosts write, the one with the higher member ID stands down.
+//! whose last entry is in its member's log. If two hosts write, the one with the higher member ID stands down. A host does not
+//! begin beside an active line of another cluster, and if two clusters write, the one with the newer chain stands down.
+
+mod rival;
+mod watched;
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -11,36 +14,38 @@ use std::{
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Lost, Probe, Tail};
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 use notation::hex;
 
-use super::context::Context;
+pub use watched::STALE;
+
+use super::{chores::Finding, context::Context, descent, reports::Activity};
 use crate::{
     catalog::{Chain, HOLE, Line},
     error::Error,
-    format::name::{ChainName, Digest, Kind, Object},
+    format::name::{ChainName, Note, Object},
     moment::show,
 };
+use rival::Rival;
+use watched::Watched;
 
-/// A line without a new object for this long is stale. With two surveys, another host takes over within 45 s.
-pub const STALE: Duration = Duration::from_secs(20);
 /// A host whose log lacks the end of a line leaves it to the others for this long. A new base would leave a gap.
 const TAKEOVER: SignedDuration = SignedDuration::from_secs(50);
 /// Only this many of the newest chains are watched. The members of a cluster that start at once begin one each.
 const CHAINS_WATCHED: usize = 8;
-/// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th survey, unless it
-/// reaches furthest. Stores charge for listings.
-const COLD: u32 = 12;
-const COLD_PERIOD: u32 = 30;
-/// A listing begins this long before the chain's end, to find the objects of a writer whose clock is behind.
-const LOOK_BACK: SignedDuration = SignedDuration::from_mins(2);
 /// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
 const TRUST: Duration = Duration::from_secs(600);
 
 #[derive(Clone, Copy)]
 pub enum Role {
-    Standby { may_resume: bool },
-    Writer { is_whole: bool },
+    Standby {
+        may_resume: bool,
+    },
+    /// `chain` is its newest whole one, if it has one.
+    Writer {
+        chain: ChainName,
+        is_whole: bool,
+    },
 }
 
 pub enum Advice {
@@ -48,6 +53,14 @@ pub enum Advice {
     Wait,
     StandBy,
     Resume(Box<Resumption>),
+    /// The state of the writer's chain, and whether an operator has asked for a new base.
+    Report {
+        chain: ChainName,
+        finding: Finding,
+        is_base_wanted: bool,
+    },
+    /// Leave the store to the cluster that writes this chain.
+    Yield(ChainName),
     Found,
 }
 
@@ -62,152 +75,226 @@ pub struct Lookout {
     chains: BTreeMap<ChainName, Watched>,
     /// The writers of each chain that are known to follow this history, and until when.
     trusted: HashMap<(ChainName, u64), Duration>,
-    /// The active tip of another history that the last survey has found.
-    stranger: Option<Object>,
+    /// False while only the newest chain is watched, which is enough to stand by.
+    is_thorough: bool,
+    /// False until a thorough survey has ended. Only the next one shows whether a cluster with a slow clock writes.
+    has_looked: bool,
+    /// True if the last survey has found a line of [`Kin::Unknown`].
+    was_unsure: bool,
+    rival: Option<Rival>,
     /// The writer for which this host stands by.
     deferring_to: Option<u64>,
+    /// The chain that has got this host's notes, and the newest one at that time.
+    noted: Option<(ChainName, ChainName)>,
 }
 
-/// An active line of another member of this history.
-struct Peer {
-    tip: Object,
-    is_whole: bool,
+enum Kin {
+    Own,
+    Foreign,
+    /// The member's log lacks the line's last entry.
+    Unknown,
 }
 
-struct Watched {
-    chain: Chain,
-    /// Each tip, and the time at which it becomes stale.
-    tips: BTreeMap<Digest, (Object, Duration)>,
-    /// Surveys since the last change.
-    quiet: u32,
+/// The active lines that this host does not write.
+#[derive(Default)]
+struct Active {
+    /// The tip of each other member of this cluster, and whether its chain can be restored.
+    peers: Vec<(Object, bool)>,
+    has_foreign: bool,
+    /// The oldest foreign chain that has just got a new object.
+    growing: Option<ChainName>,
+    is_unsure: bool,
 }
 
 impl Lookout {
-    /// The latest time in any name.
-    pub fn horizon(&self) -> Option<Timestamp> {
-        self.chains.values().map(|watched| watched.chain.until().max(watched.chain.name.started)).max()
+    /// A chain of another cluster that has run beside this one.
+    pub fn rival(&self) -> Option<ChainName> {
+        self.rival.as_ref().filter(|rival| rival.is_lasting()).map(|rival| rival.chain)
     }
 
     pub fn survey(&mut self, cx: &Context, role: Role) -> Result<Advice, Error> {
         if cx.settings.is_write_only {
             return Ok(Advice::Found);
         }
-        self.refresh(cx)?;
+        let own = if let Role::Writer { chain, .. } = role { Some(chain) } else { None };
+        self.refresh(cx, own)?;
         // The probe follows the listing, so its commit index covers every line of this history.
         let Ok(probe) = cx.member.probe() else { return Ok(Advice::Wait) };
-        let (peers, stranger) = self.active_lines(cx, &probe)?;
-        let stranger_before = std::mem::replace(&mut self.stranger, stranger);
-        let prevails = |Peer { tip, is_whole }: &&Peer| match role {
+        let active = self.active_lines(cx, &probe, own)?;
+        let prevails = |(tip, is_sound): &&(Object, bool)| match role {
             Role::Standby { .. } => true,
-            Role::Writer { is_whole: own } => (!*is_whole, tip.stretch().writer) < (!own, probe.member_id),
-        };
-        if let Some(Peer { tip, .. }) = peers.iter().find(prevails) {
-            let writer = tip.stretch().writer;
-            if self.deferring_to.replace(writer) != Some(writer) {
-                log::info!(target: LOGGER, writer:% = hex(writer), chain:% = tip.chain; "standing by");
+            Role::Writer { is_whole, .. } => {
+                (!*is_sound, tip.stretch().writer) < (!is_whole, probe.member_id)
             }
+        };
+        let peer = active.peers.iter().rfind(prevails).map(|(tip, _)| *tip);
+        // This host may be the only one that can tell which chain the peer's follows.
+        let is_linked =
+            |tip: Object| self.chains[&tip.chain].chain.notes().any(|note| matches!(note, Note::Follows(_)));
+        if !self.is_thorough && !peer.is_some_and(is_linked) {
+            self.is_thorough = true;
+            return self.survey(cx, role);
+        }
+        self.has_looked = self.is_thorough;
+        self.rival = Rival::observe(self.rival.take(), active.growing, cx);
+        let was_unsure = std::mem::replace(&mut self.was_unsure, active.is_unsure);
+        if let Some(chain) = peer.map(|tip| tip.chain).or(own) {
+            self.add_notes(cx, chain, &probe);
+        }
+        let (writer, now) = (peer.map(|tip| tip.stretch().writer), cx.host.uptime());
+        let is_news = std::mem::replace(&mut self.deferring_to, writer) != writer;
+        if let Some(tip) = peer {
+            if is_news {
+                log::info!(target: LOGGER, writer:% = hex(tip.stretch().writer), chain:% = tip.chain; "standing by");
+            }
+            let sound = active.peers.iter().filter(|(_, is_sound)| *is_sound);
+            cx.reports.on_shipped(sound.map(|(tip, _)| tip.stretch().until).max(), now);
             return Ok(Advice::StandBy);
         }
-        self.deferring_to = None;
-        match (stranger, stranger_before) {
-            // A member that has just received a snapshot cannot find a line's last entry, but will find the next.
-            (Some(tip), None)
-                if tip.chain.cluster_id == probe.cluster_id && tip.stretch().last.index <= probe.commit =>
-            {
-                return Ok(Advice::Wait);
+        match (role, &self.rival) {
+            (Role::Writer { chain, .. }, Some(rival)) if rival.is_writing(now) && rival.chain < chain => {
+                Ok(Advice::Yield(rival.chain))
             }
-            // After a restore, the old cluster's last object is recent too, but it stays the last.
-            (Some(tip), Some(before)) if tip.stretch().until > before.stretch().until => log::warn!(
-                target: LOGGER, chain:% = tip.chain, writer:% = hex(tip.stretch().writer);
-                "another cluster writes to this store; give each cluster its own URL"
-            ),
-            _ => {}
-        }
-        match role {
-            Role::Standby { may_resume } => self.succeed(cx, may_resume),
-            Role::Writer { .. } => Ok(Advice::Wait),
+            (Role::Writer { chain, is_whole: true }, _) => Ok(self.report(chain)),
+            (Role::Writer { .. }, _) => Ok(Advice::Wait),
+            (_, Some(rival)) if rival.keeps_store(now) => Ok(Advice::Yield(rival.chain)),
+            // After a restore, the old cluster's last object is recent too, but it stays the last. A member that has just
+            // received a snapshot cannot find a line's last entry, but will find the next.
+            _ if active.has_foreign || active.is_unsure && !was_unsure => Ok(Advice::Wait),
+            (Role::Standby { may_resume }, _) => self.succeed(cx, may_resume),
         }
     }
 
-    fn refresh(&mut self, cx: &Context) -> Result<(), Error> {
-        let names = cx.archive.chains()?;
-        let names = &names[names.len().saturating_sub(CHAINS_WATCHED)..];
+    fn refresh(&mut self, cx: &Context, own: Option<ChainName>) -> Result<(), Error> {
+        let all = cx.archive.chains()?;
+        cx.check_key(&all)?;
+        let oldest = self.chains.keys().next().or(all.last()).copied().filter(|_| !self.is_thorough);
+        let is_watched = |(age, name): &(usize, ChainName)| {
+            *age < CHAINS_WATCHED && Some(*name) >= oldest || Some(*name) == own
+        };
+        let names: Vec<ChainName> =
+            all.into_iter().rev().enumerate().filter(is_watched).map(|(_, name)| name).collect();
         self.chains.retain(|name, _| names.contains(name));
-        let (now, furthest) =
-            (cx.host.uptime(), self.chains.values().map(|watched| watched.chain.until()).max());
+        let furthest = self.furthest();
         for name in names {
-            match self.chains.get_mut(name) {
-                Some(watched) if watched.is_due() || Some(watched.chain.until()) == furthest => {
-                    let since = watched.chain.until().saturating_sub(LOOK_BACK).unwrap_or(name.started);
-                    let after =
-                        if watched.chain.base().is_ok() { Kind::before_logs(since) } else { String::new() };
-                    watched.chain.add(cx.archive.objects(*name, &after)?);
-                    watched.note_tips(now, |_| Duration::ZERO);
-                }
-                Some(watched) => watched.quiet += 1,
-                None => {
-                    let mut watched =
-                        Watched { chain: Chain::load(&cx.archive, *name)?, tips: BTreeMap::new(), quiet: 0 };
-                    let age = |tip: &Object| cx.host.now().duration_since(tip.stretch().until);
-                    watched.note_tips(now, |tip| age(tip).max(SignedDuration::ZERO).unsigned_abs());
-                    self.chains.insert(*name, watched);
-                }
+            match self.chains.get_mut(&name) {
+                Some(watched) => watched.refresh(cx, [own, furthest].contains(&Some(name)))?,
+                None => _ = self.chains.insert(name, Watched::load(cx, name)?),
             }
         }
         Ok(())
     }
 
-    /// Returns the peers, and the newest active tip of another history.
-    fn active_lines(&mut self, cx: &Context, probe: &Probe) -> Result<(Vec<Peer>, Option<Object>), Error> {
-        let (now, mut peers, mut stranger) = (cx.host.uptime(), Vec::new(), None);
+    fn furthest(&self) -> Option<ChainName> {
+        self.chains
+            .values()
+            .map(|watched| &watched.chain)
+            .max_by_key(|chain| chain.end())
+            .map(|chain| chain.name)
+    }
+
+    fn active_lines(&mut self, cx: &Context, probe: &Probe, own: Option<ChainName>) -> Result<Active, Error> {
+        let (now, unseen, mut active) =
+            (cx.host.uptime(), self.furthest().filter(|_| !self.has_looked), Active::default());
         self.trusted.retain(|_, until| now < *until);
-        for Watched { chain, tips, .. } in self.chains.values() {
-            let (is_own_cluster, is_whole) =
-                (chain.name.cluster_id == probe.cluster_id, chain.base().is_ok());
-            if let Some(time) = chain.verified().filter(|_| is_own_cluster) {
-                cx.reports.on_verified(time);
+        let tips = self.chains.values().flat_map(|watched| watched.tips.values().copied());
+        let tips: Vec<_> = tips.filter(|tip| now < tip.stale || unseen == Some(tip.object.chain)).collect();
+        for tip in tips {
+            let (name, is_own_member) = (tip.object.chain, tip.object.stretch().writer == probe.member_id);
+            if is_own_member && own == Some(name) {
+                continue;
             }
-            for (tip, _) in
-                tips.values().filter(|(tip, stale)| now < *stale && tip.stretch().writer != probe.member_id)
-            {
-                let (stretch, key) = (tip.stretch(), (chain.name, tip.stretch().writer));
-                let is_peer = is_own_cluster
-                    && stretch.last.index <= probe.commit
-                    && (self.trusted.contains_key(&key)
-                        || match Tail::after(&cx.log, stretch.last) {
-                            Ok(_) => self.trusted.insert(key, now + TRUST).is_none(),
-                            Err(follow::Error::Lost(lost)) => matches!(lost, Lost::Behind(_)),
-                            Err(error) => return Err(error.into()),
-                        });
-                if !is_peer {
-                    stranger = stranger
-                        .filter(|other: &Object| other.stretch().until > stretch.until)
-                        .or(Some(*tip));
-                    continue;
+            match self.kin(cx, tip.object, probe)? {
+                Kin::Foreign => {
+                    active.has_foreign = true;
+                    active.growing = active.growing.or(tip.is_new.then_some(name));
                 }
-                peers.push(Peer { tip: *tip, is_whole });
-                if is_whole {
-                    cx.reports.on_shipped(stretch.until);
+                _ if is_own_member || now >= tip.stale => {}
+                Kin::Unknown => active.is_unsure = true,
+                Kin::Own => {
+                    let chain = &self.chains[&name].chain;
+                    active.peers.push((tip.object, chain.base().is_ok() && chain.unsound().is_none()));
                 }
             }
         }
-        Ok((peers, stranger))
+        let sound =
+            self.chains.values().map(|watched| &watched.chain).filter(|chain| chain.unsound().is_none());
+        sound
+            .filter(|chain| chain.name.cluster_id == probe.cluster_id)
+            .filter_map(Chain::verified)
+            .for_each(|time| cx.reports.on_verified(time));
+        Ok(active)
+    }
+
+    fn kin(&mut self, cx: &Context, tip: Object, probe: &Probe) -> Result<Kin, Error> {
+        let (last, key) = (tip.stretch().last, (tip.chain, tip.stretch().writer));
+        if tip.chain.cluster_id != probe.cluster_id || last.index > probe.commit {
+            self.trusted.remove(&key);
+            return Ok(Kin::Foreign);
+        }
+        if self.trusted.contains_key(&key) {
+            return Ok(Kin::Own);
+        }
+        match Tail::after(&cx.log, last) {
+            Ok(_) => {
+                self.trusted.insert(key, cx.host.uptime() + TRUST);
+                Ok(Kin::Own)
+            }
+            Err(follow::Error::Lost(Lost::Diverged(_))) => Ok(Kin::Foreign),
+            Err(follow::Error::Lost(_)) => Ok(Kin::Unknown),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Adds what this host knows of the descent of its cluster's present chain, again whenever another chain has appeared.
+    fn add_notes(&mut self, cx: &Context, own: ChainName, probe: &Probe) {
+        let chains: Vec<&Chain> = self
+            .chains
+            .values()
+            .map(|watched| &watched.chain)
+            .filter(|chain| !chain.is_unfinished())
+            .collect();
+        let state = chains.last().map(|newest| (own, newest.name));
+        if state != self.noted
+            && let Some(chain) = chains.iter().find(|chain| chain.name == own)
+            && let Some(notes) = descent::missing_notes(cx, &chains, chain, probe)
+            && notes.iter().all(|note| cx.check(Activity::Note, cx.archive.note(own, *note)).is_some())
+        {
+            self.noted = state;
+        }
+    }
+
+    fn report(&self, name: ChainName) -> Advice {
+        let chain = self.chains.get(&name).map(|watched| &watched.chain).filter(|chain| chain.base().is_ok());
+        let finding = chain.map_or(Finding::Incomplete, |chain| {
+            if chain.unsound().is_some() { Finding::Damaged } else { Finding::Sound }
+        });
+        let is_base_wanted =
+            chain.is_some_and(|chain| chain.notes().any(|note| matches!(note, Note::BaseWanted(_))));
+        Advice::Report { chain: name, finding, is_base_wanted }
     }
 
     /// Continues the line that reaches furthest, if the member's log holds its end.
-    fn succeed(&self, cx: &Context, may_resume: bool) -> Result<Advice, Error> {
+    fn succeed(&mut self, cx: &Context, may_resume: bool) -> Result<Advice, Error> {
         let end = cx.log.end()?;
         let probe = cx.member.probe()?;
         end.check(&probe)?;
-        let own = self.chains.values().filter(|watched| watched.chain.name.cluster_id == probe.cluster_id);
-        let Some(known) = own.filter_map(|watched| watched.chain.best_line()).max_by_key(Line::reach) else {
+        let own =
+            self.chains.values_mut().filter(|watched| watched.chain.name.cluster_id == probe.cluster_id);
+        let lines = own.filter_map(|watched| Some((watched.chain.best_line()?, watched)));
+        let Some((known, watched)) = lines.max_by_key(|(line, _)| line.reach()) else {
             return Ok(Advice::Found);
         };
-        // Objects may have been deleted since they were listed.
-        let chain = Chain::load(&cx.archive, known.chain())?;
-        let Some(line) = chain.best_line().filter(|_| chain.lines().iter().all(|line| line.flaw.is_none()))
+        // Objects may have been deleted since they were listed, or written with earlier times.
+        if watched.reload(cx)? {
+            return Ok(Advice::Wait);
+        }
+        let chain = &watched.chain;
+        let Some(line) = chain
+            .best_line()
+            .filter(|line| !line.is_unsound && chain.lines().iter().all(|line| line.flaw.is_none()))
         else {
-            cx.reports.on_gap(known.tip(), "objects of the chain are missing");
+            cx.reports.on_gap(known.tip(), "the chain is damaged");
             return Ok(Advice::Found);
         };
         let (tip, last) = (line.tip(), line.last());
@@ -218,8 +305,7 @@ impl Lookout {
             );
         }
         let is_recent = probe.time.duration_since(last.until).abs() < TAKEOVER;
-        // Only an entry with a request ID tells two histories apart.
-        let anchor = line.logs.iter().rfind(|log| log.stretch().last.request != 0).copied();
+        let anchor = line.anchors().next();
         let reason = match anchor.map(|anchor| (anchor, anchor.stretch().last)) {
             _ if tip.chain.key != cx.archive.keys.id() => "the keys have changed".to_owned(),
             Some((_, start)) if start.index > probe.commit => Lost::Diverged(start.index).to_string(),
@@ -239,24 +325,5 @@ impl Lookout {
         };
         cx.reports.on_gap(tip, &reason);
         Ok(Advice::Found)
-    }
-}
-
-impl Watched {
-    fn is_due(&self) -> bool {
-        self.quiet < COLD || self.quiet.is_multiple_of(COLD_PERIOD)
-    }
-
-    /// Notes the new tips. `age` estimates how long ago one was written.
-    fn note_tips(&mut self, now: Duration, age: impl Fn(&Object) -> Duration) {
-        let known = std::mem::take(&mut self.tips);
-        self.quiet += 1;
-        for tip in self.chain.tips() {
-            let stale = known.get(&tip.digest).map(|(_, stale)| *stale).unwrap_or_else(|| {
-                self.quiet = 0;
-                now + STALE.saturating_sub(age(&tip))
-            });
-            self.tips.insert(tip.digest, (tip, stale));
-        }
     }
 }

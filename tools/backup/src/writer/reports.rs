@@ -11,14 +11,20 @@ use jiff::Timestamp;
 use notation::prometheus::{head, label_text, sample};
 
 use crate::{
+    error::Error,
     format::name::{Digest, Object, Stretch},
     moment::show,
+    store::Cause,
 };
 
 /// A failure that lasts is logged again after this time.
 const REMINDER: Duration = Duration::from_secs(60);
+/// The writer is stuck once an activity has needed a restart for this long.
+const PATIENCE: Duration = Duration::from_secs(20);
+/// A failed upload is recent for this long, which is longer than the pause before the next attempt.
+const RECENT: Duration = Duration::from_secs(30);
 
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Activity {
     Member,
     Log,
@@ -28,18 +34,22 @@ pub enum Activity {
     Survey,
     Retention,
     Verification,
+    Note,
+    Start,
 }
 
 /// The label and the description of each [`Activity`], in its order.
-const ACTIVITIES: [(&str, &str); 8] = [
+const ACTIVITIES: [(&str, &str); 10] = [
     ("member", "asking the member"),
     ("log", "reading the member's log"),
     ("snapshot", "saving a snapshot"),
     ("hash", "asking for a hash"),
     ("upload", "writing to the store"),
-    ("survey", "listing the store"),
+    ("survey", "examining the store"),
     ("retention", "deleting an expired chain"),
     ("verification", "verifying a chain"),
+    ("note", "adding a note to a chain"),
+    ("start", "opening the member and the store"),
 ];
 
 #[derive(Default)]
@@ -48,7 +58,8 @@ pub struct Reports(Mutex<Figures>);
 #[derive(Default)]
 struct Figures {
     is_writing: bool,
-    shipped: Option<Timestamp>,
+    /// The moment, and the uptime at which it became known. So it ages even if the clock is set back.
+    shipped: Option<(Timestamp, Duration)>,
     verified: Option<Timestamp>,
     entries: u64,
     stored_bytes: u64,
@@ -58,6 +69,11 @@ struct Figures {
     failures: [u64; ACTIVITIES.len()],
     /// For each activity that is failing, the time of its last log line.
     logged: [Option<Duration>; ACTIVITIES.len()],
+    /// For each activity, the time since which its errors need a restart.
+    hopeless: [Option<Duration>; ACTIVITIES.len()],
+    stuck: Option<String>,
+    /// The time of the last failed upload, and whether the store was full.
+    refused: Option<(Duration, bool)>,
 }
 
 impl Reports {
@@ -65,13 +81,27 @@ impl Reports {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(super) fn set_writing(&self, is_writing: bool) {
+    pub fn set_writing(&self, is_writing: bool) {
         self.figures().is_writing = is_writing;
     }
 
-    /// Records a time to which the cluster can be restored.
-    pub(super) fn on_shipped(&self, time: Timestamp) {
-        self.figures().shipped = Some(time);
+    /// Records the latest time to which the cluster can be restored, or that none is known.
+    pub(super) fn on_shipped(&self, time: Option<Timestamp>, uptime: Duration) {
+        let mut figures = self.figures();
+        if figures.shipped.map(|(time, _)| time) != time {
+            figures.shipped = time.map(|time| (time, uptime));
+        }
+    }
+
+    /// Returns the error that only a restart can cure, once.
+    pub fn take_stuck(&self) -> Option<String> {
+        let mut figures = self.figures();
+        figures.stuck.take().inspect(|_| (figures.hopeless, figures.shipped) = Default::default())
+    }
+
+    /// If an upload has just failed, returns whether the store was full.
+    pub(super) fn refusal(&self, now: Duration) -> Option<bool> {
+        self.figures().refused.filter(|(time, _)| now < *time + RECENT).map(|(_, is_full)| is_full)
     }
 
     pub(super) fn on_verified(&self, time: Timestamp) {
@@ -99,13 +129,28 @@ impl Reports {
         }
     }
 
-    pub(super) fn on_success(&self, activity: Activity) {
+    pub fn on_success(&self, activity: Activity) {
+        self.figures().hopeless[activity as usize] = None;
         if self.figures().logged[activity as usize].take().is_some() {
             log::info!(target: LOGGER, "{} works again", ACTIVITIES[activity as usize].1);
         }
     }
 
-    pub(super) fn on_failure(&self, activity: Activity, error: &dyn Display, now: Duration) {
+    pub(super) fn on_error(&self, activity: Activity, error: &Error, now: Duration) {
+        self.on_failure(activity, error, now);
+        let (mut figures, at) = (self.figures(), activity as usize);
+        if activity == Activity::Upload {
+            figures.refused = Some((now, error.store_cause() == Some(Cause::Full)));
+        }
+        let stops_shipping = !matches!(activity, Activity::Hash | Activity::Retention | Activity::Note);
+        figures.hopeless[at] =
+            (stops_shipping && error.needs_restart()).then(|| figures.hopeless[at].unwrap_or(now));
+        if figures.hopeless[at].is_some_and(|since| now >= since + PATIENCE) {
+            figures.stuck = Some(error.to_string());
+        }
+    }
+
+    pub fn on_failure(&self, activity: Activity, error: &dyn Display, now: Duration) {
         let (mut figures, at) = (self.figures(), activity as usize);
         figures.failures[at] += 1;
         if figures.logged[at].is_none_or(|last| now >= last + REMINDER) {
@@ -116,10 +161,13 @@ impl Reports {
     }
 
     /// Returns the page `/metrics`.
-    pub fn metrics(&self, now: Timestamp) -> String {
+    pub fn metrics(&self, now: Timestamp, uptime: Duration) -> String {
         let (figures, mut page) = (self.figures(), String::new());
-        let age = |time: Option<Timestamp>| match time {
-            Some(time) => format!("{:.3}", now.duration_since(time).as_secs_f64().max(0.0)),
+        let age = |time: Option<(Timestamp, Duration)>| match time {
+            Some((time, known)) => format!(
+                "{:.3}",
+                now.duration_since(time).as_secs_f64().max(uptime.saturating_sub(known).as_secs_f64())
+            ),
             None => "+Inf".to_owned(),
         };
         for (name, kind, help, value) in [
@@ -133,7 +181,7 @@ impl Reports {
                 "last_verified_age_seconds",
                 "gauge",
                 "Time since a chain was restored and compared.",
-                age(figures.verified),
+                age(figures.verified.map(|time| (time, uptime))),
             ),
             (
                 "writing",
@@ -159,6 +207,9 @@ impl Reports {
             head(&mut page, &name, help, kind);
             sample(&mut page, &name, "", value);
         }
+        let name = "process_start_time_seconds";
+        head(&mut page, name, "Start time of the process since unix epoch in seconds.", "gauge");
+        sample(&mut page, name, "", now.checked_sub(uptime).unwrap_or(now).as_second());
         let name = "quorate_backup_failures_total";
         head(&mut page, name, "Failed attempts, by activity.", "counter");
         for ((label, _), count) in ACTIVITIES.iter().zip(figures.failures) {

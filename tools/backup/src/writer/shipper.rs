@@ -10,12 +10,12 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 use follow::{ApplyChecks, Base, Lost, Position, Probe, Tail};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{context::Context, lookout::Resumption, reports::Activity, upload::Upload};
+use super::{context::Context, descent::Founding, lookout::Resumption, reports::Activity, upload::Upload};
 use crate::{
     catalog::HOLE,
     error::Error,
     format::{
-        name::{ChainName, Digest, Kind, Object, Stretch},
+        name::{ChainName, Digest, Kind, Note, Object, Stretch},
         payload::{Header, Mark, Payload, hex},
     },
 };
@@ -27,6 +27,8 @@ const SHIP_INTERVAL: Duration = Duration::from_secs(5);
 const STALL_MAX: Duration = Duration::from_secs(30);
 /// A line that is closed waits this long for the log to show that its last entries are committed.
 const CLOSE_WAIT: Duration = Duration::from_secs(3);
+/// It then waits this long for its last hash.
+const HASH_WAIT: Duration = Duration::from_secs(600);
 /// Limits the marks that wait for the store to those of a day.
 const MARKS_MAX: usize = 86_400;
 
@@ -52,8 +54,14 @@ pub struct Shipper {
     /// Stored bytes of the line's log objects.
     log_bytes: u64,
     extras: Extras,
-    /// Set if the chain is damaged: the time from which it wants a successor.
-    condemned: Option<Duration>,
+    /// The notes of a chain that this shipper has begun, which may not be stored yet.
+    notes: Vec<Note>,
+    /// The number of marks that were sealed, and of those that were stored.
+    marks_sealed: usize,
+    marks_stored: usize,
+    is_damaged: bool,
+    /// The time from which the chain wants a successor, however young it is.
+    successor_due: Option<Duration>,
     /// Set once it takes no further marks: the time after which it stops waiting for their entries.
     closing: Option<Duration>,
     /// `None` until the first probe.
@@ -62,13 +70,8 @@ pub struct Shipper {
 
 impl Shipper {
     /// Begins a chain.
-    pub fn found(
-        cx: &Arc<Context>,
-        started: Timestamp,
-        base: Base,
-        tail: Tail,
-        marks: &VecDeque<Mark>,
-    ) -> Shipper {
+    pub fn found(cx: &Arc<Context>, founding: Founding, marks: &VecDeque<Mark>) -> Shipper {
+        let Founding { base, tail, started, notes } = founding;
         let (cluster_id, writer) = (base.origin.cluster_id, base.origin.member_id);
         let chain = ChainName { started, cluster_id, key: cx.archive.keys.id(), random: cx.host.random() };
         let Base { time, revision, position: last, .. } = base;
@@ -79,6 +82,7 @@ impl Shipper {
             ..Header::default()
         };
         let mut shipper = Shipper::new(chain, writer, tail, root, marks, Extras::with_base(base, cx));
+        notes.into_iter().for_each(|note| shipper.add_note(note));
         shipper.send(cx, Payload { header, entries: Vec::new() });
         shipper
     }
@@ -122,7 +126,11 @@ impl Shipper {
             is_resumed: false,
             log_bytes: 0,
             extras,
-            condemned: None,
+            notes: Vec::new(),
+            marks_sealed: 0,
+            marks_stored: 0,
+            is_damaged: false,
+            successor_due: None,
             closing: None,
             apply_checks: None,
         }
@@ -165,11 +173,48 @@ impl Shipper {
         let is_long = self.log_bytes > self.extras.base_bytes().max(cx.settings.log_bytes_min);
         self.is_whole()
             && self.closing.is_none()
-            && (is_old || is_long || self.condemned.is_some_and(|due| cx.host.uptime() >= due))
+            && (is_old || is_long || self.successor_due.is_some_and(|due| cx.host.uptime() >= due))
     }
 
-    pub fn condemn(&mut self, successor_due: Duration) {
-        self.condemned.get_or_insert(successor_due);
+    /// True if the chain can be restored, as far as is known.
+    pub fn is_sound(&self) -> bool {
+        self.is_whole() && !self.is_damaged
+    }
+
+    pub fn condemn(&mut self) {
+        self.is_damaged = true;
+    }
+
+    pub fn retire_by(&mut self, due: Duration) {
+        self.successor_due = Some(self.successor_due.map_or(due, |earlier| earlier.min(due)));
+    }
+
+    pub fn notes(&self) -> &[Note] {
+        &self.notes
+    }
+
+    pub fn add_note(&mut self, note: Note) {
+        if !self.notes.contains(&note) {
+            self.notes.push(note);
+            self.extras.add_note(note);
+        }
+    }
+
+    pub fn marks_taken(&self) -> usize {
+        self.marks_sealed + self.marks.len()
+    }
+
+    pub fn marks_stored(&self) -> usize {
+        self.marks_stored
+    }
+
+    /// Like [`Shipper::close`], and records a hash at the end. The member must have just answered.
+    pub fn conclude(&mut self, cx: &Arc<Context>) {
+        if self.closing.is_none() && self.is_sound() {
+            self.extras
+                .end(cx, self.marks.iter().map(|mark| mark.revision).fold(self.sealed.revision, i64::max));
+        }
+        self.close(cx.host.uptime());
     }
 
     /// Takes no further marks.
@@ -177,21 +222,24 @@ impl Shipper {
         self.closing.get_or_insert(now + CLOSE_WAIT);
     }
 
-    pub fn is_finished(&self) -> bool {
+    pub fn is_finished(&self, now: Duration) -> bool {
+        self.has_shipped_all()
+            && (!self.extras.is_ending() || self.closing.is_some_and(|end| now >= end + HASH_WAIT))
+    }
+
+    pub fn has_shipped_all(&self) -> bool {
         self.closing.is_some()
             && (self.marks.is_empty() || self.apply_checks.is_none())
             && self.upload.is_idle()
     }
 
     /// The last entry that the store is known to hold.
-    pub fn stored_index(&self) -> u64 {
+    fn stored_index(&self) -> u64 {
         self.tip.map_or(self.first_index, |tip| tip.stretch().last.index)
     }
 
     /// Returns true if the chain has become whole, or has a new hash.
-    ///
-    /// `oldest_index` is the [`Shipper::stored_index`] of this writer's oldest line. A new chain becomes whole only once that
-    /// line has reached its base. The next writer continues only the new chain, so the entries between would be missing.
+    /// The last part of the base waits until `may_complete`.
     ///
     /// # Errors
     /// The line cannot go on.
@@ -199,7 +247,7 @@ impl Shipper {
         &mut self,
         cx: &Arc<Context>,
         probe: Option<&Probe>,
-        oldest_index: u64,
+        may_complete: bool,
     ) -> Result<bool, Error> {
         let was_whole = self.is_whole();
         if let Some(probe) = probe {
@@ -214,16 +262,14 @@ impl Shipper {
         if let Some(stored) = self.upload.poll(cx)? {
             let before = self.stored_index();
             self.tip = Some(stored);
+            self.marks_stored = self.marks_sealed;
             self.log_bytes += stored.stored_bytes;
             cx.reports.on_entries(stored.stretch().last.index - before);
         }
-        let has_hash = self.extras.step(cx, self.chain, self.tip, probe, oldest_index >= self.first_index)?;
+        let has_hash = self.extras.step(cx, self.chain, self.tip, probe, may_complete)?;
         let is_full = self.tail.ready_bytes() >= cx.settings.object_bytes;
         if self.upload.is_idle() && (is_full || self.closing.is_some() || cx.host.uptime() >= self.ship_due) {
             self.seal(cx, is_full);
-        }
-        if self.is_whole() && self.condemned.is_none() {
-            cx.reports.on_shipped(self.tip().stretch().until);
         }
         Ok(has_hash || self.is_whole() != was_whole)
     }
@@ -234,7 +280,7 @@ impl Shipper {
         }
         self.apply_checks = Some(probe.apply_checks);
         if self.closing.is_none() && self.marks.len() < MARKS_MAX {
-            self.marks.push_back(Mark::new(probe.time, probe.commit, probe.revision));
+            self.marks.push_back(Mark::of(probe));
         }
         Ok(())
     }
@@ -267,6 +313,7 @@ impl Shipper {
         let Some(end) = marks.last().or(self.marks.front().filter(|_| is_full)) else { return };
         let entries: Vec<_> = std::iter::from_fn(|| self.tail.take(end.index)).collect();
         let before = self.sealed;
+        self.marks_sealed += marks.len();
         self.sealed = Stretch {
             from: marks.first().map_or(before.until, |mark| mark.time()),
             until: marks.last().map_or(before.until, |mark| mark.time()),
@@ -281,7 +328,6 @@ impl Shipper {
     fn send(&mut self, cx: &Arc<Context>, payload: Payload) {
         let is_behind = self.marks.len() > 1;
         self.ship_due = cx.host.uptime() + if is_behind { Duration::ZERO } else { SHIP_INTERVAL };
-        let (chain, kind) = (self.chain, Kind::Log(self.sealed));
-        self.upload.start(cx, move |cx| cx.archive.seal(chain, kind, payload.encode()));
+        self.upload.start(cx, self.chain, Kind::Log(self.sealed), move || Ok(payload.encode()));
     }
 }

@@ -1,4 +1,6 @@
 //! Stores one object at a time in the background, and repeats a failed put with the same bytes.
+//!
+//! Some stores deny a put whose name exists, as it does after an answer was lost. So a denied object is sent under another name.
 
 use std::{sync::Arc, time::Duration};
 
@@ -6,18 +8,52 @@ use super::{
     context::{Context, Job},
     reports::Activity,
 };
-use crate::{archive::Sealed, error::Error, format::name::Object};
+use crate::{
+    archive::Sealed,
+    error::Error,
+    format::name::{ChainName, Kind, Object},
+    store::Cause,
+};
 
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
 
-/// The object, and whether the store has taken it.
-type Attempt = Result<(Sealed, bool), Error>;
+type Payload = dyn Fn() -> Result<Vec<u8>, Error> + Send;
+
+struct Pending {
+    chain: ChainName,
+    kind: Kind,
+    payload: Box<Payload>,
+    variant: u32,
+    sealed: Option<Sealed>,
+}
+
+enum Attempt {
+    Stored(Object),
+    Refused(Box<Pending>),
+}
 
 #[derive(Default)]
 pub struct Upload {
-    job: Option<Job<Attempt>>,
+    job: Option<Job<Result<Attempt, Error>>>,
     /// A refused object, and the time of its next attempt.
-    refused: Option<(Sealed, Duration)>,
+    refused: Option<(Box<Pending>, Duration)>,
+}
+
+impl Pending {
+    fn send(mut self: Box<Pending>, cx: &Context) -> Result<Attempt, Error> {
+        let sealed = match self.sealed.take() {
+            Some(sealed) => sealed,
+            None => cx.archive.seal(self.chain, self.kind, (self.payload)()?, self.variant)?,
+        };
+        let outcome = cx.archive.put(&sealed);
+        let is_denied = outcome.as_ref().is_err_and(|error| error.store_cause() == Some(Cause::Denied));
+        match cx.check(Activity::Upload, outcome) {
+            Some(()) => return Ok(Attempt::Stored(sealed.object)),
+            None if is_denied => self.variant += 1,
+            None => self.sealed = Some(sealed),
+        }
+        Ok(Attempt::Refused(self))
+    }
 }
 
 impl Upload {
@@ -28,14 +64,13 @@ impl Upload {
     pub fn start(
         &mut self,
         cx: &Arc<Context>,
-        seal: impl FnOnce(&Context) -> Result<Sealed, Error> + Send + 'static,
+        chain: ChainName,
+        kind: Kind,
+        payload: impl Fn() -> Result<Vec<u8>, Error> + Send + 'static,
     ) {
         assert!(self.is_idle(), "one object at a time");
-        self.job = Some(Job::start(cx, |cx| {
-            let sealed = seal(cx)?;
-            let is_stored = cx.check(Activity::Upload, cx.archive.put(&sealed)).is_some();
-            Ok((sealed, is_stored))
-        }));
+        let pending = Box::new(Pending { chain, kind, payload: Box::new(payload), variant: 0, sealed: None });
+        self.job = Some(Job::start(cx, |cx| pending.send(cx)));
     }
 
     /// Returns the object once it is stored.
@@ -43,15 +78,15 @@ impl Upload {
     /// # Errors
     /// The object could not be made.
     pub fn poll(&mut self, cx: &Arc<Context>) -> Result<Option<Object>, Error> {
-        if let Some((sealed, _)) = self.refused.take_if(|(_, due)| cx.host.uptime() >= *due) {
-            self.start(cx, |_| Ok(sealed));
+        if let Some((pending, _)) = self.refused.take_if(|(_, due)| cx.host.uptime() >= *due) {
+            self.job = Some(Job::start(cx, |cx| pending.send(cx)));
         }
         match Job::finish(&mut self.job).transpose()? {
-            Some((sealed, true)) => {
-                cx.reports.on_stored(sealed.object.stored_bytes);
-                return Ok(Some(sealed.object));
+            Some(Attempt::Stored(object)) => {
+                cx.reports.on_stored(object.stored_bytes);
+                return Ok(Some(object));
             }
-            Some((sealed, false)) => self.refused = Some((sealed, cx.host.uptime() + RETRY_PAUSE)),
+            Some(Attempt::Refused(pending)) => self.refused = Some((pending, cx.host.uptime() + RETRY_PAUSE)),
             None => {}
         }
         Ok(None)

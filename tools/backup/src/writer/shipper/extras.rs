@@ -1,6 +1,7 @@
-//! The objects of a line besides its log: first the parts of the base, and then a hash of the live member every hour.
+//! The objects of a line besides its log: first its notes, then the parts of the base, and then a hash of the live member every
+//! hour and at the end.
 
-use std::{os::unix::fs::FileExt as _, sync::Arc, time::Duration};
+use std::{collections::VecDeque, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Base, Hash, Probe};
@@ -8,7 +9,7 @@ use follow::{Base, Hash, Probe};
 use crate::{
     catalog::Line,
     error::Error,
-    format::name::{ChainName, Kind, Object},
+    format::name::{ChainName, Kind, Note, Object},
     writer::{
         context::{Context, Job, discard},
         reports::Activity,
@@ -23,6 +24,8 @@ const HASH_RETRY_PAUSE: Duration = Duration::from_secs(30);
 #[derive(Default)]
 pub struct Extras {
     upload: Upload,
+    /// The notes that have not been sent yet.
+    notes: VecDeque<Note>,
     /// Set until all parts are stored.
     base: Option<Parts>,
     /// Stored bytes of the base.
@@ -31,6 +34,8 @@ pub struct Extras {
     asking: Option<Job<Result<Option<Hash>, follow::Error>>>,
     /// A hash that waits for the line to hold all that it depends on: the entries up to the next probe's index.
     hash: Option<(Hash, Option<u64>)>,
+    /// True once the last hash has been asked for.
+    is_ending: bool,
 }
 
 struct Parts {
@@ -58,6 +63,21 @@ impl Extras {
         }
     }
 
+    pub fn add_note(&mut self, note: Note) {
+        self.notes.push_back(note);
+    }
+
+    /// Asks for the hash at the line's last revision, in place of any that is on its way.
+    pub fn end(&mut self, cx: &Arc<Context>, revision: i64) {
+        (self.hash, self.is_ending) = (None, true);
+        self.asking = Some(Job::start(cx, move |cx| cx.member.hash(revision)));
+    }
+
+    /// True while the last hash is on its way.
+    pub fn is_ending(&self) -> bool {
+        self.is_ending && (self.asking.is_some() || self.hash.is_some() || !self.upload.is_idle())
+    }
+
     pub fn is_base_stored(&self) -> bool {
         self.base.is_none()
     }
@@ -79,7 +99,12 @@ impl Extras {
         probe: Option<&Probe>,
         may_complete: bool,
     ) -> Result<bool, Error> {
-        let stored = self.upload.poll(cx)?;
+        let stored = self.upload.poll(cx)?.filter(|object| !matches!(object.kind, Kind::Note(_)));
+        if self.upload.is_idle()
+            && let Some(note) = self.notes.pop_front()
+        {
+            self.upload.start(cx, chain, Kind::Note(note), || Ok(Vec::new()));
+        }
         if self.base.is_some() {
             self.step_base(cx, chain, stored, may_complete);
             return Ok(false);
@@ -103,14 +128,14 @@ impl Extras {
             let (base, kind) =
                 (parts.base.clone(), Kind::Base { part: parts.stored + 1, parts: parts.count });
             let offset = u64::from(parts.stored) * cx.settings.object_bytes as u64;
-            self.upload.start(cx, move |cx| {
-                let mut content =
-                    vec![0; (base.bytes - offset).min(cx.settings.object_bytes as u64) as usize];
+            let bytes = (base.bytes - offset).min(cx.settings.object_bytes as u64) as usize;
+            self.upload.start(cx, chain, kind, move || {
+                let mut content = vec![0; bytes];
                 base.snapshot
                     .file
                     .read_exact_at(&mut content, offset)
                     .map_err(|error| base.snapshot.failed(error))?;
-                cx.archive.seal(chain, kind, content)
+                Ok(content)
             });
         }
     }
@@ -119,8 +144,10 @@ impl Extras {
         let now = cx.host.uptime();
         if let Some(Probe { commit, .. }) = probe.copied() {
             match &mut self.hash {
+                // The line gets no further entries, but the probe shows that the hash is of this history.
+                Some((_, index)) if self.is_ending => *index = Some(0),
                 Some((_, index)) => *index = index.or(Some(commit)),
-                None if self.asking.is_none() && now >= self.hash_due => {
+                None if !self.is_ending && self.asking.is_none() && now >= self.hash_due => {
                     self.asking = Some(Job::start(cx, |cx| cx.member.hash(0)));
                 }
                 None => {}
@@ -130,15 +157,16 @@ impl Extras {
             self.hash = cx.check(Activity::Hash, answer).flatten().map(|hash| (hash, None));
             self.hash_due = now + if self.hash.is_some() { HASH_INTERVAL } else { HASH_RETRY_PAUSE };
         }
-        let is_held = |(_, index): &mut (Hash, Option<u64>)| {
-            index.is_some_and(|index| index <= tip.stretch().last.index)
+        let is_held = |(hash, index): &mut (Hash, Option<u64>)| {
+            hash.revision <= tip.stretch().revision
+                && index.is_some_and(|index| index <= tip.stretch().last.index)
         };
         if self.upload.is_idle()
             && let Some((hash, _)) = self.hash.take_if(is_held)
         {
             let kind = Kind::Hash { time: tip.stretch().until, at: tip.digest };
             let content = serde_json::to_vec(&hash).expect("a hash has only numbers");
-            self.upload.start(cx, move |cx| cx.archive.seal(tip.chain, kind, content));
+            self.upload.start(cx, tip.chain, kind, move || Ok(content.clone()));
         }
     }
 }

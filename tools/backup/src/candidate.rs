@@ -1,0 +1,63 @@
+//! One of the states between which an operator must choose.
+
+use jiff::{SignedDuration, Timestamp};
+use terminal::counted;
+
+use crate::{format::name::Object, moment::show};
+
+/// Digits of a digest that select a line.
+const SELECTOR_DIGITS: usize = 8;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Candidate {
+    /// The last log object of its line.
+    pub tip: Object,
+    /// Only a replay tells the number of keys.
+    pub keys: Option<u64>,
+}
+
+impl Candidate {
+    pub fn new(tip: Object) -> Candidate {
+        Candidate { tip, keys: None }
+    }
+
+    /// The value of `--chain`.
+    pub fn selector(&self) -> String {
+        format!("{}/{}", self.tip.chain, &self.tip.digest.to_string()[..SELECTOR_DIGITS])
+    }
+
+    pub fn offer(candidates: &[Candidate]) -> String {
+        let count = if candidates.len() == 2 { "two".to_owned() } else { candidates.len().to_string() };
+        let mut text = format!(
+            "{count} different histories hold this target, and none is known to continue the others; choose one:"
+        );
+        for candidate in candidates {
+            let (last, keys) =
+                (candidate.tip.stretch(), candidate.keys.map(|keys| format!(", {}", counted(keys, "key"))));
+            text += &format!(
+                "\n  --chain {}    cluster {:x}, revision {}{}, as of {} ({})",
+                candidate.selector(),
+                candidate.tip.chain.cluster_id,
+                last.revision,
+                keys.unwrap_or_default(),
+                show(last.until),
+                age(last.until),
+            );
+        }
+        text
+    }
+}
+
+/// Says how long ago `time` was.
+pub fn age(time: Timestamp) -> String {
+    let seconds = Timestamp::now().duration_since(time).as_secs();
+    let length = match seconds.unsigned_abs() / 86_400 {
+        days @ 2.. => counted(days, "day"),
+        _ => format!("{:#}", SignedDuration::from_secs(seconds).abs()),
+    };
+    if seconds < 0 {
+        format!("{length} in the future of this machine's clock")
+    } else {
+        format!("{length} old")
+    }
+}

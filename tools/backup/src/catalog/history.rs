@@ -1,0 +1,147 @@
+//! Groups the chains of a store by whose data they hold.
+//!
+//! An *era* is the chains of one cluster between two restores. A *history* is an era together with those from which it was restored.
+//! Cluster IDs cannot tell them apart, since an emptied cluster has the old ID and a restored one a new ID. So writers leave notes.
+//!
+//! An era that goes on after another has replaced it is a history of its own again: the restore has made a second cluster.
+
+use std::collections::BTreeSet;
+
+use super::{Chain, HOLE, Line};
+use crate::format::name::{ChainName, End, Note, Stretch};
+
+#[derive(Clone, Debug)]
+pub struct Era<'a> {
+    /// Oldest first; never empty.
+    pub chains: Vec<&'a Chain>,
+    pub end: End,
+    /// Its chains, and those that they follow, which may have been deleted.
+    tokens: BTreeSet<u64>,
+    notes: BTreeSet<Note>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Relation {
+    Unknown,
+    /// The other era had ended when an operator restored this one from another history.
+    Passes,
+    Restores,
+    Same,
+}
+
+impl<'a> Era<'a> {
+    pub fn newest(&self) -> &'a Chain {
+        self.chains[self.chains.len() - 1]
+    }
+
+    pub fn holds(&self, chain: ChainName) -> bool {
+        self.tokens.contains(&chain.token())
+    }
+
+    pub fn lines(&self) -> Vec<Line> {
+        self.chains.iter().flat_map(|chain| chain.lines()).collect()
+    }
+
+    pub fn is_unfinished(&self) -> bool {
+        self.chains.iter().all(|chain| chain.is_unfinished())
+    }
+
+    pub fn relation(&self, other: &Era<'_>) -> Relation {
+        if self.holds(other.newest().name) {
+            return Relation::Same;
+        }
+        let relation = |note: &Note| match *note {
+            Note::Replaces { token, end, is_source }
+                if other.tokens.contains(&token)
+                    && other.end.time <= end.time
+                    && other.end.index <= end.index =>
+            {
+                if is_source {
+                    Relation::Restores
+                } else {
+                    Relation::Passes
+                }
+            }
+            _ => Relation::Unknown,
+        };
+        self.notes.iter().map(relation).max().unwrap_or(Relation::Unknown)
+    }
+
+    /// The note that gives another era this relation to this one.
+    pub fn note_for(&self, relation: Relation) -> Option<Note> {
+        let token = self.newest().name.token();
+        match relation {
+            Relation::Unknown => None,
+            Relation::Same => Some(Note::Follows(token)),
+            _ => Some(Note::Replaces { token, end: self.end, is_source: relation == Relation::Restores }),
+        }
+    }
+
+    fn absorb(&mut self, other: Era<'a>) {
+        self.chains.extend(other.chains);
+        self.chains.sort_by_key(|chain| chain.name);
+        self.end =
+            End { time: self.end.time.max(other.end.time), index: self.end.index.max(other.end.index) };
+        self.tokens.extend(other.tokens);
+        self.notes.extend(other.notes);
+    }
+}
+
+/// Returns the eras in the order of their ends.
+pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
+    let chains: Vec<(&Chain, End)> = chains.into_iter().map(|chain| (chain, chain.end())).collect();
+    let mut eras: Vec<Era<'a>> = Vec::new();
+    for (chain, end) in chains.iter().copied() {
+        let notes: BTreeSet<Note> = chain.notes().collect();
+        let followed =
+            notes.iter().filter_map(|note| if let Note::Follows(token) = note { Some(*token) } else { None });
+        let mut tokens: BTreeSet<u64> = followed.chain([chain.name.token()]).collect();
+        if let Some(base) = chain.root().filter(|_| !notes.contains(&Note::Traced)).map(|root| root.stretch())
+        {
+            let is_parent = |(other, end): &&(&Chain, End)| {
+                other.name < chain.name
+                    && other.name.cluster_id == chain.name.cluster_id
+                    && base.from.duration_since(end.time) <= HOLE
+                    && passes_through(other, base)
+            };
+            tokens.extend(chains.iter().filter(is_parent).map(|(other, _)| other.name.token()));
+        }
+        let mut era = Era { chains: vec![chain], end, tokens, notes };
+        let joined: Vec<Era<'a>> =
+            eras.extract_if(.., |other| !other.tokens.is_disjoint(&era.tokens)).collect();
+        joined.into_iter().for_each(|other| era.absorb(other));
+        eras.push(era);
+    }
+    eras.sort_by_key(|era| era.end);
+    eras
+}
+
+/// Earlier builds left no notes. Their chain follows one that, at the time of its base, was where that base is.
+fn passes_through(chain: &Chain, base: Stretch) -> bool {
+    let is_before = |one: Stretch, other: Stretch| {
+        one.last.index <= other.last.index
+            && one.last.term <= other.last.term
+            && one.revision <= other.revision
+    };
+    let stretches = || chain.logs().map(|log| log.stretch());
+    let earlier = stretches().filter(|log| log.until <= base.from).max_by_key(|log| (log.until, log.last));
+    let later =
+        stretches().filter(|log| log.until.duration_since(base.from) > HOLE).min_by_key(|log| log.until);
+    earlier.is_some_and(|log| base.from.duration_since(log.until) <= HOLE && is_before(log, base))
+        && later.is_none_or(|log| is_before(base, log))
+}
+
+/// Returns the histories, and the eras within each, with the newest first.
+pub fn histories<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Vec<Era<'a>>> {
+    let mut histories: Vec<Vec<Era<'a>>> = Vec::new();
+    for era in eras(chains).into_iter().rev() {
+        match histories
+            .iter_mut()
+            .find(|history| history.iter().any(|newer| newer.relation(&era) == Relation::Restores))
+        {
+            Some(history) => history.push(era),
+            None => histories.push(vec![era]),
+        }
+    }
+    histories
+}

@@ -1,0 +1,122 @@
+//! The writer's [`Host`] on a real machine.
+
+use std::{
+    ffi::OsString,
+    fs,
+    os::unix::{fs::MetadataExt as _, process::CommandExt as _},
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+    thread,
+    time::{Duration, Instant, UNIX_EPOCH},
+};
+
+use cobra::flag::Flags;
+use follow::flags::DATA_DIR;
+use jiff::Timestamp;
+use notation::os_error;
+
+use super::exits::DAMAGED;
+use crate::{
+    flags::{IDENTITY, INSTANCE},
+    format::name::{Object, token},
+    writer::{Host, Settings, Verification},
+};
+
+/// A verification yields the processor to the member, and is the first process that the kernel kills for memory.
+const CHILD_NICENESS: i32 = 10;
+const CHILD_OOM_SCORE: &str = "1000";
+
+fn verify_arguments(flags: &Flags, settings: &Settings) -> Vec<OsString> {
+    let mut arguments: Vec<OsString> =
+        ["backup", "verify", "--from", flags.string("to")].map(OsString::from).into();
+    arguments.extend(["--work-dir".into(), settings.work_dir.clone().into()]);
+    if flags.changed(IDENTITY.name) {
+        arguments.extend(["--identity", flags.string(IDENTITY.name)].map(OsString::from));
+    }
+    arguments.extend(flags.bool(INSTANCE.name).then(|| format!("--{}", INSTANCE.name).into()));
+    arguments
+}
+
+/// A restore or a new member makes `member/snap` anew, and a recovery moves it aside.
+fn identify(data_dir: &Path) -> Option<u64> {
+    let dir = fs::metadata(data_dir.join("member/snap")).ok()?;
+    let created = dir.created().ok()?.duration_since(UNIX_EPOCH).ok().filter(|created| !created.is_zero())?;
+    Some(token(&format!("{} {}", dir.ino(), created.as_nanos())))
+}
+
+pub struct Machine {
+    started: Instant,
+    data_dir: PathBuf,
+    verify_arguments: Vec<OsString>,
+}
+
+impl Machine {
+    pub fn new(flags: &Flags, settings: &Settings, started: Instant) -> Machine {
+        Machine {
+            started,
+            data_dir: flags.string(DATA_DIR.name).into(),
+            verify_arguments: verify_arguments(flags, settings),
+        }
+    }
+}
+
+impl Host for Machine {
+    fn now(&self) -> Timestamp {
+        Timestamp::now()
+    }
+
+    fn uptime(&self) -> Duration {
+        self.started.elapsed()
+    }
+
+    fn random(&self) -> u32 {
+        let mut random = [0; 4];
+        aws_lc_rs::rand::fill(&mut random).expect("the system has random numbers");
+        u32::from_be_bytes(random)
+    }
+
+    fn directories(&self) -> Vec<u64> {
+        let Some(present) = identify(&self.data_dir) else { return Vec::new() };
+        // The copies of a recovery outlive the recovered data, but this file does not.
+        let was_recovered = self.data_dir.join("member/recovered-from").exists();
+        let aside = fs::read_dir(self.data_dir.join("aside")).into_iter().flatten().flatten();
+        let former = aside.filter(|entry| {
+            was_recovered && entry.file_name().to_string_lossy().starts_with("before-recovery-")
+        });
+        [present].into_iter().chain(former.filter_map(|entry| identify(&entry.path()))).collect()
+    }
+
+    fn spawn(&self, work: Box<dyn FnOnce() + Send>) {
+        thread::spawn(work);
+    }
+
+    /// A child process returns its memory when it ends, and can be killed alone.
+    fn verify(&self, tip: Object) -> Verification {
+        // This path still works after an upgrade has replaced the program.
+        let mut command = Command::new("/proc/self/exe");
+        command
+            .arg0("quorate")
+            .args(&self.verify_arguments)
+            .arg(format!("--chain={}/{}", tip.chain, tip.digest));
+        let ended =
+            command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().and_then(
+                |child| {
+                    let _as_before = rustix::process::setpriority_process(
+                        Some(rustix::process::Pid::from_child(&child)),
+                        CHILD_NICENESS,
+                    );
+                    let _as_before =
+                        std::fs::write(format!("/proc/{}/oom_score_adj", child.id()), CHILD_OOM_SCORE);
+                    child.wait_with_output()
+                },
+            );
+        match ended.map(|ended| (ended.status, String::from_utf8_lossy(&ended.stderr).trim().to_owned())) {
+            Ok((status, _)) if status.success() => Verification::Passed,
+            Ok((status, said)) if status.code() == Some(DAMAGED) => Verification::Damaged(said),
+            Ok((status, said)) => Verification::Failed(format!("{said} ({status})")),
+            Err(error) => {
+                Verification::Failed(format!("cannot start the verification: {}", os_error(&error)))
+            }
+        }
+    }
+}

@@ -1,0 +1,90 @@
+//! A chain whose end is listed again and again, to learn which of its lines are being written.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    catalog::Chain,
+    error::Error,
+    format::name::{ChainName, Digest, Object},
+    writer::context::Context,
+};
+
+/// A line without a new object for this long is stale. With two surveys, another host takes over within 45 s.
+pub const STALE: Duration = Duration::from_secs(20);
+/// After this many listings without a change, a chain is listed only in every [`COLD_PERIOD`]th survey. Stores charge for listings.
+const COLD: u32 = 12;
+const COLD_PERIOD: u32 = 30;
+
+pub struct Watched {
+    pub chain: Chain,
+    pub tips: BTreeMap<Digest, Tip>,
+    /// The time in the tips that have appeared last. It falls if a writer's clock is set back.
+    time: Timestamp,
+    /// Surveys since the last change.
+    quiet: u32,
+}
+
+#[derive(Clone, Copy)]
+pub struct Tip {
+    pub object: Object,
+    /// The time at which it becomes stale.
+    pub stale: Duration,
+    /// True if it has appeared between the last two listings.
+    pub is_new: bool,
+}
+
+impl Watched {
+    pub fn load(cx: &Context, name: ChainName) -> Result<Watched, Error> {
+        let chain = Chain::load(&cx.archive, name)?;
+        let tip = |object: Object| {
+            let age = cx.host.now().duration_since(object.stretch().until).max(SignedDuration::ZERO);
+            (
+                object.digest,
+                Tip {
+                    object,
+                    stale: cx.host.uptime() + STALE.saturating_sub(age.unsigned_abs()),
+                    is_new: false,
+                },
+            )
+        };
+        let tips: BTreeMap<Digest, Tip> = chain.tips().into_iter().map(tip).collect();
+        let furthest =
+            tips.values().map(|tip| tip.object.stretch()).max_by_key(|end| (end.last.index, end.until));
+        Ok(Watched { chain, tips, time: furthest.map_or(Timestamp::UNIX_EPOCH, |end| end.until), quiet: 0 })
+    }
+
+    /// Lists the end, unless the chain is cold, and the base if the chain is being written.
+    pub fn refresh(&mut self, cx: &Context, is_urgent: bool) -> Result<(), Error> {
+        if !is_urgent && self.quiet >= COLD && !self.quiet.is_multiple_of(COLD_PERIOD) {
+            self.quiet += 1;
+            return Ok(());
+        }
+        self.chain.list_end(&cx.archive, self.time)?;
+        if self.note_tips(cx.host.uptime()) || is_urgent || self.chain.base().is_err() {
+            self.chain.list_base(&cx.archive)?;
+        }
+        Ok(())
+    }
+
+    /// Lists all objects anew. Returns true if that shows a new tip.
+    pub fn reload(&mut self, cx: &Context) -> Result<bool, Error> {
+        self.chain = Chain::load(&cx.archive, self.chain.name)?;
+        Ok(self.note_tips(cx.host.uptime()))
+    }
+
+    fn note_tips(&mut self, now: Duration) -> bool {
+        let known = std::mem::take(&mut self.tips);
+        for object in self.chain.tips() {
+            let stale = known.get(&object.digest).map(|tip| tip.stale);
+            self.tips.insert(
+                object.digest,
+                Tip { object, stale: stale.unwrap_or(now + STALE), is_new: stale.is_none() },
+            );
+        }
+        let time = self.tips.values().filter(|tip| tip.is_new).map(|tip| tip.object.stretch().until).min();
+        (self.time, self.quiet) = time.map_or((self.time, self.quiet + 1), |time| (time, 0));
+        time.is_some()
+    }
+}
