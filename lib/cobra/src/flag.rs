@@ -38,6 +38,8 @@ pub enum Kind {
     Duration,
     /// A comma-separated list. The first occurrence of the flag replaces the default; later ones append.
     Strings,
+    /// A list with one item for each occurrence of the flag, commas included. It has no default.
+    StringArray,
 }
 
 impl Kind {
@@ -51,6 +53,7 @@ impl Kind {
             Kind::String => "string",
             Kind::Duration => "duration",
             Kind::Strings => "strings",
+            Kind::StringArray => "stringArray",
         }
     }
 }
@@ -98,7 +101,7 @@ impl Flag {
         match self.kind {
             Kind::Bool => self.default == "false",
             Kind::Int | Kind::Uint => self.default == "0",
-            Kind::String | Kind::Strings => self.default.is_empty(),
+            Kind::String | Kind::Strings | Kind::StringArray => self.default.is_empty(),
             Kind::Duration => matches!(self.default, "0" | "0s"),
         }
     }
@@ -121,6 +124,7 @@ fn parse(kind: Kind, text: &str) -> Result<Value, String> {
         Kind::Int => Value::Int(parse_int(text, 0).map_err(|error| error.to_string())?),
         Kind::Uint => Value::Uint(parse_uint(text, 0, u64::MAX).map_err(|error| error.to_string())?),
         Kind::String => Value::String(text.to_owned()),
+        Kind::StringArray => Value::Strings(vec![text.to_owned()]),
         Kind::Duration => Value::Duration(parse_duration(text).map_err(|error| error.to_string())?),
         Kind::Strings => Value::Strings(parse_list(text).map_err(|error| error.to_string())?),
     })
@@ -146,8 +150,11 @@ impl Flags {
     pub fn new(visible: impl IntoIterator<Item = &'static Flag>) -> Flags {
         let mut entries = BTreeMap::new();
         for flag in visible {
-            let value = parse(flag.kind, flag.default)
-                .unwrap_or_else(|error| unreachable!("default of --{}: {error}", flag.name));
+            let value = match flag.kind {
+                Kind::StringArray => Value::Strings(Vec::new()),
+                kind => parse(kind, flag.default)
+                    .unwrap_or_else(|error| unreachable!("default of --{}: {error}", flag.name)),
+            };
             entries.insert(flag.name, Entry { flag, value, changed: false });
         }
         Flags { entries }
@@ -262,6 +269,16 @@ mod tests {
     use super::*;
 
     static LIST: Flag = Flag::new("list", Kind::Strings, "x", "");
+
+    #[test]
+    fn an_array_takes_each_value_as_it_is() {
+        static ARRAY: Flag = Flag::new("array", Kind::StringArray, "", "");
+        let mut flags = Flags::new([&ARRAY]);
+        assert!(flags.strings("array").is_empty());
+        flags.set(&ARRAY, "a,b").unwrap();
+        flags.set(&ARRAY, "").unwrap();
+        assert_eq!(flags.strings("array"), ["a,b", ""]);
+    }
 
     #[test]
     fn a_list_drops_its_default_and_then_grows() {
