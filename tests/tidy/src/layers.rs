@@ -192,7 +192,7 @@ const LAYERS: &[Layer] = &[
             "messages", "notation",
         ],
     ),
-    layer("backup", "tools/backup", &["follow", "ctl", "cobra", "terminal", "proto", "notation"]),
+    layer("backup", "tools/backup", &["follow", "ctl", "tls", "cobra", "terminal", "proto", "notation"]),
     layer("trial", "tools/trial", &["follow", "ctl", "cobra"]),
     layer(
         "salvage",

@@ -1,11 +1,15 @@
 //! A place for objects: folders of named byte strings. Stores differ in their conditional puts and in checking a body's
-//! hash, so neither is used.
+//! hash, so the backup relies on neither.
 
 mod cloud;
 mod directory;
+mod listing;
 mod profile;
 mod refusal;
 mod settings;
+#[cfg(test)]
+mod tests;
+mod transport;
 
 use bytes::Bytes;
 

@@ -1,11 +1,23 @@
 //! A store in a bucket of S3, Google Cloud Storage or Azure.
 
+use std::{
+    sync::atomic::{AtomicBool, Ordering},
+    thread,
+    time::{Duration, Instant},
+};
+
 use bytes::Bytes;
 use futures_util::{StreamExt as _, TryStreamExt as _, future::ready, stream};
 use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt as _, path::Path};
 use tokio::runtime::Handle;
 
 use super::{Cause, Error, Store, settings::Settings};
+
+/// A reading command repeats a request for this long after its first failure. A restore cannot resume, and S3 throttles
+/// for a minute or so while it scales.
+const OUTAGE_MAX: Duration = Duration::from_secs(180);
+/// The pause between two rounds of the library's own retries.
+const OUTAGE_PAUSE: Duration = Duration::from_millis(500);
 
 pub struct Cloud {
     bucket: Box<dyn ObjectStore>,
@@ -15,6 +27,9 @@ pub struct Cloud {
     /// The values that no message may show.
     secrets: Vec<String>,
     runtime: Handle,
+    waits_out_outages: bool,
+    /// True once a response has shown that the endpoint is a store. A wrong endpoint is not worth waiting for.
+    is_confirmed: AtomicBool,
 }
 
 impl Cloud {
@@ -30,13 +45,30 @@ impl Cloud {
                 "the URL must be {scheme}://BUCKET/PREFIX; variables give the endpoint and the credentials"
             ));
         }
-        let (shown, prefix) =
-            (format!("{scheme}://{bucket}"), Path::parse(prefix).map_err(|error| error.to_string())?);
-        let settings = Settings::read(scheme, may_ask_instance)?;
+        Cloud::new(&Settings::read(scheme, may_ask_instance)?, bucket, prefix)
+    }
+
+    pub(super) fn new(settings: &Settings, bucket: &str, prefix: &str) -> Result<Cloud, String> {
+        let (shown, prefix) = (
+            format!("{}://{bucket}", settings.scheme),
+            Path::parse(prefix).map_err(|error| error.to_string())?,
+        );
         let (bucket, secrets) = (settings.build(bucket)?, settings.secrets());
         let bucket =
             bucket.map_err(|error| described(format!("open {shown}"), &error, &secrets).to_string())?;
-        Ok(Cloud { bucket, prefix, shown, secrets, runtime: Handle::current() })
+        Ok(Cloud {
+            bucket,
+            prefix,
+            shown,
+            secrets,
+            runtime: Handle::current(),
+            waits_out_outages: false,
+            is_confirmed: false.into(),
+        })
+    }
+
+    pub fn waiting_out_outages(self, waits_out_outages: bool) -> Cloud {
+        Cloud { waits_out_outages, ..self }
     }
 
     fn path(&self, parts: &[&str]) -> Path {
@@ -47,27 +79,49 @@ impl Cloud {
         &self,
         verb: &str,
         path: &Path,
-        request: impl Future<Output = object_store::Result<T>>,
+        request: impl AsyncFn() -> object_store::Result<T>,
     ) -> Result<T, Error> {
-        self.runtime
-            .block_on(request)
-            .map_err(|error| described(format!("{verb} {}/{path}", self.shown), &error, &self.secrets))
+        let mut first_failure = None;
+        loop {
+            let outcome = self
+                .runtime
+                .block_on(request())
+                .map_err(|error| described(format!("{verb} {}/{path}", self.shown), &error, &self.secrets));
+            self.is_confirmed.fetch_or(outcome.as_ref().err().is_none_or(Error::is_busy), Ordering::Relaxed);
+            let may_wait = self.waits_out_outages && self.is_confirmed.load(Ordering::Relaxed);
+            let error = match outcome {
+                Err(error) if may_wait && error.cause == Cause::Failure => error,
+                outcome => return outcome,
+            };
+            let since = first_failure.get_or_insert_with(|| {
+                cobra::complain!("Will try again for {} s: {error}", OUTAGE_MAX.as_secs());
+                Instant::now()
+            });
+            if since.elapsed() >= OUTAGE_MAX {
+                return Err(error);
+            }
+            thread::sleep(OUTAGE_PAUSE);
+        }
     }
 }
 
 impl Store for Cloud {
     fn put(&self, folder: &str, name: &str, content: Bytes) -> Result<(), Error> {
         let path = self.path(&[folder, name]);
-        self.run("write in", &self.path(&[folder]), self.bucket.put(&path, content.into())).map(drop)
+        self.run("write in", &self.path(&[folder]), async || {
+            self.bucket.put(&path, content.clone().into()).await
+        })
+        .map(drop)
     }
 
     fn get(&self, folder: &str, name: &str) -> Result<Bytes, Error> {
         let path = self.path(&[folder, name]);
-        self.run("read", &path, async { self.bucket.get(&path).await?.bytes().await })
+        self.run("read", &path, async || self.bucket.get(&path).await?.bytes().await)
     }
 
     fn folders(&self) -> Result<Vec<String>, Error> {
-        let listed = self.run("list", &self.prefix, self.bucket.list_with_delimiter(Some(&self.prefix)));
+        let listed = self
+            .run("list", &self.prefix, async || self.bucket.list_with_delimiter(Some(&self.prefix)).await);
         // A missing prefix has an empty list.
         let cause = |cause| if cause == Cause::NoObject { Cause::Bucket } else { cause };
         let folders = listed.map_err(|error| Error { cause: cause(error.cause), ..error })?.common_prefixes;
@@ -80,20 +134,21 @@ impl Store for Cloud {
             let name = object.location.as_ref().strip_prefix(path.as_ref()).unwrap_or_default();
             (name.trim_start_matches('/').to_owned(), object.size)
         };
-        self.run("list", &path, async {
+        self.run("list", &path, async || {
             let objects = match after {
                 "" => self.bucket.list(Some(&path)),
                 after => self.bucket.list_with_offset(Some(&path), &self.path(&[folder, after])),
             };
             let is_wanted =
                 |(name, _): &(String, u64)| ready(Ok(before.is_none_or(|end| name.as_str() < end)));
-            objects.map_ok(named).try_take_while(is_wanted).try_collect().await
+            let children = objects.map_ok(named).try_filter(|(name, _)| ready(!name.contains('/')));
+            children.try_take_while(is_wanted).try_collect().await
         })
     }
 
     fn delete(&self, folder: &str, names: &[String]) -> Result<(), Error> {
-        let paths: Vec<_> = names.iter().map(|name| Ok(self.path(&[folder, name]))).collect();
-        self.run("delete in", &self.path(&[folder]), async {
+        self.run("delete in", &self.path(&[folder]), async || {
+            let paths: Vec<_> = names.iter().map(|name| Ok(self.path(&[folder, name]))).collect();
             let outcomes = self.bucket.delete_stream(stream::iter(paths).boxed());
             let is_missing = |outcome: &_| matches!(outcome, Err(object_store::Error::NotFound { .. }));
             outcomes.filter(|outcome| ready(!is_missing(outcome))).try_for_each(|_| ready(Ok(()))).await
@@ -104,6 +159,6 @@ impl Store for Cloud {
 fn described(operation: String, error: &object_store::Error, secrets: &[String]) -> Error {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
     let (text, root) = (error.to_string(), causes.last().map(ToString::to_string).unwrap_or_default());
-    // The root of a network's error, such as a refused connection, is not in the outer text.
+    // The outer text does not always include the root cause.
     Error::of_response(operation, if text.contains(&root) { &text } else { &root }, secrets)
 }

@@ -9,9 +9,23 @@ use std::fmt::{self, Display, Formatter};
 const DETAIL_CHARS_MAX: usize = 400;
 
 /// Words by which stores report a cause, in lower case. The first match counts.
-const SIGNS: [(Cause, &[&str]); 7] = [
+const SIGNS: [(Cause, &[&str]); 9] = [
+    (Cause::Authority, &["signed by unknown authority"]),
+    // Other errors of TLS would match the words for clocks and signatures.
+    (Cause::Failure, &["error: tls: "]),
+    // In order: HTTP, MinIO twice, Ceph, Garage, B2. A limit on requests or downloads must not match.
+    (
+        Cause::Full,
+        &[
+            "507 insufficient storage",
+            "xminiostoragefull",
+            "bucketquotaexceeded",
+            "<code>quotaexceeded<",
+            "quota is reached",
+            "storage cap exceeded",
+        ],
+    ),
     (Cause::Clock, &["requesttimetooskewed", "date is too old", "date is too far", "not yet valid"]),
-    (Cause::Authority, &["unknownissuer"]),
     (Cause::Region, &["authorizationheadermalformed", "permanentredirect", "configured region"]),
     (Cause::Bucket, &["nosuchbucket", "containernotfound"]),
     (
@@ -25,13 +39,35 @@ const SIGNS: [(Cause, &[&str]); 7] = [
             "invalidtoken",
         ],
     ),
-    (Cause::Denied, &["403 forbidden", "401 unauthorized"]),
+    (
+        Cause::Denied,
+        &[
+            "403 forbidden",
+            "401 unauthorized",
+            "412 precondition failed",
+            "blobimmutable",
+            "blobalreadyexists",
+            "<code>objectlocked",
+            "worm protected",
+        ],
+    ),
     (Cause::NoObject, &["404 not found"]),
+];
+
+/// Words by which a store asks for a later attempt. A bare 503 is not among them: a proxy sends it for a wrong endpoint.
+const BUSY_SIGNS: [&str; 6] = [
+    "SlowDown",
+    "ServiceUnavailable",
+    "ServerBusy",
+    "InternalError",
+    "TooManyRequests",
+    "429 Too Many Requests",
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
     Credentials,
+    /// A permission is missing, or the object is immutable.
     Denied,
     Bucket,
     Region,
@@ -59,19 +95,33 @@ impl Error {
         let sign = SIGNS.iter().find(|(_, words)| words.iter().any(|word| lower.contains(word)));
         let mut detail = match (element(text, "Code"), element(text, "Message")) {
             (Some(code), message) => format!("{code}: {}", message.unwrap_or_default()),
-            // Azure's signature is in the query of the request's URL.
+            // Azure's signature is in the query of the request's URL, and a long path would crowd out the cause.
             _ => text
                 .split(' ')
                 .map(|word| word.split('?').next().unwrap_or(word))
+                .map(|word| match word.match_indices('/').nth(3) {
+                    Some((end, _)) if word.contains("://") => &word[..end],
+                    _ => word,
+                })
                 .collect::<Vec<_>>()
                 .join(" "),
         };
         for secret in secrets {
             detail = detail.replace(secret, "[hidden]");
         }
-        let detail =
+        let mut detail: String =
             detail.chars().map(|c| if c.is_control() { ' ' } else { c }).take(DETAIL_CHARS_MAX).collect();
-        Error { cause: sign.map_or(Cause::Failure, |(cause, _)| *cause), operation, detail }
+        let cause = sign.map_or(Cause::Failure, |(cause, _)| *cause);
+        if cause == Cause::Denied {
+            detail = format!(
+                "the credentials are wrong, or lack this permission, or the object is locked ({detail})"
+            );
+        }
+        Error { cause, operation, detail }
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        BUSY_SIGNS.iter().any(|word| self.detail.contains(word))
     }
 }
 
@@ -80,7 +130,7 @@ impl Display for Error {
         let Error { cause, operation, detail } = self;
         let cause = match cause {
             Cause::Credentials => "wrong credentials: the store does not accept the access key or its secret",
-            Cause::Denied => "access denied: the credentials are wrong, or lack this permission",
+            Cause::Denied => return write!(f, "cannot {operation}: access denied: {detail}"),
             Cause::Bucket => "the bucket does not exist",
             Cause::Region => "wrong region: set AWS_REGION to that of the bucket",
             Cause::Clock => "skewed clock: the time of this machine is too far from the store's",
@@ -95,7 +145,7 @@ impl Display for Error {
     }
 }
 
-fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
+pub fn element<'a>(xml: &'a str, name: &str) -> Option<&'a str> {
     xml.split_once(&format!("<{name}>"))?.1.split('<').next()
 }
 
@@ -112,6 +162,15 @@ mod tests {
             ("403 Forbidden", "AccessDenied", "Access Denied", Cause::Denied),
             ("403 Forbidden", "RequestTimeTooSkewed", "", Cause::Clock),
             ("400 Bad Request", "InvalidRequest", "Bad request: Date is too old", Cause::Clock),
+            ("507 Insufficient Storage", "Any", "", Cause::Full),
+            ("400 Bad Request", "XMinioAdminBucketQuotaExceeded", "", Cause::Full),
+            ("403 Forbidden", "QuotaExceeded", "", Cause::Full),
+            ("403 Forbidden", "AccessDenied", "Forbidden: Bucket size quota is reached", Cause::Full),
+            ("403 Forbidden", "AccessDenied", "Cannot upload files, storage cap exceeded.", Cause::Full),
+            ("403 Forbidden", "AccessDenied", "Transaction cap exceeded", Cause::Denied),
+            ("409 Conflict", "BlobImmutableDueToPolicy", "", Cause::Denied),
+            ("409 Conflict", "OperationAborted", "", Cause::Failure),
+            ("412 Precondition Failed", "PreconditionFailed", "", Cause::Denied),
             ("404 Not Found", "NoSuchBucket", "", Cause::Bucket),
             ("404 Not Found", "NoSuchKey", "", Cause::NoObject),
             ("503 Service Unavailable", "SlowDown", "Wait\x1b[2J", Cause::Failure),
@@ -125,7 +184,8 @@ mod tests {
             assert!(error.cause == cause && shown.contains(code), "{shown}");
             assert!(["GK31c2", "session", "\x1b"].iter().all(|part| !shown.contains(part)), "{shown}");
         }
-        let error = Error::of_response("list b".into(), "GET https://a/b?sig=secret in 2s - timed out", &[]);
+        let error =
+            Error::of_response("list b".into(), "GET https://a/b/c?sig=secret in 2s - timed out", &[]);
         assert_eq!(error.to_string(), "cannot list b: GET https://a/b in 2s - timed out");
     }
 }

@@ -6,16 +6,14 @@ use std::{collections::BTreeMap, time::Duration};
 
 use notation::os_error;
 use object_store::{
-    BackoffConfig, Certificate, ClientOptions, ObjectStore, RetryConfig, aws::AmazonS3Builder,
-    azure::MicrosoftAzureBuilder, gcp::GoogleCloudStorageBuilder,
+    BackoffConfig, ObjectStore, RetryConfig,
+    aws::{AmazonS3Builder, Checksum},
+    azure::MicrosoftAzureBuilder,
+    gcp::GoogleCloudStorageBuilder,
 };
 
-use super::profile;
+use super::{profile, transport::Connector};
 
-/// An object of 16 MiB gets through in this time at 1 Mbit/s.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(150);
-/// The longest wait for a response, once the request has begun, and between two pieces of it.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// A request is repeated this often within [`RETRY_TIMEOUT`]. The writer then says so, and goes on trying.
 const RETRIES_MAX: usize = 5;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -53,8 +51,9 @@ const CLOUDS: [(&str, &str, &[&[&str]]); 3] = [
 ];
 
 pub struct Settings {
-    scheme: &'static str,
-    variables: BTreeMap<String, String>,
+    pub scheme: &'static str,
+    pub variables: BTreeMap<String, String>,
+    pub retry: RetryConfig,
 }
 
 impl Settings {
@@ -70,7 +69,9 @@ impl Settings {
             (name.to_string_lossy().into_owned(), value.to_string_lossy().trim().to_owned())
         });
         let variables = all.filter(|(name, value)| name.starts_with(prefix) && !value.is_empty()).collect();
-        let mut settings = Settings { scheme, variables };
+        let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
+        let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
+        let mut settings = Settings { scheme, variables, retry };
         let is_complete = |settings: &Settings| {
             credentials.iter().any(|names| names.iter().all(|name| settings.get(name).is_some()))
         };
@@ -118,27 +119,29 @@ impl Settings {
 
     /// The inner error is the library's, and may repeat a setting.
     pub fn build(&self, bucket: &str) -> Result<object_store::Result<Box<dyn ObjectStore>>, String> {
-        let backoff = BackoffConfig { max_backoff: Duration::from_secs(2), ..BackoffConfig::default() };
-        let retry = RetryConfig { backoff, max_retries: RETRIES_MAX, retry_timeout: RETRY_TIMEOUT };
-        let options = ClientOptions::new().with_timeout(REQUEST_TIMEOUT).with_read_timeout(READ_TIMEOUT);
+        let tls =
+            tls::Settings { ca_file: self.get("AWS_CA_BUNDLE").map(Into::into), ..tls::Settings::default() };
+        let tls =
+            tls::Connector::new(tls, &["http/1.1"]).map_err(|error| format!("AWS_CA_BUNDLE: {error}"))?;
+        let (connector, retry) = (Connector(tls), self.retry.clone());
         Ok(match self.scheme {
             "s3" => {
-                let builder =
-                    AmazonS3Builder::new().with_client_options(self.s3_options(options)?).with_retry(retry);
+                let builder = self.s3_builder()?.with_http_connector(connector).with_retry(retry);
                 self.configure(builder, AmazonS3Builder::with_config)
                     .with_bucket_name(bucket)
                     .build()
                     .map(boxed)
             }
             "gs" => {
-                let builder = GoogleCloudStorageBuilder::new().with_client_options(options).with_retry(retry);
+                let builder =
+                    GoogleCloudStorageBuilder::new().with_http_connector(connector).with_retry(retry);
                 self.configure(builder, GoogleCloudStorageBuilder::with_config)
                     .with_bucket_name(bucket)
                     .build()
                     .map(boxed)
             }
             _ => {
-                let builder = MicrosoftAzureBuilder::new().with_client_options(options).with_retry(retry);
+                let builder = MicrosoftAzureBuilder::new().with_http_connector(connector).with_retry(retry);
                 self.configure(builder, MicrosoftAzureBuilder::with_config)
                     .with_container_name(bucket)
                     .build()
@@ -156,8 +159,9 @@ impl Settings {
         known.fold(builder, |builder, (key, value)| set(builder, key, value))
     }
 
-    /// Does what AWS's own tools do, and `object_store` does not: allows an `http` endpoint, and reads a private CA.
-    fn s3_options(&self, options: ClientOptions) -> Result<ClientOptions, String> {
+    /// Does what AWS's own tools do, and `object_store` does not: allows an `http` endpoint, and sends the
+    /// checksum that Object Lock demands.
+    fn s3_builder(&self) -> Result<AmazonS3Builder, String> {
         // The signer panics on a value that cannot stand in a header.
         for name in ["AWS_ACCESS_KEY_ID", "AWS_SESSION_TOKEN", "AWS_REGION", "AWS_DEFAULT_REGION"] {
             if self.get(name).is_some_and(|value| !value.chars().all(|c| c.is_ascii_graphic())) {
@@ -168,20 +172,19 @@ impl Settings {
             .into_iter()
             .find_map(|name| self.get(name));
         let url = endpoint.map(|text| text.parse::<http::Uri>().ok().filter(|_| !text.contains(['@', '?'])));
-        match url.as_ref().map(|url| url.as_ref().and_then(http::Uri::scheme_str)) {
-            Some(Some("http")) => return Ok(options.with_allow_http(true).with_no_system_certificates(true)),
-            Some(Some("https")) | None => {}
+        let is_http = match url.as_ref().map(|url| url.as_ref().and_then(http::Uri::scheme_str)) {
+            Some(Some("http")) => true,
+            Some(Some("https")) | None => false,
             Some(_) => {
                 return Err("AWS_ENDPOINT_URL must be http://HOST[:PORT] or https://HOST[:PORT]".into());
             }
+        };
+        let builder = AmazonS3Builder::new().with_allow_http(is_http);
+        match self.get("AWS_REQUEST_CHECKSUM_CALCULATION").map(str::to_lowercase).as_deref() {
+            None | Some("when_supported") => Ok(builder.with_checksum_algorithm(Checksum::SHA256)),
+            Some("when_required") => Ok(builder),
+            Some(_) => Err("AWS_REQUEST_CHECKSUM_CALCULATION must be when_supported or when_required".into()),
         }
-        let Some(path) = self.get("AWS_CA_BUNDLE") else { return Ok(options) };
-        let pem =
-            std::fs::read(path).map_err(|error| format!("AWS_CA_BUNDLE {path:?}: {}", os_error(&error)))?;
-        let certificates = Certificate::from_pem_bundle(&pem).ok().filter(|found| !found.is_empty());
-        let certificates =
-            certificates.ok_or_else(|| format!("AWS_CA_BUNDLE {path:?} holds no certificate"))?;
-        Ok(certificates.into_iter().fold(options, ClientOptions::with_root_certificate))
     }
 }
 

@@ -1,0 +1,53 @@
+//! Removes foreign names from a bucket's listing, because `object_store` fails a whole listing for one name that is no
+//! valid [`Path`].
+
+use object_store::path::Path;
+
+use super::refusal::element;
+
+/// The elements of S3, Google and Azure for one entry and for its name, and whether the entry is a folder.
+const ENTRIES: [(&str, &str, bool); 4] = [
+    ("Contents", "Key", false),
+    ("CommonPrefixes", "Prefix", true),
+    ("Blob", "Name", false),
+    ("BlobPrefix", "Name", true),
+];
+
+pub fn is_requested(query: &str) -> bool {
+    query.split('&').any(|pair| matches!(pair, "list-type=2" | "comp=list"))
+}
+
+/// Works on the text, since a listing with control characters is no valid XML.
+pub fn without_odd_names(listing: &[u8]) -> String {
+    let mut xml = String::from_utf8_lossy(listing).into_owned();
+    for (tag, name_tag, is_folder) in ENTRIES {
+        let (start, end) = (format!("<{tag}>"), format!("</{tag}>"));
+        let is_odd = |entry| !element(entry, name_tag).is_some_and(|name| is_usable(name, is_folder));
+        let kept = xml.split_inclusive(&end).map(|piece| match piece.split_once(&start) {
+            Some((before, entry)) if is_odd(entry) => before,
+            _ => piece,
+        });
+        xml = kept.collect();
+    }
+    xml
+}
+
+fn is_usable(escaped: &str, is_folder: bool) -> bool {
+    // The library would read `name/` as the object `name`, and may trim `.. ` to `..`.
+    quick_xml::escape::unescape(escaped).is_ok_and(|name| {
+        (is_folder || !name.ends_with('/')) && Path::parse(&name).is_ok() && Path::parse(name.trim()).is_ok()
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn azures_listing_keeps_its_other_entries_and_its_marker() {
+        let kept = "<Blob><Name>it&#39;s/a&amp;b</Name></Blob></Blobs><NextMarker>a//b</NextMarker>";
+        let odd = "<BlobPrefix><Name>a//</Name></BlobPrefix><Blob><Name Encoded=\"true\">%01</Name></Blob>";
+        assert_eq!(
+            super::without_odd_names(format!("<Blobs>{odd}{kept}").as_bytes()),
+            format!("<Blobs>{kept}")
+        );
+    }
+}

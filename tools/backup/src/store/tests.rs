@@ -1,0 +1,201 @@
+//! Tests the stores against a temporary directory, and against a scripted S3 server on loopback.
+
+use std::{
+    ffi::OsStr,
+    fs,
+    io::{self, BufRead as _, BufReader, Read, Write},
+    net::TcpListener,
+    os::unix::{
+        ffi::OsStrExt as _,
+        fs::{PermissionsExt as _, symlink},
+    },
+    sync::{Arc, mpsc},
+    thread,
+};
+
+use bytes::Bytes;
+use object_store::RetryConfig;
+use rustls::{ServerConfig, ServerConnection, StreamOwned};
+
+use super::{Cause, Cloud, Directory, Store, settings::Settings};
+
+const EMPTY: (u16, &[u8]) = (200, b"<ListBucketResult></ListBucketResult>");
+const SLOW_DOWN: (u16, &[u8]) = (503, b"<Error><Code>SlowDown</Code></Error>");
+
+/// Returns the endpoint, and the head of each request.
+fn serve(script: &[(u16, &[u8])], tls: Option<Arc<ServerConfig>>) -> (String, mpsc::Receiver<String>) {
+    let (listener, (seen, heads)) = (TcpListener::bind("127.0.0.1:0").unwrap(), mpsc::channel());
+    let endpoint =
+        format!("http{}://{}", if tls.is_some() { "s" } else { "" }, listener.local_addr().unwrap());
+    let script: Vec<_> = script.iter().map(|(status, body)| (*status, body.to_vec())).collect();
+    thread::spawn(move || {
+        for (status, body) in script {
+            let socket = listener.accept().unwrap().0;
+            let head = match tls.clone() {
+                Some(tls) => {
+                    respond(StreamOwned::new(ServerConnection::new(tls).unwrap(), socket), status, &body)
+                }
+                None => respond(socket, status, &body),
+            };
+            let _unread = seen.send(head.unwrap_or_default());
+        }
+    });
+    (endpoint, heads)
+}
+
+fn respond(socket: impl Read + Write, status: u16, body: &[u8]) -> io::Result<String> {
+    let (mut reader, mut head) = (BufReader::new(socket), String::new());
+    while reader.read_line(&mut head)? > 2 {}
+    let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
+    reader.read_exact(&mut vec![0; length.unwrap_or(0)])?;
+    let start = format!(
+        "HTTP/1.1 {status} X\r\nconnection: close\r\netag: 1\r\ncontent-length: {}\r\n\r\n",
+        body.len()
+    );
+    reader.get_mut().write_all(&[start.as_bytes(), body].concat())?;
+    reader.get_mut().flush().map(|()| head)
+}
+
+/// Runs `test` on a bucket without the library's own retries.
+fn with_bucket<T: Send + 'static>(endpoint: &str, more: &[(&str, &str)], test: fn(Cloud) -> T) -> T {
+    let usual = [
+        ("AWS_ACCESS_KEY_ID", "GK31c2"),
+        ("AWS_SECRET_ACCESS_KEY", "c3c3c3"),
+        ("AWS_ENDPOINT_URL", endpoint),
+        // These two override a proxy in the environment.
+        ("AWS_PROXY_URL", endpoint),
+        ("AWS_PROXY_EXCLUDES", "127.0.0.1"),
+    ];
+    let variables = usual.iter().chain(more).map(|(name, value)| ((*name).into(), (*value).into())).collect();
+    let retry = RetryConfig { max_retries: 0, ..RetryConfig::default() };
+    let settings = Settings { scheme: "s3", variables, retry };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+    runtime
+        .block_on(runtime.spawn_blocking(move || test(Cloud::new(&settings, "bucket", "p").unwrap())))
+        .unwrap()
+}
+
+#[test]
+fn a_put_has_a_length_and_an_optional_checksum() {
+    for more in [&[][..], &[("AWS_REQUEST_CHECKSUM_CALCULATION", "WHEN_REQUIRED")]] {
+        const LENGTHS: [usize; 2] = [0, 100_000];
+        let (endpoint, heads) = serve(&[EMPTY; 2], None);
+        with_bucket(&endpoint, more, |store| {
+            LENGTHS.map(|length| store.put("f", "n", vec![0; length].into()).unwrap())
+        });
+        for (length, head) in LENGTHS.iter().zip(heads) {
+            assert!(head.contains(&format!("content-length: {length}\r")), "{head}");
+            assert_eq!(head.contains("x-amz-checksum-sha256: "), more.is_empty(), "{head}");
+        }
+    }
+}
+
+#[test]
+fn a_self_signed_certificate_is_trusted_only_from_the_bundle_and_for_its_name() {
+    let bundle = tempfile::NamedTempFile::new().unwrap();
+    let trusted = [("AWS_CA_BUNDLE", bundle.path().to_str().unwrap())];
+    for (name, more, cause) in [
+        ("127.0.0.1", &trusted[..], None),
+        ("127.0.0.1", &[], Some(Cause::Authority)),
+        ("127.0.0.2", &trusted, Some(Cause::Failure)),
+    ] {
+        let (mut params, key) =
+            (rcgen::CertificateParams::new([name.into()]).unwrap(), rcgen::KeyPair::generate().unwrap());
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let der = params.self_signed(&key).unwrap().der().clone();
+        fs::write(&bundle, pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).unwrap();
+        let tls = ServerConfig::builder_with_provider(rustls::crypto::aws_lc_rs::default_provider().into())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_no_client_auth()
+            .with_single_cert(vec![der], key.serialize_der().try_into().unwrap());
+        let (endpoint, _) = serve(&[EMPTY], Some(Arc::new(tls.unwrap())));
+        let error = with_bucket(&endpoint, more, |store| store.folders().err());
+        assert_eq!(error.as_ref().map(|error| error.cause), cause, "{error:?}");
+        assert!(error.is_none_or(|error| error.detail.contains("certificate: x509: ")));
+    }
+}
+
+#[test]
+fn odd_names_do_not_break_a_buckets_listing() {
+    let names: [&[u8]; 10] =
+        [b"", b"/x", b"..", b".", b"\x01", b"&#0;", b"z&#xA;", b"z\xff//y", b"z/", b"ours"];
+    let listing = |start: &[u8], end: &[u8]| {
+        [
+            &b"<ListBucketResult>"[..],
+            &names.map(|name| [start, name, end].concat()).concat(),
+            b"</ListBucketResult>",
+        ]
+        .concat()
+    };
+    let folders = listing(b"<CommonPrefixes><Prefix>p/", b"/</Prefix></CommonPrefixes>");
+    let objects = listing(
+        b"<Contents><Key>p/f/",
+        b"</Key><Size>1</Size><LastModified>2026-01-01T00:00:00Z</LastModified></Contents>",
+    );
+    with_bucket(&serve(&[(200, &folders), (200, &objects)], None).0, &[], |store| {
+        assert_eq!(store.folders().unwrap(), ["ours"]);
+        assert_eq!(store.list("f", "", Some("p")).unwrap(), [("ours".into(), 1)]);
+    });
+}
+
+#[test]
+fn only_a_reader_waits_and_only_for_a_real_store() {
+    let bad_gateway = (502, &b""[..]);
+    let script = [SLOW_DOWN, bad_gateway, SLOW_DOWN, EMPTY, bad_gateway, EMPTY, (403, b"")];
+    let (endpoint, _) = serve(&script, None);
+    assert!(with_bucket(&endpoint, &[], |store| store.folders()).unwrap_err().is_busy());
+    with_bucket(&endpoint, &[], |store| {
+        let store = store.waiting_out_outages(true);
+        assert!(store.folders().unwrap_err().detail.contains("502"));
+        assert!(store.folders().is_ok() && store.folders().is_ok());
+        assert_eq!(store.folders().unwrap_err().cause, Cause::Denied);
+    });
+}
+
+#[test]
+fn foreign_files_do_not_break_a_directorys_listing() {
+    let root = tempfile::tempdir().unwrap();
+    let store = Directory(root.path().into());
+    store.put("f", "empty", Bytes::new()).unwrap();
+    fs::write(store.0.join("plain"), "").unwrap();
+    fs::create_dir(store.0.join("f/folder.part")).unwrap();
+    for dir in [store.0.clone(), store.0.join("f")] {
+        symlink("absent", dir.join("dangling")).unwrap();
+        symlink("loop", dir.join("loop")).unwrap();
+        fs::write(dir.join(OsStr::from_bytes(b"\xff")), "").unwrap();
+    }
+    assert_eq!(store.folders().unwrap(), ["f"]);
+    assert_eq!(store.list("f", "", None).unwrap(), [("empty".into(), 0)]);
+    for folder in ["f", "plain", "dangling", "loop"] {
+        store.delete(folder, &["empty".into()]).unwrap();
+        assert_eq!(store.list(folder, "", None).unwrap(), []);
+    }
+}
+
+#[test]
+fn only_a_setgid_directory_is_shared_with_the_group() {
+    for (outer, folder, file) in [(0o777, 0o700, 0o600), (0o2770, 0o2770, 0o660)] {
+        let root = tempfile::tempdir().unwrap();
+        fs::set_permissions(&root, fs::Permissions::from_mode(outer)).unwrap();
+        let store = Directory(root.path().join("a/b"));
+        store.create().unwrap();
+        store.put("f", "n", Bytes::new()).unwrap();
+        let mode = |path| root.path().join(path).metadata().unwrap().permissions().mode() & 0o7777;
+        assert_eq!(["a", "a/b", "a/b/f", "a/b/f/n"].map(mode), [folder, folder, folder, file]);
+    }
+}
+
+#[test]
+fn two_hosts_put_the_same_name_at_once() {
+    let root = tempfile::tempdir().unwrap();
+    let (store, content) = (Directory(root.path().into()), Bytes::from(vec![1; 1000]));
+    let host = || {
+        for _ in 0..10 {
+            store.put("f", "n", content.clone()).unwrap();
+            assert_eq!(store.get("f", "n").unwrap(), content);
+        }
+    };
+    thread::scope(|scope| drop([scope.spawn(host), scope.spawn(host)]));
+    assert_eq!(store.list("f", "", None).unwrap().len(), 1);
+}
