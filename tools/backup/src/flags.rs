@@ -1,9 +1,10 @@
 //! The flags that name a backup and a moment in it. Other tools take them too.
 
-use cobra::flag::Flag;
+use cobra::flag::{Flag, Kind};
 
 pub const FROM: Flag = Flag::string("from", "", "the backup: a directory, or s3://BUCKET/PREFIX");
-pub const IDENTITY: Flag = Flag::string("identity", "", "file with the private key");
+pub const IDENTITY: Flag =
+    Flag::new("identity", Kind::StringArray, "", "file with a private key; may be repeated");
 pub const INSTANCE: Flag = Flag::bool(
     "instance-credentials",
     "ask the cloud's metadata address for the credentials of this machine",

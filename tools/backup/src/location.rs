@@ -6,8 +6,9 @@ use cobra::{
 };
 
 use crate::{
-    flags::{IDENTITY, INSTANCE},
+    flags::{FROM, IDENTITY, INSTANCE},
     format::keys::Keys,
+    moment,
     store::{Cloud, Directory, Store},
 };
 
@@ -36,23 +37,29 @@ impl<'a> Location<'a> {
     }
 
     pub fn open(&self, flags: &Flags) -> Result<Box<dyn Store>, Failure> {
+        moment::check_zone().map_err(exit::with(exit::BAD_ARGS))?;
         match (self, flags.bool(INSTANCE.name)) {
             (Location::Directory(_), true) => {
                 Err(Failure::new(exit::BAD_ARGS, "a directory needs no --instance-credentials"))
             }
             (Location::Directory(path), false) => Ok(Box::new(Directory(path.into()))),
             (Location::Bucket { scheme, rest }, may_ask_instance) => {
-                Ok(Box::new(Cloud::open(scheme, rest, may_ask_instance).map_err(exit::with(exit::BAD_ARGS))?))
+                let cloud =
+                    Cloud::open(scheme, rest, may_ask_instance).map_err(exit::with(exit::BAD_ARGS))?;
+                // The writer and the doctor have no `--from`. They report an outage at once.
+                Ok(Box::new(cloud.waiting_out_outages(flags.lookup(FROM.name).is_some())))
             }
         }
     }
 }
 
-/// Reads `--identity`, if the command has it.
+/// Reads each `--identity`, if the command has it.
 pub fn keys(flags: &Flags) -> Result<Keys, Failure> {
     let mut keys = Keys::default();
-    if flags.lookup(IDENTITY.name).is_some() && flags.changed(IDENTITY.name) {
-        keys.add_identity_file(flags.string(IDENTITY.name).as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
+    if flags.lookup(IDENTITY.name).is_some() {
+        for file in flags.strings(IDENTITY.name) {
+            keys.add_identity_file(file.as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
+        }
     }
     Ok(keys)
 }

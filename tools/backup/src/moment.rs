@@ -6,6 +6,24 @@ use jiff::{
     tz::TimeZone,
 };
 
+/// Values of `TZ` for which UTC, the fallback on a machine without zone files, is right.
+const UTC_NAMES: [&str; 6] = ["", "UTC", "Etc/UTC", "GMT", "Etc/GMT", "/etc/localtime"];
+
+/// Refuses an unknown `TZ`, with which local times would silently be read and shown as UTC.
+pub fn check_zone() -> Result<(), String> {
+    check_zone_name(
+        &std::env::var_os("TZ").unwrap_or_default().to_string_lossy(),
+        TimeZone::try_system().is_ok(),
+    )
+}
+
+fn check_zone_name(name: &str, is_known: bool) -> Result<(), String> {
+    if is_known || UTC_NAMES.contains(&name.trim_start_matches(':')) {
+        return Ok(());
+    }
+    Err(format!("unknown time zone TZ={name:?}; correct it, install tzdata, or set TZ=UTC"))
+}
+
 /// Prints a time in the local zone, in a form that [`parse`] reads back exactly.
 pub fn show(time: Timestamp) -> String {
     time.to_zoned(TimeZone::system()).strftime("%Y-%m-%dT%H:%M:%S%.3f%:z").to_string()
@@ -55,6 +73,13 @@ mod tests {
         let zone = TimeZone::posix("CET-1CEST,M3.5.0,M10.5.0/3").unwrap();
         let now = "2026-07-01T10:00:00Z".parse::<Timestamp>().unwrap().to_zoned(zone);
         parse(text, &now).map(|time| time.to_string())
+    }
+
+    #[test]
+    fn only_utc_needs_no_zone_file() {
+        assert!(["", "UTC", ":Etc/UTC"].iter().all(|name| check_zone_name(name, false).is_ok()));
+        assert!(check_zone_name("Europe/Berlin", false).is_err());
+        assert!(check_zone_name("Europe/Berlin", true).is_ok());
     }
 
     #[test]

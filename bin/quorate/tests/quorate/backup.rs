@@ -81,7 +81,9 @@ fn a_wrong_delete_is_undone() {
     expect(restore("--identity key --to-time 2020-01-01"), 1, "does not hold the time");
     expect(restore("--to-revision 2"), 1, "pass the private key with --identity");
     assert!(names(&dir.join("out")).is_empty());
-    expect(restore("--identity key --to-revision 2"), 0, "Restored revision 2,");
+    expect(restore("--identity key").env("TZ", "Europe/Nowhere"), 128, "unknown time zone");
+    expect(quorate(dir, "backup keygen --output other,key"), 0, "age1");
+    expect(restore("--identity key --identity other,key --to-revision 2"), 0, "Restored revision 2,");
     expect(restore("--identity key"), 128, "must name a file that does not exist");
     expect(
         named(

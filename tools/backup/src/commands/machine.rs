@@ -30,8 +30,8 @@ fn verify_arguments(flags: &Flags, settings: &Settings) -> Vec<OsString> {
     let mut arguments: Vec<OsString> =
         ["backup", "verify", "--from", flags.string("to")].map(OsString::from).into();
     arguments.extend(["--work-dir".into(), settings.work_dir.clone().into()]);
-    if flags.changed(IDENTITY.name) {
-        arguments.extend(["--identity", flags.string(IDENTITY.name)].map(OsString::from));
+    for file in flags.strings(IDENTITY.name) {
+        arguments.extend(["--identity", file].map(OsString::from));
     }
     arguments.extend(flags.bool(INSTANCE.name).then(|| format!("--{}", INSTANCE.name).into()));
     arguments

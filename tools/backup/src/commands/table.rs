@@ -46,7 +46,10 @@ const RUN: Command = Command {
             WORK_DIR,
             Flag::string("to", "", "the store: a directory, or s3://BUCKET/PREFIX").required(),
             Flag::new("recipient", Kind::Strings, "", "public key to encrypt for; may be repeated"),
-            Flag::string("identity", "", "file with a private key: encrypt for it, and verify each chain"),
+            Flag {
+                usage: "file with a private key to encrypt for and verify with; may be repeated",
+                ..IDENTITY
+            },
             Flag::bool("verify", "restore each chain and compare hashes; on by default with --identity"),
             Flag::bool("unencrypted", "write without a key, to a bucket or after an encrypted chain"),
             INSTANCE,
