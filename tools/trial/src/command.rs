@@ -16,7 +16,7 @@ use cobra::{
 };
 use ctl::Session;
 use follow::{
-    Error, Interrupt, Log, Remote,
+    Error, Interrupt, Log, Member as _, Remote,
     flags::{DATA_DIR, WAL_DIR, WORK_DIR},
 };
 
@@ -31,13 +31,15 @@ const STEP_PAUSE: Duration = Duration::from_secs(1);
 const REST_FACTOR: u32 = 10;
 /// The pause after a snapshot or a comparison has failed.
 const RESTART_PAUSE: Duration = Duration::from_secs(10);
+/// A last comparison without a result is repeated for this long, which outlasts an election or a compaction.
+const LAST_ATTEMPTS: Duration = Duration::from_secs(10);
 
 pub static COMMAND: Command<()> = Command {
     usage: "trial --data-dir DIR [options]",
     short: "Replays a live member's traffic on Quorate, and compares the results",
     long: "Replays a live member's traffic on Quorate's state machine, and compares the hashes of the keys. Run it\n\
            beside Go etcd 3.5 or newer. It never joins the cluster, and never writes to it. End it with Ctrl-C.\n\
-           The exit code is 0 without a difference, 3 with one, and 1 if no write was compared.\n",
+           The exit code is 0 without a difference, 3 with one, and 1 if it compared no write or left a part out.\n",
     example: "  quorate trial --data-dir /var/lib/etcd --duration 24h",
     flags: &[
         DATA_DIR,
@@ -75,8 +77,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         }?;
         match (&verdict.difference, verdict.writes_compared) {
             (Some(_), _) => Err(Failure::silent(DIFFERENT)),
-            (None, 0) => Err(Failure::silent(exit::ERROR)),
-            (None, _) => Ok(()),
+            (None, 1..) if verdict.coverage.complete => Ok(()),
+            (None, _) => Err(Failure::silent(exit::ERROR)),
         }
     })
 }
@@ -97,13 +99,15 @@ fn follow_member(
     let mut trial =
         Some(Trial::begin(member, log, &work_dir, &mut verdict).map_err(exit::with(exit::ERROR))?);
     complain!("Following the member from revision {}. Ctrl-C prints the verdict.", verdict.first_revision);
-    let (mut due, mut complaint) = (Instant::now(), String::new());
+    let (mut due, mut complaint, mut ended) = (Instant::now(), String::new(), None);
     loop {
         let (now, compared, was_following) = (Instant::now(), verdict.hashes_compared, trial.is_some());
         let is_last = interrupt.is_raised() || !length.is_zero() && started.elapsed() >= length;
+        verdict.coverage.on_step(started.elapsed(), is_last);
         let outcome = match &mut trial {
             Some(trial) => trial.step(member, is_last || now >= due, &mut verdict),
-            None if is_last || now < due => Ok(()),
+            None if is_last => member.probe().map(|probe| verdict.coverage.on_probe(probe.revision)),
+            None if now < due => Ok(()),
             None => Trial::begin(member, log, &work_dir, &mut verdict).map(|begun| trial = Some(begun)),
         };
         if verdict.hashes_compared > compared {
@@ -122,7 +126,10 @@ fn follow_member(
                 complain!("Will try again: {error}");
             }
         }
-        if is_last || verdict.difference.is_some() {
+        let gives_up =
+            is_last && (trial.is_none() || ended.get_or_insert_with(Instant::now).elapsed() >= LAST_ATTEMPTS);
+        if gives_up || verdict.coverage.has_reached_end() || verdict.difference.is_some() {
+            verdict.coverage.finish();
             verdict.seconds = started.elapsed().as_secs();
             return Ok(verdict);
         }

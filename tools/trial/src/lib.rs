@@ -4,6 +4,7 @@
 //! as a learner would test more, but a learner can raise an alarm for the whole cluster.
 
 mod command;
+mod coverage;
 mod history;
 mod trial;
 mod verdict;

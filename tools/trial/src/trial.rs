@@ -45,7 +45,9 @@ impl Trial {
     /// Applies the entries that the member has committed, and compares the hashes if `is_due`.
     pub fn step(&mut self, member: &dyn Member, is_due: bool, verdict: &mut Verdict) -> Result<(), Error> {
         let probe = member.probe()?;
+        verdict.coverage.on_probe(probe.revision);
         self.catch_up(&probe, verdict)?;
+        verdict.coverage.on_read();
         let (index, ours, theirs) = (self.replica.index(), self.replica.revision(), probe.revision);
         // The member may not have applied the newest committed entries yet, so only an idle one can be seen to lag.
         let is_ahead = ours > theirs && probe.applied.is_some_and(|(applied, _)| applied == index);

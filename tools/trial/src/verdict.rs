@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 use follow::Kind;
 use serde::Serialize;
 
+use crate::coverage::Coverage;
+
 const NOT_TESTED: &str = "Not tested: peer traffic, TLS, reads, watches and the expiry of leases. \
                           Leases and users are applied, but the hash covers only keys.";
 
@@ -20,9 +22,8 @@ pub struct Verdict {
     /// The replayed revisions that an equal hash covers, and all of them.
     pub writes_compared: u64,
     pub writes: u64,
-    /// The revision of the last snapshot or equal hash.
-    #[serde(skip)]
-    settled_revision: i64,
+    #[serde(flatten)]
+    pub coverage: Coverage,
     pub requests: BTreeMap<Kind, u64>,
     pub difference: Option<Difference>,
 }
@@ -44,18 +45,21 @@ impl Verdict {
         if self.snapshots == 0 {
             self.first_revision = revision;
         }
-        (self.snapshots, self.settled_revision) = (self.snapshots + 1, revision);
+        self.coverage.on_snapshot(revision, self.snapshots == 0);
+        self.snapshots += 1;
     }
 
     pub fn on_entry(&mut self, kind: Kind, is_write: bool) {
-        self.writes += u64::from(is_write);
+        if is_write {
+            self.writes += 1;
+            self.coverage.on_write();
+        }
         *self.requests.entry(kind).or_default() += 1;
     }
 
     pub fn on_equal(&mut self, revision: i64) {
         (self.equal_revision, self.hashes_compared) = (revision, self.hashes_compared + 1);
-        self.writes_compared += u64::try_from(revision - self.settled_revision).unwrap_or(0);
-        self.settled_revision = self.settled_revision.max(revision);
+        self.writes_compared += self.coverage.on_equal(revision);
     }
 
     fn entries(&self) -> u64 {
@@ -92,9 +96,15 @@ impl Verdict {
                 self.snapshots
             );
         }
+        if !self.coverage.complete && self.difference.is_none() {
+            text += &self.coverage.text();
+        }
         let verdict = match &self.difference {
             Some(difference) => difference.text(),
             None if self.writes_compared == 0 => "NONE: no write was replayed and compared.".into(),
+            None if !self.coverage.complete => {
+                "INCOMPLETE: no difference in the part that was compared.".into()
+            }
             None => format!("no difference, up to revision {}.", self.equal_revision),
         };
         format!("{text}{NOT_TESTED}\nVerdict: {verdict}\n")
