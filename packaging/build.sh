@@ -54,8 +54,9 @@ debian() {
     local tree=$out/tree/debian
     mkdir -p "$tree/usr"
     cp -a "$out/bin" "$tree/usr/"
-    install -D -m 644 -t "$tree/usr/lib/systemd/system" packaging/systemd/{etcd{,-aws,-aws-lifecycle},quorate-backup}.service
-    install -D -t "$tree/usr/libexec/quorate" packaging/aws/*
+    install -D -m 644 -t "$tree/usr/lib/systemd/system" packaging/systemd/{etcd{,-aws,-aws-lifecycle},quorate-backup{,-verify}}.service \
+        packaging/systemd/quorate-backup-verify.timer
+    install -D -t "$tree/usr/libexec/quorate" packaging/aws/* packaging/systemd/await-mount
     install -D -m 644 -t "$tree/usr/share/quorate/kubernetes" packaging/kubernetes/*.yaml
     install -D -m 644 -t "$tree/usr/share/quorate" packaging/systemd/etcd.service
     install -D -m 644 packaging/systemd/sysusers.conf "$tree/usr/lib/sysusers.d/etcd.conf"

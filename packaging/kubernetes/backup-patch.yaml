@@ -15,7 +15,8 @@ spec:
             - backup
             - run
             - --data-dir=/var/lib/etcd/data
-            - --to=s3://backups/etcd
+            # Each cluster needs its own prefix.
+            - --to=s3://backups/statefulset-etcd
             - --recipient=PUBLIC_KEY
             - --listen-metrics=:2382
             # A container that exits would make the pod unready, and take the member from its clients.

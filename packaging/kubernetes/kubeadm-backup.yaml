@@ -9,6 +9,7 @@ kind: Pod
 metadata:
   name: etcd-backup
   namespace: kube-system
+  labels: {app.kubernetes.io/name: etcd-backup}
 spec:
   hostNetwork: true
   priorityClassName: system-cluster-critical
@@ -22,9 +23,11 @@ spec:
         - backup
         - run
         - --data-dir=/var/lib/etcd
-        - --to=s3://backups/etcd
+        # Each cluster needs its own prefix.
+        - --to=s3://backups/kubeadm-etcd
         - --recipient=PUBLIC_KEY
-        - --listen-metrics=127.0.0.1:2382
+        # Prometheus scrapes the node's address. The page has only ages and counters.
+        - --listen-metrics=:2382
         - --endpoints=https://127.0.0.1:2379
         - --cacert=/pki/ca.crt
         - --cert=/pki/healthcheck-client.crt
@@ -32,12 +35,15 @@ spec:
       env:
         - {name: AWS_SHARED_CREDENTIALS_FILE, value: /settings/credentials}
         - {name: AWS_REGION, value: us-east-1}
+      ports:
+        - {name: backup-metrics, containerPort: 2382}
       resources:
         requests: {cpu: 50m, memory: 200Mi}
       securityContext:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
-        capabilities: {drop: [ALL]}
+        # The CIS benchmark gives the data directory to the user etcd, with mode 0700. The host's files are mounted read-only.
+        capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}
       volumeMounts:
         - {name: data, mountPath: /var/lib/etcd, readOnly: true}
         - {name: pki, mountPath: /pki, readOnly: true}

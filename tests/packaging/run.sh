@@ -390,6 +390,7 @@ the_backup_unit_ships() {
     printf 'BACKUP_URL="/srv/the backups"\nBACKUP_ARGS=--recipient %s\n' "$public_key" | write /etc/default/quorate-backup
     inside systemctl start etcd.service quorate-backup.service
     eventually restores_to "/srv/the backups" kill
+    eventually has_object hash "/srv/the backups"
     ask put last "just before the shutdown"
     inside systemctl stop quorate-backup.service
     inside systemctl stop etcd.service
@@ -397,13 +398,39 @@ the_backup_unit_ships() {
     restores_to "/srv/the backups" "just before the shutdown" || fail "the backup lacks the last write"
 }
 
+the_verify_unit_records_a_success() {
+    inside install -D -m 640 -g etcd /srv/backup.key /etc/quorate-backup/backup.key
+    inside systemctl start quorate-backup-verify.timer quorate-backup-verify.service
+    inside systemctl stop quorate-backup-verify.timer
+    has_object verified "/srv/the backups" || fail "the store has no record of the verification"
+}
+
+# has_object KIND STORE
+has_object() { [ -n "$(inside find "$2" -name "$1-*.age")" ]; }
+
+the_backup_unit_waits_for_its_mount() {
+    local mount=/etc/systemd/system/srv-late.mount
+    inside install -d -o etcd /srv/late
+    echo 'BACKUP_URL="/srv/late/the store"' | write /etc/default/quorate-backup
+    printf '[Mount]\nWhat=tmpfs\nWhere=/srv/late\nType=tmpfs\nOptions=broken\n' | write $mount
+    inside systemctl daemon-reload
+    inside systemctl start etcd.service
+    if inside systemctl start quorate-backup.service 2>/dev/null; then fail "the backup runs without its mount"; fi
+    inside sed -i /broken/d $mount
+    inside systemctl daemon-reload
+    eventually restores_to "/srv/late/the store" "just before the shutdown"
+    inside systemctl stop quorate-backup.service etcd.service srv-late.mount
+    is "$(inside ls /srv/late)" "" "the directory below the mount"
+}
+
 # backup_container MANIFEST OPTION...: runs the manifest's command under its restrictions, with a directory as the store.
 backup_container() {
-    local command name=${1%.yaml}
+    local command added name=${1%.yaml}
+    mapfile -t added < <(inside sed -n 's/.* add: \[\(.*\)\].*/--cap-add=\1/p' "/usr/share/quorate/kubernetes/$1")
     mapfile -t command < <(inside cat "/usr/share/quorate/kubernetes/$1" |
-        sed -n -e "s|s3://backups/etcd|/store|; s|PUBLIC_KEY|$public_key|" -e 's/^ *- \([-/].*\|backup\|run\)$/\1/p')
+        sed -n -e "s|s3://.*|/store|; s|PUBLIC_KEY|$public_key|" -e 's/^ *- \([-/].*\|backup\|run\|verify\)$/\1/p')
     inside install -d -m 777 "/srv/$name-store" "/srv/$name-work"
-    podman run --detach --name "$name" --cap-drop ALL --read-only --read-only-tmpfs=false --http-proxy=false \
+    podman run --detach --name "$name" --cap-drop ALL "${added[@]}" --read-only --read-only-tmpfs=false --http-proxy=false \
         --volume "/srv/$name-store:/store" --volume "/srv/$name-work:/var/tmp" "${@:2}" "$image" "${command[@]}"
 }
 
@@ -412,12 +439,24 @@ the_kubeadm_backup_ships() {
     inside install -D /srv/tls/ca.pem /srv/pki/ca.crt
     inside install /srv/tls/member.pem /srv/pki/healthcheck-client.crt
     inside install /srv/tls/member.key /srv/pki/healthcheck-client.key
+    inside install -d -m 700 -o etcd -g etcd /srv/kubeadm
     inside systemd-run --quiet --unit=kubeadm --service-type=notify etcd --name of-kubeadm --data-dir /srv/kubeadm "${tls[@]}" \
         --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379
     backup_container kubeadm-backup.yaml --network host --volume /srv/kubeadm:/var/lib/etcd:ro --volume /srv/pki:/pki:ro
     eventually restores_to /srv/kubeadm-backup-store of-kubeadm
+    eventually has_object hash /srv/kubeadm-backup-store
+    inside curl -fsS --noproxy "*" -o /dev/null http://127.0.0.2:2382/metrics
     podman rm --force kubeadm-backup
     inside systemctl stop kubeadm
+}
+
+the_cron_job_records_a_success() {
+    inside cp -r /srv/kubeadm-backup-store /srv/backup-verify-store
+    inside chown -R 65532 /srv/backup-verify-store
+    inside install -D -m 440 -g 65532 /srv/backup.key /srv/key/backup.key
+    backup_container backup-verify.yaml --network none --user 65532:65532 --volume /srv/key:/key:ro
+    eventually has_object verified /srv/backup-verify-store
+    podman rm --force backup-verify
 }
 
 step the_image_runs
@@ -440,6 +479,8 @@ for signal in KILL STOP; do
     step a_unit_serves etcd.service inside systemctl kill --kill-whom=main --signal=$signal etcd.service
 done
 step the_backup_unit_ships
+step the_verify_unit_records_a_success
+step the_backup_unit_waits_for_its_mount
 step names_are_found
 step the_journal_is_written_to
 step a_removed_member_stays_stopped etcd.service
@@ -447,6 +488,7 @@ step a_removed_member_stays_stopped etcd-container.service
 three_hosts
 certificates
 step the_kubeadm_backup_ships
+step the_cron_job_records_a_success
 step the_run_book automatic --auto-tls --peer-auto-tls
 step the_run_book given --cert-file /tls/member.pem --key-file /tls/member.key --trusted-ca-file /tls/ca.pem \
     --peer-cert-file /tls/member.pem --peer-key-file /tls/member.key --peer-trusted-ca-file /tls/ca.pem \
