@@ -20,6 +20,20 @@ groups:
         expr: >-
           (0 * up{job="etcd"} and on (job, instance) quorate_auto_waiting == 1 or up{job="etcd"})
           unless on (job, instance) last_over_time(quorate_auto_waiting{for=~"spare|admission"}[1d]) == 1
+      # Service discovery drops the target of a lost member, so its `up` is never 0. A member does not count if any other
+      # knows that it was removed, or if another job scrapes it.
+      - alert: EtcdMemberMissing
+        expr: >-
+          count by (job) (
+            min by (job, Remote) (etcd_network_known_peers{job="etcd"}) == 1
+            unless on (Remote) label_replace(
+              etcd_network_known_peers{job!="etcd"} unless on (Local) etcd_network_known_peers{job="etcd"},
+              "Remote", "$1", "Local", "(.*)")
+          ) > count by (job) (quorate:member_up)
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster has more members than Prometheus has targets.
       - alert: EtcdMajorityAtRisk
         expr: >-
           sum by (job) (quorate:member_up) <= floor(count by (job) (quorate:member_up) / 2) + 1

@@ -21,13 +21,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No restore of the backup was verified in two days.
+      # `increase` misses a count from before the first scrape, so any count of a young process fires too.
       - alert: EtcdBackupFails
-        expr: increase(quorate_backup_failures_total{job="etcd-backup", activity=~"verification|retention"}[2h]) > 0
+        expr: >-
+          increase(quorate_backup_failures_total{job="etcd-backup", activity=~"verification|retention"}[2h]) > 0
+          or quorate_backup_failures_total{job="etcd-backup", activity=~"verification|retention"} > 0
+          and on (job, instance) time() - process_start_time_seconds < 2 * 3600
         labels: {severity: warning}
         annotations:
           summary: The backup's {{ $labels.activity }} has failed on {{ $labels.instance }}.
       - alert: EtcdBackupGap
-        expr: increase(quorate_backup_gaps_total{job="etcd-backup"}[1h]) > 0
+        expr: >-
+          increase(quorate_backup_gaps_total{job="etcd-backup"}[1h]) > 0
+          or quorate_backup_gaps_total{job="etcd-backup"} > 0
+          and on (job, instance) time() - process_start_time_seconds < 3600
         labels: {severity: warning}
         annotations:
           summary: The backup has a gap, which {{ $labels.instance }} could not close.

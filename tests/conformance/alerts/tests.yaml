@@ -404,3 +404,47 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: etcd-backup}
             exp_annotations: {summary: "No restore of the backup was verified in two days."}
+
+  - name: a target vanishes beside a spare and a learner of another job, and its member is removed later
+    interval: 1m
+    input_series:
+      - {series: 'up{job="etcd", instance="a"}', values: 1x30}
+      - {series: 'up{job="etcd", instance="b"}', values: 1x30}
+      - {series: 'up{job="etcd", instance="c"}', values: 1x9 stale}
+      - {series: 'up{job="etcd", instance="s"}', values: 1x30}
+      - {series: 'quorate_auto_waiting{job="etcd", instance="s", for="spare"}', values: 1x30}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Local="a", Remote="a"}', values: 1x30}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Local="a", Remote="b"}', values: 1x30}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Local="a", Remote="c"}', values: 1x19 0x10}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="a", Local="a", Remote="d"}', values: 1x30}
+      - {series: 'etcd_network_known_peers{job="etcd", instance="b", Local="b", Remote="c"}', values: 1x30}
+      - {series: 'etcd_network_known_peers{job="learners", instance="d", Local="d", Remote="d"}', values: 1x30}
+    alert_rule_test:
+      - {eval_time: 12m, alertname: EtcdMemberMissing, exp_alerts: []}
+      - eval_time: 14m
+        alertname: EtcdMemberMissing
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd}
+            exp_annotations: {summary: "The cluster has more members than Prometheus has targets."}
+      - {eval_time: 21m, alertname: EtcdMemberMissing, exp_alerts: []}
+
+  - name: a writer counts a gap and a failure before its first scrape
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="etcd-backup", instance="a"}', values: _x10 590x130}
+      - {series: 'quorate_backup_gaps_total{job="etcd-backup", instance="a"}', values: _x10 1x130}
+      - {series: 'quorate_backup_failures_total{job="etcd-backup", instance="a", activity="retention"}', values: _x10 1x130}
+      - {series: 'quorate_backup_failures_total{job="etcd-backup", instance="a", activity="verification"}', values: _x10 0x130}
+    alert_rule_test:
+      - eval_time: 11m
+        alertname: EtcdBackupGap
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd-backup, instance: a}
+            exp_annotations: {summary: "The backup has a gap, which a could not close."}
+      - eval_time: 11m
+        alertname: EtcdBackupFails
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd-backup, instance: a, activity: retention}
+            exp_annotations: {summary: "The backup's retention has failed on a."}
+      - {eval_time: 71m, alertname: EtcdBackupGap, exp_alerts: []}
+      - {eval_time: 131m, alertname: EtcdBackupFails, exp_alerts: []}
