@@ -25,6 +25,8 @@ pub struct Settings {
     pub client_certificate: Option<KeyPairFiles>,
     /// The PEM file of trusted CAs; `None` selects the system's roots.
     pub ca_file: Option<PathBuf>,
+    /// Trusts the system's roots besides those of `ca_file`.
+    pub keeps_system_roots: bool,
     /// Requires client certificates even if no CA file is set.
     pub client_cert_auth: bool,
     /// A file with one certificate revocation list (CRL) in DER, or any number of them in PEM.

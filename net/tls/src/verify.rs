@@ -136,8 +136,12 @@ struct Trust {
 
 impl Trust {
     fn load(settings: &Settings) -> Result<Trust, String> {
+        let mut roots = certificates::authorities(settings.ca_file.as_deref())?;
+        if settings.keeps_system_roots && settings.ca_file.is_some() {
+            roots.extend(certificates::authorities(None)?);
+        }
         Ok(Trust {
-            roots: certificates::authorities(settings.ca_file.as_deref())?,
+            roots,
             common_names: settings.allowed_names.clone(),
             hosts: settings.allowed_hosts.clone(),
         })

@@ -10,7 +10,7 @@ use jiff::{
 const UTC_NAMES: [&str; 6] = ["", "UTC", "Etc/UTC", "GMT", "Etc/GMT", "/etc/localtime"];
 
 /// Refuses an unknown `TZ`, with which local times would silently be read and shown as UTC.
-pub fn check_zone() -> Result<(), String> {
+pub(crate) fn check_zone() -> Result<(), String> {
     check_zone_name(
         &std::env::var_os("TZ").unwrap_or_default().to_string_lossy(),
         TimeZone::try_system().is_ok(),

@@ -44,7 +44,6 @@ pub static COMMAND: Command<()> = Command {
 /// # Errors
 /// The command line is wrong, or the address is taken.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    backup::moment::check_zone().map_err(exit::with(exit::BAD_ARGS))?;
     ctl::block_on(LocalSet::new().run_until(async {
         let session = Session::open(&mut run)?;
         let (address, settings) = (address(&run.flags)?, settings(&session, &run.flags)?);

@@ -119,8 +119,15 @@ impl Settings {
 
     /// The inner error is the library's, and may repeat a setting.
     pub fn build(&self, bucket: &str) -> Result<object_store::Result<Box<dyn ObjectStore>>, String> {
-        let tls =
-            tls::Settings { ca_file: self.get("AWS_CA_BUNDLE").map(Into::into), ..tls::Settings::default() };
+        let tls = tls::Settings {
+            ca_file: self.get("AWS_CA_BUNDLE").map(Into::into),
+            // The service that issues the credentials may have a public certificate.
+            keeps_system_roots: true,
+            insecure_skip_verify: self.variables.iter().any(|(name, value)| {
+                name.ends_with("_ALLOW_INVALID_CERTIFICATES") && notation::parse_bool(value).unwrap_or(false)
+            }),
+            ..tls::Settings::default()
+        };
         let tls =
             tls::Connector::new(tls, &["http/1.1"]).map_err(|error| format!("AWS_CA_BUNDLE: {error}"))?;
         let (connector, retry) = (Connector(tls), self.retry.clone());

@@ -97,6 +97,7 @@ fn a_self_signed_certificate_is_trusted_only_from_the_bundle_and_for_its_name() 
     for (name, more, cause) in [
         ("127.0.0.1", &trusted[..], None),
         ("127.0.0.1", &[], Some(Cause::Authority)),
+        ("127.0.0.1", &[("AWS_ALLOW_INVALID_CERTIFICATES", "true")], None),
         ("127.0.0.2", &trusted, Some(Cause::Failure)),
     ] {
         let (mut params, key) =

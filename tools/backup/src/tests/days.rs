@@ -143,9 +143,8 @@ fn a_chain_that_has_lost_an_object_gets_a_successor() {
 fn a_new_chain_is_the_latest_even_if_its_clock_is_behind() {
     let mut world = World::settled();
     (world.writers, world.shared().skews[0]) = (Default::default(), SignedDuration::from_mins(-10));
-    world.shared().cluster.replace(0);
-    world.shared().cluster.write(20);
-    world.shared().cluster.replace(0);
+    (0..5).for_each(|_| world.shared().cluster.write(20));
+    world.shared().cluster.purge(0, 1);
     world.start(0);
     world.run(30, 1);
     world.run(10, 0);

@@ -98,7 +98,7 @@ fn a_second_cluster_leaves_the_store_to_the_first() {
 fn a_recovered_cluster_continues_its_history() {
     let mut world = World::settled();
     world.lose_power();
-    world.shared().cluster.write(200);
+    (0..5).for_each(|_| world.shared().cluster.write(20));
     (0..MEMBERS).for_each(|n| world.shared().cluster.purge(n, 1));
     world.shared().cluster.force(2);
     world.start_all();

@@ -96,7 +96,7 @@ impl Years {
             }
             12 => {
                 site.lose_power();
-                site.shared().cluster.write(60);
+                (0..4).for_each(|_| site.shared().cluster.write(20));
                 (0..MEMBERS).for_each(|n| site.shared().cluster.purge(n, 1));
                 site.shared().cluster.replace(n);
                 site.start_all();

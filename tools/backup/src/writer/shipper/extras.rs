@@ -106,7 +106,7 @@ impl Extras {
             self.upload.start(cx, chain, Kind::Note(note), || Ok(Vec::new()));
         }
         if self.base.is_some() {
-            self.step_base(cx, chain, stored, may_complete);
+            self.step_base(cx, chain, stored, may_complete && tip.is_some());
             return Ok(false);
         }
         if let Some(tip) = tip {
