@@ -125,7 +125,8 @@ fn diagnose(member: &Member, timeout: u64) -> Option<Reason> {
     let node = member.consensus().node();
     // Writes stop at this limit, so there is no time to wait and see.
     let is_at_limit = node.unpersisted_bytes() >= member.settings().log_bytes_max && node.outrun_ticks() > 0;
-    if is_at_limit || node.outrun_ticks() >= OUTRUN_TIMEOUTS * timeout {
+    let is_in_the_way = node.log_wait_ticks() >= OUTRUN_TIMEOUTS * timeout && node.holds_back_a_voter();
+    if is_at_limit || is_in_the_way || node.outrun_ticks() >= OUTRUN_TIMEOUTS * timeout {
         return Some(Reason::SlowLog);
     }
     let patience = DATABASE_TIMEOUTS * timeout + SYNCS_PER_BATCH * node.sync_ticks();

@@ -195,7 +195,7 @@ impl Node {
     }
 
     pub fn tick(&mut self) {
-        self.pace.tick(self.raw.raft.raft_log.committed);
+        self.tick_pace();
         self.election.tick();
         self.lateness.tick();
         self.doubts.conflict.iter_mut().for_each(Conflict::tick);

@@ -193,6 +193,20 @@ fn a_hung_log_is_no_copy_and_holds_back_a_membership_change() {
 }
 
 #[test]
+fn a_hung_log_holds_back_a_voter_that_needs_a_snapshot_unless_all_logs_hang() {
+    for (other_ticks, expected) in [(0, true), (HANGS, false)] {
+        let mut group = Group::new(3, 0);
+        (group.host(1).sync_ticks, group.host(2).sync_ticks, group.host(3).is_down) =
+            (HANGS, other_ticks, true);
+        group.write(1);
+        group.pass(5);
+        assert!(!group.node(1).holds_back_a_voter());
+        group.node(1).raw.raft.mut_prs().get_mut(3).unwrap().become_snapshot(1);
+        assert_eq!(group.node(1).holds_back_a_voter(), expected);
+    }
+}
+
+#[test]
 fn a_reluctant_or_lagging_voter_is_no_successor() {
     let mut group = Group::new(5, 0);
     group.node(2).set_reluctant(true);

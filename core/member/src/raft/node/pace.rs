@@ -13,6 +13,8 @@ struct Job {
     /// The index of the job's first entry, if it has entries.
     first_index: Option<u64>,
     committed_at: Option<u64>,
+    /// When the first other voter had stored that entry. Only a leader knows.
+    copied_at: Option<u64>,
 }
 
 #[derive(Debug, Default)]
@@ -33,7 +35,13 @@ impl Pace {
     }
 
     pub fn begin(&mut self, number: u64, first_index: Option<u64>) {
-        self.jobs.push_back(Job { number, since: self.now, first_index, committed_at: None });
+        self.jobs.push_back(Job {
+            number,
+            since: self.now,
+            first_index,
+            committed_at: None,
+            copied_at: None,
+        });
     }
 
     /// The job with this number, and all before it, are durable.
@@ -45,7 +53,10 @@ impl Pace {
         self.jobs.drain(..self.jobs.partition_point(|job| job.number <= number));
     }
 
-    pub fn tick(&mut self, commit: u64) {
+    pub fn tick(&mut self, commit: u64, copied: u64) {
+        for job in self.jobs.iter_mut().filter(|job| job.first_index.is_some_and(|index| index <= copied)) {
+            job.copied_at.get_or_insert(self.now);
+        }
         for job in self.jobs.iter_mut().filter(|job| job.first_index.is_some_and(|index| index <= commit)) {
             job.committed_at.get_or_insert(self.now);
         }
@@ -53,10 +64,18 @@ impl Pace {
         self.outrun_ticks += u64::from(self.is_outrun() == Some(true));
     }
 
-    /// Judges the oldest job that has entries.
     fn is_outrun(&self) -> Option<bool> {
+        self.is_behind(|job| job.committed_at)
+    }
+
+    pub fn is_outrun_by_one_voter(&self) -> bool {
+        self.is_behind(|job| job.copied_at) == Some(true)
+    }
+
+    /// Judges the oldest job that has entries, by the time at which others had them.
+    fn is_behind(&self, stored_at: fn(&Job) -> Option<u64>) -> Option<bool> {
         let job = self.jobs.iter().find(|job| job.first_index.is_some())?;
-        Some(job.committed_at.is_some_and(|at| self.now - job.since >= OUTRUN_FACTOR * (at - job.since + 1)))
+        Some(stored_at(job).is_some_and(|at| self.now - job.since >= OUTRUN_FACTOR * (at - job.since + 1)))
     }
 
     pub fn outrun_ticks(&self) -> u64 {

@@ -11,7 +11,10 @@
 
 use super::{Node, convert};
 use proto::raftpb;
-use raft::eraftpb::{Entry, EntryType};
+use raft::{
+    Progress, ProgressState, StateRole,
+    eraftpb::{Entry, EntryType},
+};
 
 impl Node {
     /// The last entry that the local log has durably.
@@ -32,6 +35,26 @@ impl Node {
     /// For how long the other members have been committing entries several times as fast as this log stores them.
     pub fn outrun_ticks(&self) -> u64 {
         self.pace.outrun_ticks()
+    }
+
+    /// True if a voter needs this leader's snapshot, while another stores entries several times as fast as this log. A hung disk
+    /// sends no snapshot, so there may be no majority that could outrun it.
+    pub fn holds_back_a_voter(&self) -> bool {
+        self.pace.is_outrun_by_one_voter()
+            && self.led_voters().any(|peer| peer.state == ProgressState::Snapshot)
+    }
+
+    pub(super) fn tick_pace(&mut self) {
+        let copied = self.led_voters().map(|peer| peer.matched).max().unwrap_or(0);
+        self.pace.tick(self.raw.raft.raft_log.committed, copied);
+    }
+
+    fn led_voters(&self) -> impl Iterator<Item = &Progress> {
+        let raft = &self.raw.raft;
+        let is_led = move |id: u64| {
+            raft.state == StateRole::Leader && id != raft.id && raft.prs().conf().voters().contains(id)
+        };
+        raft.prs().iter().filter(move |(id, _)| is_led(**id)).map(|(_, peer)| peer)
     }
 
     /// Everything up to `index` is applied.
