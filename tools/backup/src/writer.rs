@@ -124,7 +124,7 @@ impl Writer {
         match self.shippers.iter().rfind(|shipper| shipper.is_whole()) {
             Some(shipper) if !shipper.is_sound() => self.cx.reports.on_shipped(None, now),
             Some(shipper) if self.cx.settings.is_write_only || now < self.confirmed + CONFIRMATION => {
-                self.cx.reports.on_shipped(Some(shipper.tip().stretch().until), now)
+                self.cx.reports.on_shipped(shipper.shipped(self.cx.host.now()), now)
             }
             _ => {}
         }

@@ -137,6 +137,8 @@ pub struct Tail {
     /// The entries up to `committed` that have not been taken.
     ready: VecDeque<Entry>,
     ready_bytes: usize,
+    /// See [`Tail::take_overwritten`].
+    overwritten: Option<u64>,
 }
 
 /// Before its commit, an entry may have been written, overwritten and written again.
@@ -165,6 +167,7 @@ impl Tail {
             uncommitted: VecDeque::new(),
             ready: VecDeque::new(),
             ready_bytes: 0,
+            overwritten: None,
         };
         loop {
             let is_at_end =
@@ -217,6 +220,11 @@ impl Tail {
         Ok(false)
     }
 
+    /// Returns the highest index of the entries that the log has replaced since the last call.
+    pub fn take_overwritten(&mut self) -> Option<u64> {
+        self.overwritten.take()
+    }
+
     /// Takes the next committed entry, if it is ready and its index is at most `index_max`.
     pub fn take(&mut self, index_max: u64) -> Option<Entry> {
         self.ready.front().filter(|entry| entry.index() <= index_max)?;
@@ -256,7 +264,9 @@ impl Tail {
                 return Err(Lost::Skipped(self.committed.index));
             }
             (Some(slot), _) => {
-                self.uncommitted.truncate(slot as usize);
+                let last_dropped =
+                    self.uncommitted.drain(slot as usize..).next_back().map(|entry| entry.index());
+                self.overwritten = self.overwritten.max(last_dropped);
                 self.uncommitted.push_back(entry);
             }
         }

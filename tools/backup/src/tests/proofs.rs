@@ -4,7 +4,7 @@ use jiff::SignedDuration;
 
 use super::{cluster::MEMBERS, world::World};
 use crate::{
-    catalog::Target,
+    catalog::{Chain, Target},
     error::Error,
     format::{keys::Keys, name::Note},
 };
@@ -84,4 +84,35 @@ fn a_writer_without_its_key_writes_nothing() {
     world.run(60, 1);
     assert!(world.store.content().objects == before);
     assert!(world.writers[0].as_ref().unwrap().1.reports.take_stuck().unwrap().contains("has no key"));
+}
+
+#[test]
+fn a_backup_that_ends_in_the_future_is_not_taken_for_fresh() {
+    let mut world = World::new(1);
+    world.shared().skews[0] = SignedDuration::from_hours(9);
+    world.start(0);
+    world.run(15, 1);
+    world.lose_power();
+    (world.shared().skews, world.store.content().capacity) = (Default::default(), Some(0));
+    world.start_all();
+    for _ in 0..60 {
+        world.run(1, 0);
+        assert!(best_age(&world).is_infinite());
+    }
+}
+
+#[test]
+fn a_forced_start_voids_the_revisions_of_the_entries_that_it_drops() {
+    let mut world = World::settled();
+    // Each attempt needs a probe that cannot confirm the last entries, as three in ten cannot.
+    for _ in 0..8 {
+        world.shared().cluster.write(6);
+        world.run(1, 0);
+        world.shared().cluster.force(0);
+        world.shared().cluster.write(6);
+        world.run(15, 0);
+    }
+    let lines: Vec<_> =
+        world.chains().iter().flat_map(Chain::lines).filter(|line| line.flaw.is_none()).collect();
+    assert!(!lines.is_empty() && lines.iter().all(|line| world.replay(line, Target::Latest).is_ok()));
 }

@@ -14,7 +14,7 @@ use std::{
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Lost, Probe, Tail};
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use notation::hex;
 
 pub use watched::STALE;
@@ -100,6 +100,8 @@ enum Kin {
 struct Active {
     /// The tip of each other member of this cluster, and whether its chain can be restored.
     peers: Vec<(Object, bool)>,
+    /// The latest time that these can restore. A time in the future counts only if its object has just appeared.
+    shipped: Option<Timestamp>,
     has_foreign: bool,
     /// The oldest foreign chain that has just got a new object.
     growing: Option<ChainName>,
@@ -147,8 +149,7 @@ impl Lookout {
             if is_news {
                 log::info!(target: LOGGER, writer:% = hex(tip.stretch().writer), chain:% = tip.chain; "standing by");
             }
-            let sound = active.peers.iter().filter(|(_, is_sound)| *is_sound);
-            cx.reports.on_shipped(sound.map(|(tip, _)| tip.stretch().until).max(), now);
+            cx.reports.on_shipped(active.shipped, now);
             return Ok(Advice::StandBy);
         }
         match (role, &self.rival) {
@@ -213,7 +214,12 @@ impl Lookout {
                 Kin::Unknown => active.is_unsure = true,
                 Kin::Own => {
                     let chain = &self.chains[&name].chain;
-                    active.peers.push((tip.object, chain.base().is_ok() && chain.unsound().is_none()));
+                    let (until, is_sound) =
+                        (tip.object.stretch().until, chain.base().is_ok() && chain.unsound().is_none());
+                    active.peers.push((tip.object, is_sound));
+                    if is_sound && (tip.is_new || until.duration_since(probe.time) <= HOLE) {
+                        active.shipped = active.shipped.max(Some(until));
+                    }
                 }
             }
         }

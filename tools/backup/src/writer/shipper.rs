@@ -181,6 +181,11 @@ impl Shipper {
         self.is_whole() && !self.is_damaged
     }
 
+    /// The latest time that can be restored. A line that was found ending in the future has an unknown age.
+    pub fn shipped(&self, now: Timestamp) -> Option<Timestamp> {
+        self.tip.map(|tip| tip.stretch().until).filter(|until| self.marks_stored > 0 || *until <= now)
+    }
+
     pub fn condemn(&mut self) {
         self.is_damaged = true;
     }
@@ -290,6 +295,12 @@ impl Shipper {
             Err(lost @ follow::Error::Lost(_)) => return Err(lost.into()),
             outcome => cx.check(Activity::Log, outcome) == Some(false),
         };
+        // A forced start replaces entries that a probe has called committed.
+        if let Some(last) = self.tail.take_overwritten() {
+            for mark in self.marks.iter_mut().filter(|mark| mark.index <= last) {
+                (mark.revision, mark.exact) = (0, false);
+            }
+        }
         let (committed, now) = (self.tail.committed(), cx.host.uptime());
         let awaited = self.marks.back().filter(|mark| mark.index > committed && !self.has_backlog);
         let since = self.stall.filter(|(index, _)| *index == committed).map_or(now, |(_, since)| since);
