@@ -165,7 +165,8 @@ def check_messages():
 
 def check_prose(pages, programs):
     helps = {}
-    for command in ("etcd", "etcd gateway", "etcd grpc-proxy", "etcdctl", "etcdutl", "quorate"):
+    unlisted = ("etcd gateway", "etcd grpc-proxy", "etcdctl snapshot status", "etcdctl snapshot restore")
+    for command in ("etcd", "etcdctl", "etcdutl", "quorate", *unlisted):
         helps |= help_texts(programs, *command.split())
     # etcdctl lists its global flags only under `options`.
     options = subprocess.check_output([programs / "etcdctl", "options"], stderr=subprocess.STDOUT, text=True)

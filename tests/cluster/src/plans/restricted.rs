@@ -124,6 +124,9 @@ impl Run {
         for number in [1, 2] {
             self.swap(number, release).await?;
             self.send(&ALL).await?;
+            if release == "3.4" {
+                refuse_harm(number).await?;
+            }
             self.testbed.member(number).kill()?;
             self.send(&[3 - number, 3]).await?;
             self.testbed.member(number).start()?;
@@ -181,6 +184,34 @@ impl Run {
         }
         Ok(())
     }
+}
+
+/// These requests would end old Go members, or make them set the empty password.
+async fn refuse_harm(number: usize) -> Result<(), Failure> {
+    let mut api = session(number, "root").await?;
+    let alarm =
+        pb::AlarmRequest { action: pb::alarm_request::AlarmAction::Activate as i32, member_id: 1, alarm: 9 };
+    let downgrade = pb::DowngradeRequest {
+        action: pb::downgrade_request::DowngradeAction::Enable as i32,
+        version: "3.3".into(),
+    };
+    let password = pb::AuthUserChangePasswordRequest {
+        name: "a".into(),
+        hashed_password: "aGFzaA==".into(),
+        ..Default::default()
+    };
+    let answers = [
+        (format!("{:?}", api.call(&method::ALARM, alarm).await), "NOSPACE or CORRUPT"),
+        (format!("{:?}", api.call(&method::DOWNGRADE, downgrade).await), "invalid downgrade target"),
+        (
+            format!("{:?}", api.call(&method::USER_CHANGE_PASSWORD, password).await),
+            "neither empty nor hashed",
+        ),
+    ];
+    answers
+        .into_iter()
+        .find(|(answer, refusal)| !answer.contains(refusal))
+        .map_or(Ok(()), |(answer, _)| Err(answer))
 }
 
 fn grant(
