@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use jiff::{SignedDuration, Timestamp};
 
-pub use choice::{Target, choose};
+pub use choice::{Target, choose, is_only_newest};
 pub use history::{Era, Relation, eras, histories};
 pub use line::{Flaw, HOLE, Line, Span, spans};
 

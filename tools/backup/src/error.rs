@@ -37,7 +37,7 @@ pub enum Error {
     )]
     KeyForgotten(String),
     #[error(
-        "another cluster writes to this store, in {0}, so this one does not; give each cluster its own URL"
+        "another cluster writes to this store, in {0}, so this one does not; if both are to stay, give each its own URL"
     )]
     Occupied(String),
     /// No line, or more than one, holds the target. The text lists the choices.

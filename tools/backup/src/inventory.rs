@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, Chain, Flaw, Line, Span, histories},
+    catalog::{self, Chain, Era, Flaw, Line, Span, histories},
     error::Error,
     moment::show,
     retention::last_chains,
@@ -37,8 +37,8 @@ pub struct ChainSummary {
     pub stored_bytes: u64,
     pub verified: Option<Timestamp>,
     pub problem: Option<String>,
-    /// The number of its history; 1 is the one that was written last.
-    pub history: usize,
+    /// The number of its history; 1 is the one that was written last. `None` for an unfinished chain of unknown descent.
+    pub history: Option<usize>,
     /// True if it may hold the newest state of its history.
     pub is_last: bool,
 }
@@ -88,12 +88,12 @@ impl Inventory {
         let chains = own.into_iter().map(|name| Chain::load(archive, name)).collect::<Result<Vec<_>, _>>()?;
         let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
         let spans = catalog::spans(lines.iter().flatten());
-        let histories = histories(&chains);
+        let mut histories = histories(&chains);
+        histories.retain(|history| !history.iter().all(Era::is_unfinished));
         let last: Vec<_> = histories.iter().flat_map(|history| last_chains(history)).collect();
         let summary = |(chain, lines): (&Chain, &Vec<Line>)| {
-            let newer =
-                histories.iter().take_while(|history| !history.iter().any(|era| era.holds(chain.name)));
-            summary(chain, lines, newer.count() + 1, last.contains(&chain.name))
+            let newer = histories.iter().position(|history| history.iter().any(|era| era.holds(chain.name)));
+            summary(chain, lines, newer.map(|count| count + 1), last.contains(&chain.name))
         };
         let chains = chains.iter().zip(&lines).map(summary).collect();
         Ok(Inventory {
@@ -128,7 +128,7 @@ fn gaps(spans: &[Span]) -> Vec<Span> {
     gaps
 }
 
-fn summary(chain: &Chain, lines: &[Line], history: usize, is_last: bool) -> ChainSummary {
+fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool) -> ChainSummary {
     let best =
         lines.iter().filter(|line| line.flaw.is_none() && !line.is_unsound).max_by_key(|line| line.reach());
     let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));

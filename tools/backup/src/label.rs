@@ -19,14 +19,17 @@ pub struct Label {
     source: String,
     /// The number of log objects that each of the newest chains had then.
     logs: BTreeMap<String, usize>,
+    /// False if the operator may not have known of the store's other histories.
+    pub is_choice: bool,
 }
 
 impl Label {
     /// `chains` has the oldest first.
-    pub fn new(source: ChainName, chains: &[Chain]) -> Label {
+    pub fn new(source: ChainName, chains: &[Chain], is_choice: bool) -> Label {
         let newest = chains.iter().rev().take(CHAINS_COUNTED);
         Label {
             source: source.to_string(),
+            is_choice,
             logs: newest.map(|chain| (chain.name.to_string(), chain.logs().count())).collect(),
         }
     }

@@ -75,8 +75,9 @@ pub struct Writer {
     chores: Option<Job<(ChainName, Finding)>>,
     chores_due: Duration,
     chores_begun: Option<Duration>,
-    /// The time at which a chain was last found to be damaged.
+    /// The time at which a chain was last found to be damaged, and to be incomplete.
     last_damage: Option<Duration>,
+    last_loss: Option<Duration>,
     is_stopping: bool,
 }
 
@@ -102,6 +103,7 @@ impl Writer {
             chores_due: Duration::ZERO,
             chores_begun: None,
             last_damage: None,
+            last_loss: None,
             is_stopping: false,
         }
     }
@@ -347,21 +349,29 @@ self.confirmed = now;
 
     fn on_finding(&mut self, chain: ChainName, finding: Finding) {
         // A fault that every chain has must not cause a snapshot every few seconds.
-        let (pause, reason) = match finding {
+        let (last, pause, reason) = match finding {
             Finding::Sound | Finding::Unknown => return,
-            Finding::Damaged => (CHORES_INTERVAL, "a verification has failed"),
-            Finding::Incomplete => {
-                (CHORES_RETRY_PAUSE, "objects of the chain have disappeared from the store")
-            }
+            Finding::Damaged => (&mut self.last_damage, CHORES_INTERVAL, "a verification has failed"),
+            Finding::Incomplete => (
+                &mut self.last_loss,
+                CHORES_RETRY_PAUSE,
+                "objects of the chain have disappeared from the store",
+            ),
         };
         if let Some(shipper) =
             self.shippers.iter_mut().find(|shipper| shipper.chain() == chain && shipper.is_sound())
         {
-            let due = self.last_damage.map_or(Duration::ZERO, |last| last + pause).max(self.cx.host.uptime());
+            let now = self.cx.host.uptime();
+            let due = last.replace(now).map_or(now, |last| now.max(last + pause));
             self.cx.reports.on_gap(shipper.tip(), reason);
             shipper.condemn();
             shipper.retire_by(due);
-            self.last_damage = Some(self.cx.host.uptime());
+            if due > now {
+                log::warn!(
+                    target: LOGGER, seconds = (due - now).as_secs();
+                    "the fault has come back, so the next base waits; `quorate backup new-base` ends the wait"
+                );
+            }
         }
     }
 }

@@ -44,9 +44,11 @@ pub enum Lost {
     Purged(u64),
     #[error("the member has received a snapshot in place of the entries after {0}")]
     Skipped(u64),
-    #[error("the member's log does not hold entry {0} as it was; the cluster was restored or recovered")]
+    #[error(
+        "the member's log does not hold entry {0} as it was; the cluster was restored, recovered or emptied"
+    )]
     Diverged(u64),
-    #[error("the member's log has not reached entry {0}, which is committed")]
+    #[error("the member's log has not reached entry {0}, which is committed; check --data-dir and --wal-dir")]
     Behind(u64),
 }
 

@@ -158,6 +158,7 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     let chains = names(&dir.join("store"));
     assert!(expect(backup("restore --output db"), 1, "revision 3, 2 keys").contains("revision 2, 1 key,"));
     assert_eq!(expect(backup("list"), 0, "several histories").matches("last of its history").count(), 2);
+    expect(backup("restore --output unmeant --to-revision 1"), 0, "WARNING: the store has older data");
     expect(backup("expire --keep-for 1s --keep-chains 1 --apply"), 0, "No chain has expired");
     let said = expect(backup(&format!("restore --output db --chain {}", chains[0])), 0, " old.");
     let printed = said.lines().find_map(|line| line.strip_prefix("  etcdutl ")).expect("a command");
@@ -173,6 +174,9 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     assert!(names(&dir.join("store")).contains(&chains[1]));
     expect(expire("--apply"), 0, "Deleted 1 chain.");
     assert!(!expect(backup("list"), 0, &chains[0]).contains(&chains[1]));
+    // A full store takes the folder of a new chain, and none of its objects.
+    fs::create_dir(dir.join("store").join(chains[1].replacen("v1-2", "v1-3", 1))).expect("a directory");
+    assert!(!expect(backup("list"), 0, "unfinished").contains("several histories"));
 }
 
 #[test]

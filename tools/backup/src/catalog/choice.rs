@@ -8,7 +8,7 @@ use follow::Position;
 use jiff::{SignedDuration, Timestamp};
 
 use super::{Chain, Era, Flaw, HOLE, Line, Relation, eras, histories, spans};
-use crate::{archive::Archive, candidate::Candidate, error::Error, moment::show};
+use crate::{archive::Archive, candidate::Candidate, error::Error, format::name::ChainName, moment::show};
 
 /// Lines that end within this time of the newest may all be the latest. A writer takes less to stand down.
 const RIVALRY: SignedDuration = SignedDuration::from_secs(60);
@@ -72,6 +72,12 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
         }
     }
     Ok(best)
+}
+
+/// True if `chain` is of the newest history, and that is not known to continue the others. It may then be an emptied cluster's.
+pub fn is_only_newest(archive: &Archive, chains: &[Chain], chain: ChainName) -> bool {
+    let newest = histories(chains).into_iter().find(|history| !history.iter().all(Era::is_unfinished));
+    newest.iter().flatten().any(|era| era.holds(chain)) && present_eras(archive, &eras(chains)).is_none()
 }
 
 fn select(chains: &[Chain], selector: &str) -> Result<Vec<Line>, Error> {

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 
 use super::{Chain, HOLE, Line};
-use crate::format::name::{ChainName, End, Note, Stretch};
+use crate::format::name::{ChainName, End, Kind, Note, Stretch};
 
 #[derive(Clone, Debug)]
 pub struct Era<'a> {
@@ -96,8 +96,7 @@ pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
         let followed =
             notes.iter().filter_map(|note| if let Note::Follows(token) = note { Some(*token) } else { None });
         let mut tokens: BTreeSet<u64> = followed.chain([chain.name.token()]).collect();
-        if let Some(base) = chain.root().filter(|_| !notes.contains(&Note::Traced)).map(|root| root.stretch())
-        {
+        if let Some(base) = chain.root().filter(|_| is_untraced(chain)).map(|root| root.stretch()) {
             let is_parent = |(other, end): &&(&Chain, End)| {
                 other.name < chain.name
                     && other.name.cluster_id == chain.name.cluster_id
@@ -116,7 +115,13 @@ pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
     eras
 }
 
-/// Earlier builds left no notes. Their chain follows one that, at the time of its base, was where that base is.
+/// True for a chain of an earlier build, which left no notes. A chain may get log objects before its notes, but nothing else.
+fn is_untraced(chain: &Chain) -> bool {
+    !chain.has(Note::Traced)
+        && chain.objects().any(|object| matches!(object.kind, Kind::Base { .. } | Kind::Hash { .. }))
+}
+
+/// An untraced chain follows one that, at the time of its base, was where that base is.
 fn passes_through(chain: &Chain, base: Stretch) -> bool {
     let is_before = |one: Stretch, other: Stretch| {
         one.last.index <= other.last.index

@@ -50,6 +50,10 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
             format!("{}: up to revision {}, {}{warning}", chain.name, chain.revision(), age(chain.until())),
         ));
     }
+    let mut restorable = chains.iter().filter(|chain| chain.is_restorable()).peekable();
+    if restorable.peek().is_some() && restorable.all(|chain| doomed.contains(&chain.name)) {
+        write_line("WITHOUT THESE CHAINS, NOTHING IN THE STORE CAN BE RESTORED.")?;
+    }
     let count = counted(lines.len() as u64, "chain");
     for (chain, line) in lines {
         if flags.bool("apply") {

@@ -47,7 +47,7 @@ struct ChainRow {
     verified: Option<String>,
     problem: Option<String>,
     /// 1 is the history that was written last.
-    history: usize,
+    history: Option<usize>,
     /// Why no writer deletes the chain; `None` if it expires.
     kept: Option<&'static str>,
 }
@@ -95,8 +95,8 @@ pub fn run(flags: &Flags) -> Outcome {
     };
     let mut problems: Vec<String> =
         rows.iter().filter_map(|row| Some(format!("{}\n", row.problem.as_ref()?))).collect();
-    if rows.iter().any(|row| row.history > 1) {
-        problems.push("The store holds several histories; 1 was written last. `quorate backup expire --history CHAIN` deletes one.\n".into());
+    if rows.iter().any(|row| row.history > Some(1)) {
+        problems.push("The store holds several histories; 1 was written last, and need not be the one with your data. `quorate backup expire --history CHAIN` deletes one.\n".into());
     }
     let chains = Table {
         headings: vec!["chain", "state", "revisions", "stored", "verified", "history", "always kept"],
@@ -112,7 +112,8 @@ fn period(span: &Span) -> Period {
 
 fn row(chain: &ChainSummary) -> ChainRow {
     let ChainSummary { name, state, stored_bytes, problem, history, is_last, .. } = chain.clone();
-    let kept = if is_last { Some("last of its history") } else { (history > 1).then_some("other history") };
+    let kept =
+        if is_last { Some("last of its history") } else { (history > Some(1)).then_some("other history") };
     let (period, verified) = (chain.span.as_ref().map(period), chain.verified.map(show));
     ChainRow { name, state, period, stored_bytes, verified, problem, history, kept }
 }
@@ -127,7 +128,7 @@ fn cells(row: &ChainRow) -> Vec<String> {
         revisions.unwrap_or_default(),
         si_size(row.stored_bytes),
         verified,
-        row.history.to_string(),
+        row.history.map(|number| number.to_string()).unwrap_or_default(),
         row.kept.unwrap_or_default().into(),
     ]
 }

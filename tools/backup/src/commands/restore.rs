@@ -14,7 +14,7 @@ use terminal::argument;
 
 use crate::{
     candidate::age,
-    catalog::Chain,
+    catalog::{Chain, is_only_newest},
     error::Error,
     flags::{CHAIN, FROM},
     label::Label,
@@ -69,6 +69,11 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         state.leases().len(),
         age(time),
     );
+    let is_choice = !selector.is_empty() || !is_only_newest(&source.archive, &chains, chain);
+    if !is_choice {
+        report += "WARNING: the store has older data that this state does not continue, as after hosts have come back empty. \
+                   A restore without a target shows it.\n";
+    }
     let voters = state
         .members()
         .voters()
@@ -80,7 +85,8 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         ahead.saturating_add(REVISION_MARGIN),
         Timestamp::now().as_second(),
     );
-    let snapshot = replica.into_labeled_snapshot(Label::new(chain, &chains).encode()).map_err(Error::from)?;
+    let snapshot =
+        replica.into_labeled_snapshot(Label::new(chain, &chains, is_choice).encode()).map_err(Error::from)?;
     interrupt.check().map_err(Error::from)?;
     snapshot.publish(path).map_err(failed)?;
     write_out(report.as_bytes())

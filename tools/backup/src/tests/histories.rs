@@ -123,6 +123,14 @@ fn chains_without_notes_are_one_history_only_if_they_overlap() {
 }
 
 #[test]
+fn a_chain_whose_notes_are_on_their_way_joins_no_history() {
+    let world = aged();
+    let newest = names(&world)[2].to_string();
+    world.store.content().objects.retain(|(chain, name), _| *chain != newest || name.starts_with("log-"));
+    assert_eq!(histories(&world.chains()).len(), 2);
+}
+
+#[test]
 fn a_standby_lists_only_the_newest_chain() {
     let mut world = aged();
     world.lose_power();

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     catalog::{Chain, Line, Target},
     error::Error,
+    format::name::Note,
 };
 
 /// The variable `QUORATE_SEEDS=FIRST..END` selects others.
@@ -133,6 +134,14 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
     );
 }
 
+/// True if the cluster has had several histories, or if no member has kept a data directory that the first chain names.
+fn lacks_proof(world: &World) -> bool {
+    let first = world.chains().into_iter().find(Chain::is_restorable).unwrap();
+    let cluster = &world.shared().cluster;
+    cluster.histories.len() > 1
+        || !cluster.nodes.iter().any(|node| first.has(Note::Directory(node.directory)))
+}
+
 /// Without faults, one writer remains, and the latest state is the cluster's.
 fn calm_down(world: &mut World, seed: u64) {
     world.store.content().failing_percent = 0;
@@ -149,7 +158,7 @@ fn calm_down(world: &mut World, seed: u64) {
     world.run(10, 0);
     assert_eq!(world.writing().len(), 1, "seed {seed}");
     let latest = match world.restore(Target::Latest, "") {
-        Err(Error::Choice(candidates)) if world.shared().cluster.histories.len() > 1 => world.restore(
+        Err(Error::Choice(candidates)) if lacks_proof(world) => world.restore(
             Target::Latest,
             &candidates.iter().max_by_key(|found| found.tip.stretch().until).unwrap().selector(),
         ),

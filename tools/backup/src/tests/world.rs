@@ -281,7 +281,7 @@ impl World {
 
     /// Replaces the cluster with one that is restored from this state by the printed commands.
     pub fn adopt(&self, restored: &Replayed) {
-        let label = Label::new(restored.chain, &self.chains()).encode();
+        let label = Label::new(restored.chain, &self.chains(), true).encode();
         self.shared().cluster.restore_labeled(label);
     }
 

@@ -126,7 +126,11 @@ fn replaced(cx: &Context, chains: &[Chain], label: &Label, rival: Option<ChainNa
     if source.is_empty() || !source.iter().flatten().all(|era| has_ended(&era)) {
         return Vec::new();
     }
-    let passed = others.iter().flatten().filter(has_ended).map(|era| era.note_for(Relation::Passes));
+    let passed = others
+        .iter()
+        .flatten()
+        .filter(|era| label.is_choice && has_ended(era))
+        .map(|era| era.note_for(Relation::Passes));
     source.iter().flatten().map(|era| era.note_for(Relation::Restores)).chain(passed).flatten().collect()
 }
 
@@ -139,7 +143,7 @@ fn replaced_unseen(label: &Label, time: Timestamp) -> Vec<Note> {
     };
     label
         .newest_chains()
-        .filter(|chain| Some(*chain) != label.source())
+        .filter(|chain| label.is_choice && Some(*chain) != label.source())
         .chain(label.source())
         .map(note)
         .collect()
