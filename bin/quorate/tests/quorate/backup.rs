@@ -110,9 +110,8 @@ fn a_writer_that_only_writes_waits_for_its_member() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();
     let mut run = quorate(dir, "backup run --data-dir data --to store --write-only --keep-trying");
-    let mut writer = run
-        .spawn(Stdio::null(), fs::File::create(dir.join("log")).expect("a file").into())
-        .expect("it starts");
+    let mut writer =
+        run.spawn(Stdio::null(), fs::File::create(dir.join("log")).expect("a file")).expect("it starts");
     let has_failed = || fs::read_to_string(dir.join("log")).is_ok_and(|log| log.contains("no such file"));
     wait::until(|| has_failed().then_some(()).ok_or("no complaint")).expect("it has started");
     let _member = start(dir, "data");

@@ -30,6 +30,7 @@ struct Years {
     fault: Option<Fault>,
     /// The restores that needed no choice, and those that did.
     restores: [usize; 2],
+    story: Vec<String>,
 }
 
 impl Years {
@@ -44,7 +45,7 @@ impl Years {
             }
         }
         sites[0].start_all();
-        Years { sites, ledger: Ledger::default(), rng, fault, restores: [0; 2] }
+        Years { sites, ledger: Ledger::default(), rng, fault, restores: [0; 2], story: Vec::new() }
     }
 
     fn live(&mut self) -> Verdict {
@@ -72,7 +73,7 @@ impl Years {
     fn strike(&mut self) -> Verdict {
         let (at, n) = (usize::from(self.rng.percent(25)), self.rng.below(MEMBERS as u64) as usize);
         let (event, coin, site) = (self.rng.below(16), self.rng.percent(50), &mut self.sites[at]);
-        println!("{}: event {event} at site {at}, member {n}, {coin}", site.now());
+        self.story.push(format!("{}: event {event} at site {at}, member {n}, {coin}", site.now()));
         match event {
             0 => site.lose_power(),
             1 => site.start_all(),
@@ -158,7 +159,7 @@ impl Years {
 
     /// A cluster that is left alone gets a backup, needs no choice after a restore, and frees a full store.
     fn calm_down(&mut self) -> Verdict {
-        println!("{}: calm", self.sites[0].now());
+        self.story.push(format!("{}: calm", self.sites[0].now()));
         let demand = |holds: bool, what: &str| holds.then_some(()).ok_or((Violation::Stuck, what.to_owned()));
         self.sites[1].lose_power();
         self.sites[0].shared().skews = Default::default();
@@ -185,19 +186,19 @@ impl Years {
 fn no_history_is_lost_no_restore_is_wrong_and_green_means_restorable() {
     let (seeds, mut counts, mut failures) = (seeds(1, 50), [0; 3], Vec::new());
     for seed in seeds.clone() {
-        println!("seed {seed}");
         let mut years = Years::new(seed, None);
         if let Err(violation) = years.live() {
+            failures.push(format!("seed {seed} at {}: {violation:?}", years.sites[0].now()));
+            failures.append(&mut years.story);
             for chain in years.ledger.chains.values() {
-                println!(
-                    "{} {:?} {:?} {:x?}",
+                let notes: Vec<_> = chain.notes().collect();
+                failures.push(format!(
+                    "{} {:?} {:?} {notes:x?}",
                     chain.name,
                     chain.end(),
-                    chain.base().err(),
-                    chain.notes().collect::<Vec<_>>()
-                );
+                    chain.base().err()
+                ));
             }
-            failures.push(format!("seed {seed} at {}: {violation:?}", years.sites[0].now()));
         }
         counts = [
             counts[0] + years.restores[0],
@@ -206,7 +207,6 @@ fn no_history_is_lost_no_restore_is_wrong_and_green_means_restorable() {
         ];
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
-    println!("plain restores, choices and deleted chains: {counts:?}");
     let floor = if sample::is_full_size() { seeds.count() } else { 0 };
     assert!(counts.iter().all(|count| *count >= floor), "the seeds have lost their bite: {counts:?}");
 }
