@@ -23,7 +23,7 @@ pub use reports::{Activity, Reports};
 use crate::{
     error::Error,
     format::{
-        name::{ChainName, Note},
+        name::{ChainName, Digest, Note},
         payload::Mark,
     },
 };
@@ -61,8 +61,10 @@ pub struct Writer {
     lookout: Option<Lookout>,
     survey: Option<Job<(Lookout, Result<Advice, Error>)>>,
     survey_due: Duration,
-    /// The time of the last survey that has confirmed the chain, or of the last shipper that has become whole.
-    confirmed: Duration,
+    /// The metric follows the writer's chain until this time. See [`CONFIRMATION`].
+    confirmed_until: Duration,
+    /// The last log object of that chain, and the time at which it was stored.
+    last_stored: Option<(Digest, Duration)>,
     /// See [`Lookout::rival`].
     rival: Option<ChainName>,
     /// The marks that the older of two shippers had taken when the newer one began.
@@ -92,7 +94,8 @@ impl Writer {
             lookout: Some(Lookout::default()),
             survey: None,
             survey_due: Duration::ZERO,
-            confirmed: Duration::ZERO,
+            confirmed_until: Duration::ZERO,
+            last_stored: None,
             rival: None,
             handover_marks: 0,
             may_resume: true,
@@ -122,13 +125,23 @@ impl Writer {
             }
         }
         self.cx.reports.set_writing(!self.shippers.is_empty());
-        let now = self.cx.host.uptime();
-        match self.shippers.iter().rfind(|shipper| shipper.is_whole()) {
-            Some(shipper) if !shipper.is_sound() => self.cx.reports.on_shipped(None, now),
-            Some(shipper) if self.cx.settings.is_write_only || now < self.confirmed + CONFIRMATION => {
-                self.cx.reports.on_shipped(shipper.shipped(self.cx.host.now()), now)
+        self.report_shipped();
+    }
+
+    fn report_shipped(&mut self) {
+        let Some(shipper) = self.shippers.iter().rfind(|shipper| shipper.is_whole()) else { return };
+        let (now, tip) = (self.cx.host.uptime(), shipper.tip().digest);
+        if self.last_stored.is_none_or(|(last, _)| last != tip) {
+            // Another host may have deleted a chain that has stood still.
+            if self.last_stored.is_none_or(|(_, time)| now > time + STALE) {
+                (self.confirmed_until, self.survey_due) = (now, now);
             }
-            _ => {}
+            self.last_stored = Some((tip, now));
+        }
+        if !shipper.is_sound() {
+            self.cx.reports.on_shipped(None, now);
+        } else if self.cx.settings.is_write_only || now < self.confirmed_until {
+            self.cx.reports.on_shipped(shipper.shipped(self.cx.host.now()), now);
         }
     }
 
@@ -206,7 +219,7 @@ impl Writer {
             Ok(has_news) => {
                 if has_news {
                     (self.chores_due, self.base_pause, self.may_resume) = (now, BASE_PAUSE_MIN, true);
-self.confirmed = now;
+                    self.survey_due = now;
                 }
                 shipper.is_finished(now)
             }
@@ -296,7 +309,7 @@ self.confirmed = now;
             None => self.survey_due = self.survey_due.min(now + STANDBY_SURVEY_INTERVAL),
             Some(Advice::StandBy) => self.stand_by(),
             Some(Advice::Report { chain, finding, is_base_wanted }) => {
-                self.confirmed = now;
+                self.confirmed_until = now + CONFIRMATION;
                 self.on_finding(chain, finding);
                 self.shippers
                     .iter_mut()
@@ -306,7 +319,6 @@ self.confirmed = now;
             Some(Advice::Resume(resumption)) if self.shippers.is_empty() => {
                 let shipper = Shipper::resume(&self.cx, *resumption, &self.marks);
                 log::info!(target: LOGGER, chain:% = shipper.chain(); "continuing the chain");
-                self.confirmed = now;
                 self.shippers.push(shipper);
             }
             Some(Advice::Found) if self.shippers.is_empty() => self.start_base(),

@@ -160,7 +160,7 @@ impl Verifier<'_> {
         }
         let kind = Kind::Verified { time: Timestamp::now(), at: line.tip().digest };
         self.archive.put(&self.archive.seal(chain.name, kind, content.into(), 0)?)?;
-        // Somebody has put the damaged object back.
+        // An operator has replaced the damaged object.
         if line.is_unsound && line.last().last.index == chain.end().index {
             self.archive.delete(
                 chain.name,

@@ -116,3 +116,22 @@ fn a_forced_start_voids_the_revisions_of_the_entries_that_it_drops() {
         world.chains().iter().flat_map(Chain::lines).filter(|line| line.flaw.is_none()).collect();
     assert!(!lines.is_empty() && lines.iter().all(|line| world.replay(line, Target::Latest).is_ok()));
 }
+
+#[test]
+fn a_chain_that_was_deleted_to_make_room_does_not_turn_the_metric_green() {
+    let mut world = World::new(1);
+    world.start(0);
+    world.run(15, 1);
+    world.store.content().capacity = Some(0);
+    world.run(100, 0);
+    world.store.content().objects.clear();
+    world.store.content().capacity = None;
+    for _ in 0..80 {
+        world.step(0);
+        assert!(
+            world.metric(0, "last_shipped_age_seconds") > 60.0
+                || world.chains().iter().any(Chain::is_restorable)
+        );
+    }
+    world.assert_latest();
+}
