@@ -153,7 +153,9 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
         let is_newer = match line.flaw {
             None => continue,
             // The previous chain goes on while a base is written, but its last object may be a moment older.
-            Some(Flaw::NoPart { was_whole: false, .. }) => line.last().until.duration_since(until) > HOLE,
+            Some(Flaw::NoPart { was_whole: false, .. }) => {
+                line.last().until.duration_since(newest.reach().0) > HOLE
+            }
             Some(_) => line.reach() > newest.reach() || is_further(line),
         };
         if let Some(flaw) = line.flaw.filter(|_| is_newer) {

@@ -131,6 +131,20 @@ fn a_chain_whose_notes_are_on_their_way_joins_no_history() {
 }
 
 #[test]
+fn an_unfinished_chain_from_the_future_stops_no_restore() {
+    let mut world = World::new(1);
+    world.shared().skews[0] = SignedDuration::from_hours(9);
+    world.start(0);
+    world.run(10, 1);
+    world.lose_power();
+    world.store.content().objects.retain(|(_, name), _| name.starts_with("log-"));
+    world.shared().skews = Default::default();
+    world.start(0);
+    world.run(30, 1);
+    world.assert_latest();
+}
+
+#[test]
 fn a_standby_lists_only_the_newest_chain() {
     let mut world = aged();
     world.lose_power();
