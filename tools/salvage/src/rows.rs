@@ -37,7 +37,10 @@ impl Rows {
             else {
                 continue;
             };
-            rows.attach(finds, root.top(), 0);
+            // An unproved top may be a free page from before the compaction. Go's pages prove nothing either way.
+            if top.written.is_none() || root.proves(top.written) {
+                rows.attach(finds, root.top(), 0);
+            }
             if root.proves(top.written) {
                 rows.note_empty(FIRST, top.keys[0]);
                 if let Some(last) = last_row(finds, top, |node| root.proves(node.written)) {

@@ -23,6 +23,7 @@ struct Source {
     /// Every row that was ever written.
     history: BTreeMap<RowKey, KeyValue>,
     revision: i64,
+    compacted: i64,
 }
 
 impl Source {
@@ -33,7 +34,8 @@ impl Source {
         let mut tx = store.begin();
         Bucket::ALL.iter().for_each(|bucket| tx.create_bucket_if_missing(bucket.name()).unwrap());
         tx.commit().unwrap();
-        let mut source = Source { rng: Rng::new(seed), disk, store, history: BTreeMap::new(), revision: 1 };
+        let mut source =
+            Source { rng: Rng::new(seed), disk, store, history: BTreeMap::new(), revision: 1, compacted: 0 };
         for round in 1..=source.rng.between(20, 200) {
             source.write();
             if round % 50 == 0 && !seed.is_multiple_of(3) {
@@ -62,6 +64,7 @@ impl Source {
 
     fn compact(&mut self) {
         let revision = self.revision - 10;
+        self.compacted = revision;
         let last = self.last_rows(revision);
         let mut tx = self.store.begin();
         for (row, kv) in self.history.iter().filter(|(row, _)| row.main < revision) {
@@ -152,7 +155,14 @@ fn a_torn_copy_loses_only_the_writes_around_its_time() {
         let (start, commits) = (source.revision, source.rng.between(1, 3));
         let copy = source.copy(commits);
         let (report, _) = source.salvage(&copy, None);
-        assert!(report.lost.iter().all(|range| *range.start() > start - 20), "{}", report.text());
+        // A copy without any root since the last compaction cannot tell its removals from losses.
+        let unseen = if report.compacted < Some(source.compacted) { source.compacted } else { 0 };
+        let mut lost = report.lost.iter().cloned().flatten();
+        assert!(
+            lost.all(|revision| revision > start - 20 || revision < unseen),
+            "{start} {unseen} {}",
+            report.text()
+        );
         gaps += report.lost.len();
     }
     assert!(gaps > 0);
