@@ -213,7 +213,8 @@ def destroy(writers, load):
         shutil.rmtree(f"{members.directory}/m{n}")
     report = restore("latest.db")
     for n in range(3):
-        command = re.search(rf"^  (etcdutl .* --name m{n} .*)", report, re.MULTILINE)[1]
+        # The database of etcd 3.5 may lack the name of an added member.
+        command = re.search(rf"^  (etcdutl .* --initial-advertise-peer-urls \S+:{2380 + 2 * n} .*)", report, re.MULTILINE)[1]
         command = command.replace(" DIR ", f" {shlex.quote(members.directory)}/m{n} ")
         subprocess.run(["sh", "-c", command], capture_output=True, check=True)
     members.start(0, 1, 2)
