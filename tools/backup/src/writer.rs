@@ -84,6 +84,16 @@ pub struct Writer {
 }
 
 impl Writer {
+    /// Takes over the pause between snapshots, so that a store that refuses every base does not keep the member busy.
+    pub fn with_pace(self, (base_due, base_pause): (Duration, Duration)) -> Writer {
+        Writer { base_due, base_pause: base_pause.max(BASE_PAUSE_MIN), ..self }
+    }
+
+    /// The uptime from which the next snapshot may be taken, and the pause after it.
+    pub fn pace(&self) -> (Duration, Duration) {
+        (self.base_due, self.base_pause)
+    }
+
     pub fn new(cx: Arc<Context>) -> Writer {
         Writer {
             cx,

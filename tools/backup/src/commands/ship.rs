@@ -48,10 +48,17 @@ struct Process {
     started: Instant,
     /// True once a store in a directory has been created. See [`Directory::create`].
     has_store: bool,
+    /// See [`Writer::pace`].
+    pace: (Duration, Duration),
 }
 
 pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
-    let mut process = Process { reports: Arc::default(), started: Instant::now(), has_store: false };
+    let mut process = Process {
+        reports: Arc::default(),
+        started: Instant::now(),
+        has_store: false,
+        pace: Default::default(),
+    };
     let address = run.flags.string("listen-metrics");
     if !address.is_empty() {
         metrics_page::serve(address, process.reports.clone(), process.started)
@@ -61,7 +68,7 @@ pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
         // A session adds the variables to the flags, and would refuse them a second time.
         let run = Invocation { path: run.path.clone(), flags: run.flags.clone(), args: Vec::new() };
         let keeps_trying = run.flags.bool("keep-trying");
-        match open(run, &mut process).and_then(|cx| write(cx, interrupt)) {
+        match open(run, &mut process).and_then(|cx| write(cx, &mut process, interrupt)) {
             Err(Failure { message, .. }) if keeps_trying && !interrupt.is_raised() => {
                 process.reports.set_writing(false);
                 process.reports.on_failure(
@@ -109,11 +116,12 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
 }
 
 /// Returns after a signal, or when the writer is stuck.
-fn write(cx: Arc<Context>, interrupt: &Interrupt) -> Outcome {
-    let mut writer = Writer::new(cx.clone());
+fn write(cx: Arc<Context>, process: &mut Process, interrupt: &Interrupt) -> Outcome {
+    let mut writer = Writer::new(cx.clone()).with_pace(process.pace);
     while !interrupt.is_raised() {
         writer.step();
         if let Some(reason) = cx.reports.take_stuck() {
+            process.pace = writer.pace();
             return Err(Failure::new(exit::ERROR, format!("the backup cannot go on: {reason}")));
         }
         thread::sleep(STEP_PAUSE);
