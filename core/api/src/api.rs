@@ -15,6 +15,7 @@ use crate::{
     env::{Context, Shared},
     slow::SlowCall,
     usage::Walks,
+    waits::Requester,
 };
 use call::{
     Budget, CallId, Event, HttpRequest, Metadata, Origin, Status,
@@ -144,6 +145,14 @@ impl Api {
     /// Returns the user, or the name in the certificate, or `None` for an anonymous caller and an unknown token.
     pub fn name(&self, identity: &mut Identity) -> Option<Arc<str>> {
         identity.name(&self.shared.tokens)
+    }
+
+    /// Yields the clients' calls that have made a proposal, each with its request ID. See [`member::journal::Journal::drain`].
+    pub fn drain_proposals(&mut self) -> impl Iterator<Item = (CallId, u64)> {
+        self.shared.waits.proposed.drain().filter_map(|(requester, ticket)| match requester {
+            Requester::Client(id) => Some((self.services.concurrency.call_of(id), ticket)),
+            Requester::Peer(_) => None,
+        })
     }
 
     /// Runs timers and fails expired calls. Call it at least once per heartbeat.

@@ -73,6 +73,11 @@ pub struct Concurrency {
 }
 
 impl Concurrency {
+    /// Returns the client's call for a subrequest, and any other ID as it is.
+    pub fn call_of(&self, id: CallId) -> CallId {
+        self.runs.get(&id.connection).map_or(id, |run| run.call)
+    }
+
     pub fn start(
         &mut self,
         rpc: Rpc,

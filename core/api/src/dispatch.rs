@@ -32,7 +32,7 @@ use proto::method::{Kind, Rpc};
 pub struct Services {
     pub auth: Auth,
     pub cluster: Cluster,
-    concurrency: Concurrency,
+    pub concurrency: Concurrency,
     forwarder: Forwarder,
     pub health: Health,
     leases: Leases,

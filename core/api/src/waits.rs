@@ -10,6 +10,7 @@ use crate::{
     slow::CallTiming,
 };
 use call::{CallId, peer::RequestId};
+use member::journal::Journal;
 use rustc_hash::FxHashMap;
 use slab::Slab;
 use std::{
@@ -141,6 +142,7 @@ pub struct Waits {
     /// their own; see [`Waits::add_prerequisite`].
     prerequisites: FxHashMap<u64, Ticket>,
     proposals: ProposalCounts,
+    pub proposed: Journal<(Requester, Ticket)>,
 }
 
 impl Waits {
@@ -159,7 +161,10 @@ impl Waits {
         match wait.reason {
             WaitFor::Applied(index) => self.applied.push_back((index, ticket)),
             WaitFor::Commit(batch) => self.committed.push_back((batch, ticket)),
-            WaitFor::Proposal => self.proposals.pending += 1,
+            WaitFor::Proposal => {
+                self.proposals.pending += 1;
+                self.proposed.add(|| (wait.requester, ticket));
+            }
             WaitFor::Read
             | WaitFor::Leader
             | WaitFor::Reader

@@ -12,6 +12,7 @@
 pub mod auto_compaction;
 pub mod consensus;
 pub mod fault;
+pub mod journal;
 pub mod log_writer;
 mod member;
 pub mod outputs;

@@ -551,6 +551,7 @@ impl Member {
             }
         }
         if applied.request_id != 0 {
+            self.proposer.journal.add(|| crate::journal::Record::of(&applied, changes));
             self.respond(applied, waits_for_compaction, out);
         }
         self.seal_if_full(entry.data().len(), out);

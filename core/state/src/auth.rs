@@ -118,6 +118,10 @@ impl Auth {
         if self.enabled { Caller { name: ROOT.into(), revision: self.revision } } else { Caller::default() }
     }
 
+    pub fn has_user(&self, name: &str) -> bool {
+        self.users.contains_key(name)
+    }
+
     /// The hash of a user's password, if the user can authenticate with one.
     pub fn password(&self, user: &str) -> Result<Bytes, Refusal> {
         if !self.enabled {

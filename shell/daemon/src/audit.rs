@@ -6,23 +6,27 @@
 mod json;
 mod keys;
 mod line;
+mod unsettled;
 
 use api::Identity;
 use bytes::Bytes;
 use call::{Budget, CallId, Charge, Event, HttpRequest, Metadata, Origin, ResponsePart, Status, code};
-use line::{Caller, Lines, Outcome};
+use line::{Caller, Facts, Lines, Outcome};
+use member::journal::Record;
 use proto::{
     Message as _,
     etcdserverpb::{WatchRequest, WatchResponse, watch_request::RequestUnion},
     fields,
     method::Rpc,
 };
+use rustc_hash::FxHashMap;
 use server::{Route, Server};
 use std::{
     collections::{HashMap, VecDeque},
     io, mem,
     net::SocketAddr,
 };
+use unsettled::{Pending, Unsettled};
 
 /// A shorter request is copied, so that it does not keep its connection's read buffer in memory.
 const COPIED_BYTES_MAX: usize = 4096;
@@ -33,6 +37,10 @@ struct Open {
     address: Option<SocketAddr>,
     request: Request,
     charge: Charge,
+    /// The request ID of the call's proposal, until that is applied.
+    proposal: Option<u64>,
+    /// The revision that the call has made.
+    revision: Option<i64>,
 }
 
 enum Request {
@@ -44,6 +52,11 @@ enum Request {
 
 pub struct Audit {
     calls: HashMap<CallId, Open>,
+    /// The open calls that have a proposal, by its request ID.
+    proposers: FxHashMap<u64, CallId>,
+    /// The calls that their clients have closed in this turn. Their proposals are known only at its end.
+    closed: Vec<CallId>,
+    unsettled: Unsettled,
     lines: Lines,
     has_reads: bool,
     budget: Budget,
@@ -54,7 +67,15 @@ impl Audit {
         logging::audit::open(&settings.path, &settings.rotation)
             .map_err(notation::os_context(format!("open --quorate-audit-log {:?}", settings.path)))?;
         let (has_reads, budget) = (settings.has_reads, budget.clone());
-        Ok(Audit { calls: HashMap::new(), lines: Lines::new(settings), has_reads, budget })
+        Ok(Audit {
+            calls: HashMap::new(),
+            proposers: FxHashMap::default(),
+            closed: Vec::new(),
+            unsettled: Unsettled::default(),
+            lines: Lines::new(settings),
+            has_reads,
+            budget,
+        })
     }
 
     pub fn on_event(&mut self, event: &Event, server: &Server) {
@@ -79,12 +100,7 @@ impl Audit {
                     waiting.push_back(keep(body));
                 }
             }
-            Event::Closed { id } => {
-                let status = || Status { code: code::CANCELLED, message: "context canceled".into() };
-                if let Some(open) = self.calls.remove(id) {
-                    self.end(open, &Outcome::Failure(&status()), server);
-                }
-            }
+            Event::Closed { id } => self.closed.push(*id),
             _ => {}
         }
     }
@@ -101,12 +117,52 @@ impl Audit {
 
     /// Reads the responses that are about to be delivered, and queues the turn's lines.
     pub fn before_delivery(&mut self, server: &mut Server) {
+        self.follow_proposals(server);
+        for id in mem::take(&mut self.closed) {
+            if let Some(open) = self.calls.remove(&id) {
+                let status = Status { code: code::CANCELLED, message: "context canceled".into() };
+                self.end(open, &Outcome::Failure(&status), server);
+            }
+        }
         for index in 0..if self.calls.is_empty() { 0 } else { server.outbox().batches_mut().len() } {
             let batch = mem::take(&mut server.outbox().batches_mut()[index]);
             batch.each(|id, part, message| self.on_response(id, part, message, server));
             server.outbox().batches_mut()[index] = batch;
         }
         self.lines.end_turn();
+    }
+
+    /// The first call starts the journals. It precedes all clients, which a member accepts only after some turns.
+    fn follow_proposals(&mut self, server: &mut Server) {
+        // A lock makes one proposal after another, and an earlier one may be lost.
+        let mut replaced = Vec::new();
+        server.with_api(|api, _| {
+            for (id, request_id) in api.drain_proposals() {
+                let Some(open) = self.calls.get_mut(&id) else { continue };
+                replaced.extend(open.proposal.replace(request_id));
+                self.proposers.insert(request_id, id);
+            }
+        });
+        for record in server.member_mut().journal_mut().drain() {
+            match record {
+                Record::Expiring { request_id, lease } => {
+                    self.unsettled.add(request_id, Pending::Expiry { lease })
+                }
+                Record::Applied { request_id, is_rejected, revision } => {
+                    if let Some(open) =
+                        self.proposers.remove(&request_id).and_then(|id| self.calls.get_mut(&id))
+                    {
+                        open.proposal.take_if(|id| *id == request_id);
+                        open.revision = revision.or(open.revision);
+                    } else if let Some(pending) = self.unsettled.take(request_id)
+                        && (revision.is_some() || !is_rejected)
+                    {
+                        self.lines.settled(&pending, revision);
+                    }
+                }
+            }
+        }
+        replaced.iter().for_each(|request_id| _ = self.proposers.remove(request_id));
     }
 
     /// Writes the lines of the calls that the member leaves unanswered.
@@ -121,13 +177,16 @@ impl Audit {
     fn open(&mut self, id: CallId, request: Request, bytes: usize, metadata: &Metadata, server: &Server) {
         let (identity, charge) =
             (server.api().identity(metadata), self.budget.charge(size_of::<Open>() + bytes));
-        self.calls.insert(id, Open { identity, address: metadata.peer, request, charge });
+        self.calls.insert(
+            id,
+            Open { identity, address: metadata.peer, request, charge, proposal: None, revision: None },
+        );
     }
 
     fn on_response(&mut self, id: CallId, part: &ResponsePart, message: &[u8], server: &Server) {
         let outcome = match part {
             ResponsePart::Message { .. } => match self.calls.get_mut(&id) {
-                Some(Open { request: Request::Stream(_, waiting), identity, address, charge }) => {
+                Some(Open { request: Request::Stream(_, waiting), identity, address, charge, .. }) => {
                     let is_answer = |_: &&Bytes| fields::number(message, WATCH_CREATED_FIELD) == Some(1);
                     if let Some(request) = waiting.front().filter(is_answer).cloned() {
                         waiting.pop_front();
@@ -155,10 +214,19 @@ impl Audit {
 
     fn end(&mut self, mut open: Open, outcome: &Outcome<'_>, server: &Server) {
         let caller = caller(&mut open.identity, open.address, server);
+        let is_user = |name: &str| server.member().state().auth().has_user(name);
+        let facts = Facts { revision: open.revision, is_user: &is_user };
+        let proposal = open.proposal.inspect(|request_id| _ = self.proposers.remove(request_id));
         match open.request {
-            Request::Call(rpc, body) => self.lines.call(&caller, rpc, &body, outcome),
+            Request::Call(rpc, body) => {
+                if let Some((text, request_id)) =
+                    self.lines.call(&caller, rpc, &body, outcome, facts).zip(proposal)
+                {
+                    self.unsettled.add(request_id, Pending::Call(text.to_vec()));
+                }
+            }
             Request::Stream(rpc, _) if outcome.is_refusal() => {
-                self.lines.call(&caller, rpc, &Bytes::new(), outcome)
+                self.lines.call(&caller, rpc, &Bytes::new(), outcome, facts);
             }
             Request::Stream(..) => {}
             Request::Route(route, query) => self.lines.route(&caller, route, &query, outcome),

@@ -46,6 +46,7 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
         ("al\x1bice:SECRET", "get /a/1", 1),
         ("al\x1bice:SECRET", "watch /a/1", 5),
         ("root:WRONG-SECRET", "get /a/1", 2),
+        ("root:SECRET", "get /a/1 --password x", 2),
     ] {
         site.expect(&format!("{line} --user {user} @1"), code, "");
     }
@@ -57,7 +58,7 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
     let (logins, others): (Vec<_>, Vec<_>) = all.iter().partition(|line| line["method"] == "Authenticate");
     let failed: Vec<_> =
         logins.iter().filter(|line| line["result"] != "OK").map(|line| &line["user"]).collect();
-    assert!(logins.len() >= 8 && failed == ["root"], "{logins:?}");
+    assert!(logins.len() >= 8 && failed == ["root", ""], "{logins:?}");
     let administration: Vec<_> = others.iter().take_while(|line| line["method"] != "Put").collect();
     assert!(
         administration.iter().any(|line| line["method"] == "UserAdd" && line["target_user"] == "al\x1bice")
@@ -79,6 +80,59 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
             "result": "InvalidArgument", "error": "etcdserver: user name is empty"}),
     ];
     assert_eq!(others[administration.len()..], expected.each_ref());
+}
+
+#[test]
+fn each_revision_has_one_line() {
+    let mut site = Site::new(1, "--quorate-audit-log audit/log");
+    let grant = |id, ttl| assert_eq!(post(&site, "/v3/lease/grant", &json!({"ID": id, "TTL": ttl})), 200);
+    [1, 2].into_iter().for_each(|id| grant(id, 3600));
+    site.prepare(&["put a v --lease 1", "del absent", "lease revoke 2", "lease revoke 1", "del a"]);
+    assert_eq!(post(&site, "/v3/lock/lock", &json!({"name": "bA=="})), 200);
+    site.member(1).stop().unwrap();
+    let made: Vec<_> = lines(&site)
+        .iter()
+        .filter_map(|it| Some(format!("{} {}", it["method"].as_str()?, it.get("revision")?)))
+        .collect();
+    assert_eq!(made, ["Put 2", "LeaseRevoke 3", "Lock 4"]);
+}
+
+#[test]
+fn an_expiry_has_a_line() {
+    let mut site = Site::electing(1, "--quorate-audit-log audit/log");
+    // On a busy machine, the lease may end before the put.
+    let put = || {
+        post(&site, "/v3/lease/grant", &json!({"ID": 10, "TTL": 1}));
+        (post(&site, "/v3/kv/put", &json!({"key": "YQ==", "lease": 10})) == 200)
+            .then_some(())
+            .ok_or("no lease")
+    };
+    kit::wait::until(put).unwrap();
+    site.until("lease list @1", 0, "found 0 leases");
+    site.member(1).stop().unwrap();
+    let expiry = json!({"user": "", "address": "", "method": "LeaseExpire", "lease": "a", "result": "OK", "revision": 3});
+    assert_eq!(lines(&site).last(), Some(&expiry));
+}
+
+#[test]
+fn a_write_whose_client_has_given_up_gets_its_revision() {
+    let mut site = Site::new(2, "--quorate-audit-log audit#/log");
+    std::os::unix::fs::symlink("audit1", site.dir().join("audit")).unwrap();
+    site.member(2).pause().unwrap();
+    let is_proposed = || {
+        site.until("put a v --command-timeout 1s @1", 1, "deadline");
+        fs::read_to_string(site.dir().join("audit/log"))
+            .unwrap()
+            .contains("Put")
+            .then_some(())
+            .ok_or("no line")
+    };
+    kit::wait::until(is_proposed).unwrap();
+    site.member(2).signal(kit::Signal::SIGCONT).unwrap();
+    site.until("get a @1", 0, "v");
+    site.member(1).stop().unwrap();
+    let late = json!({"user": "", "address": "", "method": "Put", "keys": [{"op": "put", "key": "a"}], "late": true, "result": "OK", "revision": 2});
+    assert!(lines(&site).contains(&late), "{:?}", lines(&site));
 }
 
 /// Puts long keys, each in a transaction of its own with 100 more, so that a line has 400 kB.

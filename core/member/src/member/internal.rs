@@ -5,6 +5,7 @@
 use super::{Enqueue, Member};
 use crate::{
     consensus::Consensus,
+    journal::{Journal, Record},
     outputs::{Notice, Outputs},
     proposal::{self, Payload},
     request_id::RequestIds,
@@ -59,6 +60,7 @@ pub(super) struct Proposer {
     envelopes: SharedWriter,
     /// Internal proposals in flight, by request ID, with the time at which each was proposed.
     pub internal: FxHashMap<u64, (InternalProposal, u64)>,
+    pub journal: Journal<Record>,
 }
 
 impl Proposer {
@@ -67,6 +69,7 @@ impl Proposer {
             ids: RequestIds::new(member_id, start_unix_ms),
             envelopes: SharedWriter::default(),
             internal: FxHashMap::default(),
+            journal: Journal::default(),
         }
     }
 
@@ -99,10 +102,16 @@ impl Member {
 
     pub(super) fn propose_internal(&mut self, kind: InternalProposal, payload: Payload<'_>) -> bool {
         let itself = self.state.auth().internal_caller();
-        match self.propose_with(kind.enqueue(), &itself, payload) {
-            Ok(id) => self.proposer.internal.insert(id, (kind, self.now_ms)).is_none(),
-            Err(_) => false,
+        let expired = if let Payload::LeaseRevoke(request) = payload { Some(request.id) } else { None };
+        let Ok(request_id) = self.propose_with(kind.enqueue(), &itself, payload) else { return false };
+        if let Some(lease) = expired {
+            self.proposer.journal.add(|| Record::Expiring { request_id, lease });
         }
+        self.proposer.internal.insert(request_id, (kind, self.now_ms)).is_none()
+    }
+
+    pub fn journal_mut(&mut self) -> &mut Journal<Record> {
+        &mut self.proposer.journal
     }
 
     /// `result` is `None` when raft dropped the proposal.

@@ -4,6 +4,7 @@
 use super::{
     json::Json,
     keys::{self, SUCCEEDED_FIELD, Touch, decode},
+    unsettled::Pending,
 };
 use bytes::Bytes;
 use call::{Status, code};
@@ -37,6 +38,14 @@ pub struct Caller {
     pub address: Option<SocketAddr>,
     /// False for an unknown caller while authentication is enabled.
     pub may_write: bool,
+}
+
+/// The facts about a call that only the member's state has.
+#[derive(Clone, Copy)]
+pub struct Facts<'a> {
+    /// The revision that the call has made.
+    pub revision: Option<i64>,
+    pub is_user: &'a dyn Fn(&str) -> bool,
 }
 
 pub enum Outcome<'a> {
@@ -116,7 +125,15 @@ impl Lines {
         }
     }
 
-    pub fn call(&mut self, caller: &Caller, rpc: Rpc, body: &Bytes, outcome: &Outcome<'_>) {
+    /// Returns the line between its time and its result, if the call gets one.
+    pub fn call(
+        &mut self,
+        caller: &Caller,
+        rpc: Rpc,
+        body: &Bytes,
+        outcome: &Outcome<'_>,
+        facts: Facts<'_>,
+    ) -> Option<&[u8]> {
         let is_wanted = |is_read: bool| !is_read || outcome.is_refusal() || self.has_reads && !is_health(rpc);
         let is_query = rpc == Rpc::Alarm && decode::<pb::AlarmRequest>(body).action() == AlarmAction::Get;
         let response = if let Outcome::Response(response) = outcome { Some(*response) } else { None };
@@ -124,10 +141,15 @@ impl Lines {
             || !is_wanted(!keys::collect(rpc, body, response, &mut self.touched))
             || response.is_some() && self.is_excluded()
         {
-            return self.touched.clear();
+            self.touched.clear();
+            return None;
         }
+        // A name that no user has may be a password in the wrong field, or `name:password`.
+        let shown =
+            |name: String| if response.is_some() || (facts.is_user)(&name) { name } else { String::new() };
         // A login names its user itself.
-        let user = (rpc == Rpc::Authenticate).then(|| decode::<pb::AuthenticateRequest>(body).name);
+        let user = (rpc == Rpc::Authenticate).then(|| shown(decode::<pb::AuthenticateRequest>(body).name));
+        let begun = self.json.bytes.len();
         self.begin(
             user.as_deref().or(caller.user.as_deref()),
             caller.address,
@@ -135,7 +157,39 @@ impl Lines {
             outcome.limits(caller),
         );
         arguments(rpc, body, response, &mut self.json);
-        self.finish(outcome, rpc != Rpc::RangeStream);
+        accounts(rpc, body, shown, &mut self.json);
+        let middle = begun + self.start.len()..self.json.bytes.len();
+        let header = response.filter(|_| rpc != Rpc::RangeStream && facts.revision.is_none());
+        if let Some(seen) =
+            header.and_then(|it| fields::number(fields::bytes(it, &[HEADER_FIELD])?, REVISION_FIELD))
+        {
+            self.json.number("seen_revision", seen as i64);
+        }
+        self.finish(outcome, facts.revision);
+        Some(&self.json.bytes[middle])
+    }
+
+    /// Writes the line of a proposal that was applied while no call waited for it.
+    pub fn settled(&mut self, pending: &Pending, revision: Option<i64>) {
+        match pending {
+            Pending::Expiry { lease } => {
+                self.begin(None, None, "LeaseExpire", BRIEF);
+                self.json.id("lease", *lease as u64);
+            }
+            Pending::Call(text) => {
+                self.write_time();
+                self.json.bytes.extend_from_slice(text);
+                self.json.flag("late", true);
+            }
+        }
+        self.finish(&Outcome::Response(&[]), revision);
+    }
+
+    fn write_time(&mut self) {
+        if self.start.is_empty() {
+            self.start = format!("{{\"time\":\"{:.3}\"", Timestamp::now());
+        }
+        self.json.raw(&self.start);
     }
 
     /// Writes the line of a request for a watcher.
@@ -162,7 +216,7 @@ impl Lines {
         let failure = Status { code, message: message.into() };
         self.finish(
             &if response.canceled { Outcome::Failure(&failure) } else { Outcome::Response(&[]) },
-            false,
+            None,
         );
     }
 
@@ -175,7 +229,7 @@ impl Lines {
                 BRIEF,
             );
             self.json.text("query", query);
-            self.finish(outcome, false);
+            self.finish(outcome, None);
         }
     }
 
@@ -194,10 +248,8 @@ impl Lines {
         (keys_max, text_bytes_max): (usize, usize),
     ) {
         self.json.text_bytes_max = text_bytes_max;
-        if self.start.is_empty() {
-            self.start = format!("{{\"time\":\"{:.3}\"", Timestamp::now());
-        }
-        self.json.raw(&self.start).text("user", user.unwrap_or_default());
+        self.write_time();
+        self.json.text("user", user.unwrap_or_default());
         let address = address.map_or("", |address| {
             let kept = &mut self.addresses[usize::from(address.port()) % ADDRESSES];
             kept.take_if(|(other, _)| *other != address);
@@ -222,21 +274,16 @@ impl Lines {
         }
     }
 
-    /// `has_header` is true if a response begins with the usual header.
-    fn finish(&mut self, outcome: &Outcome<'_>, has_header: bool) {
+    fn finish(&mut self, outcome: &Outcome<'_>, revision: Option<i64>) {
         match outcome {
-            Outcome::Response(response) => {
-                self.json.word("result", "OK");
-                let header = fields::bytes(response, &[HEADER_FIELD]).filter(|_| has_header);
-                if let Some(revision) = header.and_then(|header| fields::number(header, REVISION_FIELD)) {
-                    self.json.number("revision", revision as i64);
-                }
-            }
             Outcome::Failure(Status { code, message }) => {
                 self.json.word("result", code::GO_NAMES[usize::from(*code)]).text("error", message);
             }
-            Outcome::Http(200..300) => _ = self.json.word("result", "OK"),
+            Outcome::Response(_) | Outcome::Http(200..300) => _ = self.json.word("result", "OK"),
             Outcome::Http(status) => _ = self.json.word("result", &format!("HTTP {status}")),
+        }
+        if let Some(revision) = revision {
+            self.json.number("revision", revision);
         }
         self.json.raw("}\n");
         self.count += 1;
@@ -285,25 +332,32 @@ fn arguments(rpc: Rpc, body: &Bytes, response: Option<&[u8]>, json: &mut Json) {
             let request: pb::DowngradeRequest = decode(body);
             json.word("action", request.action().as_str_name()).text("version", &request.version)
         }
-        _ => accounts(rpc, body, json),
+        _ => json,
     };
 }
 
 /// Writes the user, the role and the permission that a call of the Auth service is about.
-fn accounts<'a>(rpc: Rpc, body: &Bytes, json: &'a mut Json) -> &'a mut Json {
+fn accounts<'a>(
+    rpc: Rpc,
+    body: &Bytes,
+    shown: impl Fn(String) -> String,
+    json: &'a mut Json,
+) -> &'a mut Json {
     const USER: &str = "target_user";
     match rpc {
-        Rpc::UserAdd => json.text(USER, decode::<pb::AuthUserAddRequest>(body).name),
-        Rpc::UserGet => json.text(USER, decode::<pb::AuthUserGetRequest>(body).name),
-        Rpc::UserDelete => json.text(USER, decode::<pb::AuthUserDeleteRequest>(body).name),
-        Rpc::UserChangePassword => json.text(USER, decode::<pb::AuthUserChangePasswordRequest>(body).name),
+        Rpc::UserAdd => json.text(USER, shown(decode::<pb::AuthUserAddRequest>(body).name)),
+        Rpc::UserGet => json.text(USER, shown(decode::<pb::AuthUserGetRequest>(body).name)),
+        Rpc::UserDelete => json.text(USER, shown(decode::<pb::AuthUserDeleteRequest>(body).name)),
+        Rpc::UserChangePassword => {
+            json.text(USER, shown(decode::<pb::AuthUserChangePasswordRequest>(body).name))
+        }
         Rpc::UserGrantRole => {
             let pb::AuthUserGrantRoleRequest { user, role } = decode(body);
-            json.text(USER, user).text("role", role)
+            json.text(USER, shown(user)).text("role", role)
         }
         Rpc::UserRevokeRole => {
             let pb::AuthUserRevokeRoleRequest { name, role } = decode(body);
-            json.text(USER, name).text("role", role)
+            json.text(USER, shown(name)).text("role", role)
         }
         Rpc::RoleAdd => json.text("role", decode::<pb::AuthRoleAddRequest>(body).name),
         Rpc::RoleGet => json.text("role", decode::<pb::AuthRoleGetRequest>(body).role),
@@ -346,7 +400,13 @@ mod tests {
             let (mut lines, caller) =
                 (Lines::new(&settings), Caller { user: None, address: None, may_write });
             let cancelled = Status { code: code::CANCELLED, message: String::new() };
-            lines.call(&caller, Rpc::Txn, &txn.encode_to_vec().into(), &Outcome::Failure(&cancelled));
+            lines.call(
+                &caller,
+                Rpc::Txn,
+                &txn.encode_to_vec().into(),
+                &Outcome::Failure(&cancelled),
+                Facts { revision: None, is_user: &|_| true },
+            );
             let line: serde_json::Value = serde_json::from_slice(&lines.json.bytes).unwrap();
             let listed = line["keys"].as_array().unwrap();
             assert!(

@@ -1,0 +1,41 @@
+//! Tells an observer which proposal has made which revision. A response cannot: its header has the store's revision even
+//! if the request has changed nothing, and a request may be applied after its call has ended.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Record {
+    /// This member has proposed to revoke a lease that has expired.
+    Expiring { request_id: u64, lease: i64 },
+    /// A proposal of any member was applied. `revision` is `None` unless it has changed a key.
+    Applied { request_id: u64, is_rejected: bool, revision: Option<i64> },
+}
+
+/// Keeps nothing until it is first drained, so a member without an observer pays one branch for each entry.
+#[derive(Debug)]
+pub struct Journal<T>(Option<Vec<T>>);
+
+impl<T> Default for Journal<T> {
+    fn default() -> Self {
+        Journal(None)
+    }
+}
+
+impl<T> Journal<T> {
+    #[inline]
+    pub fn add(&mut self, record: impl FnOnce() -> T) {
+        if let Some(records) = &mut self.0 {
+            records.push(record());
+        }
+    }
+
+    /// Once it has been called, it must be called in every turn.
+    pub fn drain(&mut self) -> std::vec::Drain<'_, T> {
+        self.0.get_or_insert_default().drain(..)
+    }
+}
+
+impl Record {
+    pub(crate) fn of(applied: &state::Applied, changed_keys: usize) -> Record {
+        let revision = (changed_keys > 0).then_some(applied.revision);
+        Record::Applied { request_id: applied.request_id, is_rejected: applied.result.is_err(), revision }
+    }
+}
