@@ -84,7 +84,7 @@ groups:
         expr: quorate_rival_clusters{job="etcd"} > 0
         labels: {severity: critical}
         annotations:
-          summary: Another cluster continues the same data as {{ $labels.instance }}. Choose one with etcdctl cluster keep.
+          summary: Another cluster continues the same data as {{ $labels.instance }}. Choose one with quorate cluster keep.
       - alert: EtcdRepairStuck
         expr: max by (job, member_id) (quorate_member_repairing{job="etcd"}) > 0
         for: 5m

@@ -8,6 +8,7 @@
 #   run.sh --auto [ROUNDS]    only the clusters that repair themselves; builds Go's etcd and etcdctl if they are missing
 #   run.sh --damage [N]       only N damages (100) to one member's files at a time, a fifth of them beside Go members;
 #                             builds Go's etcd if it is missing, and uses the earlier releases that are there
+#   run.sh --doctor [N]       only N faults (100) by which `quorate doctor` is judged, on Quorate and on Go's etcd
 #   run.sh --failover [N]     only N kills and N pauses (20) of the leader under Go's client, then the same with Go's etcd;
 #                             needs Go and an idle machine
 set -euo pipefail
@@ -74,6 +75,14 @@ if [ "${1:-}" = --auto ]; then
     wait $!
     plan auto-rivals "${programs[@]}"
     plan auto-life "${programs[@]}" --etcdutl "$bin/etcdutl"
+    exit $status
+fi
+if [ "${1:-}" = --doctor ]; then
+    "$here/../conformance/oracles.sh" --current
+    trap wait EXIT
+    plan doctor --server "$oracle/etcd" --quorate "$bin/quorate" --rounds "${2:-100}" --dir "$target/cluster/go" &
+    plan doctor --server "$bin/etcd" --quorate "$bin/quorate" --rounds "${2:-100}"
+    wait $!
     exit $status
 fi
 if [ "${1:-}" = --failover ]; then

@@ -55,9 +55,10 @@ def audit(tab: Tab, *texts: str) -> None:
 
 def accessible_summaries(stage: Stage) -> None:
     stage.members.put_all({f"/sizes/{'long-name-' * 10}/key": "v" * 5000, "/sizes/short": "v" * 3000})
+    stage.members.put("/sizes/leased", "v", int(stage.members.call("lease/grant", {"TTL": 3600})["ID"]))
     tab = stage.tab(stage.console(*stage.members.login(), f"--backup={stage.backup}"))
     for path, parameters, text in (("", {}, "3 of 3 members answer"), ("usage", {"prefix": "/sizes/"}, "Old versions"),
-                                   ("backups", {}, "Chains")):
+                                   ("backups", {}, "Chains"), ("leases", {}, "/sizes/leased"), ("users", {}, "read the prefix /public/")):
         tab.open(path, **parameters)
         audit(tab, text)
 
@@ -70,7 +71,8 @@ def accessible_keys(stage: Stage) -> None:
     tab.sees("Waiting for a change")
     members.put(f"{key}-other", "1")
     members.delete(f"{key}-other")
-    audit(tab, "deleted")
+    tab.button("Show past changes").click()
+    audit(tab, "deleted", "Take back")
     tab.link(key.removeprefix("/looks/"), tab.tree).click()
     audit(tab, "tier=front")
     tab.link("Hex").click()

@@ -44,7 +44,7 @@ def levels(stage: Stage) -> None:
     tab.page.reload()
     tab.sees("green", within=tab.selection)
     expect(tab.link("lime", tab.tree)).to_have_attribute("aria-current", "true")
-    expect(tab.page).to_have_title(re.compile("^/levels/fruit/lime"))
+    expect(tab.page).to_have_title(re.compile("^https://.* as root · /levels/fruit/lime"))
     tab.link("/levels/", tab.selection).click()
     tab.sees("3 keys", within=tab.selection)
 
@@ -80,6 +80,10 @@ def search(stage: Stage) -> None:
     tab.page.reload()
     expect(box).to_have_value("/search/car")
     expect(tab.folder("/search/carton/")).to_be_visible()
+    for words in ("CARTON", "/search/ lid"):
+        box.fill(words)
+        tab.sees(f"with {words.split()[-1]}", within=tab.tree)
+        expect(tab.tree.get_by_role("listitem")).to_have_text(["/search/carton/lid"])
     box.fill("/search/zebra")
     box.press("Enter")
     tab.sees("No key has this prefix", within=tab.tree)
@@ -133,6 +137,9 @@ def formats(stage: Stage) -> None:
     require_equal(Path(download.value.path()).read_bytes(), binary)
     tab.link("empty", tab.tree).click()
     tab.sees("The value is empty")
+    stage.members.put("/formats/numbers", "[1.10,123456789012345678901234567890]")
+    tab.open("keys", key="/formats/numbers", **{"as": "yaml"})
+    tab.sees("1.10", "123456789012345678901234567890")
 
 
 def lease(stage: Stage) -> None:
@@ -141,6 +148,9 @@ def lease(stage: Stage) -> None:
     members.put("/lease/lock", "held", 0xABC123)
     tab.open("keys", key="/lease/lock")
     tab.sees("abc123", re.compile(r"3,\d{3} of 3,600 s left"), within=tab.fact("Lease"))
+    tab.link("0000000000abc123").click()
+    tab.link("/lease/lock").click()
+    tab.sees("held")
     members.call("lease/revoke", {"ID": 0xABC123})
     tab.sees("This key does not exist")
 

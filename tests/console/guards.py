@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 from stage import Stage
 
 VALUE = "guarded value"
-REFUSAL = 'Enter the exact URL that "quorate console" has printed.\n'
+REFUSAL = 'Enter the URL that "quorate console" has printed, with any port of localhost.\n'
 
 FETCH = """([url, options]) => fetch(url, { ...options, body: options.body && new URLSearchParams(options.body) })
     .then((response) => response.text(), () => "")"""
@@ -90,7 +90,7 @@ def foreign_requests(stage: Stage) -> None:
     console, form = stage.writing, overwriting(stage, "/guards/request")
     port, reading = console.host.partition(":")[2], f"key.part?key={form['key']}"
     # These are only headers. Every request goes to the console.
-    strangers = [("", {"Host": host}) for host in (f"example.test:{port}", f"localhost:{port}", "127.0.0.1")]
+    strangers = [("", {"Host": host}) for host in (f"example.test:{port}", f"localhost.example.test:{port}", "192.0.2.1")]
     strangers += [("", {"Origin": origin}) for origin in ("http://example.test", "http://127.0.0.1:1", "null")]
     strangers += [(root, {}) for root in ("/", f"/{'0' * 32}/", console.root[:-2] + "/", stage.read_only.root)]
     for root, headers in strangers:

@@ -34,6 +34,7 @@ def overview(stage: Stage) -> None:
             # The first point of a line stands twice.
             line = tab.main.get_by_role("img", name=f"{title} over time").locator("path.first")
             expect(line).to_have_attribute("d", re.compile(r"(L[^LM]+){2}"))
+            expect(line.locator("..").locator("path.trace")).to_have_count(3)
         tab.sees(re.compile(r"Calls a second\s+[\d.,]*[1-9][\d.,]*\s+all members"))
     tab.button("Run all checks").click()
     expect(tab.button("Run all checks")).to_be_enabled()
@@ -46,6 +47,7 @@ def findings(stage: Stage) -> None:
     tab.open()
     members.call("maintenance/alarm", {"action": "ACTIVATE", **alarm})
     try:
+        tab.sees("Writes are refused", "The alarm NOSPACE is raised")
         command = finding(tab, "alarm-nospace").get_by_role("listitem").filter(has_text="alarm disarm")
         tab.sees("etcdctl", "--cacert", within=command)
         tab.sees("critical finding", within=tab.page.get_by_role("banner"))

@@ -52,10 +52,10 @@ def create_edit_delete(stage: Stage) -> None:
     review(tab, "\nroses\nare blue\n")
     tab.button("Back to the editor").click()
     expect(tab.field("Value")).to_have_value("\nroses\nare blue\n")
-    tab.main.get_by_role("radio", name="Hexadecimal bytes").check()
-    tab.button("Review the change").click()
-    tab.sees("not pairs of hexadecimal digits")
-    tab.main.get_by_role("radio", name="Text").check()
+    tab.button("Convert to hexadecimal").click()
+    expect(tab.field("Value")).to_have_value(re.compile("^0a 72 6f"))
+    tab.button("Convert to text").click()
+    expect(tab.field("Value")).to_have_value("\nroses\nare blue\n")
     tab.button("Review the change").click()
     tab.sees_difference(["are red"], ["are blue"])
     require_equal(members.get(key), b"\nroses\nare red\n")
@@ -69,6 +69,34 @@ def create_edit_delete(stage: Stage) -> None:
     tab.button("Delete the key").click()
     tab.sees("This key does not exist", within=tab.selection)
     require_equal(members.get(key), None)
+
+
+def back_button(stage: Stage) -> None:
+    tab, key = stage.tab(stage.writing), "/back/config"
+    stage.members.put(key, '{"ttl":30}')
+    tab.open("edit", key=key)
+    review(tab, '{"ttl":60,}\n')
+    tab.sees("was JSON", "a final newline")
+    tab.link("Cancel").click()
+    tab.sees("Changed at revision")
+    tab.page.go_back()
+    tab.sees("Nothing is written yet", "was JSON")
+    tab.page.go_back()
+    expect(tab.field("Value")).to_have_value('{"ttl":60,}\n')
+
+
+def take_back(stage: Stage) -> None:
+    members, tab = stage.members, stage.tab(stage.writing)
+    members.put_all({"/take/a": "old", "/take/b": "old"})
+    members.put_all({"/take/a": "wrong", "/take/b": "wrong"})
+    members.put("/take/b", "later")
+    tab.open("keys", prefix="/take/")
+    tab.button("Show past changes").click()
+    tab.link("Take back").nth(1).click()
+    tab.sees("Keep 1 key, written again later")
+    tab.button("Write 1 key").click()
+    tab.sees("Wrote 1 key")
+    require_equal([members.get("/take/a"), members.get("/take/b")], [b"old", b"later"])
 
 
 def conflicts(stage: Stage) -> None:
@@ -144,4 +172,4 @@ def undo_prefix(stage: Stage) -> None:
     require_equal([members.get(key) for key in keys], [b"old", b"old", b"newest", None, b"new"])
 
 
-SCENARIOS = [read_only, create_edit_delete, conflicts, undo_key, undo_prefix]
+SCENARIOS = [read_only, create_edit_delete, back_button, take_back, conflicts, undo_key, undo_prefix]

@@ -26,6 +26,11 @@ class ApiServer(ControlPlane):
         if name == "kube-apiserver":
             super().run(name, [*flags, "--etcd-compaction-interval=0", *self.flags])
 
+    def start_controllers(self) -> None:
+        """Starts all of Kubernetes' default controllers, the garbage collector among them."""
+        flags = [f"--kubeconfig={self.directory}/kubeconfig", "--secure-port=0", "--leader-elect=false", "--kube-api-qps=500"]
+        super().run("kube-controller-manager", flags)
+
     def restart(self, flags: Sequence[str]) -> None:
         self.end()
         self.flags = flags

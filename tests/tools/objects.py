@@ -85,7 +85,7 @@ def create(api):
 
 
 def show(key, *options):
-    text = output("quorate", "show", key, *options).decode()
+    text = output("quorate", "show", key, "--show-managed-fields", *options).decode()
     if not text.replace("\n", "").isprintable():
         raise Failure(f"{key} is shown with unprintable characters")
     return text

@@ -9,6 +9,14 @@ from kit import Failure, until
 from kit.cluster import Cluster
 
 PASSWORD = "secret"
+# The conditions that do not hold in the staged troubles. All others do.
+ALTERNATIVES = ("If its data is lost", "If they run", "To see")
+
+
+def command(step: str) -> str | None:
+    """Returns the command of a step, with a condition or without."""
+    found = re.search(r"(?:^\$|:) ((?:etcdctl|quorate) .*)", step)
+    return found[1] if found else None
 
 
 @dataclass
@@ -55,8 +63,8 @@ class Patient(Cluster):
         if starting:
             self.launch(*starting)
         for step in steps:
-            if step.startswith("$ "):
-                self.must(["sh", "-c", step[2:]], f"{PASSWORD}\n" * 2)
+            if (line := command(step)) and not step.startswith(ALTERNATIVES):
+                self.must(["sh", "-c", line], f"{PASSWORD}\n" * 2)
             elif found := re.fullmatch(r"Restart (m\d(?:, m\d)*)(?: one at a time)?(?:\.| with (.*))", step):
                 for name in found[1].split(", "):
                     self[name].set(*(found[2] or "").split())

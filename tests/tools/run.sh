@@ -8,6 +8,7 @@
 #     troubles         stages troubles for `quorate doctor`
 #     objects          compares `quorate show` with kubectl
 #     undo             brings deleted ConfigMaps back
+#     namespace        brings a deleted namespace and a deleted definition back, beside all controllers
 #     million          measures `ls` and `usage`; this needs QUORATE_PROFILE=release and an idle machine
 #
 #   QUORATE_ORACLE     the directory for Go's programs (tests/conformance/oracles.sh)
@@ -16,9 +17,9 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 oracle=${QUORATE_ORACLE:-$target/oracle} kubernetes=$target/tools/kubernetes
-[ $# != 0 ] || set -- {troubles,undo}-{ours,go} objects-ours
+[ $# != 0 ] || set -- {troubles,undo,namespace}-{ours,go} objects-ours
 for name; do
-    [[ $name =~ ^(troubles|objects|undo|million)-(ours|go)$ ]] || { echo "tools: no case '$name'" >&2; exit 2; }
+    [[ $name =~ ^(troubles|objects|undo|namespace|million)-(ours|go)$ ]] || { echo "tools: no case '$name'" >&2; exit 2; }
 done
 
 skip() {

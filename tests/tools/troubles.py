@@ -5,15 +5,12 @@
 QUORATE_TROUBLES selects cases by their names, separated by commas. Each case leaves its commands in DIRECTORY/NAME/log.
 """
 
-import contextlib
 import json
 import os
 import re
 import shutil
 import signal
-import socket
 import sys
-import threading
 import time
 import traceback
 import urllib.request
@@ -21,9 +18,12 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+import causes
+from certificates import issue, plan_tls
 from kit import until
 from kit.cluster import Member
-from patient import PASSWORD, Patient
+from patient import PASSWORD, Patient, command
+from relay import relay
 
 ORACLE = Path(os.environ["oracle"])
 # The cases mostly wait, so this many run at a time.
@@ -191,38 +191,13 @@ def different_data(cluster: Patient) -> None:
     odd.kill()
     shutil.rmtree(odd.data)
     output = cluster.directory / "replace.log"
-    replacing = cluster.spawn(replace[2:], output)
+    replacing = cluster.spawn(command(replace), output)
     until("the settings are printed", lambda: "existing" in output.read_text())
     odd.set("initial-cluster-state=existing")
     odd.restart()
     assert replacing.wait(60) == 0
     cluster.await_health()
     assert cluster.must(["etcdctl", *cluster.flags("m3"), "get", "key", "--print-value-only"]) == "right\n"
-
-
-def issue(cluster: Patient, path: Path, days: int, bits: int = 0) -> None:
-    """Writes a certificate for all members. The CA and the key are made only once."""
-    key = ["-newkey", f"rsa:{bits}"] if bits else ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"]
-    if not (cluster.directory / "ca.crt").exists():
-        cluster.must(["openssl", "req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
-                      "-keyout", "ca.key", "-out", "ca.crt", "-subj", "/CN=ca", "-days", "400"])
-    key_file = str(path.with_suffix(".key"))
-    key = ["-key", key_file] if Path(key_file).exists() else [*key, "-keyout", key_file]
-    names = ",".join(["IP:127.0.0.1", *(f"IP:{member.host}" for member in cluster.members.values())])
-    signing = cluster.must(["openssl", "req", "-new", "-nodes", *key, "-subj", "/CN=member",
-                            "-addext", f"subjectAltName={names}"])
-    cluster.must(["openssl", "x509", "-req", "-CA", "ca.crt", "-CAkey", "ca.key", "-copy_extensions", "copy",
-                  "-days", str(days), "-out", str(path)], signing)
-
-
-def plan_tls(cluster: Patient, size: int) -> list[Member]:
-    cluster.scheme = "https"
-    good, ca = cluster.directory / "good one.crt", cluster.directory / "ca.crt"
-    files = [f"cert-file={good}", f"key-file={good.with_suffix('.key')}", f"trusted-ca-file={ca}"]
-    cluster.plan(size, *files, *(f"peer-{flag}" for flag in files))
-    issue(cluster, good, 100)
-    cluster.connection = [f"--cacert={ca}", f"--cert={good}", f"--key={good.with_suffix('.key')}"]
-    return list(cluster.members.values())
 
 
 def certificate_expires(cluster: Patient) -> None:
@@ -242,8 +217,11 @@ def open_port(cluster: Patient) -> None:
     member = cluster.plan(1, "bcrypt-cost=4")[0]
     member.set(f"listen-client-urls={member.url},http://0.0.0.0:{3000 + cluster.number}")
     cluster.launch()
-    cluster.cure("open-client-port", 1)
+    found = cluster.await_finding("open-client-port", 1)
+    assert "$ " not in found.text and cluster.doctor("--accept=open-client-port").code == 0, found
+    cluster.follow(found.steps("warning open-client-port"))
     assert not cluster.try_ctl("get", "key")
+    cluster.await_health(f"--user=root:{PASSWORD}")
 
 
 def certificate_expired(cluster: Patient) -> None:
@@ -266,10 +244,19 @@ def leader_pauses(cluster: Patient) -> None:
         os.kill(pid, signal.SIGSTOP)
         time.sleep(1.5)
         os.kill(pid, signal.SIGCONT)
-        return "leader-changes" in cluster.doctor().findings()
+        return "leader-changes" in cluster.doctor().text
 
     until("the leader has changed often", pause)
-    cluster.cure("leader-changes", 1)
+    cluster.await_health()
+    # The changes are a finding only while they go on.
+    with ThreadPoolExecutor() as pool:
+        watching = pool.submit(cluster.doctor, "--observe=10s")
+        time.sleep(2)
+        pause()
+        pause()
+    assert "leader-changes" in watching.result().findings(), watching.result()
+    cluster.follow(watching.result().steps("warning leader-changes"))
+    cluster.await_health()
 
 
 def backup_stops(cluster: Patient) -> None:
@@ -278,8 +265,8 @@ def backup_stops(cluster: Patient) -> None:
     (cluster.directory / "the store").mkdir()
     for finding, code, wait in [("backup-missing", 2, 0), ("backup-old", 1, 55)]:
         time.sleep(wait)
-        command = cluster.await_finding(finding, code, flag, pause=3).steps(rf"\w+ {finding}")[-1]
-        writer = cluster.spawn(command[2:], cluster.directory / f"{finding}.log")
+        step = cluster.await_finding(finding, code, flag, pause=3).steps(rf"\w+ {finding}")[-1]
+        writer = cluster.spawn(command(step), cluster.directory / f"{finding}.log")
         cluster.await_health(flag)
         os.killpg(writer.pid, signal.SIGKILL)
 
@@ -297,31 +284,10 @@ def disk_fills(cluster: Patient) -> None:
         cluster.must(["umount", "--lazy", str(member.data)])
 
 
-def delay(listener: socket.socket, target: tuple[str, int]) -> None:
-    """Relays connections, and delays each piece by 0.15 s."""
-    def relay(source: socket.socket, sink: socket.socket) -> None:
-        with contextlib.suppress(OSError), sink:
-            while data := source.recv(1 << 20):
-                time.sleep(0.15)
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_RDWR)
-
-    while True:
-        near = listener.accept()[0]
-        try:
-            far = socket.create_connection(target)
-        except OSError:
-            near.close()
-            continue
-        for ends in [(near, far), (far, near)]:
-            threading.Thread(target=relay, args=ends, daemon=True).start()
-
-
 def slow_network(cluster: Patient) -> None:
     for member in cluster.plan(3, "heartbeat-interval=25", "election-timeout=2000"):
         member.set(f"listen-peer-urls=http://{member.host}:2381")
-        listener = socket.create_server((member.host, 2380))
-        threading.Thread(target=delay, args=(listener, (member.host, 2381)), daemon=True).start()
+        relay((member.host, 2380), [(member.host, 2381)], delay=0.15)
     cluster.launch()
     cluster.cure("slow-peer", 1, pause=5)
 
@@ -344,7 +310,7 @@ def slow_disk(cluster: Patient) -> None:
 
 
 def healthy(cluster: Patient) -> None:
-    """Nothing is found, also just after the start and under load. That takes under 2 s, and the doctor adds no entry to the log."""
+    """Nothing is found, also just after the start and under load. That takes under 2 s, and the doctor changes no key."""
     older = [ORACLE / release / "etcd" for release in ["3.4", "3.5", "last-release"]]
     for program in [*(older if cluster.is_go else []), cluster.program]:
         for member in cluster.plan(3):
@@ -360,7 +326,7 @@ def healthy(cluster: Patient) -> None:
         before = cluster.ctl("endpoint", "status", "-w=json")
         results.append(cluster.doctor())
         after = cluster.ctl("endpoint", "status", "-w=json")
-        assert len({json.loads(it)[0]["Status"]["raftIndex"] for it in (before, after)}) == 1
+        assert len({json.loads(it)[0]["Status"]["header"]["revision"] for it in (before, after)}) == 1
         for result in results:
             gaps = re.findall(r"^not checked: (\w+)", result.text, re.MULTILINE)
             # Quorate measures its disk a second after its start.
@@ -384,7 +350,7 @@ def partial_view(cluster: Patient) -> None:
     assert "not checked: hashes (m1, m2): this needs the role root" in found.text, found
     cluster.connection = []
     found = cluster.doctor()
-    assert found.code == 0 and "this needs a login (--user)" in found.text, found
+    assert found.findings() == ["writes-unknown"] and "this needs a login (--user)" in found.text, found
     refused = cluster.run(["quorate", "doctor", *cluster.flags(), "--user=root:wrong"])
     assert refused.returncode == 2 and "cannot log in" in refused.stderr, refused
 
@@ -436,8 +402,8 @@ def migration(cluster: Patient) -> None:
 TROUBLES = [backup_stops, slow_network, leader_pauses, different_data, member_frozen, member_down, quorum_lost,
             quorum_lost_with_users, full_of_history, full_of_keys, nearly_full, unequal_quotas, no_compaction,
             learner_never_started, learner_not_promoted, mixed_versions, false_corruption_alarm, certificate_expires,
-            certificate_expired, open_port, disk_fills, slow_disk]
-CASES = [healthy, migration, *TROUBLES, partial_view]
+            certificate_expired, open_port, disk_fills, slow_disk, *causes.TROUBLES]
+CASES = [healthy, migration, *TROUBLES, partial_view, *causes.ROUTES]
 
 
 def attempt(case: Callable[[Patient], None]) -> str:

@@ -8,13 +8,15 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use client::{
-    CallOptions, Client, Config, Login,
+    CallOptions, Client, Config, Login, http,
     metrics::{self, Metrics},
     probe,
 };
 use cobra::complain;
 use cobra::exit::Failure;
 use tokio::task::JoinSet;
+
+use crate::program;
 
 /// The timeout for probing an endpoint. The probes run concurrently, so they delay the exit by at most this long.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -51,10 +53,16 @@ async fn hint(client: Client, endpoint: &str) -> Option<String> {
     let diagnosis = async {
         match metrics::fetch(&client, endpoint, CallOptions::default()).await {
             Ok(metrics) => no_leader(&metrics).map(|text| format!("{text}; see docs/recovery.md")),
-            Err(_) => probe::lacks_tls(&client, endpoint).await.then(|| {
+            Err(_) if probe::lacks_tls(&client, endpoint).await => Some(
                 "this port speaks TLS; use https:// with --cacert, and --cert and --key if the member requires them; \
                  see docs/errors.md".to_owned()
-            }),
+            ),
+            // The log of etcdctl has named the cause already.
+            Err(_) if program::is_etcdctl() => None,
+            Err(_) => {
+                let failed = http::request(&client, "GET", endpoint, "/version", CallOptions::default()).await.err();
+                failed.map(|error| terminal::line(error.to_string()))
+            }
         }
     };
     let silent = "no answer; the host is unreachable or stalled, or the member has started and still waits for a quorum, \

@@ -20,12 +20,14 @@ mod program;
 mod prompt;
 mod scan;
 mod session;
+mod shell;
 
 pub use advertised::check_advertised;
 pub use cli::table::{GLOBAL, membership::quorate};
 pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
 pub use session::Session;
+pub use shell::Shell;
 
 /// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {

@@ -12,3 +12,7 @@ pub fn remember(name: &'static str) {
 pub fn name() -> &'static str {
     NAME.get().copied().unwrap_or("etcdctl")
 }
+
+pub fn is_etcdctl() -> bool {
+    NAME.get() == Some(&"etcdctl")
+}

@@ -112,7 +112,7 @@ impl Session {
 }
 
 /// Returns the name of a flag's environment variable.
-fn variable(flag: &str) -> String {
+pub(crate) fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 

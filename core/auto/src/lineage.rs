@@ -15,7 +15,7 @@ const CLUSTERS_MAX: usize = 64;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Lineage {
-    /// The IDs that the cluster had before `etcdctl cluster recover`. A recovery by an earlier release has no point.
+    /// The IDs that the cluster had before `quorate cluster recover`. A recovery by an earlier release has no point.
     pub ancestors: BTreeMap<u64, Option<RecoveryPoint>>,
     /// The rivals with which only an operator can settle the dispute.
     pub rivals: BTreeSet<u64>,

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 /// `GET` returns a list of [`Side`]: the member's own cluster, and then each rival.
 pub const PATH: &str = "/quorate/rivals";
 
-/// One cluster in a dispute, as `etcdctl cluster keep` shows it.
+/// One cluster in a dispute, as `quorate cluster keep` shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Side {

@@ -8,6 +8,7 @@ mod columns;
 mod escape;
 mod json;
 mod progress;
+pub mod screen;
 
 pub use colour::{Colour, Palette, is_capable};
 pub use columns::{Align, Columns, counted, grouped};

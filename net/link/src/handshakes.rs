@@ -96,6 +96,8 @@ pub struct Failure {
     pub error: String,
     /// True if the connection was merely closed or abandoned. Such a failure is logged at debug level.
     pub ended: bool,
+    /// True if TLS itself has failed, and not the connection or the check of a client's names.
+    pub is_tls: bool,
     /// The server name that the client requested (SNI).
     pub server_name: String,
     /// The subject of the rejected certificate.
@@ -106,7 +108,7 @@ impl Failure {
     /// Logs a rejected incoming connection with etcd's fields.
     pub fn log(&self, message: &str, remote: Option<SocketAddr>) {
         let remote = remote_text(remote);
-        let Failure { error, ended, server_name, subject } = self;
+        let Failure { error, ended, server_name, subject, .. } = self;
         if *ended {
             log::debug!("remote-addr" = remote, "server-name" = server_name, error = error; "{message}");
         } else if let Some(subject) = subject {
@@ -140,7 +142,7 @@ impl From<HandshakeError> for Failure {
 impl From<rustls::Error> for Failure {
     fn from(error: rustls::Error) -> Failure {
         let subject = Refused::of(&error).map(|refused| Box::new(refused.subject.clone()));
-        Failure { subject, ..tls::error_text(&error).into() }
+        Failure { subject, is_tls: true, ..tls::error_text(&error).into() }
     }
 }
 
@@ -398,7 +400,7 @@ impl Worker {
         let (subject, remote) = match (origin, remote) {
             (Origin::Mismatch(subject, error), _) => {
                 let subject = Some(Box::new(subject));
-                return done.call(Err(Failure { error, ended: false, server_name, subject }));
+                return done.call(Err(Failure { error, ended: false, is_tls: false, server_name, subject }));
             }
             (Origin::NeedsLookup(subject), Some(remote)) => (subject, remote),
             (Origin::Match | Origin::NeedsLookup(_), _) => return done.call(Ok(stream)),
@@ -413,9 +415,13 @@ impl Worker {
             lookups.fetch_sub(1, Relaxed);
             done.call(match found {
                 Ok(()) => Ok(stream),
-                Err(error) => {
-                    Err(Failure { error, ended: false, server_name, subject: Some(Box::new(subject)) })
-                }
+                Err(error) => Err(Failure {
+                    error,
+                    ended: false,
+                    is_tls: false,
+                    server_name,
+                    subject: Some(Box::new(subject)),
+                }),
             });
         };
         if let Err(error) = thread::Builder::new().name("tls-names".into()).spawn(look_up) {

@@ -39,7 +39,7 @@ pub use call::{
 };
 pub use dialer::Dialer;
 pub use link::Listener as Socket;
-pub use totals::{PeerTotals, Totals};
+pub use totals::{DialFault, PeerTotals, Totals};
 pub use transport::Transport;
 
 use proto::raftpb::Message;

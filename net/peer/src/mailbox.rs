@@ -48,7 +48,7 @@ pub(crate) enum Command {
     /// The result of the TLS handshake of an outgoing connection.
     OutgoingSecured {
         id: u64,
-        result: Result<Stream, String>,
+        result: Result<Stream, link::Failure>,
     },
     SnapshotSent(Sent),
     SnapshotSaved(Saved),

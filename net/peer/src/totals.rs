@@ -21,8 +21,26 @@ pub struct Totals {
     pub peers: BTreeMap<u64, PeerTotals>,
     /// Requests that could not be read or decoded, keyed by the sender's `ip:port`, or `@` for a Unix socket.
     pub malformed_requests: BTreeMap<String, u64>,
+    /// The members whose last stream could not be opened.
+    pub dial_faults: BTreeMap<u64, DialFault>,
+    /// The peer URLs that each member has claimed in its last request for a stream.
+    pub claimed_urls: BTreeMap<u64, String>,
     /// Snapshots refused before their sender was known.
     pub snapshot_receive_failures_unknown: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DialFault {
+    /// `refused`, `tls`, `other-cluster` or `other`.
+    pub cause: &'static str,
+    /// The error, or the other cluster's ID.
+    pub detail: String,
+}
+
+/// Cuts a text from another host, which becomes a metric's label.
+pub(crate) fn label(text: &str) -> String {
+    const CHARS_MAX: usize = 512;
+    text.chars().take(CHARS_MAX).collect()
 }
 
 /// The totals for one member. The `Option` fields are `None` until their first update, because etcd does not export
@@ -57,6 +75,17 @@ impl Counts {
 
     pub(crate) fn peer(&self, id: u64, change: impl FnOnce(&mut PeerTotals)) {
         change(self.lock().peers.entry(id).or_default());
+    }
+
+    pub(crate) fn dialled(&self, id: u64, fault: Option<DialFault>) {
+        match fault {
+            Some(fault) => self.lock().dial_faults.insert(id, fault),
+            None => self.lock().dial_faults.remove(&id),
+        };
+    }
+
+    pub(crate) fn claimed(&self, id: u64, urls: &str) {
+        self.lock().claimed_urls.insert(id, label(urls));
     }
 
     pub(crate) fn malformed_request(&self, remote: Option<SocketAddr>) {

@@ -9,10 +9,7 @@ use crate::{
     files::{Stamp, stamps},
     x509::{Certificate, Timestamp},
 };
-use std::{
-    ops::RangeInclusive,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 const DAY_SECONDS: i64 = 86_400;
 /// A warning is issued each time the remaining days of a certificate fall below one of these thresholds.
@@ -119,11 +116,6 @@ impl ExpiryMonitor {
             _ => None,
         })
     }
-}
-
-/// Returns the Unix times between which a certificate in DER is valid, or `None` if it is malformed.
-pub fn validity(der: &[u8]) -> Option<RangeInclusive<i64>> {
-    Certificate::parse(der).ok().map(|certificate| certificate.not_before.0..=certificate.not_after.0)
 }
 
 fn days_until(date: Timestamp, unix_seconds: i64) -> i64 {

@@ -32,6 +32,7 @@ mod name;
 mod policies;
 pub(crate) mod revocation;
 pub(crate) mod signature;
+pub(crate) mod summary;
 mod timestamp;
 
 pub(crate) use certificate::Certificate;

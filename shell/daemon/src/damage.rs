@@ -49,6 +49,12 @@ pub fn stop(error: impl Into<Fault>) -> ! {
     }
 }
 
+/// Sets the time of the last repair, which an earlier process may have made.
+pub fn recall_repair(metrics: &Metrics) {
+    let last_ms = lock().0.as_ref().and_then(|files| files.repairs().ok()?.pop());
+    metrics.last_repair.with([]).set((last_ms.unwrap_or(0) / 1000) as i64);
+}
+
 pub fn advance(progress: Progress, unix_ms: u64, metrics: &Metrics) {
     if matches!(progress, Progress::Repaired(_)) {
         metrics.last_repair.with([]).set((unix_ms / 1000) as i64);
@@ -67,7 +73,6 @@ pub fn note(what: &str, change: impl FnOnce(&Files) -> std::io::Result<()>) {
 
 /// Updates the gauges before a scrape. The member's own series always exist.
 pub fn observe(server: &Server, metrics: &Metrics) {
-    metrics.last_repair.with([]);
     metrics.hash_comparisons.with([]);
     metrics.hash_mismatches.with([]);
     metrics.hash_undecided.with([]);

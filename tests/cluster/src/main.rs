@@ -21,6 +21,8 @@ const HELP: &str = "\
 cluster runbook  --server ETCD --etcdctl ETCDCTL    three members started as an operator does, in several orders
 cluster faults   --server ETCD...                   load, one fault a round, verification
                  [--rounds 50] [--seed S] [--fault NAME|hosts] [--etcdctl ETCDCTL]  Quorate's etcdctl adds the lost-host faults
+cluster doctor   --server ETCD... --quorate QUORATE  the same faults; `quorate doctor` must name each ill member,
+                 [--rounds 100] [--seed S] [--fault NAME]  and be green afterwards
 cluster mixed    --ours ETCD --go DIR               Go's members and ours in one cluster; DIR has etcd,
                  [--release 3.4|3.5|3.6|3.7]        3.4/etcd, 3.5/etcd and last-release/etcd
 cluster restricted --ours ETCD --go DIR [--seed S]  random transactions of restricted users while 3.4 and 3.5 are migrated

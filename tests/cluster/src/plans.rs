@@ -7,6 +7,7 @@ mod auto_mixed;
 mod auto_rivals;
 mod corruption;
 mod damage;
+mod doctor;
 mod failover;
 mod faults;
 mod lagging;
@@ -28,6 +29,7 @@ pub fn parse(plan: &str, words: impl Iterator<Item = String>) -> Result<Argument
     let (options, lists): (&[&str], &[&str]) = match plan {
         "runbook" => (&["dir", "server", "etcdctl"], &[]),
         "faults" => (&["dir", "etcdctl", "rounds", "seed", "fault"], &["server"]),
+        "doctor" => (&["dir", "quorate", "rounds", "seed", "fault"], &["server"]),
         "corruption" => (&["dir", "server"], &[]),
         "damage" => (&["dir", "server", "etcdctl", "go", "rounds", "beside-go", "seed"], &[]),
         "mixed" => (&["dir", "ours", "go", "release"], &[]),
@@ -50,6 +52,7 @@ pub async fn run(plan: &str, arguments: &Arguments) -> Result<String, Failure> {
     match plan {
         "runbook" => runbook::run(arguments, &directory).await,
         "faults" => faults::run(arguments, &directory).await,
+        "doctor" => doctor::run(arguments, &directory).await,
         "corruption" => corruption::run(arguments, &directory).await,
         "damage" => damage::run(arguments, &directory).await,
         "mixed" => mixed::run(arguments, &directory).await,

@@ -307,7 +307,7 @@ tests:
         alertname: EtcdRivalCluster
         exp_alerts:
           - exp_labels: {severity: critical, job: etcd, instance: a}
-            exp_annotations: {summary: "Another cluster continues the same data as a. Choose one with etcdctl cluster keep."}
+            exp_annotations: {summary: "Another cluster continues the same data as a. Choose one with quorate cluster keep."}
       - {eval_time: 2m, alertname: EtcdRivalCluster, exp_alerts: []}
 
   - name: a repair takes long, as a peer sees it, and then ends

@@ -321,6 +321,12 @@ document.addEventListener("keydown", (event) => {
 
 document.addEventListener("toggle", startRegions, true);
 document.addEventListener("DOMContentLoaded", startRegions);
+// The answer to a form gets an address of its own. Going back to it would otherwise send the form again, or lose its text.
+document.addEventListener("DOMContentLoaded", () => {
+  const address = document.querySelector("[data-address]")?.getAttribute("data-address");
+  if (address) history.replaceState(null, "", address);
+  shown = location.search;
+});
 addEventListener("popstate", () => location.search !== shown && void move(location.href));
 addEventListener("pageshow", () => document.querySelectorAll("form").forEach((form) => (form.ariaBusy = null)));
 

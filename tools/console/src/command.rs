@@ -3,6 +3,7 @@
 use std::{net::SocketAddr, rc::Rc};
 
 use backup::{Source, flags::INSTANCE};
+use client::Login;
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, write_line},
@@ -11,10 +12,11 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
-use doctor::Shell;
+use ctl::{Session, Shell};
+use doctor::ACCEPT;
 use follow::flags::{WORK_DIR, work_dir};
 use notation::os_error;
+use terminal::{line, name};
 use tokio::{net::TcpListener, task::LocalSet};
 
 use crate::{
@@ -24,6 +26,12 @@ use crate::{
 
 const LISTEN: Flag =
     Flag::string("listen", "127.0.0.1:0", "the loopback address to listen on; the port 0 selects a free one");
+const BEYOND: Flag = Flag::bool(
+    "listen-beyond-loopback",
+    "allow any address in --listen, for a container whose port is forwarded",
+);
+const LABEL: Flag =
+    Flag::string("label", "", "the cluster's name on every page; by default, its first endpoint");
 const WRITE: Flag = Flag::bool("write", "allow editing, creating and deleting keys, and undo");
 const BACKUP: Flag = Flag::string("backup", "", "also show this backup: a directory, or s3://BUCKET/PREFIX");
 
@@ -33,7 +41,7 @@ pub static COMMAND: Command<()> = Command {
     long: "Prints a URL, at which a browser on this machine sees the cluster's health, keys, usage and backups. The URL\n\
            holds a secret, and lets its holder do what your credentials allow. Without --write, nothing can be changed.\n",
     example: "  quorate console\n  quorate console --endpoints https://10.0.0.1:2379 --cacert ca.pem --user root --write",
-    flags: &[LISTEN, WRITE, BACKUP, INSTANCE, WORK_DIR],
+    flags: &[LISTEN, BEYOND, LABEL, WRITE, ACCEPT, BACKUP, INSTANCE, WORK_DIR],
     action: Some(()),
     positional: Positional::Exactly(0),
     ..Command::NONE
@@ -51,6 +59,9 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
         let listener = TcpListener::bind(address).await.map_err(unbound)?;
         let guard = Guard::new(listener.local_addr().map_err(unbound)?);
+        if !address.ip().is_loopback() {
+            complain!("Warning: other hosts may reach {address}. Only the secret in the URL keeps them out, and nothing is encrypted.");
+        }
         let ability = if settings.may_write { "can change keys" } else { "is read-only" };
         complain!("The console {ability}. Open this URL, and keep it secret. Ctrl-C ends it.");
         write_line(&guard.url())?;
@@ -65,9 +76,9 @@ fn bad_args(message: impl std::fmt::Display) -> Failure {
 fn address(flags: &Flags) -> Result<SocketAddr, Failure> {
     let text = flags.string(LISTEN.name);
     match text.parse::<SocketAddr>() {
-        Ok(address) if address.ip().is_loopback() => Ok(address),
+        Ok(address) if address.ip().is_loopback() || flags.bool(BEYOND.name) => Ok(address),
         Ok(_) => Err(bad_args(
-            "--listen must be a loopback address; from another machine, forward the port with ssh -L",
+            "--listen must be a loopback address; from another machine, forward the port with ssh -L; in a container, add --listen-beyond-loopback",
         )),
         Err(_) => Err(bad_args(format!("--listen {text:?} is no address and port, such as 127.0.0.1:8080"))),
     }
@@ -89,7 +100,17 @@ fn settings(session: &Session, flags: &Flags) -> Result<Settings, Failure> {
     }
     let url = flags.string(BACKUP.name);
     let source = flags.changed(BACKUP.name).then(|| Source::open(url, flags)).transpose()?;
+    let cluster = match flags.string(LABEL.name) {
+        "" => config.endpoints.first().map(name).unwrap_or_default(),
+        label => line(label),
+    };
     Ok(Settings {
+        label: if let Login::Password { user, .. } = &config.login {
+            format!("{cluster} as {}", name(user))
+        } else {
+            cluster
+        },
+        accepted: doctor::accepted(flags)?,
         config,
         timeout,
         may_write: flags.bool(WRITE.name),

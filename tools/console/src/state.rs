@@ -1,40 +1,33 @@
 //! Everything that outlives a request. It lives on one thread; only blocking work gets another.
 
+mod drafts;
 pub mod feed;
 pub mod meter;
 pub mod monitor;
 pub mod series;
+mod settings;
 mod store;
 
-use std::{path::PathBuf, rc::Rc, time::Duration};
+use std::{rc::Rc, time::Duration};
 
 use client::{Config, Login};
-use doctor::Shell;
 use keys::Cluster;
 use tokio::{
     sync::{Mutex, Semaphore, SemaphorePermit},
     task::spawn_local,
 };
 
+use drafts::Drafts;
 use feed::Feeds;
 use meter::Meter;
 use monitor::{Health, Monitor};
+pub use settings::Settings;
 pub use store::Store;
 
 /// Limit the requests that read keys at a time, and so their memory. Long requests have their own limit, so
 /// that they hold up no others.
 const READERS_MAX: usize = 3;
 const LONG_READERS_MAX: usize = 2;
-
-pub struct Settings {
-    pub config: Config,
-    /// The time limit of each call.
-    pub timeout: Duration,
-    pub may_write: bool,
-    pub shell: Shell,
-    pub work_dir: PathBuf,
-    pub store: Option<Store>,
-}
 
 /// The endpoints and the login of a connection.
 type Identity = (Vec<String>, Login);
@@ -44,6 +37,7 @@ pub struct Console {
     pub monitor: Monitor,
     pub meter: Meter,
     pub feeds: Feeds,
+    pub drafts: Drafts,
     /// Locked during a login, so that a page's parts share one.
     connection: Mutex<Option<(Identity, Cluster)>>,
     readers: Semaphore,
@@ -63,6 +57,7 @@ impl Console {
             meter: Meter::new(settings.work_dir.clone()),
             monitor: Monitor::new(),
             feeds: Feeds::default(),
+            drafts: Drafts::default(),
             connection: Mutex::default(),
             long_readers: Semaphore::new(LONG_READERS_MAX),
             readers: Semaphore::new(READERS_MAX),
@@ -77,11 +72,7 @@ impl Console {
                     store.run(cluster_id).await;
                 }
             };
-            tokio::join!(
-                monitor.run(&settings.config, settings.timeout, &settings.shell, settings.store.as_ref()),
-                meter.run(),
-                store
-            )
+            tokio::join!(monitor.run(settings), meter.run(), store)
         });
         console
     }

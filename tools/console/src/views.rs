@@ -8,12 +8,14 @@ mod code;
 pub mod edit;
 pub mod frame;
 pub mod keys;
+pub mod leases;
 pub mod overview;
 mod syntax;
 mod treemap;
 mod trouble;
 pub mod undo;
 pub mod usage;
+pub mod users;
 mod widgets;
 
 use std::time::Duration;

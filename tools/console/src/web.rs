@@ -88,7 +88,7 @@ async fn respond(
         return plain(
             StatusCode::FORBIDDEN,
             TEXT,
-            "Enter the exact URL that \"quorate console\" has printed.\n",
+            "Enter the URL that \"quorate console\" has printed, with any port of localhost.\n",
         );
     };
     is_admitted.set(true);

@@ -2,6 +2,9 @@
 
 mod age;
 mod data;
+mod host;
+mod links;
+mod log;
 mod order;
 mod quorum;
 pub mod security;
@@ -15,13 +18,20 @@ pub use speed::backlog;
 type Check = fn(&Survey, &Shell, &mut Report);
 
 /// A cause comes before its symptoms, and findings of one severity keep this order.
-const CHECKS: [Check; 19] = [
+const CHECKS: &[Check] = &[
     security::certificates,
     quorum::endpoints,
+    links::causes,
+    log::strays,
+    log::hung_disks,
+    host::descriptors,
     space::disks,
     quorum::margin,
     quorum::participation,
+    log::passages,
+    links::pairs,
     data::hashes,
+    data::revisions,
     data::corruption,
     space::unequal_quotas,
     space::quota,
@@ -35,6 +45,7 @@ const CHECKS: [Check; 19] = [
     security::ports,
     security::audit,
     age::backup,
+    host::past_damage,
 ];
 
 /// Runs all checks.
@@ -74,7 +85,7 @@ fn gaps(survey: &Survey, report: &mut Report) {
             report.skip(
                 "metrics",
                 Some(member),
-                format!("{reason}; latency, changes of leader, compaction and disks need them"),
+                format!("{reason}; latency, changes of leader, compaction and disks need them, so add any URL for HTTP to --endpoints"),
             );
         } else if let Err(reason) = &answer.last.variables {
             report.skip("flags", Some(member), reason);

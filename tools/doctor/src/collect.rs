@@ -1,12 +1,14 @@
 //! The steps of taking a [`Survey`].
 //!
-//! The work has three rounds: the member list, a first reading of every member, and a second reading with the hashes.
+//! The work has rounds: the member list, a first reading of every member, the proofs, and a second reading with the hashes.
 //! Within a round all members are asked at once, and a round waits for a third of the timeout at most. So a member that
 //! hangs takes no time from the others.
 
 mod handshake;
 mod observer;
 mod probe;
+mod proof;
+mod visit;
 
 use std::time::Duration;
 
@@ -19,10 +21,11 @@ use tokio::time::Instant;
 use crate::survey::{Answer, CallError, Hash, Member, Reading, Silence, Survey};
 pub use observer::{Depth, Observer};
 use probe::{Listing, Probe, Probes};
+use visit::{Visit, join_ports, spread, visit};
 
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// The longest wait for the members, without the login and without `observe`.
+    /// Three times the longest wait for one round of requests.
     pub timeout: Duration,
     /// The time between the two readings.
     pub observe: Duration,
@@ -34,19 +37,6 @@ pub struct Options {
 #[error("cannot log in: {0}")]
 pub struct LoginRefused(pub client::Error);
 
-/// The first reading at one endpoint.
-struct Visit {
-    probe: Probe,
-    at: Instant,
-    reading: Result<Reading, Silence>,
-}
-
-impl Visit {
-    fn cluster_id(&self) -> Option<u64> {
-        Some(self.reading.as_ref().ok()?.header()?.cluster_id)
-    }
-}
-
 /// Adds the member list and the first readings. Returns each answer's probe and time. `known` are the members of an
 /// earlier survey; they stand in if the given endpoints fail.
 async fn discover(
@@ -54,6 +44,7 @@ async fn discover(
     probes: &Probes,
     known: &[Member],
     options: Options,
+    is_thorough: bool,
 ) -> Vec<(Probe, Instant)> {
     let config = &probes.config;
     let round = || CallOptions::with_timeout(options.timeout / 3);
@@ -71,7 +62,7 @@ async fn discover(
         let urls: Vec<String> = urls.filter(|url| !is_given(url)).filter(is_safe).cloned().collect();
         (listing, visit(&probes.to(&urls).await, round()).await)
     };
-    let (given_visits, (mut listing, mut advertised_visits)) =
+    let (mut given_visits, (mut listing, mut advertised_visits)) =
         tokio::join!(visit(&given, round()), follow(&asked));
     // The cluster is that of most given endpoints, or else of the first, whichever has been faster with its list.
     let at = |id| given_visits.iter().filter(move |visit| visit.cluster_id() == id);
@@ -91,11 +82,24 @@ async fn discover(
             .map(|reason| Silence { reason: reason.into(), is_hanging: false })
             .or(member.silence.take());
     }
-    let mut answered = Vec::new();
-    let visits = given_visits.into_iter().map(|visit| (visit, true));
-    for (visit, is_given) in visits.chain(advertised_visits.into_iter().map(|visit| (visit, false))) {
-        answered.extend(place(survey, visit, is_given));
+    let is_met = |member: &Member| {
+        given_visits.iter().chain(&advertised_visits).any(|it| it.probe.member == Some(member.id))
+    };
+    if survey.list_error.is_some() || !survey.members.iter().all(is_met) {
+        let may_be_shared = |probe: &&Probe| {
+            let urls = survey.members.iter().flat_map(|member| &member.client_urls);
+            probe.is_shared.get()
+                || is_thorough && urls.filter(|url| is_same_port(url, &probe.endpoint)).count() != 1
+        };
+        let doors = given_visits
+            .iter()
+            .filter(|it| it.cluster_id().is_some())
+            .map(|it| &it.probe)
+            .filter(may_be_shared);
+        let others = join_all(doors.map(|probe| spread(probe, probes, round))).await;
+        given_visits.extend(others.into_iter().flatten());
     }
+    let answered = place_all(survey, given_visits, advertised_visits);
     if survey.list_error.is_some() {
         add_known_peers(survey);
     }
@@ -170,12 +174,13 @@ async fn list(probes: &[Probe], call: CallOptions) -> Result<Listing, CallError>
     any.take_output().expect("the future is done").map(|(listing, _)| listing)
 }
 
-async fn visit(probes: &[Probe], call: CallOptions) -> Vec<Visit> {
-    let one = async |probe: &Probe| {
-        let reading = probe.read(call).await;
-        Visit { probe: probe.clone(), at: Instant::now(), reading }
-    };
-    join_all(probes.iter().map(one)).await
+fn place_all(survey: &mut Survey, given: Vec<Visit>, advertised: Vec<Visit>) -> Vec<(Probe, Instant)> {
+    let visits = given.into_iter().map(|visit| (visit, true));
+    let mut visits: Vec<_> = visits.chain(advertised.into_iter().map(|visit| (visit, false))).collect();
+    join_ports(&mut visits);
+    // A member's answer is that of its best endpoint: one with a status, and then one of its own.
+    visits.sort_by_key(|(visit, _)| (visit.cluster_id().is_none(), visit.probe.is_shared.get()));
+    visits.into_iter().filter_map(|(visit, is_given)| place(survey, visit, is_given)).collect()
 }
 
 /// Records a visit at the member that it has reached. Returns the probe and the time if this is that member's answer.
@@ -205,24 +210,22 @@ fn place(
     if let Some(cluster_id) = reading.header().map(|header| header.cluster_id)
         && *survey.cluster_id.get_or_insert(cluster_id) != cluster_id
     {
+        survey.members.iter_mut().filter(advertises).for_each(|it| it.foreign_cluster = Some(cluster_id));
         survey.foreign.extend(is_given.then_some((endpoint, cluster_id)));
         return None;
     }
     let id = reading.id()?;
     if is_given && survey.members.iter().all(|member| member.id != id) {
         let name = reading.variables.as_ref().ok().and_then(|variables| variables.arguments.value("name"));
-        let name = name.unwrap_or(&endpoint).to_owned();
+        let name = name.map_or_else(
+            || if probe.is_shared.get() { notation::hex(id) } else { endpoint.clone() },
+            str::to_owned,
+        );
         let is_learner = reading.is_learner();
         survey.members.push(Member { id, name, is_learner, ..Member::default() });
     }
-    // A member may serve gRPC and HTTP on different ports, and the port with the status comes first.
-    let member = survey.members.iter_mut().find(|member| member.id == id)?;
-    if member.reading().is_some_and(|known| known.status.is_ok() || reading.status.is_err()) {
-        return None;
-    }
-    let first = reading.clone();
-    let hash = Err("no other member answers".to_owned());
-    member.answer = Some(Answer { endpoint, first, last: reading, interval: Duration::ZERO, hash });
+    let member = survey.members.iter_mut().find(|member| member.id == id && member.answer.is_none())?;
+    member.answer = Some(Answer { is_shared: probe.is_shared.get(), ..Answer::new(endpoint, reading) });
     member.silence = None;
     Some((probe, at))
 }
@@ -246,7 +249,7 @@ fn add_known_peers(survey: &mut Survey) {
 fn witness<'a>(survey: &Survey, answered: &'a [(Probe, Instant)]) -> Option<&'a Probe> {
     let led =
         survey.answering().find(|(_, answer)| answer.last.has_leader()).or(survey.answering().next())?;
-    answered.iter().map(|(probe, _)| probe).find(|probe| probe.endpoint == led.1.endpoint)
+    answered.iter().map(|(probe, _)| probe).find(|probe| probe.member == Some(led.0.id))
 }
 
 pub(crate) fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
@@ -262,12 +265,12 @@ pub(crate) fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
 }
 
 /// Adds the second readings, the hashes, the handshakes, the notes, and whether a call needs a user.
-async fn complete(survey: &mut Survey, answered: &[(Probe, Instant)], config: &Config, options: Options) {
+async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config: &Config, options: Options) {
     let round = || CallOptions::with_timeout(options.timeout / 3);
     let known = &*survey;
     let call = round();
     let reread = async |(probe, at): &(Probe, Instant)| {
-        tokio::time::sleep(options.observe).await;
+        tokio::time::sleep_until(*at + options.observe).await;
         (probe.read(round()).await, at.elapsed())
     };
     let witness = witness(known, answered);
@@ -291,13 +294,14 @@ async fn complete(survey: &mut Survey, answered: &[(Probe, Instant)], config: &C
     for (member, handshakes) in survey.members.iter_mut().chain(&mut survey.silent).zip(handshakes) {
         member.handshakes = handshakes;
         let Some(answer) = &mut member.answer else { continue };
-        let Some(at) = answered.iter().position(|(probe, _)| probe.endpoint == answer.endpoint) else {
+        let Some(at) = answered.iter().position(|(probe, _)| probe.member == Some(member.id)) else {
             continue;
         };
         if let (Ok(reading), interval) = &readings[at]
             && reading.id() == Some(member.id)
         {
             (answer.last, answer.interval) = (reading.clone(), *interval);
+            answered[at].1 += *interval;
         }
         if let Some(hash) = hashes.get(at) {
             answer.hash = hash.clone();

@@ -24,8 +24,21 @@ use crate::{
     survey::Backup,
 };
 
+pub const ACCEPT: Flag =
+    Flag::string("accept", "", "findings that are intended, separated by commas; they become notes");
+/// These findings describe a choice, and no failure.
+const ACCEPTABLE: [&str; 7] = [
+    "open-client-port",
+    "open-peer-port",
+    "even-voters",
+    "learner-waiting",
+    "mixed-versions",
+    "no-compaction",
+    "audit-gaps",
+];
+
 pub static COMMAND: Command<()> = Command {
-    usage: "doctor [options] [-- MEMBER'S FLAGS]",
+    usage: "doctor [HOST:PORT...] [options] [-- MEMBER'S FLAGS]",
     short: "Finds what is wrong with a cluster, and prints how to fix it",
     long: "Asks all members, and prints each finding with its figure and its fix, the worst first. It changes nothing,\n\
            and also works without a leader, and with Go etcd 3.4 or newer. With authentication, the hashes need the role root.\n\
@@ -35,6 +48,7 @@ pub static COMMAND: Command<()> = Command {
     flags: &[
         Flag::string("backup", "", "also check the age of this backup: a directory, or s3://BUCKET/PREFIX"),
         INSTANCE,
+        ACCEPT,
         Flag::bool(
             "migrate",
             "check the Go members' settings, and print the next step of a migration to Quorate",
@@ -66,14 +80,17 @@ pub static COMMAND: Command<()> = Command {
 /// # Errors
 /// The command line or the password is wrong, or there is a finding.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    take_endpoints(&mut run)?;
     validate(&run)?;
+    let accepted = accepted(&run.flags)?;
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
         let wants_json = session.wants_json()?;
-        let report = match process(&run)? {
+        let mut report = match process(&run)? {
             Some(process) => check_host(&process, jiff::Timestamp::now().as_second()),
             None => with_progress(examine(&session, &run.flags)).await?,
         };
+        report.accept(&accepted);
         if wants_json {
             write_line(&terminal::json(&report))
         } else {
@@ -83,10 +100,43 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     })
 }
 
+/// Reads [`ACCEPT`].
+///
+/// # Errors
+/// It names a finding that is never intended.
+pub fn accepted(flags: &Flags) -> Result<Vec<String>, Failure> {
+    let ids: Vec<String> = flags.string(ACCEPT.name).split_terminator(',').map(str::to_owned).collect();
+    match ids.iter().find(|id| !ACCEPTABLE.contains(&id.as_str())) {
+        Some(id) => Err(Failure::new(
+            exit::BAD_ARGS,
+            format!("--accept takes {}, and not {id:?}", ACCEPTABLE.join(", ")),
+        )),
+        None => Ok(ids),
+    }
+}
+
+/// Moves arguments that are addresses into `--endpoints`.
+fn take_endpoints(Invocation { flags, args, .. }: &mut Invocation<()>) -> Outcome {
+    if args.is_empty() || !args.iter().all(|word| !word.starts_with(b"-") && word.contains(&b':')) {
+        return Ok(());
+    } else if flags.changed("endpoints") || std::env::var_os("ETCDCTL_ENDPOINTS").is_some() {
+        return Err(Failure::new(
+            exit::BAD_ARGS,
+            "give the endpoints once: as arguments, in --endpoints or in ETCDCTL_ENDPOINTS",
+        ));
+    }
+    let (flag, list) =
+        (flags.lookup("endpoints").expect("a connection flag"), std::mem::take(args).join(&b','));
+    flags.set(flag, &String::from_utf8_lossy(&list)).map_err(exit::with(exit::BAD_ARGS))
+}
+
 fn validate(Invocation { flags, args, .. }: &Invocation<()>) -> Outcome {
     let is_local = flags.changed("pid") || !args.is_empty();
     let mistakes = [
-        (is_local && !flags.bool("migrate"), "--pid and a member's flags need --migrate"),
+        (
+            is_local && !flags.bool("migrate"),
+            "an endpoint is HOST:PORT; --pid and a member's flags need --migrate",
+        ),
         (flags.changed("pid") && !args.is_empty(), "give --pid or a member's flags, not both"),
         (
             is_local && ["backup", "observe", "hash-bytes-max"].iter().any(|name| flags.changed(name)),

@@ -7,7 +7,7 @@ use proto::etcdserverpb as pb;
 
 use crate::{
     arguments::Arguments,
-    survey::{Answer, Hash, Member, Reading, Silence, Survey, Variables},
+    survey::{Answer, Hash, Member, Position, Reading, Silence, Survey, Variables},
 };
 
 pub const NOW: i64 = 1_000_000;
@@ -44,7 +44,9 @@ pub fn cluster(size: u64) -> Survey {
             Reading { status: Ok(status), metrics: Ok(metrics("")), variables: Ok(Variables::default()) };
         let hash = Ok(Hash { revision: 100, compact_revision: 0, value: 5 });
         let (endpoint, interval) = (format!("localhost:{id}"), Duration::from_secs(1));
-        let answer = Some(Answer { endpoint, first: last.clone(), last, interval, hash });
+        let (passage, position) =
+            (Some(Ok(Duration::from_millis(200))), Some(Position { revision: 100, indexes: 9000..=9000 }));
+        let answer = Some(Answer { interval, hash, passage, position, ..Answer::new(endpoint, last) });
         Member {
             id,
             name: format!("m{id}"),

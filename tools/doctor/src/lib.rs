@@ -4,8 +4,10 @@
 //! are pure functions from a survey to a [`Report`]. [`check_host`] checks one member's settings on its own host.
 //!
 //! Invariants:
-//! - No request changes the cluster's data, and only the login needs a leader.
-//! - A fact that is missing never causes a finding. It is listed as [`Unchecked`].
+//! - No request changes the cluster's data, and only the login and the test of the log need a leader.
+//! - A report without a finding has proof that the log takes entries, and that every member runs. Any other fact that
+//!   is missing is listed as [`Unchecked`].
+//! - A [`Step::Run`] has no condition, and follows no step that an operator must take first.
 //! - A report holds a server's text as it arrived, except in commands. Escape it before you show it.
 
 mod arguments;
@@ -25,9 +27,8 @@ mod examples;
 pub use arguments::Arguments;
 pub use checks::{backlog, diagnose, repair_step, span};
 pub use collect::{Depth, LoginRefused, Observer, Options};
-pub use command::{COMMAND, run};
+pub use command::{ACCEPT, COMMAND, accepted, run};
 pub use migrate::plan_migration;
 pub use report::{Finding, MemberRow, Migration, Report, Severity, Stage, Step, Unchecked};
 pub use settings::{Process, ProcessError, check_host};
-pub use shell::Shell;
 pub use survey::Survey;

@@ -7,14 +7,23 @@ use crate::{
     checks::diagnose,
     report::{Finding, Migration, Report, Severity, Stage, Step, labels},
     settings::{check_command_line, unsupported_tls},
-    shell::Shell,
+    shell::{Shell, Steps as _},
     survey::{HandshakeError, Member, Release, Survey},
 };
 
 /// The releases of Go etcd whose data Quorate takes over. Quorate itself reports the last.
 const RELEASES: [Release; 2] = [Release(3, 4), Release(3, 7)];
 /// These warnings mean that the cluster cannot spare a member now.
-const BLOCKERS: [&str; 5] = ["member-down", "member-hangs", "member-cut-off", "member-repairing", "lag"];
+const BLOCKERS: [&str; 8] = [
+    "writes-unknown",
+    "member-unknown",
+    "link-down",
+    "member-down",
+    "member-hangs",
+    "member-cut-off",
+    "member-repairing",
+    "lag",
+];
 
 /// Runs all checks, checks the Go members' settings, and adds the next step.
 #[must_use]
@@ -187,8 +196,8 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
     let Some(member) = capped.min_by_key(|member| member.is_leader()) else {
         let summary = format!("all members run Quorate, at version {}", RELEASES[1]);
         let next = vec![
-            Step::note("If you have no snapshot from after the migration:"),
-            snapshot(survey, shell, "after-quorate.db"),
+            snapshot(survey, shell, "after-quorate.db")
+                .only("If you have no snapshot from after the migration:"),
         ];
         return Migration { stage: Stage::Done, member: None, summary, next };
     };

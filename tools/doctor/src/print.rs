@@ -1,14 +1,21 @@
 //! Writes a report as text. Every line that may hold a server's words is escaped here.
 
-use terminal::{Colour, Palette, counted, line};
+use terminal::{Align, Colour, Columns, Palette, counted, line, name};
 
-use crate::report::{Report, Severity, Step};
+use crate::report::{MemberRow, Report, Severity, Step};
 
 fn step(step: &Step, palette: Palette) -> String {
     match step {
         Step::Run { command } => format!("    $ {}\n", palette.paint(Colour::Bold, &line(command))),
         step => format!("    {}\n", line(step.text())),
     }
+}
+
+fn row(member: &MemberRow) -> [String; 4] {
+    let known = |text: &Option<String>| text.as_ref().map_or("-".into(), name);
+    let program = member.program.map(|program| format!("{program} ")).unwrap_or_default();
+    let label = if member.name.is_empty() { &member.id } else { &member.name };
+    [name(label), member.role.into(), program + &known(&member.version), known(&member.endpoint)]
 }
 
 pub fn text(report: &Report, palette: Palette) -> String {
@@ -22,6 +29,12 @@ pub fn text(report: &Report, palette: Palette) -> String {
         out.extend(finding.fix.iter().map(|it| step(it, palette)));
         out.push('\n');
     }
+    if report.findings.is_empty() && !report.members.is_empty() {
+        let headings = ["MEMBER", "ROLE", "RUNS", "ANSWERED AT"].map(|text| (text, Align::Left));
+        out += &(Columns { headings, rows: report.members.iter().map(row).collect() }.draw(palette) + "\n");
+        out.extend(report.passed.iter().map(|it| format!("passed: {}\n", line(&it.message))));
+    }
+    out.extend(report.notes.iter().map(|note| format!("note {}: {}\n", note.id, line(&note.message))));
     for gap in &report.unchecked {
         let whose =
             if gap.members.is_empty() { String::new() } else { format!(" ({})", gap.members.join(", ")) };
@@ -37,7 +50,7 @@ pub fn text(report: &Report, palette: Palette) -> String {
         let answered = report.members.iter().filter(|member| member.endpoint.is_some()).count();
         out += &format!(" {answered} of {} answered", counted(report.members.len() as u64, "member"));
         let leader = report.members.iter().find(|member| member.role == "leader");
-        out += &leader.map_or(".".into(), |leader| format!("; {} leads.", terminal::name(&leader.name)));
+        out += &leader.map_or(".".into(), |leader| format!("; {} leads.", name(&leader.name)));
     }
     out.push('\n');
     if let Some(migration) = &report.migration {

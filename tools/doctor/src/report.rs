@@ -11,6 +11,9 @@ pub struct Report {
     pub members: Vec<MemberRow>,
     /// The worst first; within one severity, a cause before its symptoms.
     pub findings: Vec<Finding>,
+    /// Troubles that are over, and findings that the caller has accepted. They leave the exit code alone.
+    pub notes: Vec<Finding>,
+    pub passed: Vec<Passed>,
     pub unchecked: Vec<Unchecked>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub migration: Option<Migration>,
@@ -64,10 +67,17 @@ pub enum Step {
     /// Work that no command does, or advice.
     Note {
         text: String,
-        /// The length of a command at the end of the text, which is to be run only if the advice applies.
-        #[serde(skip)]
-        command_bytes: usize,
+        /// A command with which the text ends, and which is to be run only if the advice applies.
+        #[serde(skip_serializing_if = "String::is_empty")]
+        command: String,
     },
+}
+
+/// A check whose facts prove that something works.
+#[derive(Clone, Debug, Serialize)]
+pub struct Passed {
+    pub check: &'static str,
+    pub message: String,
 }
 
 /// A check that lacked its facts.
@@ -107,6 +117,10 @@ impl Severity {
     }
 }
 
+pub(crate) fn names<'a>(members: impl IntoIterator<Item = &'a Member>) -> String {
+    labels(members).join(", ")
+}
+
 pub(crate) fn labels<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<String> {
     members.into_iter().map(Member::label).collect()
 }
@@ -126,12 +140,21 @@ impl Step {
         }
     }
 
+    fn is_pasteable(&self) -> bool {
+        matches!(self, Step::Run { .. })
+    }
+
     pub(crate) fn note(text: impl Into<String>) -> Step {
-        Step::Note { text: text.into(), command_bytes: 0 }
+        Step::Note { text: text.into(), command: String::new() }
     }
 
     pub(crate) fn offer(advice: &str, command: &str) -> Step {
-        Step::Note { text: format!("{advice} {command}"), command_bytes: command.len() }
+        Step::Note { text: format!("{advice} {command}"), command: command.into() }
+    }
+
+    /// Puts a condition before a command, which is then no longer safe to paste.
+    pub(crate) fn only(self, condition: &str) -> Step {
+        Step::Note { text: format!("{condition} {}", self.text()), command: self.parts().1 }
     }
 
     /// Splits the text into a sentence and a command. Either may be empty.
@@ -140,7 +163,7 @@ impl Step {
         let mut text = self.text();
         let command = text.split_off(match self {
             Step::Run { .. } => 0,
-            Step::Note { command_bytes, .. } => text.len() - command_bytes,
+            Step::Note { command, .. } => text.len() - command.len(),
             _ => text.len(),
         });
         (text, command)
@@ -168,20 +191,19 @@ impl Finding {
         Finding { figure: Some(figure), unit: Some(unit), ..self }
     }
 
+    /// A command after any other kind of step waits for that step, and so gets a condition.
     pub(crate) fn fix(mut self, steps: impl IntoIterator<Item = Step>) -> Finding {
-        self.fix.extend(steps);
+        for step in steps {
+            let must_wait = step.is_pasteable() && !self.fix.iter().all(Step::is_pasteable);
+            self.fix.push(if must_wait { step.only("Then:") } else { step });
+        }
         self
     }
 }
 
 impl Report {
     pub(crate) fn of(survey: &Survey) -> Report {
-        let followed = survey
-            .answering()
-            .filter_map(|(_, it)| it.last.status.as_ref().ok())
-            .map(|it| it.leader)
-            .find(|id| *id != 0);
-        let leader = survey.leader().map(|leader| leader.id).or(followed);
+        let leader = survey.leader_id();
         let row = |member: &Member| MemberRow {
             id: notation::hex(member.id),
             name: member.name.clone(),
@@ -202,6 +224,35 @@ impl Report {
     pub(crate) fn add(&mut self, finding: Finding) {
         let at = self.findings.partition_point(|other| other.severity >= finding.severity);
         self.findings.insert(at, finding);
+    }
+
+    /// Adds a finding if its trouble `is_present`, and otherwise a note without a fix.
+    pub(crate) fn add_if(&mut self, is_present: bool, finding: Finding) {
+        if is_present { self.add(finding) } else { self.notes.push(Finding { fix: Vec::new(), ..finding }) }
+    }
+
+    /// Turns the findings with these IDs into notes.
+    pub fn accept(&mut self, ids: &[String]) {
+        for finding in std::mem::take(&mut self.findings) {
+            self.add_if(ids.iter().all(|id| id != finding.id), finding);
+        }
+    }
+
+    pub(crate) fn pass(&mut self, check: &'static str, message: String) {
+        self.passed.push(Passed { check, message });
+    }
+
+    #[must_use]
+    pub fn has(&self, ids: &[&str]) -> bool {
+        self.findings.iter().any(|finding| ids.contains(&finding.id))
+    }
+
+    /// True if a finding with one of these IDs names the member.
+    #[must_use]
+    pub fn names(&self, ids: &[&str], member: &Member) -> bool {
+        self.findings
+            .iter()
+            .any(|finding| ids.contains(&finding.id) && finding.members.contains(&member.label()))
     }
 
     /// Records a check that lacked its facts. Members with the same reason share one entry.

@@ -1,15 +1,14 @@
 //! The facts that the members have reported, without any judgement.
 
+mod reading;
+
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
-use client::metrics::Metrics;
+use client::metrics::{Metrics, Sample};
 use notation::hex;
 use proto::etcdserverpb as pb;
 
 use crate::arguments::Arguments;
-
-/// The quota of a member whose flag is 0.
-const QUOTA_BYTES_DEFAULT: i64 = 2 << 30;
 
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
@@ -30,8 +29,8 @@ pub struct Survey {
     pub newcomers: Vec<(String, String)>,
     /// True if a call needs a user; `None` if that is unknown.
     pub needs_user: Option<bool>,
-    /// The caller's own certificate file, and its whole days left.
-    pub own_certificate: Option<(String, i64)>,
+    /// The caller's own files of `--cert` and `--cacert`, and their whole days left.
+    pub own_certificates: Vec<(String, i64)>,
     /// [`Observer`](crate::Observer) leaves this to its caller.
     pub backup: Option<Backup>,
 }
@@ -52,6 +51,10 @@ pub struct Member {
     /// Set if there is no answer.
     pub silence: Option<Silence>,
     pub handshakes: Vec<Handshake>,
+    /// Whether one of `peer_urls` accepts a connection from this host. It is tried only if a check needs it.
+    pub accepts_peers: Option<bool>,
+    /// The ID of another cluster that answers at the member's client URL.
+    pub foreign_cluster: Option<u64>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -70,6 +73,66 @@ pub struct Answer {
     pub last: Reading,
     pub interval: Duration,
     pub hash: Result<Hash, String>,
+    /// The time in which a request to this member went through the log. `None` for a learner, which takes none.
+    pub passage: Option<Result<Duration, CallError>>,
+    /// It is read after the passages of all members.
+    pub position: Option<Position>,
+    /// True if the endpoint leads to other members too.
+    pub is_shared: bool,
+}
+
+/// A revision, and the applied indexes at one of which the member had it. Go etcd reads the two at different moments.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Position {
+    pub revision: i64,
+    pub indexes: RangeInclusive<u64>,
+}
+
+impl Position {
+    /// True if no one log leads to both. An entry raises the revision by one at most.
+    #[must_use]
+    pub fn contradicts(&self, other: &Position) -> bool {
+        let (low, high) = if self.revision < other.revision { (self, other) } else { (other, self) };
+        high.revision.abs_diff(low.revision) > high.indexes.end().saturating_sub(*low.indexes.start())
+    }
+}
+
+impl Answer {
+    #[must_use]
+    pub fn new(endpoint: String, reading: Reading) -> Answer {
+        let hash = Err("no other member answers".to_owned());
+        Answer {
+            endpoint,
+            first: reading.clone(),
+            last: reading,
+            interval: Duration::ZERO,
+            hash,
+            passage: None,
+            position: None,
+            is_shared: false,
+        }
+    }
+
+    #[must_use]
+    pub fn has_passed(&self) -> bool {
+        matches!(self.passage, Some(Ok(_)))
+    }
+
+    /// The growth of the sum of some counters between the readings. `None` if the member has none of them.
+    pub fn growth(&self, name: &str, is_wanted: impl Fn(&Sample) -> bool) -> Option<f64> {
+        let sum = |metrics: &Metrics| {
+            metrics.samples(name).filter(|it| is_wanted(it)).map(|it| it.value).reduce(|a, b| a + b)
+        };
+        let growth =
+            sum(self.last.metrics.as_ref().ok()?)? - sum(self.first.metrics.as_ref().ok()?).unwrap_or(0.0);
+        (!self.interval.is_zero() && growth >= 0.0).then_some(growth)
+    }
+
+    /// The bytes of raft's messages that have come from a member between the readings.
+    #[must_use]
+    pub fn received_from(&self, id: u64) -> Option<f64> {
+        self.growth("etcd_network_peer_received_bytes_total", |it| it.id("From") == Some(id))
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -82,6 +145,18 @@ pub struct Reading {
 /// Why a request has no answer. It prints in the words of a report.
 #[derive(Clone, Debug)]
 pub struct CallError(pub client::Error);
+
+impl CallError {
+    /// True if the member has turned the caller away, which says nothing about its health.
+    #[must_use]
+    pub fn is_about_login(&self) -> bool {
+        let error = &self.0;
+        error.lacks_user()
+            || error.is_denied()
+            || error.is_unknown_token()
+            || error.is(client::EtcdError::OldAuthRevision)
+    }
+}
 
 impl fmt::Display for CallError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -104,6 +179,7 @@ pub struct Disk<'a> {
 /// The content of `/debug/vars`.
 #[derive(Clone, Debug, Default)]
 pub struct Variables {
+    pub member_id: Option<u64>,
     pub arguments: Arguments,
     /// On the leader: each member's ID, and the number of committed entries that its log lacks.
     pub backlogs: Vec<(u64, u64)>,
@@ -126,8 +202,7 @@ pub struct Handshake {
 
 #[derive(Clone, Debug)]
 pub struct Presented {
-    /// The Unix times between which all certificates of the chain are valid.
-    pub validity: RangeInclusive<i64>,
+    pub chain: tls::Summary,
     pub demands_certificate: bool,
 }
 
@@ -165,132 +240,6 @@ impl fmt::Display for Release {
     }
 }
 
-impl Reading {
-    #[must_use]
-    pub fn metric(&self, name: &str) -> Option<f64> {
-        self.metrics.as_ref().ok()?.value(name)
-    }
-
-    fn label(&self, name: &str, label: &str) -> Option<&str> {
-        Some(self.metrics.as_ref().ok()?.raised(name).next()?.label(label))
-    }
-
-    /// Reads a figure from the status, or else from a metric, which needs no login.
-    fn figure(&self, field: fn(&pb::StatusResponse) -> i64, metric: &str) -> Option<i64> {
-        self.status.as_ref().ok().map(field).or(self.metric(metric).map(|value| value as i64))
-    }
-
-    pub(crate) fn header(&self) -> Option<&pb::ResponseHeader> {
-        self.status.as_ref().ok()?.header.as_ref()
-    }
-
-    #[must_use]
-    pub fn id(&self) -> Option<u64> {
-        let from_metrics = || self.metrics.as_ref().ok()?.member_id();
-        self.header().map(|header| header.member_id).or_else(from_metrics)
-    }
-
-    #[must_use]
-    pub fn has_leader(&self) -> bool {
-        self.figure(|status| (status.leader != 0).into(), "etcd_server_has_leader") == Some(1)
-    }
-
-    #[must_use]
-    pub fn is_leader(&self) -> bool {
-        let leads = |status: &pb::StatusResponse| {
-            status.header.as_ref().is_some_and(|header| header.member_id == status.leader).into()
-        };
-        self.figure(leads, "etcd_server_is_leader") == Some(1)
-    }
-
-    #[must_use]
-    pub fn is_learner(&self) -> bool {
-        self.figure(|status| status.is_learner.into(), "etcd_server_is_learner") == Some(1)
-    }
-
-    #[must_use]
-    pub fn committed(&self) -> Option<i64> {
-        self.figure(|status| status.raft_index as i64, "etcd_server_proposals_committed_total")
-    }
-
-    #[must_use]
-    pub fn applied(&self) -> Option<i64> {
-        self.figure(|status| status.raft_applied_index as i64, "etcd_server_proposals_applied_total")
-    }
-
-    #[must_use]
-    pub fn revision(&self) -> Option<i64> {
-        let revision =
-            |status: &pb::StatusResponse| status.header.as_ref().map_or(0, |header| header.revision);
-        self.figure(revision, "etcd_debugging_mvcc_current_revision")
-    }
-
-    #[must_use]
-    pub fn file_bytes(&self) -> Option<i64> {
-        self.figure(|status| status.db_size, "etcd_mvcc_db_total_size_in_bytes")
-    }
-
-    #[must_use]
-    pub fn used_bytes(&self) -> Option<i64> {
-        self.figure(|status| status.db_size_in_use, "etcd_mvcc_db_total_size_in_use_in_bytes")
-    }
-
-    /// Only Quorate reports its disks.
-    #[must_use]
-    pub fn fullest_disk(&self) -> Option<Disk<'_>> {
-        let metrics = self.metrics.as_ref().ok()?;
-        let disks = metrics.raised("quorate_disk_size_bytes").filter_map(|total| {
-            let name = total.label("disk");
-            let free_bytes =
-                metrics.samples("quorate_disk_free_bytes").find(|free| free.label("disk") == name)?.value;
-            Some(Disk { name, free_bytes, free_share: free_bytes / total.value })
-        });
-        disks.min_by(|a, b| a.free_share.total_cmp(&b.free_share))
-    }
-
-    /// Negative if the member has no quota. Before 3.6, only the metrics have it.
-    #[must_use]
-    pub fn quota_bytes(&self) -> Option<i64> {
-        let reported =
-            self.status.as_ref().ok().map(|status| status.db_size_quota).filter(|bytes| *bytes != 0);
-        let bytes = reported.or(self.metric("etcd_server_quota_backend_bytes").map(|bytes| bytes as i64))?;
-        Some(if bytes == 0 { QUOTA_BYTES_DEFAULT } else { bytes })
-    }
-
-    #[must_use]
-    pub fn version(&self) -> Option<&str> {
-        let reported = self.status.as_ref().ok().map(|status| status.version.as_str());
-        reported.or(self.label("etcd_server_version", "server_version"))
-    }
-
-    #[must_use]
-    pub fn cluster_release(&self) -> Option<Release> {
-        Release::parse(self.label("etcd_cluster_version", "cluster_version")?)
-    }
-
-    #[must_use]
-    pub fn is_quorate(&self) -> Option<bool> {
-        Some(self.label("etcd_server_go_version", "server_go_version")?.contains("Quorate"))
-    }
-
-    /// Returns the members for which the alarm `kind`, such as `NOSPACE`, is raised.
-    #[must_use]
-    pub fn alarms(&self, kind: &str) -> Vec<u64> {
-        let Ok(status) = &self.status else {
-            let raised =
-                self.metrics.iter().flat_map(|metrics| metrics.raised("etcd_debugging_server_alarms"));
-            return raised
-                .filter(|one| one.label("alarm_type") == kind)
-                .filter_map(|one| one.id("server_id"))
-                .collect();
-        };
-        let id = |text: &String| {
-            text.split_whitespace().find_map(|word| word.strip_prefix("memberID:")?.parse().ok()).unwrap_or(0)
-        };
-        status.errors.iter().filter(|text| text.contains(&format!("alarm:{kind}"))).map(id).collect()
-    }
-}
-
 impl Member {
     /// Returns only the member's row of the member list.
     pub(crate) fn as_listed(&self) -> Member {
@@ -325,6 +274,17 @@ impl Member {
     #[must_use]
     pub fn flag(&self, name: &str) -> Option<&str> {
         self.arguments()?.value(name)
+    }
+
+    /// Returns `urls` if none of them is in the member list.
+    pub(crate) fn unlisted<'a>(&self, urls: &'a str) -> Option<&'a str> {
+        let is_listed = |url: &str| self.peer_urls.iter().any(|listed| listed == url);
+        (!urls.is_empty() && !self.peer_urls.is_empty() && !urls.split(',').any(is_listed)).then_some(urls)
+    }
+
+    /// The peer URLs of the member's command line, if the member list has others.
+    pub(crate) fn moved_to(&self) -> Option<&str> {
+        self.unlisted(self.flag("initial-advertise-peer-urls")?)
     }
 
     #[must_use]
@@ -373,17 +333,36 @@ impl Survey {
         self.login_error.is_none() && refusals.chain(&self.list_error).any(|error| error.0.lacks_user())
     }
 
-    /// True if the member answers, or if a member that answers has a connection to it. `None` if no metrics tell.
+    /// The leader that answers, or else the one that a member follows.
+    #[must_use]
+    pub fn leader_id(&self) -> Option<u64> {
+        let mut followed = self.answering().filter_map(|(_, it)| Some(it.last.status.as_ref().ok()?.leader));
+        self.leader().map(|leader| leader.id).or(followed.find(|id| *id != 0))
+    }
+
+    /// The members whose view of their peers counts: those with a leader, or all if none has one.
+    pub fn witnesses(&self) -> impl Iterator<Item = (&Member, &Answer)> {
+        self.answering().filter(|(_, answer)| answer.last.has_leader() || !self.has_leader())
+    }
+
+    /// True if the member answers, or if a member that answers has a connection to it. `None` if nothing tells.
     #[must_use]
     pub fn is_running(&self, member: &Member) -> Option<bool> {
         if member.answer.is_some() {
             return Some(true);
         }
-        let witnesses = self
-            .members
-            .iter()
-            .filter(|other| other.reading().is_some_and(|it| it.has_leader() || !self.has_leader()));
-        witnesses.filter_map(Member::metrics).map(|metrics| metrics.is_connected_to(member.id)).max()
+        // A connection to a host that has lost its power stays open for some seconds, but a follower answers its leader.
+        let leader = self.leader().and_then(|leader| leader.answer.as_ref());
+        if leader.is_some_and(|it| {
+            it.first.is_leader() && it.has_passed() && it.received_from(member.id) == Some(0.0)
+        }) {
+            return Some(false);
+        }
+        let connected =
+            self.witnesses().filter_map(|(it, _)| Some(it.metrics()?.is_connected_to(member.id))).max();
+        let reaches_others =
+            self.answering().map(|(it, _)| it.accepts_peers == Some(true)).min() == Some(true);
+        connected.or((reaches_others && member.accepts_peers == Some(false)).then_some(false))
     }
 
     /// Returns the members for which any member reports the alarm `kind`. With a leader, only its view counts.
@@ -408,7 +387,10 @@ impl Survey {
         let serves = |(member, answer): &(&Member, &Answer)| {
             !member.is_learner && (answer.last.has_leader() || !self.has_leader())
         };
-        self.answering().filter(serves).map(|(_, answer)| answer.endpoint.as_str()).collect()
+        let mut endpoints: Vec<&str> =
+            self.answering().filter(serves).map(|(_, it)| it.endpoint.as_str()).collect();
+        endpoints.dedup();
+        endpoints
     }
 
     /// Groups the members whose hashes are comparable by their hash, the largest group first.

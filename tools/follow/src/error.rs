@@ -21,6 +21,8 @@ pub enum Error {
     OtherLog(PathBuf),
     #[error("the member's snapshot is unusable: {0}")]
     Snapshot(String),
+    #[error("cannot use the snapshot {path:?}: {reason}")]
+    File { path: PathBuf, reason: String },
     #[error("cannot write a working copy of the database in {dir:?}: {}", os_error(.source))]
     Scratch { dir: PathBuf, source: io::Error },
     #[error(

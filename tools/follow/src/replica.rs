@@ -1,6 +1,6 @@
 //! Quorate's state machine on a private copy of a database, without raft, a clock or a quota.
 
-use std::{io, os::unix::fs::FileExt as _, sync::Arc};
+use std::{fs::File, io, os::unix::fs::FileExt as _, path::Path, sync::Arc};
 
 use backend::Committer;
 use disk::RealDisk;
@@ -15,6 +15,8 @@ use crate::{CHECKSUM_BYTES, Error, Hash, Scratch};
 /// The open batch is committed at this many changes, or at this many bytes of entries.
 const BATCH_CHANGES: usize = 50_000;
 const BATCH_BYTES: usize = 16 << 20;
+/// A database's size is a multiple of this, so a checksum after it shows in the file's size.
+const SECTOR_BYTES: u64 = 512;
 /// Bytes read at a time for the checksum.
 const CHUNK_BYTES: u64 = 1 << 20;
 
@@ -37,6 +39,33 @@ impl Replica {
             .and_then(|file_info| file.set_len(file_info.len().saturating_sub(CHECKSUM_BYTES)));
         cut.map_err(|error| scratch.failed(error))?;
         Replica::open_database(scratch)
+    }
+
+    /// Opens a copy of a snapshot, or of a stopped member's database, which has no checksum.
+    pub fn open_file(path: &Path, mut scratch: Scratch) -> Result<Replica, Error> {
+        let unusable = |reason: String| Error::File { path: path.into(), reason };
+        let unreadable = |error| unusable(notation::os_error(&error));
+        let file = File::open(path).map_err(unreadable)?;
+        let length = file.metadata().map_err(unreadable)?.len();
+        let bytes = length - length % SECTOR_BYTES;
+        if bytes == 0 || ![0, CHECKSUM_BYTES].contains(&(length - bytes)) {
+            return Err(unusable("it is cut short, compressed, or no snapshot".into()));
+        }
+        scratch.limit_space(bytes)?;
+        let (mut hash, mut buffer) = (Sha256::new(), vec![0; CHUNK_BYTES as usize]);
+        for offset in (0..bytes).step_by(CHUNK_BYTES as usize) {
+            let chunk = &mut buffer[..(bytes - offset).min(CHUNK_BYTES) as usize];
+            file.read_exact_at(chunk, offset).map_err(unreadable)?;
+            hash.update(&chunk);
+            scratch.append(chunk)?;
+        }
+        let checksum = &mut buffer[..(length - bytes) as usize];
+        file.read_exact_at(checksum, bytes).map_err(unreadable)?;
+        if !hash.finalize().starts_with(checksum) {
+            return Err(unusable("its checksum is wrong; `quorate salvage` reads what is intact".into()));
+        }
+        let (committer, state) = load(&scratch).map_err(|error| unusable(error.to_string()))?;
+        Ok(Replica { scratch, committer, state, batch_bytes: 0 })
     }
 
     /// Opens a database that ends without a checksum.

@@ -1,5 +1,6 @@
 //! The command lines, and the text that they print.
 
+pub mod find;
 pub mod history;
 pub mod ls;
 mod setup;
@@ -7,4 +8,5 @@ pub mod show;
 mod text;
 pub mod undo;
 mod undo_report;
+mod undo_source;
 pub mod usage;

@@ -1,7 +1,6 @@
 //! Changes one key, but only if nobody else has changed it since it was read.
 
 use bytes::Bytes;
-use kube::Secrets;
 use proto::{
     etcdserverpb::{
         Compare, DeleteRangeRequest, PutRequest, RequestOp, TxnRequest,
@@ -15,7 +14,9 @@ use crate::{
     cluster::Cluster,
     difference::{Line, difference},
     error::Error,
-    value::Value,
+    pages::count,
+    value::{Reveal, Value},
+    window::Span,
 };
 
 #[derive(Clone, Debug)]
@@ -33,34 +34,69 @@ pub struct Preview {
     /// 0 if the key does not exist. If this is not the edit's, the edit would fail.
     pub mod_revision: i64,
     pub is_unchanged: bool,
-    /// In hexadecimal if the texts are equal, as with an encrypted value or a final newline.
+    /// In hexadecimal if the texts are equal, as with an encrypted value.
     pub difference: Vec<Line>,
     pub has_hidden_values: bool,
+    pub cluster_id: u64,
+    /// True if the old or the new value is Kubernetes'.
+    pub is_kubernetes: bool,
+    pub has_lease: bool,
+    /// The parser's error, if the old value is an object or a list in JSON, and the new one is no JSON.
+    pub json_error: Option<String>,
 }
 
 impl Edit {
     /// # Errors
     /// The key cannot be read.
-    pub async fn preview(&self, cluster: &Cluster, secrets: Secrets) -> Result<Preview, Error> {
+    pub async fn preview(&self, cluster: &Cluster, reveal: Reveal) -> Result<Preview, Error> {
+        let cluster_id = self.cluster_id(cluster).await?;
         let (present, _) = cluster.get(&self.key, 0).await?;
         let next = self.value.clone().map(|value| KeyValue {
             key: self.key.clone().into(),
             value,
             ..KeyValue::default()
         });
-        let values = [&present, &next].map(|row| row.as_ref().map(|row| Value::stored(row, secrets)));
+        let values = [&present, &next].map(|row| row.as_ref().map(|row| Value::stored(row, reveal)));
         let has_hidden_values = values.iter().flatten().any(Value::is_hidden);
         let mut lines = difference(values[0].as_ref(), values[1].as_ref());
         if lines.is_empty() && !has_hidden_values {
             let [old, new] = [&present, &next].map(|row| row.as_ref().map(in_hexadecimal));
             lines = difference(old.as_ref(), new.as_ref());
         }
+        match [&present, &next].map(|row| row.as_ref().is_some_and(|row| row.value.ends_with(b"\n"))) {
+            _ if has_hidden_values || next.is_none() => {}
+            [false, true] => lines.extend([Line::Gap, Line::Added("(a final newline)".into())]),
+            [true, false] => lines.extend([Line::Gap, Line::Removed("(a final newline)".into())]),
+            _ => {}
+        }
+        let parse = |row: &KeyValue| serde_json::from_slice::<serde::de::IgnoredAny>(&row.value);
+        let was_json = present.as_ref().is_some_and(|row| {
+            matches!(row.value.trim_ascii_start(), [b'{' | b'[', ..]) && parse(row).is_ok()
+        });
         Ok(Preview {
+            cluster_id,
+            is_kubernetes: values
+                .iter()
+                .flatten()
+                .any(|it| !matches!(it, Value::Text { .. } | Value::Binary { .. })),
+            has_lease: present.as_ref().is_some_and(|row| row.lease != 0),
+            json_error: next
+                .as_ref()
+                .filter(|_| was_json)
+                .and_then(|row| Some(parse(row).err()?.to_string())),
             mod_revision: present.as_ref().map_or(0, |row| row.mod_revision),
             is_unchanged: present.map(|row| row.value) == self.value,
             difference: lines,
             has_hidden_values,
         })
+    }
+
+    /// The ID of the cluster that answers now.
+    ///
+    /// # Errors
+    /// The key cannot be read.
+    pub async fn cluster_id(&self, cluster: &Cluster) -> Result<u64, Error> {
+        Ok(count(cluster, &Span::key(&self.key), 0).await?.cluster_id)
     }
 
     /// Returns the revision of the write, or `None` if the key has changed meanwhile.

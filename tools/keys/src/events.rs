@@ -1,4 +1,4 @@
-//! Reads a key's past events with a watch, and finds their end.
+//! Reads the past events of a key or a range with a watch, and finds their end.
 //!
 //! The end is an event at or after the last revision of interest, or a progress notification. A member sends that only
 //! after all earlier events. Go etcd drops a progress request while the watcher catches up, so the request is repeated.
@@ -25,6 +25,8 @@ const UNORDERED_PAUSE: Duration = Duration::from_secs(2);
 
 pub struct Events<'a> {
     pub key: &'a [u8],
+    /// Empty for one key.
+    pub range_end: Vec<u8>,
     pub first_revision: i64,
     pub last_revision: i64,
     pub end: End,
@@ -61,8 +63,13 @@ impl Events<'_> {
     ) -> Result<(), Error> {
         let key = self.key.to_vec().into();
         let start_revision = self.first_revision;
-        let create =
-            WatchCreateRequest { key, start_revision, fragment: true, ..WatchCreateRequest::default() };
+        let create = WatchCreateRequest {
+            key,
+            range_end: self.range_end.clone().into(),
+            start_revision,
+            fragment: true,
+            ..WatchCreateRequest::default()
+        };
         let call = CallOptions { deadline: None, require_leader: true };
         let open = cluster.client.duplex(&method::WATCH, call, request(RequestUnion::CreateRequest(create)));
         let (sender, mut receiver) =
@@ -101,7 +108,8 @@ impl Events<'_> {
                     take(event)?;
                 }
             }
-            if reached >= self.last_revision {
+            // The events of one revision may continue in the next fragment.
+            if reached > self.last_revision || reached == self.last_revision && !response.fragment {
                 return Ok(());
             }
         }

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 
-use kube::Secrets;
 use proto::mvccpb::{Event, KeyValue, event::EventType};
 use serde::Serialize;
 
@@ -12,13 +11,14 @@ use crate::{
     error::Error,
     events::{End, Events},
     progress::{OnProgress, report},
+    revival::{Life, Revival},
     show::Version,
-    value::Value,
+    value::{Reveal, Value},
 };
 
 /// The first attempt finds the compaction. Further ones are needed only if another compaction overtakes the watch, or
 /// the watch a login.
-const ATTEMPTS_MAX: usize = 10;
+pub(crate) const ATTEMPTS_MAX: usize = 10;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct History {
@@ -32,6 +32,9 @@ pub struct History {
     pub may_be_incomplete: bool,
     /// The oldest comes first.
     pub changes: Vec<Change>,
+    /// Set if the key is deleted or being deleted, and the history has a version from before that.
+    #[serde(skip)]
+    pub revival: Option<Revival>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -78,6 +81,7 @@ struct Newest {
     omitted: u64,
     /// The last version among the omitted events.
     before: Option<KeyValue>,
+    life: Life,
 }
 
 /// Returns the changes of `key`. The member reads the history of all keys for that. The progress is in changes.
@@ -88,7 +92,7 @@ pub async fn history(
     cluster: &Cluster,
     key: &[u8],
     extent: Extent,
-    secrets: Secrets,
+    reveal: Reveal,
     on_progress: OnProgress<'_>,
 ) -> Result<History, Error> {
     let (mut compact_revision, mut attempts) = (0, 0);
@@ -103,8 +107,15 @@ pub async fn history(
             outcome => {
                 let (newest, revision, end) = outcome?;
                 let (omitted, may_be_incomplete) = (newest.omitted, end == End::UnorderedProgress);
-                let changes = newest.into_changes(secrets);
-                return Ok(History { revision, compact_revision, omitted, may_be_incomplete, changes });
+                let (revival, changes) = (newest.life.ended.clone(), newest.into_changes(reveal));
+                return Ok(History {
+                    revision,
+                    compact_revision,
+                    omitted,
+                    may_be_incomplete,
+                    changes,
+                    revival,
+                });
             }
         }
     }
@@ -119,7 +130,7 @@ pub async fn versions(
     cluster: &Cluster,
     key: &[u8],
     extent: Extent,
-    secrets: Secrets,
+    reveal: Reveal,
 ) -> Result<History, Error> {
     let (mut next, revision) = cluster.get(key, extent.until_revision).await?;
     let (mut newest, mut compact_revision) = (Newest::default(), 0);
@@ -145,7 +156,8 @@ pub async fn versions(
         compact_revision,
         omitted,
         may_be_incomplete: false,
-        changes: newest.into_changes(secrets),
+        revival: None,
+        changes: newest.into_changes(reveal),
     })
 }
 
@@ -177,7 +189,9 @@ async fn attempt(
             newest.push(event, extent);
             report(on_progress, newest.omitted + newest.events.len() as u64, 0)
         };
-        Events { key, first_revision: compact_revision + 1, last_revision, end }.read(cluster, take).await?;
+        Events { key, range_end: Vec::new(), first_revision: compact_revision + 1, last_revision, end }
+            .read(cluster, take)
+            .await?;
     }
     Ok((newest, revision, end))
 }
@@ -188,6 +202,7 @@ impl Newest {
             // A part of a response would keep the whole in memory.
             (row.key, row.value) = (row.key.to_vec().into(), row.value.to_vec().into());
         }
+        self.life.add(&event);
         self.bytes += value_bytes(&event);
         self.events.push_back(event);
         while (self.events.len() > extent.changes_max
@@ -201,8 +216,8 @@ impl Newest {
         }
     }
 
-    fn into_changes(self, secrets: Secrets) -> Vec<Change> {
-        let mut before = self.before.map(|row| (Value::stored(&row, secrets), row.value));
+    fn into_changes(self, reveal: Reveal) -> Vec<Change> {
+        let mut before = self.before.map(|row| (Value::stored(&row, reveal), row.value));
         let change = |event: Event| {
             let is_deletion = event.r#type() == EventType::Delete;
             let row = event.kv.unwrap_or_default();
@@ -216,7 +231,7 @@ impl Newest {
                     difference: Vec::new(),
                 };
             }
-            let value = Value::stored(&row, secrets);
+            let value = Value::stored(&row, reveal);
             let before = before.replace((value.clone(), row.value.clone()));
             Change {
                 revision,

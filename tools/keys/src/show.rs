@@ -1,12 +1,15 @@
 //! One version of one key.
 
 use bytes::Bytes;
-use kube::Secrets;
 use proto::{etcdserverpb::RangeRequest, mvccpb::KeyValue};
 use serde::Serialize;
 use terminal::Raw;
 
-use crate::{cluster::Cluster, error::Error, value::Value};
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    value::{Reveal, Value},
+};
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Version {
@@ -47,10 +50,10 @@ pub struct Stored {
 ///
 /// # Errors
 /// The key does not exist at that revision, or the call fails.
-pub async fn stored(cluster: &Cluster, key: &[u8], revision: i64, secrets: Secrets) -> Result<Stored, Error> {
+pub async fn stored(cluster: &Cluster, key: &[u8], revision: i64, reveal: Reveal) -> Result<Stored, Error> {
     let (row, revision) = cluster.get(key, revision).await?;
     let row = row.ok_or_else(|| Error::NotFound { key: Raw(key.to_vec()), revision })?;
-    let version = Version::new(&row, Value::served(&row, secrets));
+    let version = Version::new(&row, Value::served(&row, reveal));
     Ok(Stored { bytes: (!version.value.is_hidden()).then_some(row.value), version, lease_id: row.lease })
 }
 
@@ -58,8 +61,8 @@ pub async fn stored(cluster: &Cluster, key: &[u8], revision: i64, secrets: Secre
 ///
 /// # Errors
 /// As [`stored`].
-pub async fn show(cluster: &Cluster, key: &[u8], revision: i64, secrets: Secrets) -> Result<Version, Error> {
-    Ok(stored(cluster, key, revision, secrets).await?.version)
+pub async fn show(cluster: &Cluster, key: &[u8], revision: i64, reveal: Reveal) -> Result<Version, Error> {
+    Ok(stored(cluster, key, revision, reveal).await?.version)
 }
 
 /// Returns the revision of the last put of `key`, or 0 if it does not exist. The value is not sent.

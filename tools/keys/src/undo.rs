@@ -1,7 +1,7 @@
 //! Returns the keys of a prefix to an earlier state, which comes from the cluster's history or from a backup.
 //!
 //! [`plan`] and [`apply`] each compare that state with the cluster at one revision, key by key, so their memory does not
-//! grow with the number of keys.
+//! grow with the number of keys. Only the names and owners of Kubernetes' objects are kept, for their order.
 //!
 //! Invariants:
 //! - A write takes effect only if its key still has the mod revision that was compared. So a transaction can be sent
@@ -10,12 +10,15 @@
 
 mod apply;
 mod comparison;
+mod order;
 mod plan;
 mod request;
 mod rows;
+mod warnings;
 mod write;
 
 pub use apply::{Applied, Reason, Skipped, apply};
 pub use comparison::Action;
 pub use plan::{Counts, Detail, Plan, Step, plan};
 pub use request::{Past, Undo};
+pub use warnings::Warning;

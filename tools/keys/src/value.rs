@@ -5,6 +5,14 @@ use proto::mvccpb::KeyValue;
 use serde::Serialize;
 use terminal::{Raw, line, name};
 
+/// The parts of Kubernetes' objects that are shown only on request.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Reveal {
+    pub secrets: bool,
+    /// Affects only the YAML.
+    pub managed_fields: bool,
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(tag = "format", rename_all = "snake_case")]
 pub enum Value {
@@ -33,26 +41,37 @@ pub enum Value {
 
 impl Value {
     /// Leaves out an object's `resourceVersion`, which would be part of every difference.
-    pub(crate) fn stored(row: &KeyValue, secrets: Secrets) -> Value {
-        Value::new(row, secrets, None)
+    pub(crate) fn stored(row: &KeyValue, reveal: Reveal) -> Value {
+        Value::new(row, reveal, None)
     }
 
     /// Gives an object the `resourceVersion` that kube-apiserver reports.
-    pub(crate) fn served(row: &KeyValue, secrets: Secrets) -> Value {
-        Value::new(row, secrets, Some(row.mod_revision))
+    pub(crate) fn served(row: &KeyValue, reveal: Reveal) -> Value {
+        Value::new(row, reveal, Some(row.mod_revision))
     }
 
-    fn new(row: &KeyValue, secrets: Secrets, resource_version: Option<i64>) -> Value {
-        match kube::decode(&row.value, secrets) {
+    fn new(row: &KeyValue, reveal: Reveal, resource_version: Option<i64>) -> Value {
+        match kube::decode(&row.value, if reveal.secrets { Secrets::Show } else { Secrets::Hide }) {
             Some(Stored::Object(mut object)) => {
                 if let Some(revision) = resource_version {
                     object.set_resource_version(revision);
                 }
-                let (has_hidden_values, yaml) = (object.has_hidden_values(), object.yaml());
-                Value::Kubernetes { object: object.json().clone(), has_hidden_values, yaml }
+                let (has_hidden_values, json) = (object.has_hidden_values(), object.json().clone());
+                if !reveal.managed_fields {
+                    object.remove_managed_fields();
+                }
+                // JSON is YAML too.
+                let exact = str::from_utf8(&row.value)
+                    .ok()
+                    .filter(|text| !has_hidden_values && kube::alters_numbers(text));
+                Value::Kubernetes {
+                    object: json,
+                    has_hidden_values,
+                    yaml: exact.map_or_else(|| object.yaml(), str::to_owned),
+                }
             }
             Some(Stored::Encrypted { provider, key_name }) => Value::Encrypted { provider, key_name },
-            None if matches!(secrets, Secrets::Hide) && kube::is_secret_key(&row.key) => Value::Hidden,
+            None if !reveal.secrets && kube::is_secret_key(&row.key) => Value::Hidden,
             None => match String::from_utf8(row.value.to_vec()) {
                 Ok(text) => Value::Text { text },
                 Err(error) => Value::Binary { bytes: Raw(error.into_bytes()) },
@@ -60,7 +79,7 @@ impl Value {
         }
     }
 
-    /// True if [`Secrets::Show`] would show more.
+    /// True if [`Reveal::secrets`] would show more.
     #[must_use]
     pub fn is_hidden(&self) -> bool {
         matches!(self, Value::Hidden | Value::Kubernetes { has_hidden_values: true, .. })

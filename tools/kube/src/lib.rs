@@ -4,6 +4,8 @@
 
 mod cbor;
 mod forms;
+mod identity;
+mod numbers;
 mod protobuf;
 mod secret;
 mod table;
@@ -14,6 +16,8 @@ mod yaml;
 
 use serde_json::Value;
 
+pub use identity::{Identity, Kind, is_in_namespace};
+pub use numbers::alters_numbers;
 pub use secret::is_secret_key;
 pub use yaml::document as yaml;
 
@@ -63,6 +67,12 @@ impl Object {
     #[must_use]
     pub fn has_hidden_values(&self) -> bool {
         self.has_hidden_values
+    }
+
+    pub fn remove_managed_fields(&mut self) {
+        if let Some(Value::Object(metadata)) = self.json.get_mut("metadata") {
+            metadata.remove("managedFields");
+        }
     }
 
     /// The API server does not store this field. It takes it from the key's mod revision.

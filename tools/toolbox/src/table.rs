@@ -10,6 +10,7 @@ use crate::tool::Tool;
 pub fn tools() -> Vec<Tool> {
     let mut tools = vec![
         Tool::client(&keys::commands::ls::COMMAND, keys::commands::ls::run),
+        Tool::client(&keys::commands::find::COMMAND, keys::commands::find::run),
         Tool::client(&keys::commands::show::COMMAND, keys::commands::show::run),
         Tool::client(&keys::commands::history::COMMAND, keys::commands::history::run),
         Tool::client(&keys::commands::undo::COMMAND, keys::commands::undo::run),

@@ -1,6 +1,6 @@
 //! The command line of `quorate top`.
 
-use std::time::Duration;
+use std::{io::Read as _, time::Duration};
 
 use cobra::{
     exit::{self, Failure, Outcome, write_line, write_out},
@@ -10,7 +10,11 @@ use cobra::{
     spec::{Command, Positional},
 };
 use ctl::Session;
-use terminal::{Palette, json, line, name};
+use terminal::{
+    Palette, json, line, name,
+    screen::{self, SingleKeys},
+};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{load::Load, survey::survey, text::draw};
 
@@ -22,7 +26,7 @@ pub static COMMAND: Command<()> = Command {
     usage: "top [options]",
     short: "Shows who loads the cluster, live",
     long: "Shows the calls and bytes a second by client, prefix and method, and the slowest recent calls. The rates are\n\
-           those of the last 5 to 10 s. On a terminal it repeats until Ctrl-C; otherwise it prints once.\n\
+           those of the last 5 to 10 s. On a terminal it repeats until q or Ctrl-C; otherwise it prints once.\n\
            It needs Quorate members, and with authentication the role root.\n",
     example: "  quorate top\n  quorate top -w json --count 0 --interval 10s",
     flags: &[
@@ -49,31 +53,60 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             return Err(Failure::new(exit::BAD_ARGS, rule));
         }
         let (client, timeout) = (session.client().await?, flags.duration("command-timeout").to_std());
-        for round in 1.. {
-            let mut load = survey(&client, &session.config, timeout).await;
-            load.cut(limit);
-            if round == 1 && load.members.is_empty() {
-                return Err(failure(&load));
-            }
-            if wants_json {
-                write_line(&json(&load))?;
-            } else {
-                let start = if is_live && count != 1 {
-                    CLEAR
-                } else if round > 1 {
-                    "\n"
+        let fills_screen = is_live && count != 1;
+        let rounds = async {
+            for round in 1.. {
+                let mut load = survey(&client, &session.config, timeout).await;
+                load.cut(limit);
+                if round == 1 && load.members.is_empty() {
+                    return Err(failure(&load));
+                }
+                if wants_json {
+                    write_line(&json(&load))?;
+                } else if fills_screen {
+                    write_out(format!("{CLEAR}{}", draw_fitting(load, limit)).as_bytes())?;
                 } else {
-                    ""
-                };
-                write_out(format!("{start}{}", draw(&load, Palette::of_stdout())).as_bytes())?;
+                    let start = if round > 1 { "\n" } else { "" };
+                    write_out(format!("{start}{}", draw(&load, Palette::of_stdout())).as_bytes())?;
+                }
+                if round == count {
+                    break;
+                }
+                tokio::time::sleep(interval).await;
             }
-            if round == count {
-                break;
-            }
-            tokio::time::sleep(interval).await;
+            Ok(())
+        };
+        let keys = fills_screen.then(SingleKeys::begin).flatten();
+        tokio::select! {
+            outcome = rounds => outcome,
+            outcome = quit(), if keys.is_some() => outcome,
         }
-        Ok(())
     })
+}
+
+/// Shortens all tables alike, so that each stays in sight.
+fn draw_fitting(mut load: Load, limit: usize) -> String {
+    let Some(size) = screen::size() else { return draw(&load, Palette::of_stdout()) };
+    let mut text = String::new();
+    for limit in (1..=limit.min(size.0)).rev() {
+        load.cut(limit);
+        text = draw(&load, Palette::of_stdout());
+        if text.lines().count() < size.0 {
+            break;
+        }
+    }
+    screen::fit(&text, size)
+}
+
+/// Waits for the key q or for a signal, which must not end the process before the terminal is restored.
+async fn quit() -> Outcome {
+    let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
+    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let key = tokio::task::spawn_blocking(|| {
+        std::io::stdin().lock().bytes().map_while(Result::ok).any(|key| key == b'q')
+    });
+    tokio::select! { Ok(true) = key => (), _ = interrupt.recv() => (), _ = terminate.recv() => () }
+    Ok(())
 }
 
 fn failure(load: &Load) -> Failure {

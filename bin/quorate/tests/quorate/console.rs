@@ -114,6 +114,28 @@ fn a_write_needs_the_flag_the_origin_and_an_unchanged_key() {
 }
 
 #[test]
+fn a_write_is_refused_on_another_cluster_than_its_review() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put k first", "put k second"]);
+    let console = Console::start(&site, "--write --label staging");
+    let field = |page: &str, name: &str| {
+        let rest = page.split_once(&format!("name=\"{name}\"")).unwrap().1;
+        format!("{name}={}", rest.split(|c: char| !c.is_ascii_digit()).find(|it| !it.is_empty()).unwrap())
+    };
+    let (edit, undo) = ("key=k&base=3&value=third", "key=k&to=2&since=3");
+    let (review, plan) = (console.post("review", edit), console.get(&format!("plan.part?{undo}")));
+    has(&review, "<title>staging · ");
+    site.kill(&[1]);
+    std::fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    site.start(1, "--initial-cluster-token other");
+    site.prepare(&["put k old", "put k live"]);
+    console.until("key.part?key=k", "live");
+    has(&console.post("write", &format!("{edit}&{}", field(&review, "cluster"))), "another cluster");
+    has(&console.post("undo", &format!("{undo}&{}", field(&plan, "plan"))), "another cluster");
+    site.expect("get k @1", 0, "live");
+}
+
+#[test]
 fn the_overview_outlasts_its_endpoint_and_the_quorum() {
     let mut site = Site::electing(3, "--bcrypt-cost 4");
     site.prepare(&["put k v", "user add root:x", "user grant-role root root", "auth enable"]);

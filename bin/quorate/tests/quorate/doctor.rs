@@ -21,7 +21,7 @@ fn until(site: &Site, line: &str, code: i32, part: &str) -> String {
 #[test]
 fn it_follows_a_cluster_until_no_member_is_left() {
     let mut site = Site::electing(3, SMALL);
-    until(&site, "@1", 0, "No findings. 3 of 3 members answered");
+    until(&site, "unix://localhost:11", 0, "No findings. 3 of 3 members answered");
     until(&site, "@1 --migrate -w json", 0, r#""stage":"done""#);
     until(&site, "@1 --backup .", 2, "critical backup-missing");
     site.kill(&[3]);
@@ -37,7 +37,7 @@ fn the_printed_command_removes_a_learner_that_never_started() {
     let site = Site::new(1, SMALL);
     site.until("member add m2 --learner --peer-urls unix://localhost:22 @1", 0, "added");
     let text = until(&site, "@1", 1, "warning learner-down");
-    let fix = text.lines().find_map(|line| line.strip_prefix("    $ etcdctl ")).expect("a command");
+    let fix = text.lines().find_map(|line| line.split_once("Otherwise: etcdctl ")).expect("a command").1;
     site.expect(fix, 0, "removed");
     until(&site, "@1", 0, "No findings.");
 }
@@ -69,5 +69,20 @@ fn the_first_endpoint_chooses_between_two_clusters() {
 fn a_bad_token_is_no_healthy_cluster() {
     let site = Site::new(1, &format!("{SMALL} --bcrypt-cost 4"));
     site.prepare(&["user add root:x", "user grant-role root root", "auth enable"]);
+    until(&site, "@1", 1, "warning writes-unknown");
     until(&site, "@1 --auth-jwt-token bad", 2, "cannot log in: etcdserver: invalid auth token");
+}
+
+#[test]
+fn without_a_member_each_tool_names_the_address_and_the_cause() {
+    let site = Site::stopped(0);
+    for tool in ["ls", "find a", "show a", "history a", "undo a --rev 1", "usage", "top", "doctor"] {
+        let line = format!("{tool} --endpoints unix://localhost:11 --command-timeout 300ms");
+        let attempt = || {
+            let finished = command("quorate", site.dir(), &line).run();
+            let text = finished.stdout + &finished.stderr;
+            text.to_lowercase().contains("unix://localhost:11: no such file").then_some(()).ok_or(text)
+        };
+        wait::until(attempt).expect(tool);
+    }
 }

@@ -1,6 +1,7 @@
 //! `quorate ls`, `show`, `history` and `undo` on a real member. `tests/tools` runs them on Kubernetes and on Go etcd.
 
 mod fixture;
+mod harm;
 mod reading;
 mod relay;
 mod safety;

@@ -56,6 +56,10 @@ fn a_damaged_database_does_not_cost_the_quorum() {
     [2, 3].into_iter().for_each(|n| site.start(n, ""));
     site.until("get only-on-1-and-3 @3", 0, "yes");
     site.expect("get key @3", 0, VALUE);
+    site.kill(&[3]);
+    site.start(3, "");
+    site.until("get key @3", 0, VALUE);
+    assert!(site.member(3).metrics().unwrap().value("quorate_last_repair_timestamp_seconds") > Some(0.0));
     assert!(
         file(&site, 3, "member/snap/damaged/db").exists() && !file(&site, 3, "member/wal/damaged").exists()
     );
@@ -87,7 +91,7 @@ fn a_member_without_its_log_asks_who_it_is_until_it_has_been_repaired_too_often(
     let mut site = filled(3);
     site.kill(&[3]);
     fs::remove_dir_all(file(&site, 3, "member/wal")).unwrap();
-    assert!(last_words(&site, 3, "--quorate-repair=false").contains("etcdctl member replace"));
+    assert!(last_words(&site, 3, "--quorate-repair=false").contains("quorate member replace"));
     site.start(3, "");
     site.until("get key @3", 0, VALUE);
     site.kill(&[3]);

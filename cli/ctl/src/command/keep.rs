@@ -12,6 +12,7 @@ use super::{bad_args, text};
 use crate::cli::Invocation;
 use crate::program;
 use crate::session::Session;
+use crate::shell::Shell;
 use cobra::exit::{self, Failure, Outcome, write_line};
 
 pub async fn run(run: &mut Invocation) -> Outcome {
@@ -39,7 +40,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
             Ok([]) => errors.push(format!("{endpoint}: invalid response: it lists no cluster")),
             // Another endpoint may have met a rival that this one has not.
             Ok([own]) => calm = Some(format!("Cluster {} has no rival.", hex(own.cluster_id))),
-            Ok(sides) => return write_line(&comparison(sides)),
+            Ok(sides) => return write_line(&comparison(sides, &Shell::of_caller(&run.flags))),
             Err(error) => errors.push(format!("{endpoint}: {error}")),
         }
     }
@@ -84,7 +85,7 @@ fn kept(winner: u64, answer: &Kept) -> String {
     )
 }
 
-fn comparison(sides: &[Side]) -> String {
+fn comparison(sides: &[Side], shell: &Shell) -> String {
     let mut lines = vec![
         "These clusters continue the same data. Only the writes of the one that you keep stay.".to_owned(),
     ];
@@ -99,11 +100,13 @@ fn comparison(sides: &[Side]) -> String {
         lines.push(format!("\nCluster {id} ({origin}): seen at {}; {leader}.", joined(&side.names)));
         lines.extend(side.own_revisions.map(|count| format!("  Revisions that only it has: {count}")));
         lines.push(match side.has_leader {
-            true => format!(
-                "  To keep it: {} cluster keep {id} --endpoints {}",
-                program::name(),
-                joined(&side.client_urls)
-            ),
+            true => {
+                let endpoints: Vec<&str> = side.client_urls.iter().map(String::as_str).collect();
+                format!(
+                    "  To keep it: {}",
+                    shell.line(&format!("{} cluster keep {id}", program::name()), &endpoints, &[])
+                )
+            }
             false => "  To keep it, first start a majority of its members, or recover it.".to_owned(),
         });
     }

@@ -64,7 +64,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     }
     plan.check_choice().map_err(|cause| refused(format!("{cause}. {steps}")))?;
     let recovered = directories[0].recover(bump).map_err(exit::with(exit::ERROR))?;
-    write_line(&report::steps_after(&plan, &recovered))
+    write_line(&report::steps_after(&plan, &recovered, &crate::shell::Shell::of_caller(&run.flags)))
 }
 
 fn refused(cause: String) -> Failure {

@@ -222,7 +222,7 @@ impl Rivalry {
                 true => {
                     "this cluster was kept, but the other has not given up; stop its members and move their data aside"
                 }
-                false => "run `etcdctl cluster keep` to compare the clusters and to choose one",
+                false => "run `quorate cluster keep` to compare the clusters and to choose one",
             };
             log::error!(
                 "cluster-id":% = hex(cluster_id), "rival-cluster-ids":serde = rivals,

@@ -163,7 +163,7 @@ enum Hazard {
     #[error("{0} is still starting")]
     Starting(String),
     #[error(
-        "{name} was allowed to leave and is not replaced yet; if it stays, run `etcdctl member stoppable --cancel {id:x}`"
+        "{name} was allowed to leave and is not replaced yet; if it stays, run `quorate member stoppable --cancel {id:x}`"
     )]
     OtherLeaving { name: String, id: u64 },
     #[error("{0} was allowed to stop and is not back yet")]

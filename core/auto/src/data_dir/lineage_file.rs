@@ -24,7 +24,7 @@ impl DataDir {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Reads the records of `etcdctl cluster recover`, and those that the member has written.
+    /// Reads the records of `quorate cluster recover`, and those that the member has written.
     pub fn read_lineage(&self, cluster_id: u64) -> io::Result<Lineage> {
         let mut lineage = Lineage::default();
         for id in self.read_member_file(RECOVERED_FROM)?.split_whitespace() {

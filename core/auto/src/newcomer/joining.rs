@@ -60,7 +60,7 @@ pub(super) fn choose_cluster(round: &Round, release: Version) -> Result<&MemberR
     }
 }
 
-/// Returns the ID of a learner that an operator has added for this host, as `etcdctl member replace` does. The leader must
+/// Returns the ID of a learner that an operator has added for this host, as `quorate member replace` does. The leader must
 /// say that it has never started. It has then never voted either, so a new disk can take its ID.
 pub(super) fn added_learner(report: &MemberReport, round: &Round, host: &Host) -> Option<u64> {
     let leader =

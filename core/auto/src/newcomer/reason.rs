@@ -54,7 +54,7 @@ pub(super) enum Wait {
     #[error(
         "the listed hosts run two clusters, {low:x} and {high:x}; {}",
         if *.is_disputed {
-            "both continue the same data after a recovery; choose one with `etcdctl cluster keep`"
+            "both continue the same data after a recovery; choose one with `quorate cluster keep`"
         } else {
             "list the hosts of only one"
         }
@@ -67,7 +67,7 @@ pub(super) enum Wait {
     /// `endpoints` are the client URLs of the voters that answer.
     #[error(
         "cluster {cluster_id:x} has data but no quorum (voters that answer: {answering} of {voters}, needed: {}), so this \
-         host founds nothing; bring the missing members back, or if they are gone for good, begin with `etcdctl cluster \
+         host founds nothing; bring the missing members back, or if they are gone for good, begin with `quorate cluster \
          recover {} --dry-run` (docs/recovery.md)",
         quorum(*.voters),
         survivors_flag(.endpoints)

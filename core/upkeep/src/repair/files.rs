@@ -235,12 +235,12 @@ impl Files {
 
     /// The times of the repairs in the last hour, in milliseconds since 1970.
     pub(super) fn recent_repairs(&self, unix_ms: u64) -> io::Result<Vec<u64>> {
+        Ok(self.repairs()?.into_iter().filter(|at_ms| at_ms.abs_diff(unix_ms) < HISTORY_MS).collect())
+    }
+
+    /// Returns the Unix milliseconds of the last repair and of those in the hour before it, oldest first.
+    pub fn repairs(&self) -> io::Result<Vec<u64>> {
         let bytes = small_file::read(&*self.disk, &self.history_path())?.unwrap_or_default();
-        let text = String::from_utf8_lossy(&bytes);
-        Ok(text
-            .lines()
-            .flat_map(str::parse)
-            .filter(|at_ms: &u64| at_ms.abs_diff(unix_ms) < HISTORY_MS)
-            .collect())
+        Ok(String::from_utf8_lossy(&bytes).lines().flat_map(str::parse).collect())
     }
 }

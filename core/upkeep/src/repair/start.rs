@@ -51,18 +51,18 @@ pub enum Obstacle {
     )]
     Alone,
     #[error(
-        "--quorate-repair is off. Start the member with --quorate-repair=true, or replace it with `etcdctl member replace`"
+        "--quorate-repair is off. Start the member with --quorate-repair=true, or replace it with `quorate member replace`"
     )]
     Disabled,
     #[error(
         "It was repaired {0} times within an hour (--quorate-repairs-per-hour), so its disk is probably failing. \
-         Replace the disk, then the member with `etcdctl member replace`"
+         Replace the disk, then the member with `quorate member replace`"
     )]
     TooOften(usize),
     #[error(
         "Its files do not say which member it is, and no other member does either (cluster {cluster_id:x} has no \
          member at --initial-advertise-peer-urls). Start the other members and then this one, or replace it with \
-         `etcdctl member replace`"
+         `quorate member replace`"
     )]
     Unidentified { cluster_id: u64 },
     /// The driver calls [`open`] again, which also reads the files again.

@@ -158,7 +158,7 @@ impl Dials {
         let id = self.last_handshake_id;
         let mailbox = cx.mailbox.clone();
         let done = move |result: Result<Stream, link::Failure>| {
-            mailbox.post(Command::OutgoingSecured { id, result: result.map_err(|failure| failure.error) });
+            mailbox.post(Command::OutgoingSecured { id, result });
         };
         self.handshakes.begin(Handshake {
             stream: connection.socket,
@@ -172,14 +172,22 @@ impl Dials {
         self.handshaking.insert(id, dialling);
     }
 
-    pub(super) fn on_handshake_ended(&mut self, cx: &mut Context, id: u64, result: Result<Stream, String>) {
+    pub(super) fn on_handshake_ended(
+        &mut self,
+        cx: &mut Context,
+        id: u64,
+        result: Result<Stream, link::Failure>,
+    ) {
         // The entry is missing if the member was removed during the handshake.
         let Some(Dialling { attempt, address, .. }) = self.handshaking.remove(&id) else { return };
-        let result = result.and_then(|socket| {
+        let failed = |link::Failure { error, is_tls, .. }| {
+            if is_tls { OpenError::Tls(error) } else { OpenError::Other(error) }
+        };
+        let result = result.map_err(failed).and_then(|socket| {
             let key = cx.connections.insert(socket, address.tcp(), attempt.deadline);
-            key.map_err(|error| blocking::error_text(&error))
+            key.map_err(|error| OpenError::Other(blocking::error_text(&error)))
         });
-        finish(cx, attempt, result.map_err(OpenError::Other));
+        finish(cx, attempt, result);
     }
 
     /// Drops the attempts for a member's streams, pipeline and probes, without reporting a result.

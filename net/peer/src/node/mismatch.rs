@@ -83,7 +83,7 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
     let state = match cx.config.mode {
         Mode::Manual => "existing",
         Mode::Auto | Mode::Newcomer => {
-            "auto; after `etcdctl cluster recover`, the old members do this themselves, or ask for `etcdctl cluster keep`"
+            "auto; after `quorate cluster recover`, the old members do this themselves, or ask for `quorate cluster keep`"
         }
     };
     log::error!(

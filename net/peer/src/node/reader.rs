@@ -148,6 +148,7 @@ impl Readers {
             cx.outbox.push(Event::Refused(id));
         }
         if *error != OpenError::Unsupported {
+            cx.counts.dialled(id, Some(error.fault()));
             cx.peers.deactivate(&mut cx.outbox, id, kind.name(), "dial", &error.to_string());
         }
         self.schedule_dial(cx, id, kind);
@@ -198,7 +199,7 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
             if !body.is_done() && text.len() <= REFUSAL_BYTES_MAX {
                 return Step::Wait;
             }
-            Step::Failed(OpenError::Other(explain_refusal(cx, reading.peer, head, text)))
+            Step::Failed(explain_refusal(cx, reading.peer, head, text))
         }
         StreamState::Open { body, frames, .. } => {
             if let Err(error) = body.advance(input, frames) {
@@ -222,6 +223,7 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
     }
     match head.status {
         200 => {
+            cx.counts.dialled(id, None);
             cx.peers.activate(&mut cx.outbox, id);
             log::info!(
                 "stream-reader-type" = reading.kind.name(),
@@ -244,8 +246,8 @@ fn on_response(cx: &mut Context, reading: &Reading, head: ResponseHead) -> Resul
     }
 }
 
-/// Logs the cause of a 412 response and returns the error text.
-fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) -> String {
+/// Logs the cause of a 412 response.
+fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) -> OpenError {
     let text = String::from_utf8_lossy(text);
     let line = text.strip_suffix('\n').unwrap_or(&text);
     if line == Incompatible::Version.to_string() {
@@ -269,11 +271,13 @@ fn explain_refusal(cx: &mut Context, id: u64, head: &ResponseHead, text: &[u8]) 
                 "request sent was ignored by remote peer due to cluster ID mismatch"
             )
         );
-        mismatch::refused_by_other_cluster(cx, id, parse_id(theirs).unwrap_or_default());
+        let cluster_id = parse_id(theirs).unwrap_or_default();
+        mismatch::refused_by_other_cluster(cx, id, cluster_id);
+        return OpenError::OtherCluster(cluster_id);
     } else {
-        return format!("unhandled error {text:?} when precondition failed");
+        return OpenError::Other(format!("unhandled error {text:?} when precondition failed"));
     }
-    line.to_owned()
+    OpenError::Other(line.to_owned())
 }
 
 /// Decodes all complete frames and passes their messages to the main loop.

@@ -3,6 +3,7 @@
 use super::outgoing::{Exchange, Target};
 use crate::{
     endpoint::Endpoint,
+    totals::{DialFault, label},
     wire::{Decoder, StreamKind},
 };
 use bytes::BytesMut;
@@ -92,13 +93,30 @@ pub(super) enum OpenError {
     Refused(String),
     /// The member's release does not serve this kind of stream.
     Unsupported,
+    Tls(String),
+    /// The member at the address has this cluster ID.
+    OtherCluster(u64),
     Other(String),
+}
+
+impl OpenError {
+    pub(super) fn fault(&self) -> DialFault {
+        let (cause, detail) = match self {
+            OpenError::Refused(text) => ("refused", text.clone()),
+            // An error about a date ends with the present time, which would make a new series at each scrape.
+            OpenError::Tls(text) => ("tls", text.split(": current time").next().unwrap_or(text).into()),
+            OpenError::OtherCluster(id) => ("other-cluster", format!("{id:x}")),
+            OpenError::Unsupported | OpenError::Other(_) => ("other", self.to_string()),
+        };
+        DialFault { cause, detail: label(&detail) }
+    }
 }
 
 impl fmt::Display for OpenError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            OpenError::Refused(text) | OpenError::Other(text) => text,
+            OpenError::Refused(text) | OpenError::Tls(text) | OpenError::Other(text) => text,
+            OpenError::OtherCluster(_) => return crate::identity::Incompatible::ClusterId.fmt(f),
             OpenError::Unsupported => "unsupported stream type",
         })
     }

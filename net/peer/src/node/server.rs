@@ -395,6 +395,7 @@ fn check_stream(cx: &mut Context, head: &RequestHead) -> Result<(u64, StreamKind
         );
         return Err((412, "to field mismatch"));
     }
+    cx.counts.claimed(from, head.header("X-PeerURLs").unwrap_or_default());
     Ok((from, kind))
 }
 

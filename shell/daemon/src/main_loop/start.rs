@@ -96,6 +96,7 @@ pub(super) fn start(
     web::listen_for_metrics(&mut rpc, &config.listen, clients.scrapes.as_ref())?;
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
+    damage::recall_repair(&metrics);
     let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone())?;
     let profiler = Profiler::new(to_main);
     let shell = Shell {

@@ -170,8 +170,13 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
     raise(&metrics.heartbeat_send_failures, late_heartbeats);
     let own = hex(member.settings().member_id);
     metrics.known_peers.each(|gauge| gauge.set(0));
+    metrics.peer_dial_fault.clear();
     for member in member.state().members().iter() {
         metrics.known_peers.with([&own, &hex(member.id)]).set(1);
+        if let Some(peer::DialFault { cause, detail }) = totals.dial_faults.get(&member.id) {
+            let claimed = totals.claimed_urls.get(&member.id).map_or("", String::as_str);
+            metrics.peer_dial_fault.with([cause, claimed, detail, &hex(member.id)]).set(1);
+        }
     }
     for (id, figures) in &totals.peers {
         one_peer(metrics, &own, &hex(*id), figures);

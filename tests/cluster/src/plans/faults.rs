@@ -39,14 +39,14 @@ const OPERATIONS_AFTER: u64 = 600;
 /// which is not a failure.
 const FULL_DISK_WAIT: Duration = Duration::from_secs(4);
 /// The size of each member's tmpfs in MiB, for log segments of 64 MiB and the database.
-const DISK_SIZE: u32 = 900;
+pub const DISK_SIZE: u32 = 900;
 /// Short timeouts, so that a new leader is elected within the duration of a fault.
 const FLAGS: [&str; 2] = ["--heartbeat-interval=50", "--election-timeout=500"];
 const SNAPSHOT_COUNT: u32 = 1000;
 const CATCH_UP_ENTRIES: u32 = 200;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fault {
+pub enum Fault {
     KillLeader,
     KillFollower,
     /// Kills the leader and one follower.
@@ -132,12 +132,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     let mut random = XorshiftStar::new(seed);
     let setup = Setup { servers: with_flags(servers)?, spare: 0, disk_size: Some(DISK_SIZE) };
     let mut testbed = Testbed::new(directory, &setup)?;
-    let etcdctl = arguments.text("etcdctl").map(|_| arguments.file("etcdctl")).transpose()?;
-    let mut plan = Plan {
-        faults: selected_faults(arguments)?,
-        waiting: Vec::new(),
-        etcdctl: etcdctl.unwrap_or_default(),
-    };
+    let mut plan = Plan::new(arguments)?;
     let mut totals = Totals::default();
     for first in (0..rounds).step_by(usize::try_from(ROUNDS_PER_CLUSTER).expect("a small number")) {
         if first > 0 {
@@ -156,7 +151,7 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
 }
 
 /// Returns each member's binary. `--server` names either one for all members or one for each.
-fn servers(arguments: &Arguments) -> Result<Vec<PathBuf>, Failure> {
+pub fn servers(arguments: &Arguments) -> Result<Vec<PathBuf>, Failure> {
     let given = arguments.files("server")?;
     match given.len() {
         1 => Ok(vec![given[0].clone(); MEMBERS]),
@@ -193,7 +188,7 @@ fn selected_faults(arguments: &Arguments) -> Result<Vec<Fault>, Failure> {
 }
 
 /// Yields the faults in random order, each once before any repeats.
-struct Plan {
+pub struct Plan {
     faults: Vec<Fault>,
     waiting: Vec<Fault>,
     /// Empty if `--etcdctl` was not given.
@@ -201,7 +196,16 @@ struct Plan {
 }
 
 impl Plan {
-    fn next(&mut self, random: &mut XorshiftStar) -> Fault {
+    pub fn new(arguments: &Arguments) -> Result<Plan, Failure> {
+        let etcdctl = arguments.text("etcdctl").map(|_| arguments.file("etcdctl")).transpose()?;
+        Ok(Plan {
+            faults: selected_faults(arguments)?,
+            waiting: Vec::new(),
+            etcdctl: etcdctl.unwrap_or_default(),
+        })
+    }
+
+    pub fn next(&mut self, random: &mut XorshiftStar) -> Fault {
         if self.waiting.is_empty() {
             self.waiting.clone_from(&self.faults);
             random.shuffle(&mut self.waiting);
@@ -295,7 +299,7 @@ async fn inject(
     load.wait_for_operations(OPERATIONS_AFTER).await
 }
 
-async fn begin(
+pub async fn begin(
     testbed: &mut Testbed,
     fault: Fault,
     leader: usize,
@@ -385,7 +389,7 @@ async fn defragment(members: &[usize]) -> Result<(), Failure> {
     Ok(())
 }
 
-fn full_disk(fault: Fault, leader: usize, followers: &[usize]) -> Option<usize> {
+pub fn full_disk(fault: Fault, leader: usize, followers: &[usize]) -> Option<usize> {
     match fault {
         Fault::FillDiskOfLeader => Some(leader),
         Fault::FillDiskOfFollower => Some(followers[0]),
@@ -393,7 +397,7 @@ fn full_disk(fault: Fault, leader: usize, followers: &[usize]) -> Option<usize> 
     }
 }
 
-async fn until_ended(testbed: &mut Testbed, number: usize) {
+pub async fn until_ended(testbed: &mut Testbed, number: usize) {
     let deadline = Instant::now() + FULL_DISK_WAIT;
     while testbed.member(number).process.is_running() && Instant::now() < deadline {
         tokio::time::sleep(POLL).await;
@@ -401,7 +405,7 @@ async fn until_ended(testbed: &mut Testbed, number: usize) {
 }
 
 /// Ends the fault and restarts stopped members. Fails if a member has exited during a fault that should stop no member.
-fn heal(testbed: &mut Testbed, fault: Fault) -> Result<(), Failure> {
+pub fn heal(testbed: &mut Testbed, fault: Fault) -> Result<(), Failure> {
     testbed.network().heal()?;
     let explained = matches!(
         fault,

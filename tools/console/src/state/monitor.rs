@@ -9,12 +9,12 @@ use std::{
     time::Duration,
 };
 
-use client::{Config, Login, endpoint::Endpoint};
-use doctor::{Depth, Observer, Options, Report, Shell, Survey, diagnose, survey::Member};
+use client::{Login, endpoint::Endpoint};
+use doctor::{Depth, Observer, Options, Report, Survey, diagnose, repair_step, survey::Member};
 use jiff::Timestamp;
 use tokio::time::{Instant, sleep};
 
-use super::{series::Series, store::Store};
+use super::{series::Charted, settings::Settings};
 
 /// The pause between two `Status` calls.
 const PULSE: Duration = Duration::from_secs(1);
@@ -54,7 +54,7 @@ pub struct Record {
     /// Grows with each change of the record.
     pub generation: i64,
     pub health: Health,
-    pub series: Series,
+    pub series: Charted,
     /// The newest comes first. The texts are escaped.
     pub events: VecDeque<(Timestamp, String)>,
     pub last_thorough: Option<Timestamp>,
@@ -64,6 +64,10 @@ pub struct Record {
     position: Option<(u64, i64)>,
     /// The ID of the cluster that was last reached through a given endpoint, if all of them were its members.
     own_cluster: Option<u64>,
+    /// The alarms of the last survey that had an answer.
+    alarms: Vec<&'static str>,
+    /// The Unix time of the last repair that is among the events.
+    last_repair: f64,
 }
 
 impl Health {
@@ -74,12 +78,6 @@ impl Health {
     /// False if no member answers, since a proxy's endpoint may still work.
     pub fn lacks_leader(&self) -> bool {
         self.survey().is_some_and(|survey| survey.answering().next().is_some() && !survey.has_leader())
-    }
-
-    /// `etcd grpc-proxy` lists itself as the only member, of the cluster 0.
-    pub fn is_proxy(&self) -> bool {
-        self.survey()
-            .is_some_and(|survey| survey.cluster_id == Some(0) && survey.answering().next().is_none())
     }
 }
 
@@ -114,7 +112,9 @@ impl Monitor {
         self.record.borrow_mut().generation += 1;
     }
 
-    pub async fn run(&self, config: &Config, timeout: Duration, shell: &Shell, store: Option<&Store>) {
+    pub async fn run(&self, settings: &Settings) {
+        let (Settings { config, shell, .. }, timeout, store) =
+            (settings, settings.timeout, settings.store.as_ref());
         let mut observer =
             Observer::new(config, Options { timeout, observe: OBSERVE, hash_bytes_max: HASH_BYTES_MAX });
         let mut has_changed = false;
@@ -124,12 +124,13 @@ impl Monitor {
                 Ok(mut survey) => {
                     survey.backup = store.and_then(|store| store.facts(survey.cluster_id?));
                     let pause = pause(&survey);
-                    let report = diagnose(&survey, shell);
+                    let mut report = diagnose(&survey, shell);
+                    report.accept(&settings.accepted);
                     let mut record = self.record.borrow_mut();
                     record.add(Diagnosis { survey, report }, &config.endpoints);
                     record.last_thorough = Timestamp::from_second(observer.last_thorough()).ok();
                     record.login = observer.login().clone();
-                    if has_changed || record.series.0.len() < 3 { PAUSE_MIN } else { pause }
+                    if has_changed || record.series.whole.0.len() < 3 { PAUSE_MIN } else { pause }
                 }
                 Err(refusal) => {
                     self.record.borrow_mut().health = Health::Refused(refusal.0);
@@ -166,6 +167,46 @@ impl Record {
         (are_gone && !others.is_empty()).then_some(others)
     }
 
+    /// Describes the alarms that have begun or ended, and the repairs. A repair may fit between two surveys.
+    fn troubles(&mut self, survey: &Survey) -> Vec<String> {
+        let mut texts = Vec::new();
+        if survey.answering().next().is_some() {
+            let alarms: Vec<&str> =
+                ["NOSPACE", "CORRUPT"].into_iter().filter(|it| !survey.alarms(it).is_empty()).collect();
+            texts.extend(
+                alarms
+                    .iter()
+                    .filter(|it| !self.alarms.contains(it))
+                    .map(|it| format!("The alarm {it} is raised")),
+            );
+            texts.extend(
+                self.alarms
+                    .iter()
+                    .filter(|it| !alarms.contains(it))
+                    .map(|it| format!("The alarm {it} has ended")),
+            );
+            self.alarms = alarms;
+        }
+        let known = self.last_repair;
+        for member in &survey.members {
+            let repaired = member
+                .reading()
+                .and_then(|it| it.metric("quorate_last_repair_timestamp_seconds"))
+                .unwrap_or(0.0);
+            let Some(before) = self.health.survey() else {
+                self.last_repair = survey.now as f64;
+                break;
+            };
+            if repaired > known {
+                self.last_repair = self.last_repair.max(repaired);
+                texts.push(format!("{} has repaired damaged data", member.label()));
+            } else if repair_step(survey, member).is_some() && repair_step(before, member).is_none() {
+                texts.push(format!("{} has begun to repair damaged data", member.label()));
+            }
+        }
+        texts
+    }
+
     fn add(&mut self, diagnosis: Diagnosis, given: &[String]) {
         let now = Timestamp::now();
         let survey = &diagnosis.survey;
@@ -174,7 +215,7 @@ impl Record {
             self.own_cluster = survey.cluster_id;
         }
         let position = survey.cluster_id.zip(survey.leader().and_then(|leader| leader.reading()?.revision()));
-        let texts = match self.position.zip(position) {
+        let mut texts = match self.position.zip(position) {
             Some((old, new)) if old.0 != new.0 || new.1 < old.1 => {
                 vec![format!(
                     "The cluster has other data, as after a restore: revision {} follows {}",
@@ -183,6 +224,7 @@ impl Record {
             }
             _ => self.health.survey().map(|before| events(before, survey)).unwrap_or_default(),
         };
+        texts.extend(self.troubles(survey));
         self.position = position.or(self.position);
         for text in texts {
             self.events.push_front((now, text));
@@ -214,9 +256,9 @@ fn events(before: &Survey, after: &Survey) -> Vec<String> {
     events.extend(
         gone.filter(|_| after.list_error.is_none()).map(|old| format!("{} has been removed", old.label())),
     );
-    match after.leader() {
-        Some(leader) if before.leader().is_none_or(|old| old.id != leader.id) => {
-            events.push(format!("{} has become the leader", leader.label()));
+    match after.leader_id() {
+        Some(id) if before.leader_id() != Some(id) => {
+            events.push(format!("{} has become the leader", after.label_of(id)))
         }
         None if before.has_leader() && !after.has_leader() && after.answering().next().is_some() => {
             events.push("The cluster has lost its leader".into());
@@ -241,13 +283,7 @@ mod tests {
         };
         let member = |endpoint: &str| Member {
             client_urls: vec![format!("http://{endpoint}")],
-            answer: (endpoint == answering).then(|| Answer {
-                endpoint: endpoint.to_owned(),
-                first: reading.clone(),
-                last: reading.clone(),
-                interval: Duration::ZERO,
-                hash: Err(String::new()),
-            }),
+            answer: (endpoint == answering).then(|| Answer::new(endpoint.to_owned(), reading.clone())),
             ..Member::default()
         };
         let members = vec![member("a:1"), member("b:1")];

@@ -1,9 +1,11 @@
 //! The figures of the charts, since the console was opened, in bounded memory.
 
+use std::collections::BTreeMap;
+
 use client::metrics::{Metrics, Sample};
 use doctor::{
     Survey,
-    survey::{Answer, Reading},
+    survey::{Answer, Member, Reading},
 };
 use jiff::Timestamp;
 
@@ -38,6 +40,23 @@ pub struct Point {
 #[derive(Default)]
 pub struct Series(pub Vec<Point>);
 
+/// The series of the whole cluster, and that of each member by its ID.
+#[derive(Default)]
+pub struct Charted {
+    pub whole: Series,
+    pub members: BTreeMap<u64, Series>,
+}
+
+impl Charted {
+    pub fn add(&mut self, time: Timestamp, survey: &Survey) {
+        self.whole.add(time, &survey.members);
+        self.members.retain(|id, _| survey.members.iter().any(|member| member.id == *id));
+        for member in &survey.members {
+            self.members.entry(member.id).or_default().add(time, std::slice::from_ref(member));
+        }
+    }
+}
+
 impl Point {
     pub fn get(&self, figure: Figure) -> Option<f64> {
         self.figures[figure as usize]
@@ -60,8 +79,8 @@ impl Point {
 }
 
 impl Series {
-    pub fn add(&mut self, time: Timestamp, survey: &Survey) {
-        let answers = || survey.answering().map(|(_, answer)| answer);
+    fn add(&mut self, time: Timestamp, members: &[Member]) {
+        let answers = || members.iter().filter_map(|member| member.answer.as_ref());
         let most = |figure: &dyn Fn(&Answer) -> Option<f64>| answers().filter_map(figure).reduce(f64::max);
         let size = |bytes: fn(&Reading) -> Option<i64>| most(&|answer| Some(bytes(&answer.last)? as f64));
         let figures = [
@@ -93,18 +112,11 @@ fn both(answer: &Answer) -> Option<[&Metrics; 2]> {
         .then_some([answer.first.metrics.as_ref().ok()?, answer.last.metrics.as_ref().ok()?])
 }
 
-/// The growth of the sum of some counters.
-fn growth(answer: &Answer, name: &str, is_wanted: fn(&Sample) -> bool) -> Option<f64> {
-    let [first, last] = both(answer)?
-        .map(|metrics| metrics.samples(name).filter(|it| is_wanted(it)).map(|it| it.value).sum::<f64>());
-    (last >= first).then_some(last - first)
-}
-
 /// Each request on a stream counts as a call.
 fn calls(answer: &Answer) -> Option<f64> {
-    let calls = growth(answer, "grpc_server_msg_received_total", |it| {
-        !OWN_SERVICES.contains(&it.label("grpc_service"))
-    })?;
+    let is_foreign = |it: &Sample| !OWN_SERVICES.contains(&it.label("grpc_service"));
+    let calls =
+        both(answer).map(|_| answer.growth("grpc_server_msg_received_total", is_foreign).unwrap_or(0.0))?;
     Some(calls / answer.interval.as_secs_f64())
 }
 
@@ -113,15 +125,17 @@ fn durations(answer: &Answer, name: &str, is_wanted: fn(&Sample) -> bool) -> Opt
     let [first, last] = both(answer)?.map(|metrics| metrics.histogram(name, is_wanted));
     let recent = last.since(&first);
     let p99 = recent.quantile_ceiling(0.99)?;
-    Some((growth(answer, &format!("{name}_sum"), is_wanted)? / recent.count(), p99))
+    Some((answer.growth(&format!("{name}_sum"), is_wanted)? / recent.count(), p99))
 }
 
 /// Older releases have only the second histogram, and only with `--metrics=extensive`.
 fn latency(answer: &Answer) -> Option<(f64, f64)> {
     let is_unary =
         |it: &Sample| it.label("grpc_type") == "unary" && !OWN_SERVICES.contains(&it.label("grpc_service"));
-    durations(answer, "etcd_server_request_duration_seconds", |it| it.label("type") != "Authenticate")
-        .or_else(|| durations(answer, "grpc_server_handling_seconds", is_unary))
+    durations(answer, "etcd_server_request_duration_seconds", |it| {
+        !["Authenticate", "Alarm"].contains(&it.label("type"))
+    })
+    .or_else(|| durations(answer, "grpc_server_handling_seconds", is_unary))
 }
 
 fn syncs(answer: &Answer) -> Option<(f64, f64)> {

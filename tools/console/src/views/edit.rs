@@ -1,9 +1,9 @@
 //! Edits, creates or deletes one key, in three steps: a form, a review of the difference, and the write.
 //!
-//! The forms carry the whole draft, with the mod revision that the user has seen. The console keeps nothing in between.
+//! The forms carry the whole draft, with the mod revision and the cluster that the user has seen. A write needs nothing else.
 
 use keys::{
-    Error, Secrets, Stored, Value,
+    Error, Reveal, Stored, Value,
     edit::{Edit, Preview},
 };
 use maud::{Markup, html};
@@ -24,10 +24,13 @@ use crate::{
 
 /// A larger value, in bytes, would not fit into a form. etcd's default limit is 1.5 MiB.
 const VALUE_BYTES_MAX: usize = 1536 << 10;
+const NOT_HEX: &str = "The value is not pairs of hexadecimal digits.";
 
 /// The fields of the form.
 #[derive(Clone, Default)]
 struct Draft {
+    /// The number under which the form is kept for the Back button, or 0.
+    id: i64,
     key: Vec<u8>,
     /// 0 for a new key.
     mod_revision: i64,
@@ -40,6 +43,7 @@ struct Draft {
 impl Draft {
     fn read(form: &Params) -> Draft {
         Draft {
+            id: form.number("draft").unwrap_or(0),
             key: form.key("key"),
             mod_revision: form.number("base").unwrap_or(0),
             // A browser sends each line break as CR LF. A value with a CR of its own is edited in hexadecimal.
@@ -56,19 +60,39 @@ impl Draft {
             .ok()
             .filter(|text| text.chars().all(|c| !c.is_control() || "\n\t".contains(c)))
         {
-            Some(text) => Draft { text: text.into(), ..self },
-            None => Draft {
-                text: bytes.chunks(16).map(code::hex).collect::<Vec<_>>().join("\n"),
-                is_hex: true,
-                ..self
-            },
+            Some(text) => Draft { text: text.into(), is_hex: false, ..self },
+            None => self.in_hex(bytes),
         }
+    }
+
+    fn in_hex(self, bytes: &[u8]) -> Draft {
+        Draft { text: bytes.chunks(16).map(code::hex).collect::<Vec<_>>().join("\n"), is_hex: true, ..self }
+    }
+
+    /// Returns the same bytes in the other format.
+    fn converted(&self) -> Result<Draft, &'static str> {
+        if !self.is_hex {
+            return Ok(self.clone().in_hex(self.text.as_bytes()));
+        }
+        let text = self.clone().holding(&from_hex(&self.text).ok_or(NOT_HEX)?);
+        if text.is_hex { Err("These bytes are no plain text.") } else { Ok(text) }
+    }
+
+    /// The script gives the page this address, so that the browser can come back to it.
+    fn address(&self, path: &'static str) -> Link {
+        Link::to(path)
+            .key(
+                if self.mod_revision == 0 { "in" } else { "key" },
+                &self.key[..self.key.len().min(KEY_BYTES_MAX)],
+            )
+            .revision("draft", self.id)
     }
 
     /// All fields but the key, the value and the format.
     fn context(&self) -> Link {
         let flag = |is_set| if is_set { "yes" } else { "" };
         Link::to("")
+            .revision("draft", self.id)
             .with("base", self.mod_revision)
             .with("delete", flag(self.is_deletion))
             .with("secrets", flag(self.shows_secrets))
@@ -85,11 +109,8 @@ impl Draft {
     }
 
     fn edit(&self) -> Result<Edit, &'static str> {
-        let value = if self.is_hex {
-            from_hex(&self.text).ok_or("The value is not pairs of hexadecimal digits.")?
-        } else {
-            self.text.clone().into_bytes()
-        };
+        let value =
+            if self.is_hex { from_hex(&self.text).ok_or(NOT_HEX)? } else { self.text.clone().into_bytes() };
         match self.key.len() {
             0 => Err("The key must not be empty."),
             length if length > KEY_BYTES_MAX => Err("The key is too long for the console."),
@@ -142,7 +163,12 @@ fn sheet(console: &Console, title: &str, key: &[u8], content: Markup) -> Reply {
 /// Shows the form for `key`, for a new key that begins with `in`, or for a draft that has come back from its review.
 pub async fn form(console: &Console, params: &Params) -> Reply {
     if params.has("format") {
-        return editor(console, &Draft::read(params), html! {});
+        let draft = Draft::read(params);
+        return match params.has("convert").then(|| draft.converted()) {
+            Some(Ok(converted)) => editor(console, &converted, html! {}),
+            Some(Err(mistake)) => editor(console, &draft, notice(Tone::Bad, mistake, html! {})),
+            None => editor(console, &draft, html! {}),
+        };
     } else if !params.has("key") {
         return editor(console, &Draft { key: params.key("in"), ..Draft::default() }, html! {});
     }
@@ -158,18 +184,10 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
             html! { "Download it, and put it with etcdctl." },
         ),
         Ok(Stored { bytes: Some(bytes), version, .. }) => {
-            let warning = html! {
-                @if matches!(version.value, Value::Kubernetes { .. } | Value::Encrypted { .. }) {
-                    (notice(
-                        Tone::Warning,
-                        "This belongs to Kubernetes.",
-                        html! {
-                            "Prefer kubectl: the API server does not check a write made here, and a wrong byte "
-                            "can break every list of this kind."
-                        },
-                    ))
-                }
-            };
+            let warning = kubernetes_warning(matches!(
+                version.value,
+                Value::Kubernetes { .. } | Value::Encrypted { .. }
+            ));
             return editor(
                 console,
                 &Draft { mod_revision: version.mod_revision, ..draft }.holding(&bytes),
@@ -189,12 +207,22 @@ pub async fn form(console: &Console, params: &Params) -> Reply {
     sheet(console, "Edit", &draft.key, obstacle)
 }
 
+fn kubernetes_warning(is_kubernetes: bool) -> Markup {
+    let body = html! {
+        "Prefer kubectl: the API server does not check a write made here, and runs no finalizer. "
+        "A wrong byte can break every list of this kind."
+    };
+    html! { @if is_kubernetes { (notice(Tone::Warning, "This belongs to Kubernetes.", body)) } }
+}
+
 fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
+    let draft =
+        &Draft { id: if draft.id == 0 { console.drafts.new_id() } else { draft.id }, ..draft.clone() };
     let is_new = draft.mod_revision == 0;
     let form = html! {
         (remark)
-        form.editor method="post" action="review" {
-            (hidden_fields(&draft.context()))
+        form.editor method="post" action="review" data-address=(draft.address("edit")) {
+            (hidden_fields(&draft.context().with("format", if draft.is_hex { "hex" } else { "text" })))
             @if is_new {
                 label {
                     "Key"
@@ -208,12 +236,14 @@ fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
             textarea #value name="value" rows="16" spellcheck="false" autocomplete="off" autofocus[!is_new] {
                 "\n" (draft.text)
             }
-            fieldset {
-                legend { "The value is written as" }
-                label { input type="radio" name="format" value="text" checked[!draft.is_hex]; " Text" }
-                label { input type="radio" name="format" value="hex" checked[draft.is_hex]; " Hexadecimal bytes" }
+            @if draft.is_hex { p.muted { "Each byte is two hexadecimal digits. Spaces and line breaks do not count." } }
+            div.actions {
+                button.primary { "Review the change" }
+                button formaction="edit" formnovalidate name="convert" value="yes" {
+                    @if draft.is_hex { "Convert to text" } @else { "Convert to hexadecimal" }
+                }
+                a.button href=(draft.back()) { "Cancel" }
             }
-            div.actions { button.primary { "Review the change" } a.button href=(draft.back()) { "Cancel" } }
         }
     };
     sheet(console, if is_new { "New key" } else { "Edit" }, if is_new { b"" } else { &draft.key }, form)
@@ -222,7 +252,7 @@ fn editor(console: &Console, draft: &Draft, remark: Markup) -> Reply {
 async fn preview(console: &Console, draft: &Draft, edit: &Edit) -> Result<Preview, Error> {
     edit.preview(
         &console.reader().await?.cluster,
-        if draft.shows_secrets { Secrets::Show } else { Secrets::Hide },
+        Reveal { secrets: draft.shows_secrets, managed_fields: true },
     )
     .await
 }
@@ -245,7 +275,9 @@ pub async fn review(console: &Console, form: &Params) -> Reply {
         Err(mistake) => return editor(console, &draft, notice(Tone::Bad, mistake, html! {})),
     };
     match preview(console, &draft, &edit).await {
-        Ok(preview) if preview.mod_revision != draft.mod_revision => conflict(console, &draft, &preview),
+        Ok(preview) if preview.mod_revision != draft.mod_revision && !preview.is_unchanged => {
+            conflict(console, &draft, &preview)
+        }
         Ok(preview) => confirmation(console, &draft, &edit, &preview),
         Err(error) => failure(console, &draft, &error, "Nothing was written."),
     }
@@ -253,6 +285,16 @@ pub async fn review(console: &Console, form: &Params) -> Reply {
 
 fn difference(draft: &Draft, preview: &Preview) -> Markup {
     html! {
+        (kubernetes_warning(preview.is_kubernetes))
+        @if let Some(error) = &preview.json_error {
+            (notice(Tone::Warning, "The value was JSON, and the new one is not:", html! { (error) "." }))
+        }
+        @if preview.has_lease {
+            (notice(Tone::Warning, "The key has a lease.", html! {
+                @if draft.is_deletion { "If it is a lock, another client takes it while its holder goes on." }
+                @else { "It keeps that lease, and ends with it." }
+            }))
+        }
         @if !preview.difference.is_empty() { (code::whole_difference(&preview.difference)) }
         @if preview.has_hidden_values {
             form.actions method="post" action="review" {
@@ -285,8 +327,9 @@ fn confirmation(console: &Console, draft: &Draft, edit: &Edit, preview: &Preview
             }
             (difference(draft, preview))
         }
-        form.actions method="post" action="write" {
+        form.actions method="post" action="write" data-address=[(!draft.is_deletion).then(|| draft.address("review"))] {
             (draft.fields())
+            input type="hidden" name="cluster" value=(preview.cluster_id);
             @if !preview.is_unchanged { button.primary.danger[draft.is_deletion] { (draft.verb()) " the key" } }
             (back)
         }
@@ -341,6 +384,18 @@ pub async fn write(console: &Console, form: &Params) -> Reply {
         }
         Err(error) => return failure(console, &draft, &error, "Nothing was written."),
     };
+    match edit.cluster_id(&cluster).await {
+        Ok(id) if form.has("cluster") && form.text("cluster") != id.to_string() => {
+            let refusal = trouble::other_cluster();
+            return if draft.is_deletion {
+                sheet(console, "Delete", &draft.key, refusal)
+            } else {
+                editor(console, &draft, refusal)
+            };
+        }
+        Ok(_) => {}
+        Err(error) => return failure(console, &draft, &error, "Nothing was written."),
+    }
     match edit.apply(&cluster).await {
         Ok(Some(_)) => Reply::Redirect(to_key(&draft.key, &Params::default())),
         Ok(None) => match preview(console, &draft, &edit).await {

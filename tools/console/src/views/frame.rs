@@ -18,15 +18,41 @@ use crate::{
 pub enum Tab {
     Overview,
     Keys,
+    Leases,
+    Users,
     Usage,
     Backups,
 }
 
-const TABS: [(Tab, &str, &str); 4] = [
+const TABS: [(Tab, &str, &str); 6] = [
     (Tab::Overview, "./", "Overview"),
     (Tab::Keys, "keys", "Keys"),
+    (Tab::Leases, "leases", "Leases"),
+    (Tab::Users, "users", "Users"),
     (Tab::Usage, "usage", "Usage"),
     (Tab::Backups, "backups", "Backups"),
+];
+
+/// The findings that make the headline, in the order of how much they hurt.
+const HEADLINES: [(&str, &str); 18] = [
+    ("no-answer", "No member answers"),
+    ("quorum-lost", "The quorum is lost"),
+    ("no-leader", "There is no leader"),
+    ("writes-fail", "Writes do not succeed"),
+    ("alarm-corrupt", "Requests are refused"),
+    ("alarm-nospace", "Writes are refused: the database is full"),
+    ("hash-mismatch", "The members' data differs"),
+    ("revision-mismatch", "The members' data differs"),
+    ("disk-hung", "A disk hangs"),
+    ("member-down", "A member is down"),
+    ("member-cut-off", "A member is cut off"),
+    ("member-stalled", "A member takes no writes"),
+    ("member-repairing", "A member repairs its data"),
+    ("disk-full", "A disk is nearly full"),
+    ("quota-near", "The database is nearly full"),
+    ("certificate-expiry", "A certificate needs renewal"),
+    ("writes-unknown", "It is unknown whether writes succeed"),
+    ("member-unknown", "It is unknown whether all members run"),
 ];
 
 pub fn page(console: &Console, tab: Tab, title: &str, content: Markup) -> Reply {
@@ -40,7 +66,7 @@ fn document(console: &Console, current: Option<Tab>, title: &str, content: Marku
             head {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
-                title { (title) " · Quorate" }
+                title { (console.settings.label) " · " (title) " · Quorate" }
                 link rel="icon" href="icon.svg";
                 link rel="stylesheet" href="console.css";
                 script src="console.js" {}
@@ -49,6 +75,7 @@ fn document(console: &Console, current: Option<Tab>, title: &str, content: Marku
                 header.top {
                     a.skip href="#main" { "Skip to the content" }
                     a.brand href="./" { img src="icon.svg" alt="" width="24" height="24"; "Quorate" }
+                    strong.cluster { (console.settings.label) }
                     nav aria-label="Views" {
                         @for (tab, href, label) in TABS {
                             a href=(href) aria-current=[(Some(tab) == current).then_some("page")] { (label) }
@@ -79,16 +106,16 @@ pub fn verdict(health: &Health) -> (Tone, String) {
     let findings = match health {
         Health::Unknown => return (Tone::Plain, "Asking the members".into()),
         Health::Refused(_) => return (Tone::Bad, "The login is refused".into()),
-        _ if health.is_proxy() => return (Tone::Plain, "Behind a proxy".into()),
         Health::Surveyed(diagnosis) => &diagnosis.report.findings,
     };
-    let grave = [
-        ("no-answer", "No member answers"),
-        ("quorum-lost", "The quorum is lost"),
-        ("no-leader", "There is no leader"),
-    ];
-    if let Some((_, words)) = grave.iter().find(|(id, _)| findings.iter().any(|finding| finding.id == *id)) {
-        return (Tone::Bad, (*words).into());
+    let hurt = HEADLINES.iter().find(|(id, _)| {
+        findings.iter().any(|finding| finding.id == *id && finding.severity == findings[0].severity)
+    });
+    if let Some((_, words)) = hurt {
+        return (
+            if findings[0].severity == Severity::Critical { Tone::Bad } else { Tone::Warning },
+            (*words).into(),
+        );
     }
     match findings.iter().filter(|finding| finding.severity == Severity::Critical).count() {
         0 if findings.is_empty() => (Tone::Good, "All is well".into()),

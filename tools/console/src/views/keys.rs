@@ -4,12 +4,13 @@
 //! and `tab`, `as` and `until` for the way in which a key is shown.
 
 mod folder;
+mod found;
 mod history;
 mod key;
 mod tree;
 mod value;
 
-use keys::Secrets;
+use keys::Reveal;
 use maud::{Markup, html};
 use terminal::name;
 
@@ -22,7 +23,8 @@ use crate::{
     link::{Link, Params, key_text},
     state::Console,
 };
-pub use folder::{changes, folder};
+pub use folder::{changes, folder, writes};
+pub use found::found;
 pub use history::earlier;
 pub use key::{download, key, lease};
 pub use tree::level;
@@ -30,13 +32,20 @@ pub use tree::level;
 /// These parameters stay while the selection changes.
 const CONTEXT: [&str; 2] = ["search", "rev"];
 
-pub fn secrets(params: &Params) -> Secrets {
-    if params.has("secrets") { Secrets::Show } else { Secrets::Hide }
+pub fn secrets(params: &Params) -> Reveal {
+    Reveal { secrets: params.has("secrets"), managed_fields: false }
 }
 
 /// 0 stands for the current revision.
 fn revision(params: &Params) -> i64 {
     params.number("rev").unwrap_or(0)
+}
+
+/// Splits a search into a prefix and a word. A path or a quoted key is only a prefix.
+fn word_search(params: &Params) -> Option<(&str, &str)> {
+    let text = params.text("search");
+    let parts = text.rsplit_once(' ').or((!text.starts_with('/')).then_some(("", text)));
+    parts.filter(|(_, word)| !word.is_empty() && !text.starts_with('"'))
 }
 
 pub fn to_key(key: &[u8], params: &Params) -> Link {
@@ -84,6 +93,7 @@ pub fn page(console: &Console, params: &Params) -> Reply {
                     button.tool type="button" data-reload aria-label="Read the tree again" { (Icon::AGAIN) }
                 }
                 (region(&root, loading("Listing the keys")))
+                @if word_search(params).is_some() { (region(&found::part_link(params), loading("Searching"))) }
             }
             section.card #detail aria-label="Selection" { (detail) }
         }
@@ -101,9 +111,9 @@ fn toolbar(console: &Console, params: &Params, selection: &[u8]) -> Markup {
     html! {
         form.toolbar action="keys" role="search" {
             label.search {
-                (Icon::SEARCH) span.unseen { "Search by prefix" }
+                (Icon::SEARCH) span.unseen { "Search by prefix or word" }
                 input #search type="search" name="search" value=(params.text("search"))
-                    placeholder="Search by prefix" autocomplete="off" spellcheck="false" aria-keyshortcuts="/";
+                    placeholder="Search by prefix or word" autocomplete="off" spellcheck="false" aria-keyshortcuts="/";
             }
             label.revision {
                 "As of revision"

@@ -51,11 +51,12 @@ fn content(console: &Console) -> Markup {
                 html! { "Start the console with " code { "--user" } "." },
             ))
         }
-        @if let (Health::Surveyed(diagnosis), false) = (&record.health, record.health.is_proxy()) {
+        @if let Health::Surveyed(diagnosis) = &record.health {
             @let Diagnosis { survey, report } = &**diagnosis;
             @if !report.findings.is_empty() {
                 section.card.findings aria-label="Findings" { @for one in &report.findings { (finding(one)) } }
             }
+            @for note in &report.notes { (notice(Tone::Plain, "Note:", html! { (text(&note.message)) })) }
             (members::section(survey, report))
             (charts::section(&record.series, survey))
             div.pair { (events(&record)) (checks(&record, report, console.monitor.is_checking())) }
@@ -73,30 +74,35 @@ fn text(text: &str) -> String {
 
 fn summary(console: &Console, health: &Health) -> String {
     let endpoints = || console.settings.config.endpoints.iter().map(name).collect::<Vec<_>>().join(", ");
-    let survey = match health {
+    let Diagnosis { survey, report } = match health {
         Health::Unknown => return format!("At {}.", endpoints()),
         Health::Refused(reason) => {
             return format!("{}. Start the console with other credentials.", text(&reason.to_string()));
         }
-        _ if health.is_proxy() => {
-            return "A proxy hides the members, so only the keys and their usage are known.".into();
-        }
-        Health::Surveyed(diagnosis) => &diagnosis.survey,
+        Health::Surveyed(diagnosis) => &**diagnosis,
     };
     let (answering, all) = (survey.answering().count(), counted(survey.members.len() as u64, "member"));
     if answering == 0 {
         return format!("The console keeps asking {}.", endpoints());
     }
     let voters = survey.members.iter().filter(|member| !member.is_learner);
-    let serving = voters.clone().filter(|it| it.reading().is_some_and(Reading::has_leader));
+    let is_failing =
+        |it| report.names(&["member-hangs", "member-stalled", "member-repairing", "disk-hung"], it);
+    let serving = voters.clone().filter(|it| {
+        it.reading().map_or(survey.is_running(it) == Some(true), Reading::has_leader) && !is_failing(*it)
+    });
     let outlook = match serving.count().checked_sub(voters.count() / 2 + 1) {
-        None if survey.has_leader() => "It is unknown whether a majority runs.".into(),
-        None => "No write succeeds.".into(),
+        _ if report.has(&["quorum-lost", "no-leader", "writes-fail", "alarm-corrupt"]) => {
+            "No write succeeds.".into()
+        }
+        _ if report.has(&["alarm-nospace"]) => "Reads and deletions still work.".into(),
+        None => "It is unknown whether a majority runs.".into(),
         Some(0) if survey.members.len() == 1 => "No other member can stand in for it.".into(),
         Some(0) => "One more failure stops the cluster.".into(),
         Some(spare) => format!("The cluster survives the loss of {}.", counted(spare as u64, "voter")),
     };
-    let leader = survey.leader().map(|leader| format!(", and {} leads", leader.label())).unwrap_or_default();
+    let leader =
+        survey.leader_id().map(|id| format!(", and {} leads", survey.label_of(id))).unwrap_or_default();
     format!("{answering} of {all} {}{leader}. {outlook}", if answering == 1 { "answers" } else { "answer" })
 }
 
@@ -137,7 +143,7 @@ fn events(record: &Record) -> Markup {
         section.card {
             header { h2 { "Events" } }
             @if record.events.is_empty() {
-                p.muted { "No member has come, gone or become the leader since the console was opened." }
+                p.muted { "Nothing has happened to a member since the console was opened." }
             } @else {
                 ul.events { @for (time, text) in &record.events { li { time { (clock(*time)) } span { (text) } } } }
             }
@@ -158,6 +164,12 @@ fn checks(record: &Record, report: &Report, is_checking: bool) -> Markup {
                 "The checks of " code { "quorate doctor" } " run every few seconds."
                 @if let Some(time) = record.last_thorough {
                     " Hashes and certificates were last read at " (clock(time)) "."
+                }
+            }
+            @if !report.passed.is_empty() {
+                details {
+                    summary { "Proofs: " (report.passed.len()) }
+                    ul.muted { @for proof in &report.passed { li { strong { (proof.check) } ": " (text(&proof.message)) } } }
                 }
             }
             @if !report.unchecked.is_empty() {

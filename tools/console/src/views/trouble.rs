@@ -81,3 +81,8 @@ pub fn staleness(cluster: &keys::Cluster) -> Markup {
     let body = html! { "This is one member's own state, and may be out of date." };
     html! { @if cluster.allows_stale_reads { (notice(Tone::Warning, "The cluster has no leader.", body)) } }
 }
+
+pub fn other_cluster() -> Markup {
+    let body = html! { "The endpoint now leads to another cluster, or to other data, than at the review." };
+    notice(Tone::Bad, "Nothing was written.", body)
+}

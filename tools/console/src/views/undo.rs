@@ -1,6 +1,7 @@
 //! Returns a key or a prefix to an earlier revision: a plan first, and then its writes.
 //!
-//! The parameters are `key` or `prefix`, `to`, and `new` to delete the keys of a prefix that did not exist then.
+//! The parameters are `key` or `prefix`, `to`, and `new` to delete the keys of a prefix that did not exist then. `write`
+//! in place of `to` takes back only that revision. `leases` and `namespace` are as the flags of `quorate undo`.
 
 use std::{ops::ControlFlow, rc::Rc};
 
@@ -26,21 +27,31 @@ use crate::{
 
 /// The most keys that are listed for each kind of change.
 const STEPS_MAX: usize = 25;
-const PARAMETERS: [&str; 4] = ["key", "prefix", "to", "new"];
+const PARAMETERS: [&str; 7] = ["key", "prefix", "to", "new", "write", "leases", "namespace"];
 
 struct Wish {
     target: Vec<u8>,
     is_exact: bool,
     to: i64,
     deletes_new: bool,
+    write: Option<i64>,
+    touches_leased: bool,
+    namespace: String,
 }
 
 impl Wish {
     fn read(params: &Params) -> Wish {
         let is_exact = params.has("key");
-        let (target, to) =
-            (params.key(if is_exact { "key" } else { "prefix" }), params.number("to").unwrap_or(0));
-        Wish { target, is_exact, to, deletes_new: is_exact || params.has("new") }
+        let write = params.number("write");
+        Wish {
+            target: params.key(if is_exact { "key" } else { "prefix" }),
+            is_exact,
+            to: write.map(|revision| revision - 1).or(params.number("to")).unwrap_or(0),
+            deletes_new: is_exact || write.is_some() || params.has("new"),
+            write,
+            touches_leased: params.has("leases"),
+            namespace: params.text("namespace").into(),
+        }
     }
 
     /// An undo of all keys at once is left to the command.
@@ -54,6 +65,9 @@ impl Wish {
             is_exact: self.is_exact,
             past: Past::Revision(self.to),
             deletes_new: self.deletes_new,
+            touches_leased: self.touches_leased,
+            namespace: Some(self.namespace.as_str()).filter(|it| !it.is_empty()),
+            keeps_later: self.write.is_some(),
         }
     }
 
@@ -68,9 +82,12 @@ impl Wish {
         let detail = Detail {
             limit: Some(STEPS_MAX),
             has_differences: Some(has_differences),
-            secrets: secrets(params),
+            reveal: secrets(params),
         };
-        undo::plan(cluster, self.undo(), since, detail, &mut |_, _| ControlFlow::Continue(())).await
+        undo::plan(cluster, self.undo(), self.write.unwrap_or(since), detail, &mut |_, _| {
+            ControlFlow::Continue(())
+        })
+        .await
     }
 
     fn back(&self) -> Link {
@@ -82,7 +99,12 @@ impl Wish {
     }
 
     fn sheet(&self, console: &Console, content: Markup) -> Reply {
-        let heading = html! { h1 { "Undo " span.key { (name(&self.target)) } } };
+        let heading = html! {
+            h1 {
+                "Undo " span.key { (name(&self.target)) }
+                @if !self.namespace.is_empty() { " in the namespace " span.key { (name(&self.namespace)) } }
+            }
+        };
         frame::page(
             console,
             Tab::Keys,
@@ -98,20 +120,26 @@ fn plan_link(params: &Params) -> Link {
 
 pub fn page(console: &Console, params: &Params) -> Reply {
     let wish = Wish::read(params);
+    let (label, field) =
+        if wish.write.is_some() { ("Take back revision", "write") } else { ("Return to revision", "to") };
     let content = html! {
         form.toolbar action="undo" {
             label.revision {
-                "Return to revision"
-                input name="to" value=(params.text("to")) inputmode="numeric" autocomplete="off" required;
+                (label)
+                input name=(field) value=(params.text(field)) inputmode="numeric" autocomplete="off" required;
             }
-            @if !wish.is_exact {
+            @if !wish.is_exact && wish.write.is_none() {
                 label {
                     input type="checkbox" name="new" value="delete" checked[wish.deletes_new];
                     " Also delete newer keys"
                 }
             }
+            label {
+                input type="checkbox" name="leases" value="yes" checked[wish.touches_leased];
+                " Also keys with a lease"
+            }
             button { "Show the plan" }
-            (hidden_fields(&Link::to("").keeping(params, &["key", "prefix"])))
+            (hidden_fields(&Link::to("").keeping(params, &["key", "prefix", "namespace"])))
         }
         @if wish.is_complete() { (region(&plan_link(params), loading("Comparing the keys"))) } @else { (incomplete()) }
     };
@@ -134,14 +162,12 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
     match async { wish.plan(&console.long_reader().await?.cluster, 0, false, params).await }.await {
         Ok(plan) => proposal(&wish, &plan, params).into(),
         Err(error @ Error::Compacted(_)) => {
-            let exact = if wish.is_exact { " --exact" } else { "" };
-            let from = console.settings.store.as_ref().map_or("URL".into(), |store| argument(&store.url));
-            let endpoints: Vec<&str> = console.settings.config.endpoints.iter().map(String::as_str).collect();
-            let words = console.settings.shell.line(
-                &format!("quorate undo --from {from} --to-revision {}{exact}", wish.to),
-                &endpoints,
-                &[],
-            );
+            let from =
+                console.settings.store.as_ref().map_or("FILE_OR_URL".into(), |store| argument(&store.url));
+            let mut words = format!("quorate undo --from {from} --to-revision {}", wish.to);
+            words.extend(wish.is_exact.then_some(" --exact"));
+            words.extend(wish.undo().namespace.map(|it| format!(" --namespace={}", argument(it))));
+            let words = console.settings.shell.again(&words);
             html! {
                 (trouble::explain(console, &error)) (command(&format!("{words} -- {}", argument(&wish.target))))
             }.into()
@@ -152,21 +178,15 @@ pub async fn plan(console: &Console, params: &Params) -> Part {
 
 fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Markup {
     let counts = plan.counts;
-    let kinds = [
-        (Action::Restore, counts.restore, "Restore", "deleted since"),
-        (Action::ChangeBack, counts.change_back, "Change back", "changed since"),
-        (Action::Delete, counts.delete, "Delete", "created since"),
-        (Action::Keep, counts.keep, "Keep", "created since"),
-        (Action::LeaseEnded, counts.lease_ended, "Cannot restore", "whose lease has ended"),
-    ];
     html! {
         p.muted {
             "From revision " (number(plan.revision)) " back to " (number(plan.to_revision))
             ". Nothing is written yet. A key that changes meanwhile is skipped. Unchanged: "
             (counted(counts.unchanged, "key")) "."
         }
-        @for (action, count, verb, reason) in kinds.into_iter().filter(|kind| kind.1 > 0) {
-            h2 { (verb) " " (counted(count, "key")) ", " (reason) }
+        @for warning in &plan.warnings { (notice(Tone::Warning, "Warning:", html! { (warning.message) })) }
+        @for (action, count, heading) in counts.headings() {
+            h2 { (heading) }
             ul.steps {
                 @for step in plan.steps.iter().filter(|step| step.action == action) { li { (listed(step, plan)) } }
                 @if count > STEPS_MAX as u64 { li.muted { "… and " (grouped(count - STEPS_MAX as u64)) " more" } }
@@ -174,7 +194,7 @@ fn proposal(wish: &Wish, plan: &Plan, params: &Params) -> Markup {
         }
         @if counts.writes() == 0 { (empty(Icon::CHECK, "There is nothing to write", html! {})) }
         form.actions method="post" action="undo" {
-            (hidden_fields(&plan_link(params).with("since", plan.revision)))
+            (hidden_fields(&plan_link(params).with("since", plan.revision).with("plan", plan.fingerprint)))
             @if counts.writes() > 0 { button.primary { "Write " (counted(counts.writes(), "key")) } }
             a.button href=(wish.back()) { "Cancel" }
         }
@@ -189,7 +209,7 @@ fn step_link(key: &[u8], to: i64, since: i64) -> Link {
 fn listed(step: &Step, plan: &Plan) -> Markup {
     let key = html! { span.key { (name(&step.key)) } };
     html! {
-        @if step.action == Action::Keep || step.key.0.len() > KEY_BYTES_MAX { (key) } @else {
+        @if !step.action.writes() && step.action != Action::LeaseEnded || step.key.0.len() > KEY_BYTES_MAX { (key) } @else {
             details open[plan.counts.writes() + plan.counts.lease_ended <= 5] {
                 summary { (key) }
                 (region(&step_link(&step.key.0, plan.to_revision, plan.revision), loading("Comparing")))
@@ -199,7 +219,10 @@ fn listed(step: &Step, plan: &Plan) -> Markup {
 }
 
 pub async fn step(console: &Console, params: &Params) -> Part {
-    let (wish, since) = (Wish { is_exact: true, ..Wish::read(params) }, params.number("since").unwrap_or(0));
+    let (wish, since) = (
+        Wish { is_exact: true, touches_leased: true, ..Wish::read(params) },
+        params.number("since").unwrap_or(0),
+    );
     let link = step_link(&wish.target, wish.to, since);
     match async { wish.plan(&console.reader().await?.cluster, since, true, params).await }.await {
         Ok(plan) => Part::from(html! {
@@ -231,11 +254,17 @@ pub async fn apply(console: &Rc<Console>, form: Params) -> Reply {
         let (wish, reader) = (Wish::read(&form), own.long_reader().await?);
         let cluster = Cluster { allows_stale_reads: false, ..reader.cluster.clone() };
         let plan = wish.plan(&cluster, since, false, &form).await?;
-        Ok(undo::apply(&cluster, wish.undo(), &plan, Some(STEPS_MAX), &mut |_, _| ControlFlow::Continue(()))
-            .await)
+        if form.has("plan") && form.text("plan") != plan.fingerprint.to_string() {
+            return Ok(None);
+        }
+        Ok(Some(
+            undo::apply(&cluster, wish.undo(), &plan, Some(STEPS_MAX), &mut |_, _| ControlFlow::Continue(()))
+                .await,
+        ))
     });
     let content = match work.await.unwrap_or(Err(Error::Interrupted)) {
-        Ok(applied) => outcome(console, &applied),
+        Ok(Some(applied)) => outcome(console, &applied),
+        Ok(None) => trouble::other_cluster(),
         Err(error) => {
             html! { (notice(Tone::Bad, "Nothing was written.", html! {})) (trouble::explain(console, &error)) }
         }

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::{
     link::{Link, Params},
     state::Console,
-    views::{Reply, backups, edit, frame, keys, overview, undo, usage},
+    views::{Reply, backups, edit, frame, keys, leases, overview, undo, usage, users},
 };
 
 pub async fn get(console: &Rc<Console>, path: &str, params: Params) -> Reply {
@@ -17,10 +17,15 @@ pub async fn get(console: &Rc<Console>, path: &str, params: Params) -> Reply {
     match path {
         "" => overview::page(console),
         "keys" => keys::page(console, page),
+        "leases" => leases::page(console, page),
+        "users" => users::page(console, page),
         "usage" => usage::page(console, page),
         "backups" => backups::page(console),
-        "edit" | "delete" | "undo" if !console.settings.may_write => frame::read_only(console),
-        "edit" => edit::form(console, page).await,
+        "edit" | "review" | "delete" | "undo" if !console.settings.may_write => frame::read_only(console),
+        "edit" | "review" => match console.drafts.get(page) {
+            Some(form) if path == "review" => edit::review(console, &form).await,
+            form => edit::form(console, form.as_ref().unwrap_or(page)).await,
+        },
         "delete" => edit::review_deletion(console, page).await,
         "undo" => undo::page(console, page),
         "value.bin" => keys::download(console, &params).await,
@@ -43,6 +48,10 @@ async fn part(console: &Rc<Console>, name: &str, params: &Params) -> Reply {
         "lease" => keys::lease(console, params).await,
         "earlier" => keys::earlier(console, params).await,
         "changes" => keys::changes(console, params).await,
+        "found" => keys::found(console, params).await,
+        "writes" => keys::writes(console, params).await,
+        "leases" => leases::part(console, params).await,
+        "users" => users::part(console, params).await,
         "sizes" => usage::sizes(console, params).await,
         "load" => usage::load(console).await,
         "backups" => backups::part(console),
@@ -53,6 +62,7 @@ async fn part(console: &Rc<Console>, name: &str, params: &Params) -> Reply {
 }
 
 pub async fn post(console: &Rc<Console>, path: &str, form: Params) -> Reply {
+    console.drafts.keep(&form);
     match path {
         "check" => {
             console.monitor.ask_for_thorough();

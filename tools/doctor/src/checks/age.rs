@@ -5,7 +5,7 @@ use terminal::argument;
 use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
-    shell::Shell,
+    shell::{Shell, Steps as _},
     survey::{Backup, Survey},
 };
 
@@ -31,7 +31,7 @@ fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
         "Read the writer's log. If none runs, keep this running on the host of {} (docs/backup.md):",
         member.label()
     );
-    vec![Step::note(advice), shell.run(&words, &[&answer.endpoint])]
+    vec![shell.run(&words, &[&answer.endpoint]).only(&advice)]
 }
 
 pub fn backup(survey: &Survey, shell: &Shell, report: &mut Report) {

@@ -1,9 +1,9 @@
-//! Checks that the members agree: their hashes, the alarm `CORRUPT`, and their versions.
+//! Checks that the members agree: their hashes, their revisions, the alarm `CORRUPT`, and their versions.
 
 use super::quorum::replacement;
 use crate::{
-    report::{Finding, Report, Severity, Step, labels},
-    shell::Shell,
+    report::{Finding, Report, Severity, Step, labels, names},
+    shell::{Shell, Steps as _},
     survey::{Member, Release, Survey},
 };
 
@@ -25,6 +25,15 @@ pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
     if others.is_empty() {
         return if agreeing.len() < 2 {
             reported_mismatch(survey, shell, report)
+        } else {
+            report.pass(
+                "hashes",
+                format!(
+                    "{} have the same keys at revision {}",
+                    names(agreeing.iter().copied()),
+                    hash.revision
+                ),
+            )
         };
     }
     let views = groups
@@ -37,11 +46,55 @@ pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
     );
     let finding =
         Finding::new("hash-mismatch", Severity::Critical, message).figure(groups.len() as f64, "hashes");
-    if agreeing.len() <= voters / 2 {
-        let advice = "No majority agrees. Compare again with all members up, or restore a backup (docs/recovery.md, \"All data is lost\").";
-        return report.add(finding.about(compared().copied()).fix([Step::note(advice)]));
+    let odd: Vec<&Member> = others.iter().flat_map(|(_, members)| members).copied().collect();
+    report.add(outvote(survey, shell, finding, agreeing, &odd));
+}
+
+/// Needs no hash, so it works at any size and after a compaction.
+pub fn revisions(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let all: Vec<_> =
+        survey.answering().filter_map(|(member, it)| Some((member, it.position.as_ref()?))).collect();
+    let conflicts = |at: usize| all.iter().filter(|(_, other)| other.contradicts(all[at].1)).count();
+    let most = (0..all.len()).map(conflicts).max().unwrap_or(0);
+    if all.len() < 2 {
+        return if survey.members.len() > 1 && survey.answering().next().is_some() {
+            report.skip("revisions", None, "fewer than two members have given their status")
+        };
+    } else if most == 0 {
+        return report.pass(
+            "revisions",
+            format!("the revisions of {} fit their applied indexes", names(all.iter().map(|it| it.0))),
+        );
+    } else if report.has(&["hash-mismatch"]) {
+        return;
     }
-    let odd = || others.iter().flat_map(|(_, members)| members).copied();
+    let side = |is_odd| {
+        (0..all.len()).filter(|at| (conflicts(*at) == most) == is_odd).map(|at| all[at].0).collect::<Vec<_>>()
+    };
+    let views: Vec<String> = all
+        .iter()
+        .map(|(member, it)| format!("{} at index {} on {}", it.revision, it.indexes.start(), member.label()))
+        .collect();
+    let message = format!("the members hold different data: the revision is {}", views.join("; "));
+    let finding = Finding::new("revision-mismatch", Severity::Critical, message);
+    report.add(outvote(survey, shell, finding, &side(false), &side(true)));
+}
+
+/// Adds the steps that replace the `odd` members, if a majority agrees.
+fn outvote(
+    survey: &Survey,
+    shell: &Shell,
+    finding: Finding,
+    agreeing: &[&Member],
+    odd: &[&Member],
+) -> Finding {
+    let odd = || odd.iter().copied();
+    if agreeing.iter().filter(|it| !it.is_learner).count()
+        <= survey.members.iter().filter(|it| !it.is_learner).count() / 2
+    {
+        let advice = "No majority agrees. Compare again with all members up, or restore a backup (docs/recovery.md, \"All data is lost\").";
+        return finding.about(agreeing.iter().copied().chain(odd())).fix([Step::note(advice)]);
+    }
     let endpoints: Vec<&str> =
         agreeing.iter().filter_map(|it| Some(it.answer.as_ref()?.endpoint.as_str())).collect();
     let stop = |member: &Member| {
@@ -56,7 +109,7 @@ pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
         let start = Step::note("Meanwhile start it with the settings that this command prints.");
         [Step::Run { command: replacement(shell, member, &endpoints) }, start]
     };
-    report.add(finding.about(odd()).fix(odd().map(stop)).fix(disarm).fix(odd().flat_map(replace)));
+    finding.about(odd()).fix(odd().map(stop)).fix(disarm).fix(odd().flat_map(replace))
 }
 
 fn hash_command(survey: &Survey, shell: &Shell) -> Step {
@@ -93,13 +146,16 @@ pub fn corruption(survey: &Survey, shell: &Shell, report: &mut Report) {
     let voters = survey.members.iter().filter(|member| !member.is_learner).count();
     let disarm = shell.run("etcdctl alarm disarm", &survey.endpoints());
     let (verdict, steps) = match &survey.hash_groups()[..] {
+        _ if report.has(&["revision-mismatch"]) => {
+            ("", vec![Step::note("Follow the steps for the revisions that differ.")])
+        }
         [(_, agreeing)] if agreeing.len() >= voters => {
             (", but all voters have the same hash now", vec![disarm])
         }
         [_, _, ..] => ("", vec![Step::note("Follow the steps for the hashes that differ.")]),
         _ => {
             let advice = Step::note(
-                "Stop a member whose hash differs (docs/recovery.md, \"The members' data differs\"). Only then:",
+                "Stop a member whose hash differs (docs/recovery.md, \"The members' data differs\").",
             );
             ("", vec![hash_command(survey, shell), advice, disarm])
         }

@@ -1,9 +1,22 @@
 //! Holds back the steps that are safe alone, but not beside another finding.
 
-use crate::report::{Report, Step};
+use super::links::is_out_of_date;
+use crate::report::{Finding, Report, Step};
 
-const WEAK_QUORUM: [&str; 4] = ["quorum-lost", "no-leader", "member-down", "member-cut-off"];
-const BAD_DATA: [&str; 2] = ["hash-mismatch", "alarm-corrupt"];
+/// These findings say that a member is missing from the quorum, or may be, and not why.
+const WEAK_QUORUM: [&str; 7] = [
+    "quorum-lost",
+    "no-leader",
+    "writes-fail",
+    "member-down",
+    "member-cut-off",
+    "member-stalled",
+    "member-unknown",
+];
+const BAD_DATA: [&str; 3] = ["hash-mismatch", "revision-mismatch", "alarm-corrupt"];
+/// These findings say why.
+const CAUSES: [&str; 5] =
+    ["peer-certificate", "other-cluster", "stale-peer-url", "voter-never-started", "disk-hung"];
 
 /// A restart or a defragmentation takes a voter out, and a promotion raises the quorum.
 fn needs_margin(step: &Step) -> bool {
@@ -16,10 +29,36 @@ fn needs_sound_data(step: &Step) -> bool {
 }
 
 fn runs(step: &Step, commands: &[&str]) -> bool {
-    matches!(step, Step::Run { command } if commands.iter().any(|words| command.contains(words)))
+    commands.iter().any(|words| step.parts().1.contains(words))
+}
+
+/// Replaces the general advice of a symptom if its cause is known.
+fn refer_to_causes(report: &mut Report) {
+    let is_cause = |finding: &&Finding| CAUSES.contains(&finding.id) || is_out_of_date(finding);
+    let causes: Vec<Finding> = report.findings.iter().filter(is_cause).cloned().collect();
+    let is_symptom = |id: &str| {
+        WEAK_QUORUM.contains(&id)
+            || ["no-answer", "member-hangs", "learner-down", "lag", "slow-sync"].contains(&id)
+    };
+    for symptom in report.findings.iter_mut().filter(|finding| is_symptom(finding.id)) {
+        let is_general = ["no-leader", "writes-fail"].contains(&symptom.id);
+        let cause_of = |member: &String| {
+            causes.iter().find(|it| {
+                it.members.contains(member)
+                    || symptom.id == "no-answer"
+                    || is_general && !it.members.is_empty()
+            })
+        };
+        if let Some([cause, ..]) = symptom.members.iter().map(cause_of).collect::<Option<Vec<_>>>().as_deref()
+        {
+            symptom.fix = vec![Step::note(format!("Fix {} first, which can cause this.", cause.id))];
+        }
+    }
 }
 
 pub fn hold_back(report: &mut Report) {
+    refer_to_causes(report);
+    hold(report, &["disk-hung", "member-repairing"], needs_margin);
     hold(report, &WEAK_QUORUM, needs_margin);
     hold(report, &BAD_DATA, needs_sound_data);
 }
@@ -30,7 +69,12 @@ fn hold(report: &mut Report, causes: &[&str], is_harmful: fn(&Step) -> bool) {
         return;
     };
     // A certificate or a hanging member may be the reason for the cause.
-    let is_exempt = |id: &str| causes.contains(&id) || id.starts_with("certificate-") || id == "member-hangs";
+    let is_exempt = |id: &str| {
+        WEAK_QUORUM.contains(&id)
+            || causes.contains(&id)
+            || id.starts_with("certificate-")
+            || id == "member-hangs"
+    };
     for finding in report.findings.iter_mut().filter(|finding| !is_exempt(finding.id)) {
         if let Some(at) = finding.fix.iter().position(is_harmful) {
             finding.fix.truncate(at);

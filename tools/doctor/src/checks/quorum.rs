@@ -5,7 +5,7 @@ use terminal::{argument, counted};
 
 use crate::{
     report::{Finding, Report, Severity, Step, labels},
-    shell::Shell,
+    shell::{Shell, Steps as _},
     survey::{Member, Survey},
 };
 
@@ -31,6 +31,13 @@ pub fn repair_step<'a>(survey: &'a Survey, member: &Member) -> Option<&'a str> {
         .filter_map(Member::metrics)
         .flat_map(|it| it.raised("quorate_member_repairing"));
     steps.find(|step| step.id("member_id") == Some(member.id)).map(|step| step.label("step"))
+}
+
+/// A peer's own error, unless that says no more than that the member does not run.
+fn dial_error(survey: &Survey, member: &Member) -> Option<Step> {
+    let (witness, fault) =
+        super::links::dial_faults(survey, member).find(|it| it.1.label("cause") != "refused")?;
+    Some(Step::note(format!("{} cannot connect to it: {}", witness.label(), fault.label("detail"))))
 }
 
 fn revive(member: &Member) -> Step {
@@ -59,7 +66,7 @@ pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
             "A member that starts without a quorum accepts connections but does not answer: start the other members. \
              If a host is only slow, raise --command-timeout."
         } else {
-            "If the members are down, start them in any order. Otherwise check the TLS flags, and that --endpoints names members and no proxy."
+            "If the members are down, start them in any order. Otherwise check --endpoints and the TLS flags."
         };
         let message = format!("no member answers ({})", reasons.join("; "));
         return report.add(
@@ -69,10 +76,18 @@ pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
     for endpoint in &survey.silent {
         report.skip("endpoint", Some(endpoint), silence(endpoint));
     }
-    for (endpoint, id) in &survey.foreign {
-        let message = format!("{endpoint} belongs to the cluster {}, not to this one", hex(*id));
-        let advice = "Take it out of the clients' endpoints. If it should be a member, move its data aside and add it (docs/members.md).";
-        report.add(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]));
+    let knows_peers = survey.answering().any(|(_, it)| it.last.metric("etcd_network_known_peers").is_some());
+    if let Some(error) = survey.list_error.as_ref().filter(|_| !knows_peers) {
+        let finding = Finding::new(
+            "member-unknown",
+            Severity::Warning,
+            format!("it is unknown which members there are: {error}"),
+        );
+        report.add(
+            finding.fix([Step::note("Give a member's own URL in --endpoints, and any login that it needs.")]),
+        );
+    } else if survey.members.iter().all(|member| survey.is_running(member) == Some(true)) {
+        report.pass("members", "every member has answered, or its peers are connected to it".into());
     }
     let rivals =
         survey.answering().filter_map(|(_, it)| it.last.metric("quorate_rival_clusters")).fold(0.0, f64::max);
@@ -111,11 +126,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
             silence(member),
             voters.len()
         );
-        let otherwise = if member.name.is_empty() {
-            let remove =
-                shell.line(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints(), &[]);
-            Step::offer("If it was added by mistake:", &remove)
-        } else if member.is_replaceable {
+        let otherwise = if member.is_replaceable {
             Step::note(
                 "If its data is lost, start an empty host: the cluster replaces the member by itself (docs/auto.md).",
             )
@@ -128,7 +139,13 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
         let finding =
             Finding::new("member-down", Severity::critical_if(spare <= 0.0), message).about([*member]);
         let note = member.note.as_ref().map(|note| Step::note(format!("The cluster's note on it: {note}")));
-        report.add(finding.figure(spare, "voters").fix([revive(member), otherwise]).fix(note));
+        report.add(
+            finding
+                .figure(spare, "voters")
+                .fix(dial_error(survey, member))
+                .fix([revive(member), otherwise])
+                .fix(note),
+        );
     }
     let has_learner = voters.len() < survey.members.len();
     if voters.len().is_multiple_of(2) && down.is_empty() && !has_learner && survey.list_error.is_none() {
@@ -153,7 +170,9 @@ fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) ->
         let message =
             format!("{} answered, and had no leader", labels(survey.answering().map(|it| it.0)).join(", "));
         let advice = "Start the members that are down. If all run, check the network and the certificates of the peer ports.";
-        return Finding::new("no-leader", Severity::Critical, message).fix([Step::note(advice)]);
+        return Finding::new("no-leader", Severity::Critical, message)
+            .about(survey.answering().map(|it| it.0).chain(down.iter().copied()))
+            .fix([Step::note(advice)]);
     }
     let missing = labels(down.iter().copied()).join(", ");
     let message =
@@ -197,6 +216,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
                     severity,
                     format!("{name} runs, but does not hear from the leader"),
                 )
+                .fix(dial_error(survey, member))
                 .fix([Step::note(advice)])
             }
             (None, _) if survey.is_running(member) != Some(false) && is_hanging(member) => {
@@ -210,11 +230,21 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
                 )
                 .fix([advice, revive(member)])
             }
-            (None, _) if survey.is_running(member) != Some(false) => {
-                let is_connected = survey.is_running(member).is_some();
-                let outlook = if is_connected { "its peers are connected to it" } else { "it may be down" };
-                report.skip("member", Some(member), format!("{}; {outlook}", silence(member)));
+            (None, _) if survey.is_running(member) == Some(true) => {
+                report.skip(
+                    "member",
+                    Some(member),
+                    format!("{}; its peers are connected to it", silence(member)),
+                );
                 continue;
+            }
+            (None, _) if survey.is_running(member).is_none() && survey.answering().next().is_some() => {
+                let message = format!(
+                    "it is unknown whether {name} runs: {}, and no peer's metrics tell",
+                    silence(member)
+                );
+                let advice = "Add its URL to --endpoints, or a URL of another member's --listen-client-http-urls or --listen-metrics-urls.";
+                Finding::new("member-unknown", Severity::Warning, message).fix([Step::note(advice)])
             }
             _ => continue,
         };
@@ -247,7 +277,7 @@ pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
         let finding = if survey.is_running(learner) == Some(false) {
             let message = format!("the learner {name} does not run ({})", silence(learner));
             Finding::new("learner-down", Severity::Warning, message)
-                .fix([Step::note("Start it if you still need it. Otherwise:"), command("remove")])
+                .fix([command("remove").only("Start it if you still need it. Otherwise:")])
         } else if backlog == Some(0) && follows(survey, learner) {
             Finding::new(
                 "learner-waiting",
@@ -255,7 +285,7 @@ pub fn learners(survey: &Survey, shell: &Shell, report: &mut Report) {
                 format!("the learner {name} has caught up, but has no vote"),
             )
             .figure(0.0, "entries")
-            .fix([command("promote")])
+            .fix([command("promote").only("If it is meant to vote:")])
         } else {
             continue;
         };

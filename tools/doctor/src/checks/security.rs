@@ -6,7 +6,7 @@ use client::endpoint::{Address, Endpoint};
 
 use crate::{
     report::{Finding, Report, Severity, Step},
-    shell::Shell,
+    shell::{Shell, Steps as _},
     survey::{Member, Survey},
 };
 
@@ -52,7 +52,7 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             let flag = if handshake.is_peer { "peer-cert-file" } else { "cert-file" };
             let file = member.flag(flag).map_or_else(|| format!("the file of its --{flag}"), terminal::name);
             match &handshake.outcome {
-                Ok(it) if *it.validity.start() > survey.now => {
+                Ok(it) if *it.chain.validity.start() > survey.now => {
                     let finding = Finding::new(
                         "certificate-early",
                         Severity::Critical,
@@ -60,13 +60,15 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
                     );
                     let advice = Step::note("Set the clocks of this host and of the one that issued it.");
                     findings.push(
-                        finding.figure((it.validity.start() - survey.now) as f64, "seconds").fix([advice]),
+                        finding
+                            .figure((it.chain.validity.start() - survey.now) as f64, "seconds")
+                            .fix([advice]),
                     );
                 }
                 // A member's own figures cover its ports, and name the files.
                 _ if !files.is_empty() => {}
                 Ok(it) => {
-                    let days = (it.validity.end() - survey.now).div_euclid(DAY_SECONDS);
+                    let days = (it.chain.validity.end() - survey.now).div_euclid(DAY_SECONDS);
                     findings.extend(expiry(&subject, days).map(|it| it.fix([renewal(&file)])));
                 }
                 Err(error) if member.answer.is_some() => {
@@ -84,10 +86,11 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
         }
         findings.into_iter().for_each(|finding| report.add(finding.about([member])));
     }
-    if let Some((file, days)) = &survey.own_certificate
-        && let Some(finding) = expiry(&format!("your certificate {}", terminal::name(file)), *days)
-    {
-        report.add(finding.fix([renewal("it")]));
+    for (file, days) in &survey.own_certificates {
+        let subject = format!("your certificate {}", terminal::name(file));
+        // A bundle of CAs may hold an old one that nothing needs.
+        let matters = *days >= 0 || survey.answering().next().is_none();
+        expiry(&subject, *days).into_iter().for_each(|it| report.add_if(matters, it.fix([renewal("it")])));
     }
 }
 
@@ -150,10 +153,10 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
             continue;
         } else {
             let advice = Step::note(
-                "Demand client certificates (docs/tls.md), or give each client a user (docs/users.md) and then:",
+                "Demand client certificates (docs/tls.md), or give each client a user (docs/users.md).",
             );
             let commands = ["etcdctl user add root", "etcdctl auth enable"]
-                .map(|words| shell.run(words, &survey.endpoints()));
+                .map(|words| shell.run(words, &survey.endpoints()).only("Once every client logs in:"));
             Finding::new(
                 "open-client-port",
                 Severity::Warning,

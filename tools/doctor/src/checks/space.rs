@@ -6,7 +6,7 @@ use terminal::{argument, grouped};
 use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
-    shell::Shell,
+    shell::{Shell, Steps as _},
     survey::{Answer, Disk, Member, Reading, Survey},
 };
 
@@ -170,17 +170,19 @@ fn old_versions(reading: &Reading) -> Option<f64> {
     Some(reading.revision()? as f64 - compacted.max(1.0) - reading.metric("etcd_debugging_mvcc_keys_total")?)
 }
 
-fn compact(survey: &Survey, shell: &Shell) -> [Step; 2] {
+fn compact(survey: &Survey, shell: &Shell) -> [Step; 1] {
     let served = survey.answering().filter(|(member, answer)| !member.is_learner && answer.last.has_leader());
     let revision = served.filter_map(|(_, answer)| answer.last.revision()).max().unwrap_or(0);
-    let warning =
-        Step::note("A compaction discards the history, which `quorate undo` and watchers that lag need.");
-    [warning, shell.run_long(&format!("etcdctl compaction --physical {revision}"), &survey.endpoints())]
+    let command = shell.run_long(&format!("etcdctl compaction --physical {revision}"), &survey.endpoints());
+    [command.only("If you can spare the history, which `quorate undo` and watchers that lag need:")]
 }
 
 /// Defragments a file that is half free, else discards history if there may be some, else raises the quota.
 fn make_room(survey: &Survey, shell: &Shell, reading: &Reading, quota: i64) -> Vec<Step> {
-    let defragment = shell.run_long("etcdctl defrag", &survey.endpoints());
+    let mut defragment = shell.run_long("etcdctl defrag", &survey.endpoints());
+    if survey.members.iter().any(|member| member.answer.as_ref().is_none_or(|answer| answer.is_shared)) {
+        defragment = defragment.only("With the own URL of each member in --endpoints:");
+    }
     let used = reading.used_bytes().unwrap_or(0);
     let compacted = reading.metric("etcd_debugging_mvcc_compact_revision").filter(|revision| *revision > 0.0);
     let part = |name: &str| {

@@ -1,7 +1,7 @@
 //! Checks the pace: syncs, round trips, lag and changes of leader.
 //!
 //! The members' histograms and counters begin at their start. A finding needs several bad samples, so that one slow
-//! moment is none.
+//! moment is none, and a sign of the trouble in this survey. Without that sign it is a note.
 
 use client::metrics::Histogram;
 use notation::hex;
@@ -10,10 +10,11 @@ use terminal::grouped;
 use super::span;
 use crate::{
     report::{Finding, Report, Severity, Step},
-    shell::Shell,
+    shell::{Shell, Steps as _},
     survey::{Answer, Member, Survey},
 };
 
+const SYNCS: &str = "etcd_disk_wal_fsync_duration_seconds";
 /// Syncs are slow if more than this share of them takes longer than this many seconds. Both are bounds of buckets.
 const SLOW_SYNCS: [(f64, f64); 2] = [(0.01, 0.512), (0.5, 0.064)];
 /// The least number of slow syncs for a finding.
@@ -31,9 +32,8 @@ const ELECTION_MS_MAX: f64 = 50_000.0;
 
 /// Returns the share of slow syncs, the bound that they exceed, and the seconds in which they happened.
 fn slow_syncs(member: &Member, answer: &Answer, now: i64) -> Option<(f64, f64, f64)> {
-    let [first, last] = [&answer.first, &answer.last].map(|it| {
-        Some(it.metrics.as_ref().ok()?.histogram("etcd_disk_wal_fsync_duration_seconds", |_| true))
-    });
+    let [first, last] =
+        [&answer.first, &answer.last].map(|it| Some(it.metrics.as_ref().ok()?.histogram(SYNCS, |_| true)));
     let judge = |syncs: &Histogram, seconds: f64| {
         SLOW_SYNCS.into_iter().find_map(|(share, bound)| {
             let slow = syncs.count_above(bound);
@@ -60,7 +60,7 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
             span(seconds),
             bound * 1000.0
         );
-        let successor = survey.answering().find(is_fit).filter(|_| member.is_leader());
+        let successor = survey.answering().find(is_fit).filter(|_| member.is_leader() && !answer.is_shared);
         let hand_over = successor
             .map(|(it, _)| shell.run(&format!("etcdctl move-leader {}", hex(it.id)), &[&answer.endpoint]));
         let advice = Step::note(
@@ -68,7 +68,10 @@ pub fn syncs(survey: &Survey, shell: &Shell, report: &mut Report) {
         );
         let finding =
             Finding::new("slow-sync", Severity::Warning, message).about([member]).figure(percent, "percent");
-        report.add(finding.fix(hand_over).fix([advice, Step::restart([member], Vec::new())]));
+        let [seconds, count] =
+            ["sum", "count"].map(|part| answer.growth(&format!("{SYNCS}_{part}"), |_| true));
+        let is_fast = seconds.zip(count).is_some_and(|(seconds, count)| seconds < count * SLOW_SYNCS[1].1);
+        report.add_if(!is_fast, finding.fix(hand_over).fix([advice, Step::restart([member], Vec::new())]));
     }
 }
 
@@ -112,7 +115,9 @@ pub fn round_trips(survey: &Survey, _: &Shell, report: &mut Report) {
         Step::note("If the network cannot be faster:"),
         timeouts(survey, (floor * 2.0 / 50.0).ceil() * 500.0),
     ];
-    report.add(
+    let is_fast = |member: &Member| matches!(&member.answer, Some(Answer { passage: Some(Ok(took)), .. }) if took.as_secs_f64() * 1000.0 < floor);
+    report.add_if(
+        !(is_fast(from) && is_fast(to)),
         Finding::new("slow-peer", Severity::Warning, message)
             .about([from, to])
             .figure(floor / 1000.0, "seconds")
@@ -168,7 +173,11 @@ pub fn leader_changes(survey: &Survey, _: &Shell, report: &mut Report) {
         "Unless you have caused them, look for pauses of the disks, CPUs or network. To outlast such pauses:",
     );
     let longer = timeouts(survey, 3.0 * milliseconds(member, "election-timeout", 1000.0));
-    report.add(
+    let goes_on = survey
+        .answering()
+        .any(|(_, it)| it.growth("etcd_server_leader_changes_seen_total", |_| true) > Some(0.0));
+    report.add_if(
+        goes_on || !survey.has_leader(),
         Finding::new("leader-changes", Severity::Warning, message)
             .about([member])
             .figure(changes, "changes")

@@ -1,5 +1,7 @@
 //! The checks, on surveys that are built by hand.
 
+mod evidence;
+
 use messages::members::MemberNote;
 use terminal::Palette;
 
@@ -11,7 +13,9 @@ use crate::{
     survey::{Backup, Handshake, Presented},
 };
 
-const ONLY_2: &str = "etcd_network_active_peers{Remote=\"2\"} 1\netcd_network_active_peers{Remote=\"3\"} 0";
+const LACKS_3: &str = "etcd_network_active_peers{Remote=\"1\"} 1\n\
+                      etcd_network_active_peers{Remote=\"4\"} 1\netcd_network_active_peers{Remote=\"5\"} 1\n\
+                      etcd_network_active_peers{Remote=\"2\"} 1\netcd_network_active_peers{Remote=\"3\"} 0";
 const NOSPACE: &str = "memberID:2  alarm:NOSPACE";
 
 /// Compares the findings, and returns the report's text.
@@ -49,18 +53,18 @@ fn a_silent_member_is_down_only_if_its_peers_agree() {
     has(&expect(&survey, &[]), "not checked: member (m3): refused; its peers are connected to it");
     survey.members[2].silence.as_mut().unwrap().is_hanging = true;
     expect(&survey, &[("member-hangs", Warning)]);
-    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    set_metrics(&mut survey, &[1, 2], LACKS_3);
     has(&expect(&survey, &[("member-down", Critical)]), "Restart m3.");
     set_metrics(
         &mut survey,
         &[1, 2],
-        &format!("{ONLY_2}\nquorate_member_repairing{{member_id=\"3\",step=\"x\"}} 1"),
+        &format!("{LACKS_3}\nquorate_member_repairing{{member_id=\"3\",step=\"x\"}} 1"),
     );
     expect(&survey, &[("member-repairing", Warning)]);
 
     let mut survey = cluster(5);
     silence(&mut survey, 3);
-    set_metrics(&mut survey, &[1, 2, 4, 5], ONLY_2);
+    set_metrics(&mut survey, &[1, 2, 4, 5], LACKS_3);
     has(&expect(&survey, &[("member-down", Warning)]), "1 more may fail");
 }
 
@@ -72,7 +76,7 @@ fn an_empty_start_is_advised_if_the_cluster_replaces_the_member() {
     ] {
         let mut survey = cluster(3);
         silence(&mut survey, 3);
-        set_metrics(&mut survey, &[1, 2], ONLY_2);
+        set_metrics(&mut survey, &[1, 2], LACKS_3);
         let note = MemberNote { id: Some(3), note: note.into(), is_replaceable, ..MemberNote::default() };
         add_notes(&mut survey, vec![note]);
         has(&expect(&survey, &[("member-down", Critical)]), advice);
@@ -144,10 +148,13 @@ fn the_remedy_for_a_full_database_depends_on_its_content() {
     set_status(&mut survey, &[1], |status| status.db_size_in_use = 990_000);
     has(
         &expect(&survey, &alarm),
-        "Restart m1 with --quota-backend-bytes=2000000\n    $ etcdctl alarm disarm",
+        "Restart m1 with --quota-backend-bytes=2000000\n    Then: etcdctl alarm disarm",
     );
     set_metrics(&mut survey, &[1], "etcd_debugging_mvcc_keys_total 1");
-    has(&expect(&survey, &[alarm[0], ("no-compaction", Warning)]), "$ etcdctl compaction --physical 100 ");
+    has(
+        &expect(&survey, &[alarm[0], ("no-compaction", Warning)]),
+        "need: etcdctl compaction --physical 100 ",
+    );
 }
 
 #[test]
@@ -252,6 +259,8 @@ fn changes_of_leader_are_weighed_against_the_uptime() {
         [("4", &[][..]), ("5", &[("leader-changes", Warning)]), ("50\nprocess_start_time_seconds 1", &[])]
     {
         set_metrics(&mut survey, &[2], &format!("etcd_server_leader_changes_seen_total {lines}"));
+        assert_eq!(expect(&survey, &[]).contains("note leader-changes"), !findings.is_empty());
+        answer(&mut survey, 2).first = answer(&mut survey, 1).first.clone();
         expect(&survey, findings);
     }
 }
@@ -267,14 +276,21 @@ fn a_learner_is_left_alone_while_it_catches_up_or_is_managed() {
     set_status(&mut survey, &[3], |status| status.raft_applied_index -= 10);
     expect(&survey, &[]);
     silence(&mut survey, 3);
-    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    set_metrics(&mut survey, &[1, 2], LACKS_3);
     expect(&survey, &[("learner-down", Warning)]);
     survey.members[2].note = Some("replaces m4".into());
     expect(&survey, &[]);
 }
 
 fn handshake(days: i64, demands_certificate: bool) -> Vec<Handshake> {
-    let outcome = Ok(Presented { validity: 0..=NOW + days * 86_400, demands_certificate });
+    let outcome = Ok(Presented {
+        chain: tls::Summary {
+            validity: 0..=NOW + days * 86_400,
+            issuer: tls::Issuer::default(),
+            host_error: None,
+        },
+        demands_certificate,
+    });
     vec![Handshake { url: "https://h:1".into(), is_peer: false, outcome }]
 }
 
@@ -324,7 +340,7 @@ fn a_backup_ages() {
 fn a_server_cannot_steer_the_terminal_or_the_shell() {
     let mut survey = cluster(3);
     silence(&mut survey, 3);
-    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    set_metrics(&mut survey, &[1, 2], LACKS_3);
     let member = &mut survey.members[2];
     (member.name, member.note) =
         (format!("\x1b[2J\n{}", "x".repeat(1 << 20)), Some("\x1b]0;\n    $ reboot".into()));
@@ -346,7 +362,7 @@ fn a_learner_that_is_cut_off_is_not_promoted() {
 fn no_voter_is_restarted_while_another_is_down() {
     let mut survey = cluster(3);
     silence(&mut survey, 3);
-    set_metrics(&mut survey, &[1, 2], ONLY_2);
+    set_metrics(&mut survey, &[1, 2], LACKS_3);
     set_status(&mut survey, &[1], |status| status.db_size_quota /= 2);
     let text = expect(&survey, &[("member-down", Critical), ("unequal-quotas", Warning)]);
     assert!(text.contains("Fix member-down first") && !text.contains("--quota-backend-bytes"), "{text}");

@@ -50,12 +50,12 @@ fn settings(config: &Config) -> Settings {
     config.tls.as_ref().map(|tls| tls.connector.settings().clone()).unwrap_or_default()
 }
 
-/// Returns the caller's certificate file, and its whole days left.
-pub fn own_certificate(config: &Config, now: i64) -> Option<(String, i64)> {
-    let mut monitor =
-        ExpiryMonitor::new([&Settings { certificate: settings(config).certificate, ..Settings::default() }]);
+/// Returns the caller's certificate files, and their whole days left.
+pub fn own_certificates(config: &Config, now: i64) -> Vec<(String, i64)> {
+    let Settings { certificate, ca_file, .. } = settings(config);
+    let mut monitor = ExpiryMonitor::new([&Settings { certificate, ca_file, ..Settings::default() }]);
     monitor.check(now);
-    monitor.days_left(now).next().map(|(path, days)| (path.display().to_string(), days))
+    monitor.days_left(now).map(|(path, days)| (path.display().to_string(), days)).collect()
 }
 
 /// Shakes hands with one client URL and with each peer URL, as far as they use TLS.
@@ -95,10 +95,9 @@ async fn shake(endpoint: Endpoint, settings: Settings) -> Result<Presented, Hand
         }
     };
     // In TLS 1.2, a server that refuses the caller's certificate fails the handshake after it has shown its own.
-    let chain = session.peer_certificates().into_iter().flatten().filter_map(|der| tls::validity(der));
-    match chain.reduce(|a, b| *a.start().max(b.start())..=*a.end().min(b.end())) {
-        Some(validity) => {
-            Ok(Presented { validity, demands_certificate: watchful.is_asked.load(Ordering::Relaxed) })
+    match tls::Summary::of(session.peer_certificates().unwrap_or_default(), endpoint.host()) {
+        Some(chain) => {
+            Ok(Presented { chain, demands_certificate: watchful.is_asked.load(Ordering::Relaxed) })
         }
         None => Err(outcome.err().unwrap_or(Unfinished("the port shows no certificate".into()))),
     }

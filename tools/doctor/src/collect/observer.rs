@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use super::{
     LoginRefused, Options, add_notes, complete, discover, handshake, log_in,
     probe::{Probe, Probes},
-    with_known, witness,
+    proof, with_known, witness,
 };
 use crate::survey::{Answer, CallError, Member, Survey};
 
@@ -87,10 +87,11 @@ impl Observer {
             self.log_in(&known, &mut blank).await?;
         }
         let mut survey = blank.clone();
-        let mut answered = discover(&mut survey, &self.probes, &known, self.options).await;
+        let mut answered =
+            discover(&mut survey, &self.probes, &known, self.options, depth == Depth::Thorough).await;
         let may_log_in =
             has_password(&self.config) && self.last_login.is_none_or(|at| at.elapsed() > COSTLY_PAUSE);
-        let needs_token = !logs_in && may_log_in && lacks_token(&survey);
+        let needs_token = !logs_in && may_log_in && (lacks_token(&survey) || lacks_token(&self.last));
         if needs_token {
             self.log_in(&known, &mut blank).await?;
         }
@@ -99,7 +100,8 @@ impl Observer {
             answered.is_empty() && survey.silent.iter().flat_map(|it| &it.silence).any(|it| it.is_hanging);
         if hangs || needs_token && blank.login_error.is_none() {
             survey = blank;
-            answered = discover(&mut survey, &self.probes, &known, self.options).await;
+            answered =
+                discover(&mut survey, &self.probes, &known, self.options, depth == Depth::Thorough).await;
         }
         let is_refused = |(_, answer): (&Member, &Answer)| {
             answer.first.status.as_ref().is_err_and(|it| it.0.is_unknown_token())
@@ -112,9 +114,9 @@ impl Observer {
             jiff::Timestamp::now().as_second() - self.thorough.now > COSTLY_PAUSE.as_secs() as i64;
         let is_due = self.is_outdated && (is_rested || self.thorough.answering().next().is_none());
         let is_thorough = depth == Depth::Thorough || is_due;
+        proof::gather(&mut survey, &answered, self.options).await;
         if is_thorough {
-            complete(&mut survey, &answered, &self.probes.config, self.options).await;
-            answered.iter_mut().for_each(|(_, at)| *at += self.options.observe);
+            complete(&mut survey, &mut answered, &self.probes.config, self.options).await;
         } else {
             self.continue_last(&mut survey, &answered).await;
         }
@@ -122,7 +124,7 @@ impl Observer {
         if is_thorough {
             (self.thorough, self.is_outdated) = (survey.clone(), false);
         }
-        survey.own_certificate = handshake::own_certificate(&self.config, survey.now);
+        survey.own_certificates = handshake::own_certificates(&self.config, survey.now);
         self.probes.keep_only(answered.iter().map(|(probe, _)| probe.clone()).collect());
         (self.last, self.answered) = (survey.clone(), answered);
         Ok(survey)
@@ -134,7 +136,7 @@ impl Observer {
         let call = CallOptions::with_timeout(self.options.timeout / 3);
         let gist = |status: &StatusResponse| (status.leader, status.is_learner, status.errors.clone());
         let differs = async |(probe, _): &(Probe, Instant)| {
-            let answer = self.last.answering().find(|(_, answer)| answer.endpoint == probe.endpoint);
+            let answer = self.last.answering().find(|(member, _)| probe.member == Some(member.id));
             let Some(Ok(before)) = answer.map(|(_, answer)| &answer.last.status) else { return false };
             probe.status(call).await.as_ref().ok().map(gist) != Some(gist(before))
         };
@@ -169,8 +171,8 @@ impl Observer {
             add_notes(survey, notes.unwrap_or_default());
             survey.needs_user = needs_user.or(self.last.needs_user);
         }
-        let time = |all: &[(Probe, Instant)], endpoint: &str| {
-            all.iter().find(|(probe, _)| probe.endpoint == endpoint).map(|(_, at)| *at)
+        let time = |all: &[(Probe, Instant)], id: u64| {
+            all.iter().find(|(probe, _)| probe.member == Some(id)).map(|(_, at)| *at)
         };
         for member in survey.members.iter_mut().chain(&mut survey.silent) {
             let mut all = self.thorough.members.iter().chain(&self.thorough.silent);
@@ -181,8 +183,7 @@ impl Observer {
             let hash = checked.and_then(|it| Some(it.answer.as_ref()?.hash.clone()));
             answer.hash = hash.unwrap_or(Err("it did not answer when the hashes were compared".into()));
             if let Some(old) = earlier
-                && let Some((now, then)) =
-                    time(answered, &answer.endpoint).zip(time(&self.answered, &old.endpoint))
+                && let Some((now, then)) = time(answered, member.id).zip(time(&self.answered, member.id))
             {
                 (answer.first, answer.interval) = (old.last.clone(), now.duration_since(then));
             }
@@ -197,7 +198,8 @@ fn has_password(config: &Config) -> bool {
 /// True if a new token would have given more answers.
 fn lacks_token(survey: &Survey) -> bool {
     let refusals = survey.answering().filter_map(|(_, answer)| answer.last.status.as_ref().err());
-    refusals.chain(&survey.list_error).any(|CallError(error)| {
+    let passages = survey.answering().filter_map(|(_, answer)| answer.passage.as_ref()?.as_ref().err());
+    refusals.chain(passages).chain(&survey.list_error).any(|CallError(error)| {
         error.is_unknown_token() || error.is(EtcdError::OldAuthRevision) || error.lacks_user()
     })
 }

@@ -1,6 +1,13 @@
 //! The requests to one endpoint.
+//!
+//! A balancer chooses a member for each connection, and a proxy for each call. So a request is repeated until the member
+//! that is meant has answered.
 
-use std::{cell::RefCell, collections::BTreeMap, time::Duration};
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeMap,
+    time::Duration,
+};
 
 use client::{
     CallOptions, Client, Config, Error, EtcdError, Login, http, method,
@@ -16,17 +23,25 @@ use serde::{Deserialize, de::DeserializeOwned};
 
 use crate::{
     arguments::Arguments,
-    survey::{CallError, Hash, Member, Reading, Silence, Variables},
+    survey::{CallError, Hash, Member, Position, Reading, Silence, Variables},
 };
 
 /// How long a port that has not answered gets to accept one more connection: a round trip between continents.
 const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
 /// A list that takes longer is worth a second connection, which shows whether the port is closed.
 const LIST_PATIENCE: Duration = Duration::from_millis(100);
+/// A balancer that chooses among five members at random misses one this often in a row in 0.5 % of the cases.
+const TRIES_MAX: u32 = 24;
 
 #[derive(Clone)]
 pub struct Probe {
     pub endpoint: String,
+    /// The endpoint of the HTTP pages, which differs for a member with `--listen-client-http-urls`.
+    pub pages: String,
+    /// The member that is meant, once one has answered.
+    pub member: Option<u64>,
+    /// True once the endpoint has led to two members.
+    pub is_shared: Cell<bool>,
     client: Client,
 }
 
@@ -44,6 +59,7 @@ struct VariablesPage {
 
 #[derive(Deserialize)]
 struct RaftStatus {
+    id: String,
     commit: u64,
     progress: BTreeMap<String, Progress>,
 }
@@ -78,16 +94,26 @@ impl Probes {
             }
             let open = self.open.borrow().iter().find(|probe| probe.endpoint == *endpoint).cloned();
             if let Some(probe) = open {
-                probes.push(probe);
-            } else if let Ok(client) =
-                Client::connect(Config { endpoints: vec![endpoint.clone()], ..self.config.clone() }).await
-            {
-                let probe = Probe { endpoint: endpoint.clone(), client };
+                probes.push(Probe { member: None, pages: endpoint.clone(), ..probe });
+            } else if let Some(probe) = self.fresh(endpoint).await {
                 self.open.borrow_mut().push(probe.clone());
                 probes.push(probe);
             }
         }
         probes
+    }
+
+    /// Returns a probe that will open a connection of its own.
+    pub async fn fresh(&self, endpoint: &str) -> Option<Probe> {
+        let client =
+            Client::connect(Config { endpoints: vec![endpoint.into()], ..self.config.clone() }).await.ok()?;
+        Some(Probe {
+            endpoint: endpoint.into(),
+            pages: endpoint.into(),
+            member: None,
+            is_shared: false.into(),
+            client,
+        })
     }
 
     /// Closes all others. A client that has failed to connect would wait ever longer between its attempts.
@@ -110,22 +136,75 @@ impl Listing {
     }
 }
 
+/// `None` if the host does not respond in time.
+pub async fn accepts(url: &str) -> Option<bool> {
+    tokio::time::timeout(ACCEPT_TIMEOUT, is_listening(url)).await.ok()
+}
+
 impl Probe {
+    pub fn meaning(self, member: Option<u64>) -> Probe {
+        Probe { member, ..self }
+    }
+
+    /// Returns `answer`, unless its sender is another than `wanted`. It then asks again.
+    async fn insist<T, F: Future<Output = Result<T, Error>>>(
+        &self,
+        wanted: Option<u64>,
+        mut answer: Result<T, Error>,
+        sender: impl Fn(&T) -> Option<u64>,
+        ask: impl Fn() -> F,
+    ) -> Result<T, Error> {
+        let Some(wanted) = wanted else { return answer };
+        for attempt in 0..TRIES_MAX {
+            match &answer {
+                Ok(answer) if sender(answer).is_some_and(|id| id != wanted) => self.is_shared.set(true),
+                // The balancer may have chosen a member that is down.
+                Err(Error::Plain(_)) if self.is_shared.get() => {}
+                _ => return answer,
+            }
+            // Probes that asked in step could each keep missing their member's turn.
+            tokio::time::sleep(Duration::from_millis(wanted.rotate_right(2 * attempt) % 4)).await;
+            answer = ask().await;
+        }
+        answer.and(Err(Error::Plain("the endpoint leads to several members".into())))
+    }
+
     pub async fn status(&self, call: CallOptions) -> Result<pb::StatusResponse, Error> {
-        self.client.call(&method::STATUS, call, pb::StatusRequest {}).await
+        let ask = || self.client.call(&method::STATUS, call, pb::StatusRequest {});
+        self.insist(self.member, ask().await, |it| Some(it.header.as_ref()?.member_id), ask).await
+    }
+
+    /// Lists the alarms. That changes nothing, but a majority logs the request, and the member applies it.
+    pub async fn pass_log(&self, call: CallOptions) -> Result<Duration, CallError> {
+        let (begun, call) = (tokio::time::Instant::now(), CallOptions { require_leader: true, ..call });
+        self.client.call(&method::ALARM, call, pb::AlarmRequest::default()).await.map_err(CallError)?;
+        Ok(begun.elapsed())
+    }
+
+    /// Reads the revision after the applied index, and before the committed one.
+    pub async fn position(&self, call: CallOptions) -> Option<Position> {
+        let applied = self.status(call).await.ok()?.raft_applied_index;
+        let revision = self.status(call).await.ok()?.header?.revision;
+        let last = self.status(call).await.ok()?;
+        Some(Position { revision, indexes: applied..=last.raft_index.max(last.raft_applied_index) })
+    }
+
+    async fn metrics(&self, call: CallOptions) -> Result<Metrics, Error> {
+        let page = self.page(metrics::PATH, call).await?;
+        match Metrics::parse(&page.body) {
+            metrics if metrics.value("etcd_server_id").is_some() => Ok(metrics),
+            _ => Err(Error::Plain(format!("/metrics is not an etcd member's (status {})", page.status))),
+        }
     }
 
     async fn page(&self, path: &str, call: CallOptions) -> Result<http::Page, Error> {
-        http::request(&self.client, "GET", &self.endpoint, path, call).await
+        http::request(&self.client, "GET", &self.pages, path, call).await
     }
 
-    async fn json<T: DeserializeOwned>(&self, path: &str, call: CallOptions) -> Result<T, String> {
-        let page = self.page(path, call).await.map_err(reason)?;
-        serde_json::from_str(&page.body).map_err(|_| format!("{path} is not etcd's (status {})", page.status))
-    }
-
-    async fn accepts(&self) -> Option<bool> {
-        tokio::time::timeout(ACCEPT_TIMEOUT, is_listening(&self.endpoint)).await.ok()
+    async fn json<T: DeserializeOwned>(&self, path: &str, call: CallOptions) -> Result<T, Error> {
+        let page = self.page(path, call).await?;
+        serde_json::from_str(&page.body)
+            .map_err(|_| Error::Plain(format!("{path} is not etcd's (status {})", page.status)))
     }
 
     /// Runs a call. A call waits for a connection until its deadline, so `failed`, an HTTP request beside it, ends the
@@ -136,7 +215,7 @@ impl Probe {
         has_failed: impl Future<Output = bool>,
     ) -> Result<T, CallError> {
         let closed = async {
-            if !has_failed.await || self.accepts().await != Some(false) {
+            if !has_failed.await || accepts(&self.endpoint).await != Some(false) {
                 std::future::pending::<()>().await;
             }
         };
@@ -152,37 +231,35 @@ impl Probe {
         let (status, page, variables) = tokio::join!(
             self.unless_closed(self.status(call), async { has_failed.await == Ok(true) }),
             async {
-                let page = self.page(metrics::PATH, call).await;
+                let page = self.metrics(call).await;
                 let _finished = failed.send(page.is_err());
                 page
             },
             self.variables(call),
         );
         let is_late = matches!(page, Err(Error::DeadlineExceeded));
-        let metrics = page.map_err(reason).and_then(|page| match Metrics::parse(&page.body) {
-            metrics if metrics.value("etcd_server_id").is_some() => Ok(metrics),
-            _ => Err(format!("/metrics is not an etcd member's (status {})", page.status)),
-        });
-        let mut reading = Reading { status, metrics, variables };
-        let Some(id) = reading.id() else {
+        let sender = status.as_ref().ok().and_then(|it| Some(it.header.as_ref()?.member_id));
+        let id = sender.or(self.member).or(page.as_ref().ok().and_then(Metrics::member_id));
+        let metrics = self.insist(id, page, Metrics::member_id, || self.metrics(call)).await.map_err(reason);
+        let variables =
+            self.insist(id, variables, |it| it.member_id, || self.variables(call)).await.map_err(reason);
+        let reading = Reading { status, metrics, variables };
+        if reading.id().is_none() {
             let mut reason = reading.metrics.err().unwrap_or_default();
             let lacks_tls =
                 tokio::time::timeout(ACCEPT_TIMEOUT, client::probe::lacks_tls(&self.client, &self.endpoint));
             if !is_late && lacks_tls.await == Ok(true) {
                 reason = "the port speaks TLS; use https://, and --cacert".into();
             }
-            return Err(Silence { reason, is_hanging: is_late && self.accepts().await == Some(true) });
-        };
-        let is_other =
-            |metrics: &Metrics| metrics.raised("etcd_server_id").all(|it| it.id("server_id") != Some(id));
-        if reading.metrics.as_ref().is_ok_and(is_other) {
-            let reason = "the endpoint leads to several members";
-            (reading.metrics, reading.variables) = (Err(reason.into()), Err(reason.into()));
+            return Err(Silence {
+                reason,
+                is_hanging: is_late && accepts(&self.endpoint).await == Some(true),
+            });
         }
         Ok(reading)
     }
 
-    async fn variables(&self, call: CallOptions) -> Result<Variables, String> {
+    async fn variables(&self, call: CallOptions) -> Result<Variables, Error> {
         let page: VariablesPage = self.json("/debug/vars", call).await?;
         let backlogs = page.raft.iter().flat_map(|raft| {
             raft.progress.iter().filter_map(|(id, progress)| {
@@ -190,6 +267,7 @@ impl Probe {
             })
         });
         Ok(Variables {
+            member_id: page.raft.as_ref().and_then(|raft| u64::from_str_radix(&raft.id, 16).ok()),
             backlogs: backlogs.collect(),
             arguments: Arguments(page.cmdline.into_iter().skip(1).collect()),
         })
@@ -205,6 +283,11 @@ impl Probe {
             self.page("/version", call).await.is_err()
         };
         let error = match self.unless_closed(listed, has_failed).await {
+            Ok(response) if response.members.iter().all(|member| member.id == 0) => {
+                return Err(CallError(Error::Plain(
+                    "the endpoint is a proxy, which lists only itself".into(),
+                )));
+            }
             Ok(response) => {
                 let member = |it: pb::Member| Member {
                     id: it.id,
@@ -259,7 +342,10 @@ impl Probe {
     }
 
     pub async fn hash(&self, revision: i64, call: CallOptions) -> Result<Hash, String> {
-        let ask = |revision| self.client.call(&method::HASH_KV, call, pb::HashKvRequest { revision });
+        let ask = async |revision| {
+            let ask = || self.client.call(&method::HASH_KV, call, pb::HashKvRequest { revision });
+            self.insist(self.member, ask().await, |it| Some(it.header.as_ref()?.member_id), ask).await
+        };
         let (response, revision) = match ask(revision).await {
             // Before 3.6, the revision of the last compaction can be hashed only as the current one.
             Err(error) if error.is(EtcdError::Compacted) => (ask(0).await, 0),

@@ -7,25 +7,45 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
+use ctl::{Session, Shell};
 use notation::si_size;
-use terminal::{Colour, Palette, Raw, counted, json, name};
+use serde::Serialize;
+use terminal::{Align, Colour, Columns, Palette, Raw, argument, counted, grouped, json, name};
 
 use super::{
-    setup::{HIDDEN_NOTE, Keyed, SHOW_SECRETS, connect, limit, progress, secrets},
-    text::{draw_difference, key_argument},
+    setup::{HIDDEN_NOTE, Keyed, SHOW_MANAGED, SHOW_SECRETS, connect, limit, progress, reveal},
+    text::{draw_difference, undo_command},
 };
-use crate::history::{Change, ChangeKind, Extent, History, history};
+use crate::{
+    history::{Change, ChangeKind, Extent, History, history},
+    revival::{Contents, Revival},
+    writes::{Question, Write, Writes, writes},
+};
+
+const DELETED: Flag = Flag::bool("deleted", "for a folder: count and list only deletions");
+const INCOMPLETE: &str =
+    "Changes may be missing: before 3.5.13, etcd cannot confirm the end of a deleted key's history.\n";
+
+#[derive(Serialize)]
+struct Answer {
+    #[serde(flatten)]
+    history: History,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    folder: Option<Writes>,
+}
 
 pub static COMMAND: Command<()> = Command {
-    usage: "history KEY [options]",
-    short: "Prints the versions and deletions of a key, with their differences",
+    usage: "history KEY|PREFIX/ [options]",
+    short: "Prints the versions of a key, or the writes under a prefix",
     long: "Prints the versions and deletions of a key since the last compaction, oldest first, each with the lines\n\
-           that it changed. The key need not exist now. Kubernetes' objects are compared as YAML.\n",
-    example: "  quorate history /registry/configmaps/default/settings",
+           that it changed. The key need not exist now. Kubernetes' objects are compared as YAML.\n\
+           For a folder, it prints one line for each revision that has created, changed or deleted keys in it.\n",
+    example: "  quorate history /registry/configmaps/default/settings\n  quorate history /registry/ --deleted",
     flags: &[
         Flag::new("limit", Kind::Int, "20", "print only this many of the newest changes; 0 prints all"),
+        DELETED,
         SHOW_SECRETS,
+        SHOW_MANAGED,
     ],
     action: Some(()),
     positional: Positional::Exactly(1),
@@ -42,17 +62,96 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         let extent = Extent { changes_max: limit(flags)?.unwrap_or(usize::MAX), ..Extent::ALL };
         let cluster = connect(&session, flags).await?;
         let history =
-            history(&cluster, key, extent, secrets(flags), &mut progress("reading changes", || false))
-                .await?;
-        if wants_json {
-            write_line(&json(&Keyed { key: Raw(key.clone()), result: history }))
-        } else {
-            write_out(draw(key, &history, Palette::of_stdout()).as_bytes())
+            history(&cluster, key, extent, reveal(flags), &mut progress("reading changes", || false)).await?;
+        let prefix = if key.ends_with(b"/") { key.clone() } else { [key, &b"/"[..]].concat() };
+        let only_deletions = flags.bool(DELETED.name);
+        let (is_folder, mut folder) = (key.ends_with(b"/") || only_deletions, None);
+        if is_folder || history.changes.is_empty() {
+            let question = Question {
+                prefix: &prefix,
+                revisions: 1..=history.revision,
+                only_deletions,
+                limit: extent.changes_max,
+            };
+            folder = match writes(&cluster, &question, &mut progress("reading changes", || false)).await {
+                // The user may have the permission for this one key.
+                Err(error) if error.is_denied() && !only_deletions => None,
+                found => Some(found?).filter(|it| is_folder || it.total.is_some()),
+            };
         }
+        if wants_json {
+            return write_line(&json(&Keyed { key: Raw(key.clone()), result: Answer { history, folder } }));
+        }
+        let (shell, palette) = (Shell::of_caller(flags), Palette::of_stdout());
+        if folder.is_none() || !history.changes.is_empty() {
+            write_out(draw(key, &history, &shell, palette).as_bytes())?;
+        }
+        folder
+            .iter()
+            .try_for_each(|folder| write_out(draw_folder(&prefix, folder, &shell, palette).as_bytes()))
     })
 }
 
-fn draw(key: &[u8], history: &History, palette: Palette) -> String {
+fn draw_folder(prefix: &[u8], folder: &Writes, shell: &Shell, palette: Palette) -> String {
+    let since = match folder.compact_revision {
+        0 => String::new(),
+        revision => format!(" since the compaction at revision {revision}"),
+    };
+    let doubt = if folder.may_be_incomplete { INCOMPLETE } else { "" };
+    let (Some(total), Some(last)) = (&folder.total, folder.writes.back()) else {
+        return format!("There is no such write under {}{since}.\n{doubt}", name(prefix));
+    };
+    let row = |write: &Write, revision: String, keys: String| {
+        let [created, changed, deleted] = [write.created, write.changed, write.deleted]
+            .map(|it| if it == 0 { "-".into() } else { grouped(it) });
+        [revision, created, changed, deleted, keys]
+    };
+    let listed = folder
+        .writes
+        .iter()
+        .map(|it| row(it, it.revision.to_string(), name(&it.key) + if it.keys() > 1 { "…" } else { "" }));
+    let rows = listed.chain([row(total, String::new(), format!("(total{since})"))]).collect();
+    let [revision, created, changed, deleted] =
+        ["REVISION", "CREATED", "CHANGED", "DELETED"].map(|text| (text, Align::Right));
+    let mut text = Columns { headings: [revision, created, changed, deleted, ("KEYS", Align::Left)], rows }
+        .draw(palette);
+    if folder.omitted > 0 {
+        text += &format!("Not shown: {}; --limit 0 prints all.\n", counted(folder.omitted, "older revision"));
+    }
+    let chosen = folder.writes.iter().rfind(|write| write.deleted > 0).unwrap_or(last).revision;
+    format!(
+        "{text}To take back revision {chosen}: {}\n{doubt}",
+        undo_command(shell, &format!("--revision {chosen}"), prefix)
+    )
+}
+
+fn draw_revival(key: &[u8], revival: &Revival, shell: &Shell) -> String {
+    let Revival { revision, has_lease, contents } = revival;
+    let undo =
+        |flags: &str, key: &[u8]| undo_command(shell, &format!("--to-revision {revision}{flags}"), key);
+    match contents {
+        Some(Contents::Namespace { prefix, name }) => {
+            format!(
+                "To bring it back with its objects: {}\n",
+                undo(&format!(" --namespace={}", argument(name)), prefix)
+            )
+        }
+        Some(Contents::Objects { prefix }) => {
+            format!(
+                "To bring its objects back: {}\nTo bring it back: {}\n",
+                undo("", prefix),
+                undo(" --exact", key)
+            )
+        }
+        None if *has_lease => format!(
+            "It had a lease, so it may be a lock. To bring it back while that lease lasts: {}\n",
+            undo(" --with-leases --exact", key)
+        ),
+        None => format!("To bring it back: {}\n", undo(" --exact", key)),
+    }
+}
+
+fn draw(key: &[u8], history: &History, shell: &Shell, palette: Palette) -> String {
     let mut text = String::new();
     if history.compact_revision > 0 {
         text += &format!("The history before revision {} has been compacted.\n", history.compact_revision);
@@ -69,22 +168,13 @@ fn draw(key: &[u8], history: &History, palette: Palette) -> String {
             text += &format!("The key {} has not existed since.\n", name(key))
         }
         None => text += &format!("The key {} has never existed.\n", name(key)),
-        Some(Change { kind: ChangeKind::Deleted, revision, .. }) => {
-            // After `--`, a key is not taken for a flag.
-            let (key, dashes) = (key_argument(key), if key.starts_with(b"-") { "-- " } else { "" });
-            let (key, before) = (key.as_deref().unwrap_or("KEY"), revision - 1);
-            text += &format!("To bring it back: quorate undo --to-revision {before} --exact {dashes}{key}\n");
-            let last = history.changes.iter().rev().find_map(|change| change.version.as_ref());
-            if last.is_some_and(|version| version.lease.is_some()) {
-                text += &format!(
-                    "If its lease has ended, put it anew; \"quorate show --rev {before}\" has its value.\n"
-                );
-            }
+        Some(Change { kind: ChangeKind::Deleted, .. }) if history.revival.is_none() => {
+            text += "Only a snapshot or a backup has a version from before its deletion began; see --from of \"quorate undo\".\n";
         }
-        Some(_) => {}
+        Some(_) => text.extend(history.revival.iter().map(|revival| draw_revival(key, revival, shell))),
     }
     if history.may_be_incomplete {
-        text += "Changes may be missing: before 3.5.13, etcd cannot confirm the end of a deleted key's history.\n";
+        text += INCOMPLETE;
     }
     text
 }

@@ -3,7 +3,7 @@
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, write_line, write_out},
-    flag::{Flag, Flags, Kind},
+    flag::{Flag, Kind},
     parse::Arg,
     resolve::Invocation,
     spec::{Command, Positional},
@@ -12,12 +12,10 @@ use ctl::Session;
 use terminal::{Align, Columns, Palette, counted, grouped, json, name};
 
 use super::{
-    setup::{REV, bad_args, connect, limit, not_negative, progress},
+    setup::{AFTER, REV, after, bad_args, connect, limit, not_negative, progress},
     text::key_argument,
 };
 use crate::list::{Entry, ListOptions, Listing, list};
-
-const AFTER: Flag = Flag::string("after", "", "begin after this key or folder");
 
 pub static COMMAND: Command<()> = Command {
     usage: "ls [PREFIX] [options]",
@@ -59,16 +57,6 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
         })?;
         if wants_json { write_line(&json(&listing)) } else { print(&listing, &options) }
     })
-}
-
-/// Finds the flag's bytes in the command line, because the parsed flag has lost those that are not UTF-8.
-fn after(flags: &Flags, argv: &[Arg]) -> Option<Vec<u8>> {
-    let text = Some(flags.string(AFTER.name)).filter(|text| !text.is_empty())?;
-    let mut values = argv.windows(2).filter_map(|pair| match pair[1].strip_prefix(b"--after=") {
-        None if pair[0] == b"--after" => Some(&pair[1][..]),
-        value => value,
-    });
-    Some(values.rfind(|value| String::from_utf8_lossy(value) == text).unwrap_or(text.as_bytes()).to_vec())
 }
 
 fn print(listing: &Listing, options: &ListOptions) -> Outcome {

@@ -5,15 +5,18 @@ use std::ops::ControlFlow;
 use cobra::{
     exit::{self, Failure},
     flag::{Flag, Flags},
+    parse::Arg,
 };
 use ctl::Session;
-use kube::Secrets;
 use serde::Serialize;
 use terminal::{Progress, Raw, line};
 
-use crate::{cluster::Cluster, error::Error};
+use crate::{cluster::Cluster, error::Error, value::Reveal};
 
 pub const SHOW_SECRETS: Flag = Flag::bool("show-secrets", "print the values of Kubernetes' Secrets");
+pub const SHOW_MANAGED: Flag =
+    Flag::bool("show-managed-fields", "print the managedFields of Kubernetes' objects");
+pub const AFTER: Flag = Flag::string("after", "", "begin after this key or folder");
 pub const REV: Flag = Flag::int("rev", "read at this revision; by default, the current one");
 pub const HIDDEN_NOTE: &str = "The values of Secrets are hidden; --show-secrets prints them.";
 
@@ -35,8 +38,8 @@ pub async fn connect(session: &Session, flags: &Flags) -> Result<Cluster, Failur
     Cluster::connect(config, flags.duration("command-timeout").to_std()).await.map_err(refused)
 }
 
-pub fn secrets(flags: &Flags) -> Secrets {
-    if flags.bool(SHOW_SECRETS.name) { Secrets::Show } else { Secrets::Hide }
+pub fn reveal(flags: &Flags) -> Reveal {
+    Reveal { secrets: flags.bool(SHOW_SECRETS.name), managed_fields: flags.bool(SHOW_MANAGED.name) }
 }
 
 pub fn not_negative(flags: &Flags, name: &str) -> Result<i64, Failure> {
@@ -59,6 +62,16 @@ pub fn progress(
         progress.set(done, total);
         if is_interrupted() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
+}
+
+/// Finds the flag's bytes in the command line, because the parsed flag has lost those that are not UTF-8.
+pub fn after(flags: &Flags, argv: &[Arg]) -> Option<Vec<u8>> {
+    let text = Some(flags.string(AFTER.name)).filter(|text| !text.is_empty())?;
+    let mut values = argv.windows(2).filter_map(|pair| match pair[1].strip_prefix(b"--after=") {
+        None if pair[0] == b"--after" => Some(&pair[1][..]),
+        value => value,
+    });
+    Some(values.rfind(|value| String::from_utf8_lossy(value) == text).unwrap_or(text.as_bytes()).to_vec())
 }
 
 pub fn bad_args(message: impl std::fmt::Display) -> Failure {

@@ -3,23 +3,25 @@
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, write_line, write_out},
+    format::WRITE_OUT,
     parse::Arg,
     resolve::Invocation,
     spec::{Command, Positional},
 };
 use ctl::Session;
+use serde_json::Value as Json;
 use terminal::{Raw, json};
 
-use super::setup::{HIDDEN_NOTE, Keyed, REV, SHOW_SECRETS, connect, not_negative, secrets};
-use crate::{error::Error, show::show};
+use super::setup::{HIDDEN_NOTE, Keyed, REV, SHOW_MANAGED, SHOW_SECRETS, connect, not_negative, reveal};
+use crate::{error::Error, show::show, value::Value};
 
 pub static COMMAND: Command<()> = Command {
     usage: "show KEY [options]",
     short: "Prints a key's value, and a Kubernetes object as YAML",
     long: "Prints a key's value, and a Kubernetes object as YAML. Characters that are not printable are escaped.\n\
-           For the stored bytes, use etcdctl get.\n",
+           -w yaml also converts any other JSON. For the stored bytes, use etcdctl get.\n",
     example: "  quorate show /registry/configmaps/default/settings",
-    flags: &[REV, SHOW_SECRETS],
+    flags: &[REV, SHOW_SECRETS, SHOW_MANAGED],
     action: Some(()),
     positional: Positional::Exactly(1),
     ..Command::NONE
@@ -29,13 +31,23 @@ pub static COMMAND: Command<()> = Command {
 /// The key cannot be read.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
+        let wants_yaml = run.flags.string(WRITE_OUT.name) == "yaml";
+        if wants_yaml {
+            run.flags.set(&WRITE_OUT, "simple").expect("any text is a string");
+        }
         let session = Session::open(&mut run)?;
         let (key, flags) = (&run.args[0], &run.flags);
         let (wants_json, revision) = (session.wants_json()?, not_negative(flags, REV.name)?);
         let cluster = connect(&session, flags).await?;
-        let version = show(&cluster, key, revision, secrets(flags)).await.map_err(explain)?;
+        let mut version = show(&cluster, key, revision, reveal(flags)).await.map_err(explain)?;
         if wants_json {
             return write_line(&json(&Keyed { key: Raw(key.clone()), result: version }));
+        }
+        if let (Value::Text { text }, true) = (&mut version.value, wants_yaml)
+            && let Ok(parsed @ (Json::Object(_) | Json::Array(_))) = serde_json::from_str(text)
+            && !kube::alters_numbers(text)
+        {
+            *text = kube::yaml(&parsed);
         }
         let text: String = version.value.lines().into_iter().map(|line| line + "\n").collect();
         write_out(text.as_bytes())?;

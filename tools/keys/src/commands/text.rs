@@ -1,5 +1,6 @@
 //! The text that several commands print.
 
+use ctl::Shell;
 use terminal::{Colour, Palette, argument, counted};
 
 use crate::difference::Line;
@@ -38,4 +39,15 @@ pub fn draw_difference(lines: &[Line], palette: Palette) -> String {
 /// Quotes a key for a shell, if a command line can hold it.
 pub fn key_argument(key: &[u8]) -> Option<String> {
     (key.len() <= ARGUMENT_BYTES_MAX && !key.contains(&0)).then(|| argument(key))
+}
+
+/// A `quorate undo` for the caller's cluster. Without `--apply`, it only prints its plan.
+pub fn undo_command(shell: &Shell, flags: &str, key: &[u8]) -> String {
+    let word = key_argument(key).unwrap_or("KEY".into());
+    match key {
+        [] => shell.again(&format!("quorate undo {flags}")),
+        // After `--`, a key is not taken for a flag.
+        [b'-', ..] => format!("{} -- {word}", undo_command(shell, flags, b"")),
+        _ => shell.again(&format!("quorate undo {flags} {word}")),
+    }
 }

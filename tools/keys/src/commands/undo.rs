@@ -1,9 +1,9 @@
 //! The command line of `quorate undo`, and the order of its steps: replay a backup, plan, apply.
 
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use backup::{
-    Replayed, Source, Target,
+    Target,
     flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
 };
 use cobra::{
@@ -13,19 +13,21 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use ctl::Session;
-use follow::{Interrupt, Scratch, flags::WORK_DIR};
+use ctl::{Session, Shell};
+use follow::{Interrupt, flags::WORK_DIR};
 use terminal::{Palette, json};
 use tokio::runtime::Handle;
 
 use super::{
-    setup::{SHOW_SECRETS, bad_args, connect, limit, not_negative, progress, secrets},
-    undo_report::{Backup, Report},
+    setup::{SHOW_MANAGED, SHOW_SECRETS, bad_args, connect, limit, not_negative, progress, reveal},
+    undo_report::Report,
+    undo_source::{self, Opened, snapshot_path},
 };
 use crate::{
     cluster::Cluster,
     error::Error,
     undo::{Detail, Past, Undo, apply, plan},
+    writes::{Question, writes},
 };
 
 /// The exit code if a key was skipped.
@@ -34,6 +36,16 @@ const INCOMPLETE: i32 = exit::INVALID_INPUT;
 const GRACE: Duration = Duration::from_secs(10);
 
 const APPLY: Flag = Flag::bool("apply", "write the changes; without this, only print them");
+const REVISION: Flag =
+    Flag::string("revision", "", "take back only the write with this revision, or those of FIRST-LAST");
+const REV: Flag = Flag::int("rev", "the same as --to-revision");
+const WITH_LEASES: Flag =
+    Flag::bool("with-leases", "also write keys that had or have a lease, such as locks");
+const NAMESPACE: Flag = Flag::string(
+    "namespace",
+    "",
+    "only this namespace of Kubernetes and its objects; PREFIX is /registry/ by default",
+);
 const DELETE_NEW: Flag = Flag::bool("delete-new", "also delete the keys that did not exist then");
 const EXACT: Flag = Flag::bool("exact", "take PREFIX as one whole key");
 const ALL_KEYS: Flag = Flag::bool("all-keys", "allow an empty PREFIX, which selects all keys");
@@ -46,17 +58,20 @@ const DIFF: Flag =
     Flag::bool("diff", "print the differences of the listed keys; by default, if there are at most 5");
 
 pub static COMMAND: Command<()> = Command {
-    usage: "undo PREFIX (--to-revision N | --from URL --to-time T) [options]",
+    usage: "undo PREFIX (--to-revision N | --revision N | --from FILE | --from URL --to-time T) [options]",
     short: "Returns the keys of a prefix to an earlier state",
     long: "Compares the keys that begin with PREFIX with an earlier state, and prints what would bring that back. The\n\
-           state comes from the cluster's history, or with --from from a backup. Nothing is written without --apply.\n\
+           state comes from the cluster's history, or with --from from a snapshot or a backup. --revision takes back one\n\
+           write, keeps later ones, and needs no PREFIX. Nothing is written without --apply.\n\
            New keys stay, unless --delete-new is given. A key that changes meanwhile is skipped, and so is one whose\n\
            lease has ended; the exit code is then 3. An interrupted run can be repeated.\n",
-    example: "  quorate undo /app/ --to-revision 1234\n  \
+    example: "  quorate undo /app/ --to-revision 1234\n  quorate undo --revision 1235\n  quorate undo --namespace shop --from etcd.db\n  \
               quorate undo /app/ --from s3://bucket/etcd --identity backup.key --to-time \"10m ago\" --apply",
     flags: &[
         Flag { usage: "return to the state after the write with this revision", ..TO_REVISION },
-        FROM,
+        REV,
+        REVISION,
+        Flag { usage: "a snapshot file, or a backup: a directory, or s3://BUCKET/PREFIX", ..FROM },
         TO_TIME,
         IDENTITY,
         INSTANCE,
@@ -64,6 +79,8 @@ pub static COMMAND: Command<()> = Command {
         WORK_DIR,
         APPLY,
         DELETE_NEW,
+        WITH_LEASES,
+        NAMESPACE,
         EXACT,
         ALL_KEYS,
         OTHER_HISTORY,
@@ -71,9 +88,10 @@ pub static COMMAND: Command<()> = Command {
         DIFF,
         Flag::new("limit", Kind::Int, "20", "the most keys to list for each kind of change; 0 lists all"),
         SHOW_SECRETS,
+        SHOW_MANAGED,
     ],
     action: Some(()),
-    positional: Positional::Exactly(1),
+    positional: Positional::Any,
     ..Command::NONE
 };
 
@@ -82,24 +100,81 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     follow::run_blocking(GRACE, move |interrupt| {
         let session = Session::open(&mut run)?;
-        let (prefix, flags, wants_json) = (&run.args[0][..], &run.flags, session.wants_json()?);
-        let target = check(prefix, flags)?;
+        if run.flags.changed(REV.name) {
+            if run.flags.changed(TO_REVISION.name) {
+                return Err(bad_args("give --rev or --to-revision, not both"));
+            }
+            run.flags.set(&TO_REVISION, &run.flags.text(REV.name)).map_err(bad_args)?;
+        }
+        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let (mut prefix, taken_back) = (prefix(&run.args, flags)?, taken_back(flags)?);
+        let target = check(&prefix, flags)?;
         let has_differences = flags.changed(DIFF.name).then(|| flags.bool(DIFF.name));
-        let detail = Detail { limit: limit(flags)?, has_differences, secrets: secrets(flags) };
+        let detail = Detail { limit: limit(flags)?, has_differences, reveal: reveal(flags) };
         let cluster = Handle::current().block_on(connect(&session, flags))?;
-        let (is_exact, deletes_new) = (flags.bool(EXACT.name), flags.bool(DELETE_NEW.name));
-        let mut undo =
-            Undo { prefix, is_exact, deletes_new, past: Past::Revision(flags.int(TO_REVISION.name)) };
-        let replayed = flags
-            .changed(FROM.name)
-            .then(|| replay(&cluster, undo, target, flags, &interrupt))
-            .transpose()?;
-        if let Some(Replayed { replica, chain, .. }) = &replayed {
-            undo.past = Past::Backup { replica, cluster_id: chain.cluster_id };
+        let mut is_exact = flags.bool(EXACT.name);
+        if let Some(revisions) = taken_back.clone().filter(|_| !is_exact) {
+            // Only the keys around those writes need to be compared.
+            let question = Question { prefix: &prefix, revisions, only_deletions: false, limit: 0 };
+            let mut on_progress = progress("reading changes", || interrupt.is_raised());
+            let found = Handle::current().block_on(writes(&cluster, &question, &mut on_progress))?;
+            if let Some(total) = found.total.filter(|_| !found.may_be_incomplete) {
+                (is_exact, prefix) = (total.keys() == 1, total.key.0);
+            }
+        }
+        let (past, since) = match &taken_back {
+            Some(revisions) => (revisions.start() - 1, *revisions.end()),
+            None => (flags.int(TO_REVISION.name), flags.int(UNCHANGED_SINCE.name)),
+        };
+        let mut undo = Undo {
+            prefix: &prefix,
+            is_exact,
+            past: Past::Revision(past),
+            deletes_new: flags.bool(DELETE_NEW.name) || taken_back.is_some(),
+            touches_leased: flags.bool(WITH_LEASES.name),
+            namespace: flags.changed(NAMESPACE.name).then(|| flags.string(NAMESPACE.name)),
+            keeps_later: taken_back.is_some(),
+        };
+        let open = || undo_source::open(&cluster, &undo.span(), target, flags, &interrupt);
+        let opened = flags.changed(FROM.name).then(open).transpose()?;
+        if let Some(Opened { replica, revision, .. }) = &opened {
+            undo.past = Past::Backup { replica, revision: *revision };
         }
         let run = Run { cluster: &cluster, undo, flags, detail, wants_json, interrupt: &interrupt };
-        Handle::current().block_on(run.plan_and_apply(replayed.as_ref().map(Backup::new)))
+        Handle::current().block_on(run.plan_and_apply(since, opened.as_ref()))
     })
+}
+
+fn prefix(args: &[Arg], flags: &Flags) -> Result<Vec<u8>, Failure> {
+    match args {
+        _ if flags.changed(NAMESPACE.name) && flags.string(NAMESPACE.name).is_empty() => {
+            Err(bad_args("--namespace must not be empty"))
+        }
+        [prefix] => Ok(prefix.clone()),
+        [] if flags.changed(NAMESPACE.name) => Ok(b"/registry/".into()),
+        [] if flags.changed(REVISION.name) => Ok(Vec::new()),
+        _ => Err(bad_args(format!("undo takes one prefix, not {}", args.len()))),
+    }
+}
+
+/// Reads `--revision`.
+fn taken_back(flags: &Flags) -> Result<Option<RangeInclusive<i64>>, Failure> {
+    if !flags.changed(REVISION.name) {
+        return Ok(None);
+    } else if let Some(flag) =
+        [REV, TO_REVISION, FROM, UNCHANGED_SINCE, DELETE_NEW].iter().find(|it| flags.changed(it.name))
+    {
+        return Err(bad_args(format!(
+            "--revision takes back a write in the cluster's history, and has no use for --{}",
+            flag.name
+        )));
+    }
+    let text = flags.string(REVISION.name);
+    let (first, last) = text.split_once('-').unwrap_or((text, text));
+    match (first.parse(), last.parse()) {
+        (Ok(first @ 2..), Ok(last)) if first <= last => Ok(Some(first..=last)),
+        _ => Err(bad_args(format!("--revision takes a number from 2 up, or FIRST-LAST, and not {text:?}"))),
+    }
 }
 
 /// Refuses arguments that conflict, and returns the target.
@@ -108,7 +183,7 @@ fn check(prefix: &[u8], flags: &Flags) -> Result<Target, Failure> {
         return Err(Error::EmptyKey.into());
     }
     match (prefix.is_empty(), flags.bool(ALL_KEYS.name)) {
-        (true, false) => {
+        (true, false) if !flags.changed(REVISION.name) => {
             return Err(bad_args("an empty PREFIX selects all keys; if you mean that, add --all-keys"));
         }
         (false, true) => return Err(bad_args("--all-keys needs an empty PREFIX, written as \"\"")),
@@ -120,30 +195,14 @@ fn check(prefix: &[u8], flags: &Flags) -> Result<Target, Failure> {
     }
     let since = not_negative(flags, UNCHANGED_SINCE.name)?;
     match backup::target(flags)? {
-        Target::Latest => Err(bad_args(
-            "give --to-revision, or --from with --to-time; \"quorate history KEY\" shows a key's revisions",
+        Target::Latest if !flags.changed(REVISION.name) && snapshot_path(flags).is_none() => Err(bad_args(
+            "give --to-revision, --revision, --from with a snapshot file that exists, or --from with --to-time; \"quorate history KEY\" shows a key's revisions",
         )),
         Target::Revision(revision) if flags.changed(UNCHANGED_SINCE.name) && since < revision => {
             Err(bad_args("--if-unchanged-since must not be less than --to-revision"))
         }
         target => Ok(target),
     }
-}
-
-fn replay(
-    cluster: &Cluster,
-    undo: Undo<'_>,
-    target: Target,
-    flags: &Flags,
-    interrupt: &Interrupt,
-) -> Result<Replayed, Failure> {
-    let source = Source::open(flags.string(FROM.name), flags)?;
-    let mut scratch = Scratch::new(&follow::flags::work_dir(flags)?).map_err(backup::Error::from)?;
-    // A replay takes long, so a cluster that is down or refuses the user must be noticed before it.
-    Handle::current().block_on(crate::pages::count(cluster, &undo.span(), 0))?;
-    let database_bytes = Handle::current().block_on(cluster.status()).map_or(0, |status| status.db_size);
-    scratch.limit_space(database_bytes as u64).map_err(backup::Error::from)?;
-    Ok(source.replay(target, flags.string(CHAIN.name), true, scratch, interrupt)?)
 }
 
 struct Run<'a> {
@@ -156,23 +215,24 @@ struct Run<'a> {
 }
 
 impl Run<'_> {
-    async fn plan_and_apply(&self, backup: Option<Backup>) -> Outcome {
+    async fn plan_and_apply(&self, since: i64, opened: Option<&Opened>) -> Outcome {
         let Run { cluster, undo, flags, detail, .. } = *self;
-        let (since, is_interrupted) = (flags.int(UNCHANGED_SINCE.name), || self.interrupt.is_raised());
+        let is_interrupted = || self.interrupt.is_raised();
         let planned =
             plan(cluster, undo, since, detail, &mut progress("comparing keys", is_interrupted)).await;
         let mut report = Report {
             plan: planned.map_err(|error| self.explain(error))?,
-            backup,
+            is_other_cluster: opened.is_some_and(|it| it.is_other_cluster),
+            backup: opened.and_then(|it| it.backup.clone()),
             applied: None,
             error: None,
         };
-        self.print(&report.draw_plan(undo.is_exact, Palette::of_stdout()))?;
-        let is_foreign = report.plan.is_other_cluster || report.plan.is_other_history;
+        self.print(&report.draw_plan(undo, Palette::of_stdout()))?;
+        let is_foreign = report.is_other_cluster || report.plan.is_other_history;
         let is_refused = is_foreign && !flags.bool(OTHER_HISTORY.name);
         let mut outcome = Ok(());
         if !flags.bool(APPLY.name) {
-            self.print(&report.draw_next_step(flags.changed(TO_TIME.name), is_refused))?;
+            self.print(&report.draw_next_step(undo, flags.changed(TO_TIME.name), is_refused))?;
         } else if is_refused {
             let advice =
                 "the backup is not of this cluster's history; to apply it, add --allow-other-history";
@@ -192,7 +252,7 @@ impl Run<'_> {
                 None => Ok(()),
             };
             report.applied = Some(applied);
-            self.print(&report.draw_applied())?;
+            self.print(&report.draw_applied(undo, &Shell::of_caller(flags)))?;
         }
         if self.wants_json {
             report.error = outcome.as_ref().err().and_then(|failure| failure.message.clone());
@@ -207,6 +267,9 @@ impl Run<'_> {
 
     fn explain(&self, error: Error) -> Failure {
         let advice = match (&error, self.undo.past) {
+            (Error::Compacted(_), _) if self.undo.keeps_later => {
+                "only a snapshot or a backup still has it; use --from with --to-revision"
+            }
             (Error::Compacted(revision), Past::Revision(past)) if *revision == past => {
                 "only a backup still has it; name one with --from"
             }

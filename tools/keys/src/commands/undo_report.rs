@@ -1,24 +1,33 @@
 //! The output of `quorate undo`.
 
 use backup::{Replayed, moment};
+use ctl::Shell;
 use jiff::Timestamp;
 use serde::Serialize;
 use terminal::{Colour, Palette, counted, grouped, name};
 
-use super::{setup::HIDDEN_NOTE, text::draw_difference};
-use crate::undo::{Action, Applied, Plan, Step};
+use super::{
+    setup::HIDDEN_NOTE,
+    text::{draw_difference, undo_command},
+};
+use crate::undo::{Action, Applied, Plan, Step, Undo};
+
+/// An undo in more runs of revisions is taken back by one command.
+const RUNS_MAX: usize = 20;
 
 #[derive(Serialize)]
 pub struct Report {
     #[serde(flatten)]
     pub plan: Plan,
+    /// True if the backup or the snapshot is of another cluster.
+    pub is_other_cluster: bool,
     pub backup: Option<Backup>,
     /// `None` if no write was attempted.
     pub applied: Option<Applied>,
     pub error: Option<String>,
 }
 
-#[derive(Serialize)]
+#[derive(Clone, Serialize)]
 pub struct Backup {
     chain: String,
     /// In hexadecimal.
@@ -39,34 +48,39 @@ impl Backup {
 }
 
 impl Report {
-    pub fn draw_plan(&self, is_exact: bool, palette: Palette) -> String {
+    pub fn draw_plan(&self, undo: Undo<'_>, palette: Palette) -> String {
         let Plan { prefix, to_revision, revision, counts, steps, .. } = &self.plan;
         let keys = match &prefix.0[..] {
             [] => "all keys".to_owned(),
-            key if is_exact => format!("the key {}", name(key)),
+            key if undo.is_exact => format!("the key {}", name(key)),
             prefix => format!("the keys that begin with {}", name(prefix)),
         };
-        let mut text = format!("Plan for {keys}, from revision {revision} back to {to_revision}.\n");
+        let within = undo.namespace.map(|it| format!(" in the namespace {}", name(it))).unwrap_or_default();
+        let mut text = format!("Plan for {keys}{within}, from revision {revision} back to {to_revision}.\n");
         text += &self.draw_backup(palette);
-        for (action, count, verb, reason) in [
-            (Action::Restore, counts.restore, "Restore", "deleted since"),
-            (Action::ChangeBack, counts.change_back, "Change back", "changed since"),
-            (Action::Delete, counts.delete, "Delete", "created since"),
-            (Action::Keep, counts.keep, "Keep", "created since (--delete-new deletes new keys)"),
-            (Action::LeaseEnded, counts.lease_ended, "Cannot restore", "whose lease has ended"),
-        ] {
-            if count > 0 {
-                let title = format!("{verb} {}, {reason}:", counted(count, "key"));
-                let listed: Vec<_> = steps
-                    .iter()
-                    .filter(|step| step.action == action)
-                    .map(|step| draw_step(step, palette))
-                    .collect();
-                text += &format!("\n{}\n{}", palette.paint(Colour::Bold, &title), listed.concat());
-                text += &draw_rest(count, listed.len());
-            }
+        for (action, count, heading) in counts.headings() {
+            let hint = match action {
+                Action::Keep => " (--delete-new deletes new keys)",
+                Action::Leased => " (--with-leases includes such keys)",
+                Action::Terminating => " (\"quorate history KEY\" names an earlier revision)",
+                _ => "",
+            };
+            let listed: Vec<_> = steps
+                .iter()
+                .filter(|step| step.action == action)
+                .map(|step| draw_step(step, palette))
+                .collect();
+            text += &format!(
+                "\n{}\n{}",
+                palette.paint(Colour::Bold, &format!("{heading}{hint}:")),
+                listed.concat()
+            );
+            text += &draw_rest(count, listed.len());
         }
         text += &format!("\nUnchanged: {}.\n", counted(counts.unchanged, "key"));
+        for warning in &self.plan.warnings {
+            text += &(palette.paint(Colour::Yellow, &format!("Warning: {}", warning.message)) + "\n");
+        }
         if steps.iter().any(|step| step.has_hidden_values) {
             text += &format!("{HIDDEN_NOTE}\n");
         }
@@ -74,9 +88,14 @@ impl Report {
     }
 
     fn draw_backup(&self, palette: Palette) -> String {
-        let Some(Backup { chain, cluster_id, time }) = &self.backup else { return String::new() };
-        let source = format!("That is the state of {} in the chain {chain}.\n", moment::show(*time));
-        let warning = if self.plan.is_other_cluster {
+        let (source, cluster_id) = match &self.backup {
+            Some(Backup { chain, cluster_id, time }) => (
+                format!("That is the state of {} in the chain {chain}.\n", moment::show(*time)),
+                cluster_id.as_str(),
+            ),
+            None => (String::new(), "with other members"),
+        };
+        let warning = if self.is_other_cluster {
             format!(
                 "Warning: the backup is of another cluster, {cluster_id}. A restored cluster has a new ID too."
             )
@@ -89,13 +108,13 @@ impl Report {
     }
 
     /// Names the flags that write exactly this plan. A time such as "10m ago" would select another state later.
-    pub fn draw_next_step(&self, has_time: bool, needs_permission: bool) -> String {
+    pub fn draw_next_step(&self, undo: Undo<'_>, has_time: bool, needs_permission: bool) -> String {
         let Plan { to_revision, revision, counts, .. } = &self.plan;
         if counts.writes() == 0 {
             return "There is nothing to write.\n".to_owned();
         }
         let mut flags = "add --apply".to_owned();
-        if to_revision <= revision {
+        if to_revision <= revision && !undo.keeps_later {
             flags += &format!(" --if-unchanged-since {revision}");
         }
         if needs_permission {
@@ -107,7 +126,7 @@ impl Report {
         format!("Nothing was written. To write this plan, {flags}\n")
     }
 
-    pub fn draw_applied(&self) -> String {
+    pub fn draw_applied(&self, undo: Undo<'_>, shell: &Shell) -> String {
         let Some(applied) = &self.applied else { return String::new() };
         let mut text = format!("Wrote {}.\n", counted(applied.written, "key"));
         if applied.already_written > 0 {
@@ -120,6 +139,32 @@ impl Report {
             text += &format!("  {}: {}\n", name(&skipped.key), skipped.reason.text());
         }
         text + &draw_rest(applied.skipped, applied.skipped_keys.len())
+            + &draw_way_back(&applied.revisions, undo, shell)
+    }
+}
+
+fn draw_way_back(runs: &[(i64, i64)], undo: Undo<'_>, shell: &Shell) -> String {
+    let command = |&(first, last): &(i64, i64)| {
+        let mut flags =
+            if first == last { format!("--revision {first}") } else { format!("--revision {first}-{last}") };
+        flags.extend(undo.namespace.map(|it| format!(" --namespace={}", terminal::argument(it))));
+        flags.extend(undo.touches_leased.then_some(" --with-leases"));
+        flags.extend(undo.is_exact.then_some(" --exact"));
+        undo_command(shell, &flags, undo.prefix)
+    };
+    match runs {
+        [] => String::new(),
+        [run] => format!("To take this undo back: {}\n", command(run)),
+        [(first, _), .., (_, last)] if runs.len() > RUNS_MAX => {
+            format!(
+                "To take this undo back, with what others wrote there meanwhile: {}\n",
+                command(&(*first, *last))
+            )
+        }
+        _ => runs
+            .iter()
+            .rev()
+            .fold("To take this undo back:\n".to_owned(), |text, run| format!("{text}  {}\n", command(run))),
     }
 }
 

@@ -9,8 +9,10 @@ use terminal::Raw;
 
 use super::{
     comparison::{Action, Comparison, is_equivalent},
+    order::{Held, arrange},
     plan::Plan,
     request::Undo,
+    rows,
     write::Write,
 };
 use crate::{
@@ -26,6 +28,8 @@ const BATCH_BYTES: usize = 1 << 20;
 /// A transaction is sent this many times while the cluster is unavailable. With the pauses, that outlasts an election.
 const ATTEMPTS_MAX: u32 = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
+/// The time in which Kubernetes' controllers notice one wave of objects.
+const WAVE_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Default, Serialize)]
 pub struct Applied {
@@ -35,6 +39,8 @@ pub struct Applied {
     pub skipped: u64,
     /// The first of the skipped keys.
     pub skipped_keys: Vec<Skipped>,
+    /// The first and the last revision of each run of writes that no other client has interrupted.
+    pub revisions: Vec<(i64, i64)>,
     /// The error that ended the run early.
     #[serde(skip)]
     pub error: Option<Error>,
@@ -56,6 +62,7 @@ pub enum Reason {
     LeaseDenied,
     /// A transaction with only this key exceeds a limit in bytes.
     TooLarge,
+    Terminating,
 }
 
 impl Reason {
@@ -64,6 +71,9 @@ impl Reason {
         match self {
             Reason::ChangedMeanwhile => "it has changed meanwhile",
             Reason::LeaseEnded => "its lease has ended",
+            Reason::Terminating => {
+                "Kubernetes was already deleting it; its history names an earlier revision"
+            }
             Reason::LeaseDenied => "this user may not write it with its lease",
             Reason::TooLarge => {
                 "its transaction exceeds --max-request-bytes, of the member or of this command"
@@ -78,6 +88,9 @@ struct Writer<'a> {
     keys_max: usize,
     bytes_max: usize,
     listed_max: usize,
+    /// The writes of the next transaction, and their size.
+    batch: Vec<Write>,
+    batch_bytes: usize,
     applied: Applied,
 }
 
@@ -91,7 +104,15 @@ pub async fn apply(
 ) -> Applied {
     let listed_max = limit.unwrap_or(usize::MAX);
     let applied = Applied::default();
-    let mut writer = Writer { cluster, keys_max: BATCH_KEYS, bytes_max: BATCH_BYTES, listed_max, applied };
+    let mut writer = Writer {
+        cluster,
+        keys_max: BATCH_KEYS,
+        bytes_max: BATCH_BYTES,
+        listed_max,
+        batch: Vec::new(),
+        batch_bytes: 0,
+        applied,
+    };
     let error = writer.run(undo, plan, on_progress).await.err();
     Applied { error, ..writer.applied }
 }
@@ -99,32 +120,59 @@ pub async fn apply(
 impl Writer<'_> {
     async fn run(&mut self, undo: Undo<'_>, plan: &Plan, on_progress: OnProgress<'_>) -> Result<(), Error> {
         let mut comparison = Comparison::begin(self.cluster, undo, plan.revision).await?;
-        let mut batch = Vec::new();
-        let mut batch_bytes = 0;
+        let (mut held, total) =
+            (Vec::new(), plan.counts.writes() + plan.counts.lease_ended + plan.counts.terminating);
+        let mut show =
+            |it: &Applied| report(on_progress, it.written + it.already_written + it.skipped, total);
         while let ControlFlow::Continue(mismatch) = comparison.step().await? {
-            let done = self.applied.written + self.applied.already_written + self.applied.skipped;
-            report(on_progress, done, plan.counts.writes() + plan.counts.lease_ended)?;
-            let Some(mismatch) = mismatch.filter(|mismatch| mismatch.action != Action::Keep) else {
-                continue;
-            };
-            if mismatch.action == Action::LeaseEnded {
-                self.skip(&mismatch.row().key, Reason::LeaseEnded);
-                continue;
+            show(&self.applied)?;
+            let Some(mut mismatch) = mismatch else { continue };
+            match (mismatch.action, mismatch.object.take()) {
+                (Action::Keep | Action::Leased | Action::WrittenLater, _) => {}
+                (Action::LeaseEnded, _) => self.skip(&mismatch.row().key, Reason::LeaseEnded),
+                (Action::Terminating, _) => self.skip(&mismatch.row().key, Reason::Terminating),
+                (Action::Restore | Action::ChangeBack, Some(object)) => {
+                    let Write { key, mod_revision, .. } = Write::new(&mismatch);
+                    held.push(Held { key, mod_revision, object });
+                }
+                _ => self.queue(vec![Write::new(&mismatch)]).await?,
             }
-            let write = Write::new(&mismatch);
-            if batch.len() >= self.keys_max || batch_bytes + write.bytes() > self.bytes_max {
-                self.write(std::mem::take(&mut batch)).await?;
-                batch_bytes = 0;
-            }
-            batch_bytes += write.bytes();
-            batch.push(write);
         }
-        self.write(batch).await
+        for (at, wave) in arrange(held).chunk_by(|a, b| a.0.wave == b.0.wave).enumerate() {
+            if at > 0 {
+                self.flush().await?;
+                tokio::time::sleep(WAVE_PAUSE).await;
+            }
+            for family in wave.chunk_by(|a, b| a.0.family == b.0.family).flat_map(|it| it.chunks(BATCH_KEYS))
+            {
+                show(&self.applied)?;
+                let mut writes = Vec::new();
+                for (_, Held { key, mod_revision, .. }) in family {
+                    let lost = || Error::NotFound { key: Raw(key.clone()), revision: undo.past.revision() };
+                    let past = rows::get(self.cluster, key, undo.past).await?.ok_or_else(lost)?;
+                    writes.push(Write { key: key.clone(), mod_revision: *mod_revision, past: Some(past) });
+                }
+                self.queue(writes).await?;
+            }
+        }
+        self.flush().await
     }
 
-    /// Writes or skips each key. A refused transaction is halved, until it passes or has only one key.
-    async fn write(&mut self, batch: Vec<Write>) -> Result<(), Error> {
-        let mut pending = vec![batch];
+    /// Adds writes that should share a transaction.
+    async fn queue(&mut self, writes: Vec<Write>) -> Result<(), Error> {
+        let bytes: usize = writes.iter().map(Write::bytes).sum();
+        if self.batch.len() + writes.len() > self.keys_max || self.batch_bytes + bytes > self.bytes_max {
+            self.flush().await?;
+        }
+        self.batch_bytes += bytes;
+        self.batch.extend(writes);
+        Ok(())
+    }
+
+    /// Writes or skips each key, in their order. A refused transaction is halved, until it passes or has only one key.
+    async fn flush(&mut self) -> Result<(), Error> {
+        let mut pending = vec![std::mem::take(&mut self.batch)];
+        self.batch_bytes = 0;
         let mut attempts = 0;
         while let Some(mut batch) = pending.pop() {
             if batch.is_empty() {
@@ -170,7 +218,13 @@ impl Writer<'_> {
     /// Sends one transaction, and leaves in `batch` the keys that are still to be written.
     async fn attempt(&mut self, batch: &mut Vec<Write>) -> Result<(), client::Error> {
         let (compare, success) = batch.iter().map(|write| (write.guard(), write.operation())).unzip();
-        if self.cluster.txn(TxnRequest { compare, success, failure: Vec::new() }).await?.succeeded {
+        let response = self.cluster.txn(TxnRequest { compare, success, failure: Vec::new() }).await?;
+        if response.succeeded {
+            let revision = response.header.unwrap_or_default().revision;
+            match self.applied.revisions.last_mut() {
+                Some((_, last)) if *last + 1 == revision => *last = revision,
+                _ => self.applied.revisions.push((revision, revision)),
+            }
             self.applied.written += batch.drain(..).count() as u64;
             return Ok(());
         }

@@ -2,6 +2,7 @@
 
 use std::{cmp::Ordering, collections::HashMap, ops::ControlFlow};
 
+use kube::{Identity, Kind};
 use proto::mvccpb::KeyValue;
 use serde::Serialize;
 
@@ -27,6 +28,19 @@ pub enum Action {
     Keep,
     /// The key cannot be restored or changed back, because the lease that it had has ended.
     LeaseEnded,
+    /// The key had or has a lease, and stays as it is without [`Undo::touches_leased`].
+    Leased,
+    /// Kubernetes was deleting the object then, and would delete it again.
+    Terminating,
+    /// See [`Undo::keeps_later`].
+    WrittenLater,
+}
+
+impl Action {
+    #[must_use]
+    pub fn writes(self) -> bool {
+        self <= Action::Delete
+    }
 }
 
 /// A key that differs. At least one of its two states exists.
@@ -34,6 +48,8 @@ pub struct Mismatch {
     pub action: Action,
     pub past: Option<KeyValue>,
     pub present: Option<KeyValue>,
+    /// Set if [`Mismatch::row`] is an object of Kubernetes.
+    pub object: Option<Identity>,
 }
 
 impl Mismatch {
@@ -49,10 +65,16 @@ pub struct Comparison<'a> {
     present: Rows<'a>,
     /// The next row of the past and of the present.
     heads: (Option<KeyValue>, Option<KeyValue>),
+    /// The current rows and the next of them, for [`Undo::keeps_later`].
+    latest: (Rows<'a>, Option<KeyValue>),
+    /// True once a key is the prefix itself, or lies in the folder of that name.
+    pub has_own_key: bool,
     /// Whether each lease exists.
     leases: HashMap<i64, bool>,
     /// The number of keys that were compared.
     pub compared: u64,
+    /// The number of selected keys that do not differ.
+    pub unchanged: u64,
     /// True once a key shows that the cluster never was in the past state.
     pub has_diverged: bool,
 }
@@ -62,7 +84,20 @@ impl<'a> Comparison<'a> {
         let mut past = Rows::new(cluster, undo.span(), undo.past);
         let mut present = Rows::new(cluster, undo.span(), Past::Revision(revision));
         let (heads, leases) = ((past.next().await?, present.next().await?), HashMap::new());
-        Ok(Comparison { cluster, undo, past, present, heads, leases, compared: 0, has_diverged: false })
+        let latest = (Rows::new(cluster, undo.span(), Past::Revision(0)), None);
+        Ok(Comparison {
+            latest,
+            has_own_key: false,
+            cluster,
+            undo,
+            past,
+            present,
+            heads,
+            leases,
+            compared: 0,
+            unchanged: 0,
+            has_diverged: false,
+        })
     }
 
     /// Compares one key, and returns it if it differs. Breaks after the last key.
@@ -87,8 +122,51 @@ impl<'a> Comparison<'a> {
         let created = |row: &Option<KeyValue>| row.as_ref().map(|row| row.create_revision);
         let existed = created(&present).is_some_and(|revision| revision <= self.undo.past.revision());
         self.has_diverged |= is_old && past != present || existed && created(&past) != created(&present);
-        let action = self.action(past.as_ref(), present.as_ref()).await?;
-        Ok(ControlFlow::Continue(action.map(|action| Mismatch { action, past, present })))
+        let row = past.as_ref().or(present.as_ref()).expect("one state exists");
+        self.has_own_key |= row.key.get(self.undo.prefix.len()).is_none_or(|next| *next == b'/');
+        if self.undo.namespace.is_some_and(|name| !kube::is_in_namespace(&row.key, &row.value, name)) {
+            return Ok(ControlFlow::Continue(None));
+        }
+        let Some(action) = self.action(past.as_ref(), present.as_ref()).await? else {
+            self.unchanged += 1;
+            return Ok(ControlFlow::Continue(None));
+        };
+        let object = action.writes().then(|| Identity::of(&row.value)).flatten();
+        let mut mismatch = Mismatch { action, past, present, object };
+        if action.writes() {
+            mismatch.action = self.objection(&mismatch).await?.unwrap_or(action);
+        }
+        Ok(ControlFlow::Continue(Some(mismatch)))
+    }
+
+    /// Returns the reason to leave out a write that would do harm.
+    async fn objection(&mut self, mismatch: &Mismatch) -> Result<Option<Action>, Error> {
+        let Mismatch { past, present, object, .. } = mismatch;
+        let is_leased = past.iter().chain(present).any(|row| row.lease != 0)
+            || object.as_ref().is_some_and(|it| it.kind == Kind::Lease);
+        Ok(
+            if self.undo.keeps_later
+                && self.latest_write(&mismatch.row().key).await?
+                    != present.as_ref().map(|row| row.mod_revision)
+            {
+                Some(Action::WrittenLater)
+            } else if past.is_some() && object.as_ref().is_some_and(|it| it.is_terminating) {
+                Some(Action::Terminating)
+            } else {
+                (is_leased && !self.undo.touches_leased).then_some(Action::Leased)
+            },
+        )
+    }
+
+    /// Returns the current mod revision of `key`. The keys must ascend from call to call.
+    async fn latest_write(&mut self, key: &[u8]) -> Result<Option<i64>, Error> {
+        let (rows, head) = &mut self.latest;
+        while head.as_ref().is_none_or(|row| row.key[..] < *key)
+            && let Some(next) = rows.next().await?
+        {
+            *head = Some(next);
+        }
+        Ok(head.as_ref().filter(|row| row.key == key).map(|row| row.mod_revision))
     }
 
     async fn action(

@@ -1,14 +1,17 @@
 //! Finds what an undo would change, and writes nothing.
 
-use std::ops::ControlFlow;
+use std::{
+    hash::{DefaultHasher, Hash as _, Hasher as _},
+    ops::ControlFlow,
+};
 
-use kube::Secrets;
 use serde::Serialize;
-use terminal::Raw;
+use terminal::{Raw, counted};
 
 use super::{
     comparison::{Action, Comparison, Mismatch},
-    request::{Past, Undo},
+    request::Undo,
+    warnings::{Signs, Warning},
 };
 use crate::{
     cluster::Cluster,
@@ -17,7 +20,7 @@ use crate::{
     pages::count,
     progress::{OnProgress, report},
     show::lease_name,
-    value::Value,
+    value::{Reveal, Value},
 };
 
 /// A plan with at most this many keys has their differences without being asked.
@@ -30,7 +33,7 @@ pub struct Detail {
     pub limit: Option<usize>,
     /// `None` includes differences if there are few keys.
     pub has_differences: Option<bool>,
-    pub secrets: Secrets,
+    pub reveal: Reveal,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -39,13 +42,15 @@ pub struct Plan {
     pub to_revision: i64,
     /// The revision of the cluster that the past was compared with.
     pub revision: i64,
-    /// True if the backup has another cluster ID.
-    pub is_other_cluster: bool,
+    /// Differs between the plans of two clusters, or of two histories.
+    #[serde(skip)]
+    pub fingerprint: u64,
     /// True if the backup has a state that this cluster never had.
     pub is_other_history: bool,
     pub counts: Counts,
     /// Ordered by action, then by key.
     pub steps: Vec<Step>,
+    pub warnings: Vec<Warning>,
 }
 
 /// The number of keys for each [`Action`].
@@ -57,6 +62,9 @@ pub struct Counts {
     pub keep: u64,
     pub lease_ended: u64,
     pub unchanged: u64,
+    pub leased: u64,
+    pub terminating: u64,
+    pub written_later: u64,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -77,6 +85,29 @@ impl Counts {
         self.restore + self.change_back + self.delete
     }
 
+    /// Returns the actions that occur, each with its count and a heading.
+    pub fn headings(&self) -> impl Iterator<Item = (Action, u64, String)> + use<> {
+        let all = [
+            (Action::Restore, self.restore, "Restore", "deleted since"),
+            (Action::ChangeBack, self.change_back, "Change back", "changed since"),
+            (Action::Delete, self.delete, "Delete", "created since"),
+            (Action::Keep, self.keep, "Keep", "created since"),
+            (Action::LeaseEnded, self.lease_ended, "Cannot restore", "whose lease has ended"),
+            (Action::Leased, self.leased, "Leave out", "with a lease, as locks and leaders have"),
+            (
+                Action::Terminating,
+                self.terminating,
+                "Cannot restore",
+                "which Kubernetes was already deleting then",
+            ),
+            (Action::WrittenLater, self.written_later, "Keep", "written again later"),
+        ];
+        let occurring = all.into_iter().filter(|row| row.1 > 0);
+        occurring.map(|(action, count, verb, reason)| {
+            (action, count, format!("{verb} {}, {reason}", counted(count, "key")))
+        })
+    }
+
     /// Counts one more key, and returns the new count of its action.
     fn add(&mut self, action: Action) -> u64 {
         let count = match action {
@@ -85,6 +116,9 @@ impl Counts {
             Action::Delete => &mut self.delete,
             Action::Keep => &mut self.keep,
             Action::LeaseEnded => &mut self.lease_ended,
+            Action::Leased => &mut self.leased,
+            Action::Terminating => &mut self.terminating,
+            Action::WrittenLater => &mut self.written_later,
         };
         *count += 1;
         *count
@@ -106,18 +140,26 @@ pub async fn plan(
     let revision = if revision == 0 { present.current_revision } else { revision };
     let mut comparison = Comparison::begin(cluster, undo, revision).await?;
     let (mut counts, mut steps, mut mismatches) = (Counts::default(), Vec::new(), 0);
+    let (mut signs, mut fingerprint) = (Signs::default(), DefaultHasher::new());
+    present.cluster_id.hash(&mut fingerprint);
     while let ControlFlow::Continue(mismatch) = comparison.step().await? {
         report(on_progress, comparison.compared, 0)?;
         let Some(mismatch) = mismatch else {
-            counts.unchanged += 1;
             continue;
         };
         mismatches += usize::from(mismatch.action != Action::Keep);
         if counts.add(mismatch.action) <= detail.limit.map_or(u64::MAX, |limit| limit as u64) {
             let has_difference = detail.has_differences.unwrap_or(mismatches <= FEW_KEYS);
-            steps.push(step(&mismatch, has_difference.then_some(detail.secrets)));
+            steps.push(step(&mismatch, has_difference.then_some(detail.reveal)));
+        }
+        let revisions =
+            [&mismatch.past, &mismatch.present].map(|row| row.as_ref().map(|row| row.mod_revision));
+        (&mismatch.row().key, revisions).hash(&mut fingerprint);
+        if mismatch.action.writes() {
+            signs.add(undo, mismatch);
         }
     }
+    counts.unchanged = comparison.unchanged;
     if detail.has_differences.is_none() && mismatches > FEW_KEYS {
         steps.iter_mut().for_each(|step| (step.difference, step.has_hidden_values) = (None, false));
     }
@@ -127,18 +169,20 @@ pub async fn plan(
         prefix: Raw(undo.prefix.to_vec()),
         to_revision,
         revision,
-        is_other_cluster: matches!(undo.past, Past::Backup { cluster_id, .. } if cluster_id != present.cluster_id),
+        fingerprint: fingerprint.finish(),
+        warnings: signs.into_warnings(cluster, undo.prefix, comparison.has_own_key).await?,
         is_other_history: comparison.has_diverged || to_revision > revision,
         counts,
         steps,
     })
 }
 
-/// Includes the difference if `secrets` is given, unless the key stays as it is.
-fn step(mismatch: &Mismatch, secrets: Option<Secrets>) -> Step {
-    let values = secrets.filter(|_| mismatch.action != Action::Keep).map(|secrets| {
-        [&mismatch.present, &mismatch.past].map(|row| row.as_ref().map(|row| Value::stored(row, secrets)))
-    });
+/// Includes the difference if `reveal` is given, unless the key stays as it is.
+fn step(mismatch: &Mismatch, reveal: Option<Reveal>) -> Step {
+    let values =
+        reveal.filter(|_| mismatch.action.writes() || mismatch.action == Action::LeaseEnded).map(|reveal| {
+            [&mismatch.present, &mismatch.past].map(|row| row.as_ref().map(|row| Value::stored(row, reveal)))
+        });
     Step {
         key: Raw(mismatch.row().key.to_vec()),
         action: mismatch.action,

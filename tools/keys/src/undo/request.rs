@@ -13,6 +13,12 @@ pub struct Undo<'a> {
     pub past: Past<'a>,
     /// True if keys that did not exist in the past are deleted.
     pub deletes_new: bool,
+    /// True if keys that had or have a lease are written too. They are often locks.
+    pub touches_leased: bool,
+    /// Selects this namespace of Kubernetes, and its objects.
+    pub namespace: Option<&'a str>,
+    /// True if the plan's revision ends the writes to take back. A key that was written after it then stays as it is.
+    pub keeps_later: bool,
 }
 
 /// The state to return to.
@@ -20,8 +26,8 @@ pub struct Undo<'a> {
 pub enum Past<'a> {
     /// A revision of the cluster's own history.
     Revision(i64),
-    /// A replayed backup, and the ID of the cluster that it was taken from.
-    Backup { replica: &'a Replica, cluster_id: u64 },
+    /// A revision of a snapshot or of a replayed backup.
+    Backup { replica: &'a Replica, revision: i64 },
 }
 
 impl Undo<'_> {
@@ -34,8 +40,7 @@ impl Past<'_> {
     #[must_use]
     pub fn revision(self) -> i64 {
         match self {
-            Past::Revision(revision) => revision,
-            Past::Backup { replica, .. } => replica.revision(),
+            Past::Revision(revision) | Past::Backup { revision, .. } => revision,
         }
     }
 }

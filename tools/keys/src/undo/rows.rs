@@ -25,9 +25,9 @@ impl<'a> Rows<'a> {
             Past::Revision(revision) => {
                 Rows::Cluster { pages: Pages::with_values(cluster, span, revision), page: VecDeque::new() }
             }
-            Past::Backup { replica, .. } => {
+            Past::Backup { replica, revision } => {
                 let range = KeyRange::new(span.start.clone().into(), span.range_end().into());
-                let scan = Scan::new(range, replica.revision(), Collect::Rows(usize::MAX));
+                let scan = Scan::new(range, revision, Collect::Rows(usize::MAX));
                 Rows::Backup { replica, scan, page: VecDeque::new() }
             }
         }
@@ -50,6 +50,16 @@ impl<'a> Rows<'a> {
             }
         }
     }
+}
+
+/// Reads one key.
+pub async fn get(cluster: &Cluster, key: &[u8], state: Past<'_>) -> Result<Option<KeyValue>, Error> {
+    Ok(match state {
+        Past::Revision(revision) => cluster.get(key, revision).await?.0,
+        Past::Backup { replica, revision } => {
+            replica.state().mvcc().row(key, revision).map(|row| read(replica, row)).transpose()?
+        }
+    })
 }
 
 fn read(replica: &Replica, revision: Revision) -> Result<KeyValue, mvcc::Error> {

@@ -22,6 +22,8 @@ const POLL_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// A walk is begun this often, with this pause, while the member is busy with others or compacts.
 const ATTEMPTS: usize = 30;
 const ATTEMPT_PAUSE: Duration = Duration::from_secs(1);
+/// A balancer sends each poll to any member, and only one knows the walk. It counts as lost after this many misses in a row.
+const MISSES_MAX: usize = 60;
 
 pub enum Answer {
     Usage(Usage),
@@ -56,11 +58,15 @@ async fn ask_one(
         format!("prefix={}&depth={depth}&limit={limit}", utf8_percent_encode(&literal, NON_ALPHANUMERIC));
     let mut query = first.clone();
     let mut pause = POLL_PAUSE_MIN;
-    let mut attempts = 1;
+    let (mut attempts, mut misses) = (1, 0);
     loop {
         let path = format!("{PATH}?{query}");
         let has_begun = query != first || attempts > 1;
-        let page = match http::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await {
+        let page = http::request(&cluster.client, "GET", endpoint, &path, cluster.call()).await;
+        let is_miss = matches!(page, Ok(http::Page { status: 404 | 410, .. }) | Err(client::Error::Plain(_)));
+        misses = if is_miss && query != first { misses + 1 } else { 0 };
+        let page = match page {
+            _ if (1..MISSES_MAX).contains(&misses) => continue,
             Err(_) if !has_begun => return Ok(Answer::Unknown),
             page => page?,
         };

@@ -96,7 +96,7 @@ fn history_has_earlier_lives_and_ends_at_the_compaction() {
     fixture.expect(
         "history k",
         0,
-        "Revision 6: deleted\nTo bring it back: quorate undo --to-revision 5 --exact k\n",
+        "Revision 6: deleted\nTo bring it back: ETCDCTL_ENDPOINTS=unix://localhost:1 quorate undo --to-revision 5 --exact k\n",
     );
     fixture.ctl("compaction 4");
     fixture.expect("history k", 0, "before revision 4 has been compacted.\nRevision 5: created");

@@ -41,10 +41,10 @@ fn a_user_of_one_prefix_learns_nothing_of_other_keys() {
     {
         expect(line, 1, "permission denied");
     }
-    expect("undo /app/ --to-revision 4 --apply", 1, "permission denied");
+    expect("undo /app/ --to-revision 4 --with-leases --apply", 1, "permission denied");
     fixture.ctl("role grant-permission app --prefix readwrite /app/ --user root:root");
     let skipped = "Wrote 1 key.\nSkipped 1 key:\n  /app/leased: this user may not write it with its lease";
-    expect("undo /app/ --to-revision 4 --apply", 3, skipped);
+    expect("undo /app/ --to-revision 4 --with-leases --apply", 3, skipped);
 }
 
 #[test]

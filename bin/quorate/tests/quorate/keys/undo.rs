@@ -22,7 +22,7 @@ fn the_plan_writes_nothing_and_new_keys_stay() {
                 Keep 1 key, created since (--delete-new deletes new keys):\n  /a/new\n\nUnchanged: 1 key.\n\
                 Nothing was written. To write this plan, add --apply --if-unchanged-since 4\n";
     assert_eq!(fixture.expect("undo /a/ --to-revision 2", 0, ""), plan);
-    let counts = r#"{"restore":1,"change_back":1,"delete":1,"keep":0,"lease_ended":0,"unchanged":1}"#;
+    let counts = r#"{"restore":1,"change_back":1,"delete":1,"keep":0,"lease_ended":0,"unchanged":1,"#;
     fixture.expect("undo /a/ --to-revision 2 --delete-new -w json", 0, counts);
     fixture.expect("undo /a/ --to-revision 2 --exact", 0, "There is nothing to write.");
     assert_eq!(fixture.dump(), before);
@@ -59,8 +59,9 @@ fn a_key_keeps_its_lease_or_is_not_restored() {
     fixture.ctl("del /living");
     fixture.ctl(&format!("lease revoke {ended}"));
     fixture.expect("undo / --to-revision 3", 0, &format!("whose lease has ended:\n  /ended (lease {ended})"));
+    fixture.expect("undo /living --to-revision 3 --apply", 0, "Leave out 1 key, with a lease");
     fixture.expect(
-        "undo / --to-revision 3 --apply",
+        "undo / --to-revision 3 --apply --with-leases",
         3,
         "Wrote 1 key.\nSkipped 1 key:\n  /ended: its lease has ended",
     );
@@ -159,6 +160,9 @@ fn doubtful_arguments_are_refused() {
     for (flags, part) in [
         ("", "give --to-revision"),
         ("--from store", "give --to-revision"),
+        ("--revision 1", "from 2 up"),
+        ("--revision 3-2", "FIRST-LAST"),
+        ("--revision 2 --rev 1", "no use for --rev"),
         ("--to-revision 0", "at least 1"),
         ("--to-time 10:00", "--to-time needs a backup"),
         ("--to-revision 1 --identity key", "--identity needs a backup"),

@@ -5,7 +5,7 @@ use member::restart::recover::Recovered;
 use messages::log::EntryId;
 
 use super::plan::{Plan, Row, Source, Status, place};
-use crate::program;
+use crate::{program, shell::Shell};
 
 pub const RESUMED: &str = "Finished an interrupted recovery. The old data is under aside/ in the data directory.\n\
                            Next: start the member with its usual flags, then add the others (docs/recovery.md).";
@@ -116,11 +116,13 @@ pub fn steps_before(plan: &Plan, flags: &Flags) -> String {
 }
 
 /// The result of the recovery, and the steps back to a full cluster.
-pub fn steps_after(plan: &Plan, recovered: &Recovered) -> String {
+pub fn steps_after(plan: &Plan, recovered: &Recovered, shell: &Shell) -> String {
     let Row { label, peer, .. } = plan.best();
     let mut steps = vec![format!(
         "Start {label} on this data directory, with its usual flags. It serves clients at once."
     )];
+    // The default address may belong to another cluster.
+    let at_survivor = |words: &str| shell.line(words, &["URL"], &[]);
     if plan.newest.has_alarm {
         steps
             .push("An alarm is still active. Run `etcdctl alarm list`, and see docs/recovery.md.".to_owned());
@@ -134,13 +136,15 @@ pub fn steps_after(plan: &Plan, recovered: &Recovered) -> String {
             "Stop {others} now, and move the old data and WAL directories aside. Do not recover them too.\n"
         );
     }
+    join += &format!("Replace URL with the client URL of {label}.\n");
     join += "Add one member at a time, start it empty with the printed settings, and run `etcdctl member promote ID`:";
     for row in plan.rows.iter().filter(|row| row.peer.id != peer.id) {
         let name = terminal::argument(&row.label);
         let urls = terminal::argument(row.peer.peer_urls.join(","));
-        join += &format!("\netcdctl member add {name} --learner --peer-urls {urls}");
+        join +=
+            &format!("\n{}", at_survivor(&format!("etcdctl member add {name} --learner --peer-urls {urls}")));
     }
-    steps.extend([join, "Save a backup: etcdctl snapshot save FILE".to_owned()]);
+    steps.extend([join, format!("Save a backup: {}", at_survivor("etcdctl snapshot save FILE"))]);
     let Recovered { cluster_id, member_id, old_revision, revision, aside } = recovered;
     format!(
         "Recovered: {label} is the only member ({member_id:x}) of the new cluster {cluster_id:x}.\n\

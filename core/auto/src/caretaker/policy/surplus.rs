@@ -9,7 +9,7 @@ use crate::{
     caretaker::step::{Step, StepKind},
 };
 
-/// A learner is dismissed after this many election timeouts without a place. `etcdctl member replace` makes one sooner.
+/// A learner is dismissed after this many election timeouts without a place. `quorate member replace` makes one sooner.
 const IDLE_LEARNER_TIMEOUTS: u64 = 10;
 
 /// The times since which every inspection has found too many members.

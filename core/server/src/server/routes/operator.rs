@@ -14,7 +14,7 @@ use messages::{
 };
 use notation::path::query_values;
 
-/// Describes the member for `etcdctl cluster recover`. Only the client port, which also shows the command line, names the
+/// Describes the member for `quorate cluster recover`. Only the client port, which also shows the command line, names the
 /// directories.
 pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     let shown = |dir: &Option<String>| dir.clone().filter(|_| request.port == Port::Client);

@@ -126,7 +126,7 @@ pub const ROWS: &[Row] = &[
     row("quorate-peers-file", Kind::Text, "", Quorate, "With auto: a file that lists the hosts, as URL or name=URL.").unit("path"),
     row("quorate-peers-command", Kind::Text, "", Quorate, "With auto: a shell command that prints the hosts, as URL or name=URL."),
     row("quorate-replace-after", Kind::Duration, "5m", Quorate, "With auto: how long a member must be unreachable before it is replaced; 0 for never.").unit("duration"),
-    row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long a yes from `etcdctl member stoppable` stays reserved for its member.").unit("duration"),
+    row("quorate-stop-reservation", Kind::Duration, "10m", Quorate, "How long a yes from `quorate member stoppable` stays reserved for its member.").unit("duration"),
     row("quorate-stop-wait", Kind::Duration, "0s", Quorate, "After SIGTERM or SIGINT, keep serving for up to this long, until the member is safe to stop. A second signal ends the wait.").unit("duration"),
     row("quorate-repair", Kind::Bool, "true", Quorate, "Repair a damaged log or database from the other members. If false, a damaged member exits."),
     row("quorate-repairs-per-hour", Kind::Uint, "10", Quorate, "A member that is damaged again after this many repairs within an hour exits."),

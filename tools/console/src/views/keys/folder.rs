@@ -1,13 +1,18 @@
-//! A selected folder, and its changes as they happen.
+//! A selected folder, its past writes, and its changes as they happen.
 
-use keys::{ChangeKind, Error};
+use std::ops::ControlFlow;
+
+use keys::{
+    ChangeKind, Error,
+    writes::{Question, Write},
+};
 use maud::{Markup, html};
 use notation::si_size;
 use terminal::counted;
 
 use super::{CONTEXT, revision, to_folder, to_key};
 use crate::{
-    link::{Link, Params},
+    link::{KEY_BYTES_MAX, Link, Params},
     state::{
         Console,
         feed::{Feed, Item, Phase},
@@ -17,6 +22,9 @@ use crate::{
         widgets::{Icon, breadcrumbs, change_badge, clock, empty, key_link, loading, number, region},
     },
 };
+
+/// The most revisions in one table of past writes.
+const WRITES_MAX: usize = 30;
 
 pub fn part_link(params: &Params) -> Link {
     Link::to("folder.part").keeping(params, &["prefix"]).keeping(params, &CONTEXT)
@@ -52,6 +60,7 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
         }
         @if count > 0 || revision > 0 { p.muted { (counted(count, "key")) } }
         (staleness)
+        div.region { (writes_buttons(params)) }
         @if revision == 0 {
             div.following {
                 header {
@@ -68,6 +77,86 @@ pub async fn folder(console: &Console, params: &Params) -> Part {
             ))
         }
     })
+}
+
+fn writes_link(params: &Params) -> Link {
+    Link::to("writes.part").keeping(params, &["prefix"]).keeping(params, &CONTEXT)
+}
+
+/// The past costs the member too much to read unasked.
+fn writes_buttons(params: &Params) -> Markup {
+    html! {
+        div.actions {
+            button type="button" data-swap=(writes_link(params)) { "Show past changes" }
+            button type="button" data-swap=(writes_link(params).with("only", "deleted")) { "Show past deletions" }
+            span.muted { "A member reads the history of all keys for this." }
+        }
+    }
+}
+
+pub async fn writes(console: &Console, params: &Params) -> Part {
+    let (prefix, link) = (params.key("prefix"), writes_link(params).keeping(params, &["only", "until"]));
+    let until = params.number("until").or(params.number("rev")).filter(|it| *it > 0).unwrap_or(i64::MAX);
+    let question = Question {
+        prefix: &prefix,
+        revisions: 1..=until,
+        only_deletions: params.has("only"),
+        limit: WRITES_MAX,
+    };
+    let read = async {
+        keys::writes::writes(&console.long_reader().await?.cluster, &question, &mut |_, _| {
+            ControlFlow::Continue(())
+        })
+        .await
+    };
+    let found = match read.await {
+        Ok(found) => found,
+        Err(error) => return trouble::part(console, &error, link),
+    };
+    Part::from(html! {
+        (writes_buttons(params))
+        @if found.writes.is_empty() { p.muted { "The history has no such write here." } } @else {
+            table.listing {
+                thead { tr { th.number { "Revision" } th { "Change" } th.grow colspan="2" { "Keys" } } }
+                tbody { @for write in found.writes.iter().rev() { (write_row(console, write, params)) } }
+            }
+        }
+        @if let Some(oldest) = found.writes.front().filter(|_| found.omitted > 0) {
+            div.actions {
+                button type="button" data-swap=(link.with("until", oldest.revision - 1)) {
+                    "Show " (counted(found.omitted, "older revision"))
+                }
+            }
+        } @else if found.compact_revision > 0 {
+            p.muted { "The history up to revision " (number(found.compact_revision)) " has been compacted." }
+        }
+        @if found.may_be_incomplete { p.muted { "Before 3.5.13, etcd cannot confirm that this list is complete." } }
+    })
+}
+
+fn write_row(console: &Console, write: &Write, params: &Params) -> Markup {
+    let (key, is_one) = (&write.key.0, write.keys() == 1);
+    let counts = [
+        (ChangeKind::Created, write.created),
+        (ChangeKind::Changed, write.changed),
+        (ChangeKind::Deleted, write.deleted),
+    ];
+    let undo = Link::to("undo").key(if is_one { "key" } else { "prefix" }, key).with("write", write.revision);
+    html! {
+        tr {
+            td.number { (number(write.revision)) }
+            td {
+                @for (kind, count) in counts.into_iter().filter(|it| it.1 > 0) {
+                    p { (change_badge(kind)) @if !is_one { " " (counted(count, "key")) } }
+                }
+            }
+            td.grow {
+                @if is_one { (key_link(key, || to_key(key, params).with("tab", "history"))) }
+                @else { (key_link(key, || to_folder(key, params))) "…" }
+            }
+            td { @if console.settings.may_write && (1..=KEY_BYTES_MAX).contains(&key.len()) { a href=(undo) { "Take back" } } }
+        }
+    }
 }
 
 pub async fn changes(console: &Console, params: &Params) -> Part {

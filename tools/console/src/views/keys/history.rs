@@ -2,7 +2,10 @@
 
 use std::ops::ControlFlow;
 
-use keys::{Change, ChangeKind, Cluster, Error, Extent, History};
+use keys::{
+    Change, ChangeKind, Cluster, Error, Extent, History,
+    revival::{Contents, Revival},
+};
 use maud::{Markup, html};
 use notation::si_size;
 use terminal::counted;
@@ -129,7 +132,7 @@ fn changes(console: &Console, key: &[u8], history: &History, params: &Params) ->
                                 @if change.version.is_some() {
                                     a href=(to_key(key, params).with("rev", change.revision)) { "View" }
                                 }
-                                @if console.settings.may_write { (undo(key, change)) }
+                                @if console.settings.may_write { (undo(key, change, history)) }
                             }
                         }
                         (difference(change))
@@ -140,9 +143,25 @@ fn changes(console: &Console, key: &[u8], history: &History, params: &Params) ->
     }
 }
 
-fn undo(key: &[u8], change: &Change) -> Markup {
-    let link = Link::to("undo").key("key", key).with("to", change.revision - 1);
-    html! { a href=(link) { @if change.kind == ChangeKind::Deleted { "Bring it back" } @else { "Undo from here" } } }
+fn undo(key: &[u8], change: &Change, history: &History) -> Markup {
+    let is_last = history.changes.last().is_some_and(|last| last.revision == change.revision);
+    let link = |name, target: &[u8], to: i64| Link::to("undo").key(name, target).with("to", to);
+    html! {
+        @match history.revival.as_ref().filter(|_| is_last) {
+            Some(Revival { revision, contents: Some(Contents::Namespace { prefix, name }), .. }) => {
+                a href=(link("prefix", prefix, *revision).with("namespace", name)) { "Bring it back with its objects" }
+            }
+            Some(Revival { revision, contents, .. }) => {
+                @if let Some(Contents::Objects { prefix }) = contents {
+                    a href=(link("prefix", prefix, *revision)) { "Bring its objects back" }
+                }
+                a href=(link("key", key, *revision)) { "Bring it back" }
+            }
+            None => a href=(link("key", key, change.revision - 1)) {
+                @if change.kind == ChangeKind::Deleted { "Bring it back" } @else { "Undo from here" }
+            },
+        }
+    }
 }
 
 fn difference(change: &Change) -> Markup {

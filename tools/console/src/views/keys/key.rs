@@ -38,7 +38,14 @@ pub async fn key(console: &Console, params: &Params) -> Part {
             return Ok(follow(&cluster, seen, Part::UNCHANGED));
         }
         let cluster = &console.reader().await?;
-        let stored = match keys::stored(&cluster.cluster, &key, revision, secrets(params)).await {
+        let stored = match keys::stored(
+            &cluster.cluster,
+            &key,
+            revision,
+            keys::Reveal { managed_fields: true, ..secrets(params) },
+        )
+        .await
+        {
             Err(Error::NotFound { .. }) => None,
             stored => Some(stored?),
         };
@@ -131,7 +138,7 @@ fn actions(key: &[u8], exists: bool, revision: i64) -> Markup {
 fn facts(Stored { version, lease_id, .. }: &Stored, revision: i64) -> Markup {
     let lease = html! {
         @if let Some(id) = &version.lease {
-            code { (id) }
+            a href=(Link::to("leases").with("from", id)) { code { (id) } }
             @if revision == 0 { (region(&Link::to("lease.part").with("id", *lease_id as u64), html! {})) }
         } @else { "none" }
     };

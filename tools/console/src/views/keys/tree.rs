@@ -9,7 +9,7 @@ use proto::{
 };
 use terminal::{counted, grouped, name};
 
-use super::{CONTEXT, revision, to_folder, to_key};
+use super::{CONTEXT, revision, to_folder, to_key, word_search};
 use crate::{
     link::{KEY_BYTES_MAX, Link, Params},
     state::Console,
@@ -103,7 +103,9 @@ fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup 
                     html! { "They appear here once a client has put one." },
                 ))
             }
-            @else { (empty(Icon::SEARCH, "No key has this prefix", html! { span.key { (name(&search)) } })) }
+            @else if word_search(params).is_none() {
+                (empty(Icon::SEARCH, "No key has this prefix", html! { span.key { (name(&search)) } }))
+            }
         } @else {
             ul { @for one in &listing.entries { li { (entry(one, parent, params)) } } }
         }
@@ -117,12 +119,14 @@ fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup 
     }
 }
 
-fn entry(entry: &Entry, parent: usize, params: &Params) -> Markup {
+pub fn entry(entry: &Entry, parent: usize, params: &Params) -> Markup {
     let whole = &entry.name.0;
     let label = html! {
-        span.key {
-            @if whole.len() == parent { em { "(the key of the folder's name)" } }
-            @else { (name(&whole[parent..])) }
+        span.key title=(name(whole)) {
+            bdi dir="ltr" {
+                @if whole.len() == parent { em { "(the key of the folder's name)" } }
+                @else { (name(&whole[parent..])) }
+            }
         }
     };
     html! {

@@ -42,12 +42,18 @@ fn is_json(text: &str) -> bool {
     text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
 }
 
+/// Returns JSON whose numbers any other view would print with other digits.
+fn exact_json(stored: &Stored) -> Option<&str> {
+    str::from_utf8(stored.bytes.as_ref()?).ok().filter(|text| kube::alters_numbers(text) && is_json(text))
+}
+
 /// The first is the best.
 fn formats(key: &[u8], stored: &Stored) -> Vec<Format> {
     use Format::{Hex, Json, Kubernetes, Text, Yaml};
     match &stored.version.value {
         Value::Hidden => vec![],
         Value::Kubernetes { has_hidden_values: true, .. } => vec![Kubernetes, Json, Yaml],
+        _ if exact_json(stored).is_some() => vec![Json, Text, Hex],
         Value::Kubernetes { .. } => vec![Kubernetes, Json, Yaml, Text, Hex],
         Value::Text { text } if is_json(text) => vec![Json, Yaml, Text, Hex],
         Value::Text { .. } if key.ends_with(b".yaml") || key.ends_with(b".yml") => vec![Yaml, Text, Hex],
@@ -105,7 +111,9 @@ fn body(format: Format, stored: &Stored) -> Markup {
     let json = |text: &str| code::text(syntax::indent_json(text, TEXT_BYTES_MAX).as_bytes(), syntax::json);
     match (format, &stored.version.value) {
         (Format::Kubernetes, Value::Kubernetes { object, .. }) => kubernetes(object),
-        (Format::Json, Value::Kubernetes { object, .. }) => json(&object.to_string()),
+        (Format::Json, Value::Kubernetes { object, .. }) => {
+            json(exact_json(stored).unwrap_or(&object.to_string()))
+        }
         (Format::Json, Value::Text { text }) => json(text),
         (Format::Yaml, Value::Kubernetes { yaml, .. }) => code::text(yaml.as_bytes(), syntax::yaml),
         (Format::Yaml, Value::Text { text }) => {

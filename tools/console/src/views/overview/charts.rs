@@ -7,13 +7,18 @@ use maud::{Markup, html};
 use notation::si_size;
 
 use crate::{
-    state::series::{Figure, Point, Series},
+    state::series::{Charted, Figure, Point},
     views::widgets::{clock, duration, rate},
 };
 
 /// The drawing's own units. The browser stretches it to the card.
 const WIDTH: f64 = 300.0;
 const HEIGHT: f64 = 100.0;
+/// The style sheet has this many colours for members.
+const MEMBERS_MAX: usize = 7;
+
+/// A member's name and points. A chart draws its first figure for each member.
+type Trace<'a> = (String, &'a [Point]);
 
 struct Chart<'a> {
     title: &'a str,
@@ -26,7 +31,7 @@ struct Chart<'a> {
     excuse: &'a str,
 }
 
-pub fn section(series: &Series, survey: &Survey) -> Markup {
+pub fn section(series: &Charted, survey: &Survey) -> Markup {
     let readings = || survey.answering().map(|(_, answer)| &answer.last);
     let quota = readings().filter_map(|reading| reading.quota_bytes()).filter(|bytes| *bytes > 0).min();
     let is_old = survey
@@ -65,7 +70,10 @@ pub fn section(series: &Series, survey: &Survey) -> Markup {
         limit: quota.map(|bytes| (bytes as f64, "quota ")),
         ..calls
     };
-    html! { div.charts { @for chart in [calls, latency, syncs, database] { (chart.render(&series.0)) } } }
+    let shown = survey.members.iter().filter(|_| survey.members.len() > 1).take(MEMBERS_MAX);
+    let members: Vec<Trace> =
+        shown.filter_map(|it| Some((it.label(), &series.members.get(&it.id)?.0[..]))).collect();
+    html! { div.charts { @for chart in [calls, latency, syncs, database] { (chart.render(&series.whole.0, &members)) } } }
 }
 
 /// Returns the next number of the form 1, 2 or 5 times a power of ten.
@@ -79,7 +87,7 @@ fn round_up(value: f64) -> f64 {
 }
 
 impl Chart<'_> {
-    fn render(&self, points: &[Point]) -> Markup {
+    fn render(&self, points: &[Point], members: &[Trace]) -> Markup {
         let peak = points
             .iter()
             .flat_map(|point| self.lines.iter().filter_map(|(figure, _)| point.get(*figure)))
@@ -97,8 +105,14 @@ impl Chart<'_> {
                 @if let (Some(peak), Some(first), Some(last)) = (peak, points.first(), points.last()) {
                     @let (top, name) = self.limit.filter(|(top, _)| *top >= peak).unwrap_or((round_up(peak * 1.05), ""));
                     p.axis { span { (name) ((self.show)(top)) } }
-                    (self.plot(points, top))
+                    (self.plot(points, members, top))
                     p.axis { span { (clock(first.time)) } span { (clock(last.time)) } }
+                    p.legend.traces {
+                        @for (at, (label, own)) in members.iter().enumerate() {
+                            @let figure = own.last().and_then(|point| point.get(self.lines[0].0));
+                            span.swatch.{ "trace-" (at) } { (label) " " (figure.map_or("–".into(), self.show)) }
+                        }
+                    }
                 } @else {
                     p.excuse { (self.excuse) }
                 }
@@ -106,7 +120,7 @@ impl Chart<'_> {
         }
     }
 
-    fn plot(&self, points: &[Point], top: f64) -> Markup {
+    fn plot(&self, points: &[Point], members: &[Trace], top: f64) -> Markup {
         let since = |point: &Point| point.time.duration_since(points[0].time).as_secs_f64();
         let span = points.last().map_or(0.0, since);
         let x = |point: &Point| if span > 0.0 { WIDTH * since(point) / span } else { WIDTH };
@@ -124,6 +138,10 @@ impl Chart<'_> {
                 @for (index, (figure, _)) in self.lines.iter().enumerate().rev() {
                     @let (line, area) = paths(points.iter().map(|point| Some((x(point), HEIGHT * (1.0 - point.get(*figure)? / top)))));
                     @if index == 0 { path.area d=(area) {} path.first d=(line) {} } @else { path.second d=(line) {} }
+                }
+                @for (at, (_, own)) in members.iter().enumerate() {
+                    @let place = |point: &Point| Some((x(point), HEIGHT * (1.0 - point.get(self.lines[0].0)? / top).max(0.0)));
+                    path.trace.{ "trace-" (at) } d=(paths(own.iter().map(place)).0) {}
                 }
                 @for pair in points.windows(2) {
                     rect x=(format!("{:.1}", x(&pair[0])))

@@ -28,18 +28,22 @@ struct Seat<'a> {
 
 fn seat<'a>(survey: &Survey, report: &Report, member: &'a Member) -> Seat<'a> {
     let leads = report.members.iter().any(|row| row.id == hex(member.id) && row.role == "leader");
+    let is_heard = survey.is_running(member) == Some(true) && !report.names(&["member-hangs"], member);
     let (role, tone) = match member.reading() {
         _ if repair_step(survey, member).is_some() => ("repairing", Tone::Warning),
         None if member.name.is_empty() => ("not started", Tone::Warning),
         None if survey.answering().next().is_none() => ("no answer", Tone::Bad),
+        None if is_heard && leads => ("leader", Tone::Good),
+        None if is_heard => ("connected", Tone::Plain),
         None if survey.is_running(member) != Some(false) => ("no answer", Tone::Warning),
         None => ("down", Tone::Bad),
+        Some(_) if report.names(&["member-stalled", "disk-hung"], member) => ("stalled", Tone::Bad),
         Some(_) if leads => ("leader", Tone::Good),
         Some(reading) if !reading.has_leader() => ("no leader", Tone::Warning),
         Some(_) if member.is_learner => ("learner", Tone::Plain),
         Some(_) => ("follower", Tone::Plain),
     };
-    Seat { member, role, tone, is_linked: member.reading().is_some_and(Reading::has_leader) }
+    Seat { member, role, tone, is_linked: member.reading().map_or(is_heard, Reading::has_leader) }
 }
 
 pub fn section(survey: &Survey, report: &Report) -> Markup {
@@ -122,9 +126,7 @@ fn card(survey: &Survey, report: &Report, Seat { member, role, tone, .. }: &Seat
         .map(|answer| &answer.endpoint)
         .or(member.client_urls.first())
         .or(member.peer_urls.first());
-    let is_found = |ids: &[&str]| {
-        report.findings.iter().any(|it| ids.contains(&it.id) && it.members.contains(&member.label()))
-    };
+    let is_found = |ids: &[&str]| report.names(ids, member);
     html! {
         article.member.(tone.class()) {
             header { h3.key { (member.label()) } (badge(*tone, role)) }

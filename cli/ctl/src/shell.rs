@@ -1,0 +1,114 @@
+//! Writes commands that connect as the caller did, and run as printed in the caller's shell.
+
+use std::collections::BTreeSet;
+
+use cobra::flag::Flags;
+use terminal::argument;
+
+use crate::session::variable;
+
+/// The default connects without TLS and without a user.
+#[derive(Clone, Debug, Default)]
+pub struct Shell {
+    /// The connection flags other than the endpoints, quoted, each with a space before it.
+    flags: String,
+    /// The flags that have named the cluster, with their values. Empty for the default address.
+    cluster: Vec<(&'static str, String)>,
+    /// The names of the exported variables. `etcdctl` refuses a flag beside its variable.
+    variables: BTreeSet<String>,
+}
+
+impl Shell {
+    /// The shell that has started this process.
+    #[must_use]
+    pub fn of_caller(given: &Flags) -> Shell {
+        Shell::new(given, std::env::vars_os().map(|(name, _)| name.to_string_lossy().into()).collect())
+    }
+
+    /// Takes the connection flags that no variable has set. A password or a token is never copied.
+    #[must_use]
+    pub fn new(given: &Flags, variables: BTreeSet<String>) -> Shell {
+        let mut flags = String::new();
+        let names = [
+            "cacert",
+            "cert",
+            "key",
+            "insecure-skip-tls-verify",
+            "insecure-transport",
+            "dial-timeout",
+            "user",
+            "auth-jwt-token",
+        ];
+        for name in
+            names.into_iter().filter(|name| given.changed(name) && !variables.contains(&variable(name)))
+        {
+            let text = given.text(name);
+            flags += &match name {
+                "auth-jwt-token" => format!(" --{name} \"$TOKEN\""),
+                "user" if given.string("password").is_empty() => {
+                    format!(" --user {}", argument(text.split(':').next().unwrap_or_default()))
+                }
+                "insecure-skip-tls-verify" | "insecure-transport" => format!(" --{name}={text}"),
+                _ => format!(" --{name} {}", argument(text)),
+            };
+        }
+        let value = |name| if name == "endpoints" { given.strings(name).join(",") } else { given.text(name) };
+        let names = ["endpoints", "discovery-srv", "discovery-srv-name"].into_iter();
+        let cluster = names.filter(|name| given.changed(name)).map(|name| (name, value(name))).collect();
+        Shell { flags, cluster, variables }
+    }
+
+    /// `words` begins with the program, and is already quoted. `options` are further connection flags.
+    #[must_use]
+    pub fn line(&self, words: &str, endpoints: &[&str], options: &[(&str, &str)]) -> String {
+        let (mut line, endpoints) = (words.to_owned(), endpoints.join(","));
+        for (flag, value) in options.iter().chain(&[("endpoints", endpoints.as_str())]) {
+            line = match variable(flag) {
+                _ if value.is_empty() => line,
+                name if self.variables.contains(&name) => format!("{name}={} {line}", argument(value)),
+                _ => format!("{line} --{flag} {}", argument(value)),
+            };
+        }
+        line + &self.flags
+    }
+
+    /// Like [`Shell::line`], for the endpoints of the caller. Their variable is repeated, since it may have been set for
+    /// this one call.
+    #[must_use]
+    pub fn again(&self, words: &str) -> String {
+        let options: Vec<(&str, &str)> =
+            self.cluster.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        self.line(words, &[], &options)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(given: &[(&str, &str)], variables: &[&str]) -> String {
+        let mut flags = Flags::new(&crate::GLOBAL);
+        for (name, value) in given {
+            flags.set(flags.lookup(name).unwrap(), value).unwrap();
+        }
+        Shell::new(&flags, variables.iter().map(|name| (*name).into()).collect()).line(
+            "x",
+            &["a:1", "b;"],
+            &[],
+        )
+    }
+
+    #[test]
+    fn secrets_stay_out_and_the_rest_is_quoted() {
+        let given = [("user", "root:secret"), ("cacert", "my ca")];
+        assert_eq!(line(&given, &[]), "x --endpoints 'a:1,b;' --cacert 'my ca' --user root");
+        assert!(line(&[("user", "a:b"), ("password", "secret")], &[]).ends_with("' --user a:b"));
+        assert!(line(&[("auth-jwt-token", "secret")], &[]).ends_with(" --auth-jwt-token \"$TOKEN\""));
+    }
+
+    #[test]
+    fn no_flag_meets_its_variable() {
+        let variables = ["ETCDCTL_ENDPOINTS", "ETCDCTL_CERT"];
+        assert_eq!(line(&[("cert", "c"), ("key", "k")], &variables), "ETCDCTL_ENDPOINTS='a:1,b;' x --key k");
+    }
+}

@@ -1,0 +1,138 @@
+"""Cases of `troubles.py`: causes that the doctor must name in place of their symptom, and the ways that lead to a cluster."""
+
+import contextlib
+import os
+import resource
+import shutil
+import signal
+import socket
+import time
+
+from certificates import issue, plan_tls
+from kit import until
+from kit.cluster import Member
+from patient import Diagnosis, Patient
+from relay import relay
+
+
+def blames(cluster: Patient, finding: str, part: str) -> Diagnosis:
+    found = cluster.await_finding(finding, 2)
+    assert part in found.text.splitlines()[0] and "Restart m" not in found.text and "Start m" not in found.text, found
+    return found
+
+
+def foreign_certificates(cluster: Patient) -> None:
+    member, own = plan_tls(cluster, 3)[2], cluster.directory / "own.crt"
+    issue(cluster, own, 100)
+    member.set(f"peer-cert-file={own}", f"peer-key-file={own.with_suffix('.key')}")
+    cluster.launch()
+    for signer, host, parts in [([], member.host, ["unknown authority", "another CA"]),
+                                (["-CA", "ca.crt", "-CAkey", "ca.key"], "192.0.2.1", ["192.0.2.1", "another host"])]:
+        member.kill()
+        cluster.must(["openssl", "req", "-x509", "-key", "own.key", "-out", "own.crt", "-subj", "/CN=other", "-days", "100",
+                      "-addext", f"subjectAltName=IP:{host}", *signer])
+        member.start()
+        until("the doctor names the flaw", lambda parts=parts: parts[cluster.is_go] in cluster.doctor().text)
+        blames(cluster, "peer-certificate", "m3")
+        issue(cluster, own, 100)
+        cluster.await_health()
+
+
+def all_expired(cluster: Patient) -> None:
+    plan_tls(cluster, 3)
+    cluster.launch()
+    issue(cluster, cluster.directory / "good one.crt", 0)
+    time.sleep(2)
+    assert "Fix certificate-expiry first" in blames(cluster, "certificate-expiry", "has expired").text
+    issue(cluster, cluster.directory / "good one.crt", 100)
+    cluster.await_health()
+
+
+def other_cluster(cluster: Patient) -> None:
+    cluster.start(3)
+    member = cluster["m3"]
+    member.set(f"data-dir={member.data}.empty", f"initial-cluster=m3={member.peer_url}")
+    member.restart()
+    blames(cluster, "other-cluster", "at the address of m3")
+    member.set(f"data-dir={member.data}")
+    member.restart()
+    shutil.rmtree(f"{member.data}.empty")
+    cluster.await_health()
+
+
+def moved_member(cluster: Patient) -> None:
+    cluster.start(3)
+    member, url = cluster["m3"], f"http://{cluster['m3'].host}:2390"
+    member.set(f"listen-peer-urls={url}", f"initial-advertise-peer-urls={url}")
+    member.restart()
+    cluster.cure("stale-peer-url", 2)
+
+
+def voter_never_started(cluster: Patient) -> None:
+    cluster.start(1)
+    added = cluster.members["m2"] = Member(cluster, 2)
+    cluster.ctl("member", "add", "m2", f"--peer-urls={added.peer_url}")
+    blames(cluster, "voter-never-started", added.peer_url)
+    added.set(f"initial-cluster={cluster.initial()}", "initial-cluster-state=existing")
+    cluster.launch("m2")
+    cluster.await_health("--accept=even-voters")
+
+
+def hung_disk(cluster: Patient) -> None:
+    cluster.start(3)
+    hang = cluster.spawn(f"exec strace -f -o /dev/null -e trace=fdatasync -e inject=fdatasync:delay_enter=100s -p {cluster['m3'].pid()}",
+                         cluster.directory / "strace.log")
+    blames(cluster, "disk-hung", "m3")
+    os.killpg(hang.pid, signal.SIGKILL)
+    cluster.await_health()
+
+
+def few_descriptors(cluster: Patient) -> None:
+    cluster.start(1)
+    resource.prlimit(cluster["m1"].pid(), resource.RLIMIT_NOFILE, (300, 300))
+    with contextlib.ExitStack() as clients:
+        for _ in range(150):
+            clients.enter_context(socket.create_connection((cluster["m1"].host, 2379)))
+        blames(cluster, "descriptors", "of its 300")
+    cluster.await_health()
+
+
+def sees_death(cluster: Patient, endpoints: str, answering: int) -> str:
+    """Returns the green report."""
+    def report(code: int, part: str) -> str | None:
+        done = cluster.run(["quorate", "doctor", endpoints])
+        return done.stdout if done.returncode == code and part in done.stdout else None
+
+    cluster.ctl("put", "/a/b", "c")
+    green = until("the doctor is green", lambda: report(0, f"No findings. {answering} of 3 "))
+    assert "/a/b" in cluster.must(["quorate", "usage", f"--endpoints={endpoints}"])
+    cluster["m3"].kill()
+    until("the doctor sees the death", lambda: report(2, "member-down"))
+    cluster.launch("m3")
+    return green
+
+
+def two_ports(cluster: Patient) -> None:
+    for member in cluster.plan(3):
+        member.set(f"listen-client-http-urls=http://{member.host}:2382")
+    cluster.launch()
+    sees_death(cluster, cluster["m1"].url, 3)
+    assert "metrics (m2, m3)" in sees_death(cluster, f"{cluster['m1'].url},{cluster['m1'].host}:2382", 3)
+
+
+def one_door(cluster: Patient) -> None:
+    """No advertised URL can be reached: there is only a forwarded port, a balancer, or a proxy."""
+    members, host = cluster.plan(3), cluster["m1"].host
+    for member in members:
+        member.set(f"advertise-client-urls=http://{member.host}:9")
+    cluster.launch()
+    sees_death(cluster, cluster["m1"].url, 1)
+    relay((host, 4000), [(it.host, 2379) for it in members])
+    assert "m1, m2, m3 have the same keys" in sees_death(cluster, f"{host}:4000", 3)
+    cluster.spawn(f"exec {cluster.program} grpc-proxy start --listen-addr={host}:4001 --endpoints={','.join(it.url for it in members)}",
+                  cluster.directory / "proxy.log")
+    sees_death(cluster, f"{host}:4001", 3)
+
+
+TROUBLES = [foreign_certificates, all_expired, other_cluster, moved_member, voter_never_started, hung_disk, few_descriptors]
+ROUTES = [two_ports, one_door]

@@ -1,0 +1,22 @@
+//! The settings from the command line.
+
+use std::{path::PathBuf, time::Duration};
+
+use client::Config;
+use ctl::Shell;
+
+use super::store::Store;
+
+pub struct Settings {
+    /// Names the cluster and the user. It is escaped for a terminal.
+    pub label: String,
+    /// The findings that are intended.
+    pub accepted: Vec<String>,
+    pub config: Config,
+    /// The time limit of each call.
+    pub timeout: Duration,
+    pub may_write: bool,
+    pub shell: Shell,
+    pub work_dir: PathBuf,
+    pub store: Option<Store>,
+}

@@ -1,0 +1,54 @@
+//! Checks a member's process and its past: descriptors, repairs and failed reads.
+
+use super::span;
+use crate::{
+    report::{Finding, Report, Severity, Step},
+    shell::Shell,
+    survey::Survey,
+};
+
+/// A member keeps this many descriptors for itself, and accepts no client beyond the rest.
+const RESERVED_DESCRIPTORS: f64 = 150.0;
+/// The used shares of the rest from which they are a warning, and critical.
+const DESCRIPTOR_SHARES: [f64; 2] = [0.8, 0.95];
+/// A repair or a failed read is noted for a week.
+const MEMORY_SECONDS: f64 = 7.0 * 86_400.0;
+
+pub fn descriptors(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        let [Some(open), Some(limit)] =
+            ["process_open_fds", "process_max_fds"].map(|name| answer.last.metric(name))
+        else {
+            continue;
+        };
+        let share = open / (limit - RESERVED_DESCRIPTORS).max(1.0);
+        if share >= DESCRIPTOR_SHARES[0] {
+            let message = format!(
+                "{} uses {open} of its {limit} file descriptors, and keeps the last {RESERVED_DESCRIPTORS} from clients",
+                member.label()
+            );
+            let advice = "On its host, look for a client that leaks connections (ss -tn), or raise the limit (LimitNOFILE, ulimit -n).";
+            let finding =
+                Finding::new("descriptors", Severity::critical_if(share >= DESCRIPTOR_SHARES[1]), message);
+            report.add(finding.about([member]).figure(open, "descriptors").fix([Step::note(advice)]));
+        }
+    }
+}
+
+pub fn past_damage(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        for (id, metric, words) in [
+            ("repaired", "quorate_last_repair_timestamp_seconds", "repaired damaged data"),
+            ("read-failed", "quorate_last_failed_read_timestamp_seconds", "could not read its files"),
+        ] {
+            let age =
+                answer.last.metric(metric).filter(|at| *at > 0.0).map(|at| (survey.now as f64 - at).max(0.0));
+            if let Some(age) = age.filter(|age| *age < MEMORY_SECONDS) {
+                let message = format!("{} {words} {} ago; check its disk", member.label(), span(age));
+                report.notes.push(
+                    Finding::new(id, Severity::Warning, message).about([member]).figure(age, "seconds"),
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,181 @@
+//! Finds out why a member's peers cannot reach it.
+
+use client::metrics::Sample;
+use notation::hex;
+use terminal::{argument, name};
+
+use crate::{
+    report::{Finding, Report, Severity, Step},
+    shell::{Shell, Steps as _},
+    survey::{Answer, Member, Survey},
+};
+
+/// A member has this many seconds after its start to connect to its peers.
+const START_SECONDS: f64 = 5.0;
+
+/// The errors with which Quorate members fail to dial `member`.
+pub fn dial_faults<'a>(
+    survey: &'a Survey,
+    member: &'a Member,
+) -> impl Iterator<Item = (&'a Member, &'a Sample)> {
+    survey.witnesses().filter_map(|(witness, _)| {
+        let mut faults = witness.metrics()?.raised("quorate_peer_dial_fault");
+        Some((witness, faults.find(|fault| fault.id("member_id") == Some(member.id))?))
+    })
+}
+
+/// True if a member has no working stream from the peer `id` in both readings.
+fn lacks_link(answer: &Answer, id: u64) -> bool {
+    [&answer.first, &answer.last].iter().all(|reading| {
+        reading.metrics.as_ref().is_ok_and(|metrics| {
+            !metrics.is_connected_to(id)
+                || metrics.raised("quorate_peer_dial_fault").any(|it| it.id("member_id") == Some(id))
+        })
+    })
+}
+
+fn is_in_trouble(survey: &Survey, member: &Member) -> bool {
+    survey.is_running(member) != Some(true)
+        || member.reading().is_some_and(|reading| !reading.has_leader())
+        || survey.witnesses().any(|(other, answer)| other.id != member.id && lacks_link(answer, member.id))
+}
+
+pub fn causes(survey: &Survey, shell: &Shell, report: &mut Report) {
+    for member in survey.members.iter().filter(|_| survey.answering().next().is_some()) {
+        let is_expired =
+            report.findings.iter().any(|it| is_out_of_date(it) && it.members.contains(&member.label()));
+        let cause = is_in_trouble(survey, member).then(|| {
+            other_cluster(survey, member)
+                .or_else(|| certificate(survey, member).filter(|_| !is_expired))
+                .or_else(|| never_started(survey, shell, member))
+        });
+        if let Some(finding) = cause.flatten().or_else(|| stale_url(survey, shell, member)) {
+            report.add(finding.about([member]));
+        }
+    }
+    for (endpoint, id) in &survey.foreign {
+        if !survey
+            .members
+            .iter()
+            .any(|it| it.foreign_cluster == Some(*id) && report.names(&["other-cluster"], it))
+        {
+            let message = format!("{endpoint} belongs to the cluster {}, not to this one", hex(*id));
+            let advice = "Take it out of the clients' endpoints. If it should be a member, move its data aside and add it (docs/members.md).";
+            report.add(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]));
+        }
+    }
+}
+
+/// True for a certificate that is not valid today.
+pub fn is_out_of_date(finding: &Finding) -> bool {
+    finding.id == "certificate-early" || finding.id == "certificate-expiry" && finding.figure < Some(0.0)
+}
+
+fn other_cluster(survey: &Survey, member: &Member) -> Option<Finding> {
+    let dialled = dial_faults(survey, member).find(|(_, fault)| fault.label("cause") == "other-cluster");
+    let id = dialled
+        .and_then(|(_, fault)| fault.id("detail"))
+        .or(member.foreign_cluster.filter(|_| member.answer.is_none()))?;
+    let message = format!("a member of the cluster {} runs at the address of {}", hex(id), member.label());
+    let advice = "It was started empty or on other data, and clients may have written to it. Stop it, and keep its data. \
+                  Then start the member on its own data, or replace it (docs/members.md).";
+    Some(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]))
+}
+
+fn peer_chain(member: &Member) -> Option<&tls::Summary> {
+    member.handshakes.iter().filter(|it| it.is_peer).find_map(|it| Some(&it.outcome.as_ref().ok()?.chain))
+}
+
+fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
+    let dialled = dial_faults(survey, member).find(|(_, fault)| fault.label("cause") == "tls");
+    let reported = dialled
+        .map(|(witness, fault)| format!("is refused by {}: {}", witness.label(), fault.label("detail")));
+    // The CA files of Go etcd are out of sight, so the certificates that work stand in for them.
+    let seen = || {
+        let own = peer_chain(member)?;
+        let working = survey.witnesses().filter(|(other, _)| other.id != member.id);
+        let others: Vec<&tls::Summary> = working.filter_map(|(other, _)| peer_chain(other)).collect();
+        let usual = &others.first()?.issuer;
+        if others.iter().all(|it| it.issuer.differs_from(&own.issuer) && !it.issuer.differs_from(usual)) {
+            return Some(format!(
+                "is from another CA ({}) than those of its peers ({})",
+                name(&own.issuer.common_name),
+                name(&usual.common_name)
+            ));
+        }
+        let error = own.host_error.as_ref().filter(|_| others.iter().all(|it| it.host_error.is_none()))?;
+        Some(format!("is for another host: {error}"))
+    };
+    let message = format!("the peer certificate of {} {}", member.label(), reported.or_else(seen)?);
+    let advice = format!(
+        "Overwrite the files of its --peer-cert-file and --peer-key-file with a certificate for {} from the CA in the \
+         members' --peer-trusted-ca-file (docs/tls.md).",
+        member.peer_urls.join(",")
+    );
+    Some(Finding::new("peer-certificate", Severity::Critical, message).fix([Step::note(advice)]))
+}
+
+fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Finding> {
+    if !member.name.is_empty() || member.is_learner || survey.is_running(member) == Some(true) {
+        return None;
+    }
+    let message = format!(
+        "the voter {} was added at {}, and has never started; it counts towards the quorum",
+        hex(member.id),
+        member.peer_urls.join(",")
+    );
+    let start = Step::note(
+        "Start it empty, with --initial-cluster-state=existing and the --initial-cluster that `member add` has printed.",
+    );
+    let otherwise = if survey.has_leader() {
+        shell
+            .run(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints())
+            .only("If it was added by mistake:")
+    } else {
+        shell
+            .run("quorate cluster recover --dry-run", &survey.endpoints())
+            .only("Its removal needs a quorum. Only if no member can run at that URL:")
+    };
+    Some(Finding::new("voter-never-started", Severity::Critical, message).fix([start, otherwise]))
+}
+
+fn stale_url(survey: &Survey, shell: &Shell, member: &Member) -> Option<Finding> {
+    let claimed =
+        dial_faults(survey, member).find_map(|(_, fault)| member.unlisted(fault.label("claimed_urls")));
+    // The flag is out of date itself after a `member update`, so the listed URL must fail too.
+    let is_closed = member.accepts_peers == Some(false)
+        && (is_in_trouble(survey, member)
+            || survey.answering().any(|(other, _)| other.accepts_peers == Some(true)));
+    let urls = claimed
+        .filter(|_| survey.is_running(member) == Some(true))
+        .or(member.moved_to().filter(|_| is_closed))?;
+    let message =
+        format!("{} advertises {urls}, but its peers dial {}", member.label(), member.peer_urls.join(","));
+    let words = format!("etcdctl member update {} --peer-urls {}", hex(member.id), argument(urls));
+    let update = shell.run(&words, &survey.endpoints()).only("If it is meant to be at the new address:");
+    Some(Finding::new("stale-peer-url", Severity::Critical, message).fix([update]))
+}
+
+/// Finds two members that serve, but could not form a majority with each other.
+pub fn pairs(survey: &Survey, _: &Shell, report: &mut Report) {
+    let is_settled = |(member, answer): &(&Member, &Answer)| {
+        answer.has_passed()
+            && !answer.interval.is_zero()
+            && member.uptime(survey.now) > Some(START_SECONDS)
+            && !report.names(&["peer-certificate", "stale-peer-url", "other-cluster"], member)
+    };
+    let settled: Vec<_> = survey.answering().filter(is_settled).collect();
+    for (at, (one, answer)) in settled.iter().enumerate() {
+        for (other, _) in
+            settled[..at].iter().filter(|(it, its)| lacks_link(answer, it.id) || lacks_link(its, one.id))
+        {
+            let message =
+                format!("{} and {} serve, but are not connected to each other", other.label(), one.label());
+            let advice =
+                Step::note("Check the network between their peer ports, before another member fails.");
+            report.add(
+                Finding::new("link-down", Severity::Warning, message).about([*other, *one]).fix([advice]),
+            );
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! Checks that the log takes entries, and that all members follow the same one.
+
+use crate::{
+    report::{Finding, Report, Severity, Step, names},
+    shell::Shell,
+    survey::{Answer, CallError, Member, Survey},
+};
+
+/// The error of a member that was asked to put a request through the log, and has tried.
+fn failure(answer: &Answer) -> Option<&CallError> {
+    answer.passage.as_ref()?.as_ref().err().filter(|error| !error.is_about_login())
+}
+
+pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
+    if report.has(&["no-answer", "quorum-lost", "no-leader"]) {
+        return;
+    }
+    let passed: Vec<&Member> = survey.answering().filter(|it| it.1.has_passed()).map(|it| it.0).collect();
+    let failed: Vec<(&Member, &CallError)> =
+        survey.answering().filter_map(|(it, answer)| Some((it, failure(answer)?))).collect();
+    if passed.is_empty() {
+        return report.add(no_passage(survey, &failed));
+    }
+    report.pass("log", format!("a request went through the log on {}", names(passed)));
+    for (member, error) in failed {
+        if !report.names(&["member-cut-off", "member-repairing"], member) {
+            let message = format!(
+                "{} answers, but gets no request through the log, unlike the others ({error})",
+                member.label()
+            );
+            let advice =
+                "Its clients cannot write. Read its log, and check its disk and its network to the leader.";
+            report.add(
+                Finding::new("member-stalled", Severity::Critical, message)
+                    .about([member])
+                    .fix([Step::note(advice)]),
+            );
+        }
+    }
+}
+
+fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
+    // A login goes through the log too.
+    if let Some(error) = failed.first().map(|(_, error)| error.to_string()).or(survey.login_error.clone()) {
+        let message = format!("there is a leader, but no request goes through the log ({error})");
+        let advice = "A majority must sync each write: check the disks of the voters, and the network between them. \
+                      If they are only slow, raise --command-timeout.";
+        return Finding::new("writes-fail", Severity::Critical, message)
+            .about(failed.iter().map(|it| it.0))
+            .fix([Step::note(advice)]);
+    }
+    let (reason, advice) = match survey.answering().find_map(|(_, it)| it.passage.as_ref()?.as_ref().err()) {
+        Some(refusal) => (refusal.to_string(), "Give --user, or the certificate of a user."),
+        None => ("no voter answers".into(), "Add a voter's URL for gRPC to --endpoints."),
+    };
+    Finding::new(
+        "writes-unknown",
+        Severity::Warning,
+        format!("it is unknown whether writes succeed: {reason}"),
+    )
+    .fix([Step::note(advice)])
+}
+
+/// Finds a member that has founded a cluster with the IDs of this one, as an emptied first member does.
+pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
+    let committed = survey.answering().filter_map(|(_, answer)| answer.first.committed()).max().unwrap_or(0);
+    for (member, answer) in survey.answering() {
+        let (name, end) = (member.label(), answer.position.as_ref().map(|it| *it.indexes.end()));
+        let (severity, message) = match end {
+            Some(end) if answer.has_passed() && !answer.is_shared && end < committed.unsigned_abs() => (
+                Severity::Critical,
+                format!(
+                    "{name} has this cluster's ID, but a log of its own: it commits entry {end} after the others' {committed}"
+                ),
+            ),
+            _ if answer.last.metric("quorate_unknown_callers") > Some(0.0) => (
+                Severity::Warning,
+                format!("members that {name} has never known call it with its cluster's ID"),
+            ),
+            _ => continue,
+        };
+        let advice = "Find out which side has your keys, and stop the other (docs/recovery.md, \"Members have different pasts\").";
+        report
+            .add(Finding::new("other-cluster", severity, message).about([member]).fix([Step::note(advice)]));
+    }
+}
+
+/// Finds the members whose disk does not respond.
+pub fn hung_disks(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        let reports = |reason| {
+            member
+                .metrics()
+                .is_some_and(|it| it.raised("quorate_unfit_to_lead").any(|it| it.label("reason") == reason))
+        };
+        let is_still = answer.growth("etcd_disk_wal_fsync_duration_seconds_count", |_| true) == Some(0.0);
+        // A member that is cut off has nothing to sync.
+        let is_fed = survey.members.len() == 1
+            || survey.members.iter().any(|it| answer.received_from(it.id) > Some(0.0));
+        let waits = answer.first.has_leader() && answer.last.has_leader() && failure(answer).is_some();
+        let evidence = if reports("hung-database") {
+            "it reports that its database file does not respond"
+        } else if is_still
+            && is_fed
+            && (waits || reports("slow-log") && survey.answering().any(|it| it.1.has_passed()))
+        {
+            "requests wait for its log, and it has finished no sync"
+        } else {
+            continue;
+        };
+        let message = format!("the disk of {} appears to hang: {evidence}", member.label());
+        let advice = "On its host, read the kernel's log, and check the volume. A restart does not help while the disk hangs.";
+        report.add(
+            Finding::new("disk-hung", Severity::Critical, message).about([member]).fix([Step::note(advice)]),
+        );
+    }
+}

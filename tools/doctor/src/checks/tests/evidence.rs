@@ -1,0 +1,124 @@
+//! No report is green without proof, and a cause that was seen replaces the general advice.
+
+use client::{Error, EtcdError, metrics::Metrics};
+
+use super::*;
+use crate::survey::{CallError, Position};
+
+fn fail(survey: &mut Survey, ids: &[usize], error: &Error) {
+    ids.iter().for_each(|id| answer(survey, *id).passage = Some(Err(CallError(error.clone()))));
+}
+
+#[test]
+fn a_green_report_shows_its_evidence() {
+    let text = expect(&cluster(3), &[]);
+    [
+        "m1      leader  go 3.7.5  localhost:1",
+        "through the log on m1, m2, m3",
+        "the same keys",
+        "fit their applied",
+    ]
+    .iter()
+    .for_each(|part| has(&text, part));
+}
+
+#[test]
+fn a_request_must_go_through_the_log() {
+    let mut survey = cluster(3);
+    fail(&mut survey, &[3], &Error::DeadlineExceeded);
+    has(&expect(&survey, &[("member-stalled", Critical)]), "m3 answers, but");
+    fail(&mut survey, &[1, 2], &Error::DeadlineExceeded);
+    expect(&survey, &[("writes-fail", Critical)]);
+    fail(&mut survey, &[1, 2, 3], &Error::of(EtcdError::InvalidToken));
+    expect(&survey, &[("writes-unknown", Warning)]);
+}
+
+#[test]
+fn a_disk_hangs_only_if_its_member_hears_its_peers() {
+    let counters = |bytes| {
+        format!(
+            "etcd_disk_wal_fsync_duration_seconds_count 7\netcd_network_peer_received_bytes_total{{From=\"1\"}} {bytes}"
+        )
+    };
+    let mut survey = cluster(3);
+    fail(&mut survey, &[3], &Error::DeadlineExceeded);
+    set_metrics(&mut survey, &[3], &counters(9));
+    expect(&survey, &[("member-stalled", Critical)]);
+    answer(&mut survey, 3).first.metrics = Ok(Metrics::parse(&counters(1)));
+    has(&expect(&survey, &[("disk-hung", Critical), ("member-stalled", Critical)]), "Fix disk-hung first");
+}
+
+#[test]
+fn a_silent_member_needs_a_witness() {
+    let mut survey = cluster(3);
+    silence(&mut survey, 3);
+    set_metrics(&mut survey, &[1], "etcd_network_peer_received_bytes_total{From=\"3\"} 9");
+    expect(&survey, &[("member-down", Critical)]);
+    change(&mut survey, &[1, 2], |reading| reading.metrics = Err("only gRPC".into()));
+    survey.members.iter_mut().for_each(|member| member.accepts_peers = Some(false));
+    expect(&survey, &[("member-unknown", Warning)]);
+    survey.members[..2].iter_mut().for_each(|member| member.accepts_peers = Some(true));
+    expect(&survey, &[("member-down", Critical)]);
+}
+
+#[test]
+fn revisions_differ_only_if_no_entries_explain_it() {
+    for (revision, indexes, differs) in [
+        (99, 9000..=9000, true),
+        (105, 9000..=9005, false),
+        (106, 9000..=9005, true),
+        (99, 9001..=9009, true),
+        (99, 8999..=9009, false),
+    ] {
+        let mut survey = cluster(3);
+        answer(&mut survey, 3).position = Some(Position { revision, indexes });
+        let text = expect(&survey, &[("revision-mismatch", Critical)][..differs.into()]);
+        assert!(text.contains("Stop m3") == differs && !text.contains("$ "), "{text}");
+    }
+    let mut survey = cluster(3);
+    answer(&mut survey, 3).position = Some(Position { revision: 1, indexes: 5..=5 });
+    has(&expect(&survey, &[("other-cluster", Critical)]), "m3 has this cluster's ID, but a log of its own");
+}
+
+#[test]
+fn a_peer_tells_why_it_cannot_connect() {
+    for (cause, id) in [("tls", "peer-certificate"), ("other-cluster", "other-cluster")] {
+        let mut survey = cluster(3);
+        silence(&mut survey, 3);
+        set_metrics(
+            &mut survey,
+            &[1, 2],
+            &format!(
+                "{LACKS_3}\nquorate_peer_dial_fault{{cause=\"{cause}\",detail=\"abc\",member_id=\"3\"}} 1"
+            ),
+        );
+        let text = expect(&survey, &[(id, Critical), ("member-down", Critical)]);
+        assert!(text.contains("abc") && !text.contains("Start m3"), "{text}");
+    }
+}
+
+#[test]
+fn an_old_flag_is_no_stale_url_while_the_listed_one_works() {
+    let mut survey = cluster(3);
+    set_flags(&mut survey, &[3], "--initial-advertise-peer-urls http://localhost:99");
+    survey.members.iter_mut().for_each(|member| member.accepts_peers = Some(true));
+    expect(&survey, &[]);
+    survey.members[2].accepts_peers = Some(false);
+    has(&expect(&survey, &[("stale-peer-url", Critical)]), "member update 3 --peer-urls http://localhost:99");
+}
+
+#[test]
+fn two_followers_need_their_link() {
+    let mut survey = cluster(3);
+    set_metrics(&mut survey, &[2], LACKS_3);
+    has(&expect(&survey, &[("link-down", Warning)]), "m2 and m3");
+}
+
+#[test]
+fn a_past_repair_is_a_note_and_few_descriptors_are_a_finding() {
+    let mut survey = cluster(1);
+    set_metrics(&mut survey, &[1], &format!("quorate_last_repair_timestamp_seconds {}", NOW - 3 * 86_400));
+    has(&expect(&survey, &[]), "note repaired: m1 repaired damaged data 3 days ago");
+    set_metrics(&mut survey, &[1], "process_open_fds 860\nprocess_max_fds 1024");
+    expect(&survey, &[("descriptors", Critical)]);
+}

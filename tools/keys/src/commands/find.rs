@@ -1,0 +1,83 @@
+//! `quorate find`. Standard output has only the keys, so that it can be piped.
+
+use cobra::{
+    complain,
+    exit::{Outcome, write_line},
+    flag::{Flag, Kind},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use terminal::{counted, json, name};
+
+use super::{
+    setup::{AFTER, REV, SHOW_SECRETS, after, bad_args, connect, limit, not_negative, progress},
+    text::key_argument,
+};
+use crate::{
+    find::{Search, find},
+    value::Reveal,
+};
+
+const VALUES: Flag = Flag::bool("values", "search the values too, which reads all of them");
+const KEYS_MAX: Flag =
+    Flag::new("keys-max", Kind::Uint, "1000000", "the most keys to search; 0 searches all");
+
+pub static COMMAND: Command<()> = Command {
+    usage: "find WORD [PREFIX] [options]",
+    short: "Lists the keys that contain a word",
+    long: "Lists the keys that begin with PREFIX and contain WORD, in any case of ASCII letters. It reads the keys in\n\
+           pages at one revision, and rests after each for as long as it took.\n",
+    example: "  quorate find coredns\n  quorate find 10.0.0.7 /registry/services/ --values",
+    flags: &[
+        VALUES,
+        Flag { usage: "with --values: search the values of Kubernetes' Secrets too", ..SHOW_SECRETS },
+        Flag::new("limit", Kind::Int, "100", "the most keys to print; 0 prints all"),
+        KEYS_MAX,
+        Flag { usage: "begin after this key", ..AFTER },
+        REV,
+    ],
+    action: Some(()),
+    positional: Positional::Any,
+    ..Command::NONE
+};
+
+/// # Errors
+/// The keys cannot be read.
+pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
+    ctl::block_on(async {
+        let session = Session::open(&mut run)?;
+        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let Some(word) = run.args.first().filter(|word| !word.is_empty() && run.args.len() <= 2) else {
+            return Err(bad_args("find takes a word, and at most one prefix"));
+        };
+        let reveal = Reveal { secrets: flags.bool(SHOW_SECRETS.name), ..Reveal::default() };
+        if reveal.secrets && !flags.bool(VALUES.name) {
+            return Err(bad_args("--show-secrets needs --values"));
+        }
+        let search = Search {
+            word,
+            prefix: run.args.get(1).map_or(&[], Vec::as_slice),
+            after: after(flags, argv),
+            revision: not_negative(flags, REV.name)?,
+            values: flags.bool(VALUES.name).then_some(reveal),
+            found_max: limit(flags)?.unwrap_or(usize::MAX),
+            searched_max: Some(flags.uint(KEYS_MAX.name)).filter(|most| *most > 0).unwrap_or(u64::MAX),
+        };
+        let cluster = connect(&session, flags).await?;
+        let found = find(&cluster, &search, &mut progress("searching", || false)).await?;
+        if wants_json {
+            return write_line(&json(&found));
+        }
+        found.keys.iter().try_for_each(|key| write_line(&name(key)))?;
+        if let Some(last) = &found.continue_after {
+            let next =
+                key_argument(&last.0).map_or("--limit 0 --keys-max 0".into(), |key| format!("--after {key}"));
+            complain!("Not searched: {}. To go on, add {next}", counted(found.remaining_keys, "key"));
+        } else if found.keys.is_empty() {
+            complain!("None of {} has {}.", counted(found.searched_keys, "key"), name(word));
+        }
+        Ok(())
+    })
+}

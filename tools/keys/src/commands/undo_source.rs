@@ -1,0 +1,83 @@
+//! Opens the backup or the snapshot that `quorate undo --from` names.
+
+use std::path::Path;
+
+use backup::{
+    Replayed, Source, Target,
+    flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_TIME},
+};
+use client::method;
+use cobra::{
+    exit::{self, Failure},
+    flag::Flags,
+};
+use follow::{Interrupt, Replica, Scratch};
+use proto::etcdserverpb::MemberListRequest;
+use tokio::runtime::Handle;
+
+use super::{setup::bad_args, undo_report::Backup};
+use crate::{cluster::Cluster, pages::count, window::Span};
+
+pub struct Opened {
+    pub replica: Replica,
+    pub revision: i64,
+    pub is_other_cluster: bool,
+    /// `None` for a snapshot.
+    pub backup: Option<Backup>,
+}
+
+pub fn snapshot_path(flags: &Flags) -> Option<&Path> {
+    Some(Path::new(flags.string(FROM.name))).filter(|path| path.is_file())
+}
+
+/// Blocks until the copy is complete.
+pub fn open(
+    cluster: &Cluster,
+    span: &Span,
+    target: Target,
+    flags: &Flags,
+    interrupt: &Interrupt,
+) -> Result<Opened, Failure> {
+    let mut scratch = Scratch::new(&follow::flags::work_dir(flags)?).map_err(backup::Error::from)?;
+    // A copy takes long, so a cluster that is down or refuses the user must be noticed before it.
+    let cluster_id = Handle::current().block_on(count(cluster, span, 0))?.cluster_id;
+    if let Some(path) = snapshot_path(flags) {
+        if let Some(flag) = [TO_TIME, IDENTITY, INSTANCE, CHAIN].iter().find(|flag| flags.changed(flag.name))
+        {
+            return Err(bad_args(format!("--{} needs a backup's store, and {path:?} is a file", flag.name)));
+        }
+        return open_snapshot(
+            cluster,
+            Replica::open_file(path, scratch).map_err(exit::with(exit::ERROR))?,
+            target,
+        );
+    }
+    let source = Source::open(flags.string(FROM.name), flags)?;
+    let database_bytes = Handle::current().block_on(cluster.status()).map_or(0, |status| status.db_size);
+    scratch.limit_space(database_bytes as u64).map_err(backup::Error::from)?;
+    let replayed = source.replay(target, flags.string(CHAIN.name), true, scratch, interrupt)?;
+    let (backup, Replayed { replica, chain, .. }) = (Some(Backup::new(&replayed)), replayed);
+    Ok(Opened {
+        revision: replica.revision(),
+        replica,
+        is_other_cluster: chain.cluster_id != cluster_id,
+        backup,
+    })
+}
+
+fn open_snapshot(cluster: &Cluster, replica: Replica, target: Target) -> Result<Opened, Failure> {
+    let (first, last) = (replica.compact_revision().max(1), replica.revision());
+    let revision = if let Target::Revision(revision) = target { revision } else { last };
+    if !(first..=last).contains(&revision) {
+        return Err(Failure::new(
+            exit::ERROR,
+            format!("the snapshot has the revisions {first} to {last}, and not {revision}"),
+        ));
+    }
+    // A snapshot has no cluster ID, but its members. A proxy lists itself with the ID 0.
+    let list = cluster.client.call(&method::MEMBER_LIST, cluster.call(), MemberListRequest::default());
+    let members = Handle::current().block_on(list).map_err(crate::error::Error::from)?.members;
+    let is_other_cluster =
+        members.iter().all(|it| it.id != 0 && replica.state().members().get(it.id).is_none());
+    Ok(Opened { replica, revision, is_other_cluster, backup: None })
+}

@@ -1,0 +1,100 @@
+//! Searches keys for a word. A member has no index for that, so the keys are read in pages, with a rest after each.
+
+use proto::mvccpb::KeyValue;
+use serde::Serialize;
+use terminal::Raw;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    pages::{PAGE_KEYS_MAX, Pages},
+    progress::{OnProgress, report},
+    value::{Reveal, Value},
+    window::Span,
+};
+
+/// A search also ends once the keys that it has found have this many bytes.
+const FOUND_BYTES_MAX: usize = 16 << 20;
+
+#[derive(Clone, Debug)]
+pub struct Search<'a> {
+    /// The case of ASCII letters does not matter.
+    pub word: &'a [u8],
+    pub prefix: &'a [u8],
+    /// The key after which the search begins.
+    pub after: Option<Vec<u8>>,
+    /// 0 selects the current revision.
+    pub revision: i64,
+    /// If set, the values are searched too, as far as they may be shown.
+    pub values: Option<Reveal>,
+    pub found_max: usize,
+    pub searched_max: u64,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Found {
+    pub revision: i64,
+    pub keys: Vec<Raw>,
+    pub searched_keys: u64,
+    /// The keys that a limit has left unsearched, and the key after which they begin.
+    pub remaining_keys: u64,
+    pub continue_after: Option<Raw>,
+}
+
+impl Search<'_> {
+    fn is_in(&self, text: &[u8]) -> bool {
+        self.word.is_empty() || text.windows(self.word.len()).any(|part| part.eq_ignore_ascii_case(self.word))
+    }
+
+    fn matches(&self, row: &KeyValue) -> bool {
+        let is_shown = |reveal: Reveal| match Value::stored(row, reveal) {
+            Value::Hidden | Value::Encrypted { .. } => false,
+            Value::Kubernetes { yaml, has_hidden_values: true, .. } => self.is_in(yaml.as_bytes()),
+            _ => true,
+        };
+        self.is_in(&row.key) || self.is_in(&row.value) && self.values.is_some_and(is_shown)
+    }
+}
+
+/// The progress is in keys.
+///
+/// # Errors
+/// A call fails, or the revision is compacted meanwhile.
+pub async fn find(
+    cluster: &Cluster,
+    search: &Search<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Found, Error> {
+    let open = if search.values.is_some() { Pages::with_values } else { Pages::keys_only };
+    let mut pages = open(cluster, Span::prefix(search.prefix), search.revision);
+    search.after.iter().for_each(|key| pages.skip(&Span::key(key)));
+    let (mut found, mut bytes) = (Found::default(), 0);
+    loop {
+        let begun = Instant::now();
+        let page = pages.next(PAGE_KEYS_MAX).await?;
+        let (took, total) = (begun.elapsed(), pages.total.unwrap_or(0));
+        found.revision = pages.revision;
+        for row in &page {
+            found.searched_keys += 1;
+            if search.matches(row) {
+                bytes += row.key.len();
+                found.keys.push(Raw(row.key.to_vec()));
+            }
+            if found.keys.len() >= search.found_max
+                || bytes >= FOUND_BYTES_MAX
+                || found.searched_keys >= search.searched_max
+            {
+                found.remaining_keys = total.saturating_sub(found.searched_keys);
+                found.continue_after = (found.remaining_keys > 0).then(|| Raw(row.key.to_vec()));
+                return Ok(found);
+            }
+        }
+        if page.is_empty() {
+            return Ok(found);
+        }
+        report(on_progress, found.searched_keys, total)?;
+        // So the search occupies the member for half of the time at most.
+        sleep(took).await;
+    }
+}

@@ -1,0 +1,123 @@
+//! Finds the ways in which a plan may do more, or less, than its author expects.
+
+use std::collections::{BTreeMap, HashSet};
+
+use kube::{Identity, Kind};
+use serde::Serialize;
+use terminal::{counted, name};
+
+use super::{
+    comparison::{Action, Mismatch},
+    request::Undo,
+};
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    pages::{PAGE_KEYS_MAX, Pages},
+    window::Span,
+};
+
+/// The most pages of present values in which an encryption key is looked for. A key in use is on the first.
+const PAGES_MAX: usize = 20;
+/// The most encryption keys that are looked for.
+const CIPHERS_MAX: usize = 16;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Warning {
+    /// `sibling`, `owner` or `encryption-key`.
+    pub id: &'static str,
+    /// Escaped for a terminal.
+    pub message: String,
+}
+
+#[derive(Default)]
+pub struct Signs {
+    /// The first key that continues the last name of the prefix.
+    sibling: Option<Vec<u8>>,
+    written_uids: HashSet<String>,
+    /// The owners of each restored object that has any.
+    owners: Vec<Vec<String>>,
+    /// The first key under each provider and encryption key.
+    ciphers: BTreeMap<(String, String), Vec<u8>>,
+}
+
+impl Signs {
+    /// Takes a key that the plan writes.
+    pub fn add(&mut self, undo: Undo<'_>, mismatch: Mismatch) {
+        let key = mismatch.row().key.clone();
+        let is_open = !undo.keeps_later && undo.prefix.last().is_some_and(|last| *last != b'/');
+        if is_open && key.get(undo.prefix.len()).is_some_and(|next| *next != b'/') {
+            self.sibling.get_or_insert_with(|| key.to_vec());
+        }
+        let Some(object) = mismatch.object.filter(|_| mismatch.past.is_some()) else { return };
+        if let Kind::Encrypted { provider, key_name } = object.kind
+            && self.ciphers.len() < CIPHERS_MAX
+        {
+            self.ciphers.entry((provider, key_name)).or_insert_with(|| key.to_vec());
+        }
+        self.written_uids.insert(object.uid);
+        self.owners.extend(
+            Some(object.owners).filter(|owners| !owners.is_empty() && mismatch.action == Action::Restore),
+        );
+    }
+
+    pub async fn into_warnings(
+        self,
+        cluster: &Cluster,
+        prefix: &[u8],
+        has_own_key: bool,
+    ) -> Result<Vec<Warning>, Error> {
+        let mut warnings = Vec::new();
+        if let Some(key) = self.sibling.filter(|_| has_own_key) {
+            let message = format!(
+                "{} also selects {}. End it with a slash to select only that folder.",
+                name(prefix),
+                name(key)
+            );
+            warnings.push(Warning { id: "sibling", message });
+        }
+        let orphans = self
+            .owners
+            .iter()
+            .filter(|owners| !owners.iter().any(|uid| self.written_uids.contains(uid)))
+            .count();
+        if orphans > 0 {
+            let message = format!(
+                "The owners of {} are not in this plan. Kubernetes deletes an object whose owners are gone, so bring those back with it.",
+                counted(orphans as u64, "object")
+            );
+            warnings.push(Warning { id: "owner", message });
+        }
+        for ((provider, key_name), key) in self.ciphers {
+            let message = format!(
+                "{} is encrypted with the key {} of {}, which no present value was seen to use. If the API server has lost that key, \
+                 every list of this kind fails.",
+                name(&key),
+                name(&key_name),
+                name(&provider)
+            );
+            if !is_in_use(cluster, &key, &Kind::Encrypted { provider, key_name }).await? {
+                warnings.push(Warning { id: "encryption-key", message });
+            }
+        }
+        Ok(warnings)
+    }
+}
+
+/// Searches the present objects of the resource that `key` belongs to, in all namespaces.
+async fn is_in_use(cluster: &Cluster, key: &[u8], cipher: &Kind) -> Result<bool, Error> {
+    let levels: Vec<&[u8]> = key.split_inclusive(|byte| *byte == b'/').collect();
+    // As in `/registry/secrets/`, or deeper under a longer prefix.
+    let resource = levels[..levels.len().saturating_sub(2).max(3).min(levels.len())].concat();
+    let mut pages = Pages::with_values(cluster, Span::prefix(&resource), 0);
+    for _ in 0..PAGES_MAX {
+        let page = match pages.next(PAGE_KEYS_MAX).await {
+            Err(error) if error.is_denied() => break,
+            page => page?,
+        };
+        if page.iter().any(|row| Identity::of(&row.value).is_some_and(|it| it.kind == *cipher)) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}

@@ -1,0 +1,133 @@
+//! The writes under a prefix, by revision, back to the last compaction.
+
+use std::{collections::VecDeque, ops::RangeInclusive};
+
+use proto::mvccpb::{Event, event::EventType};
+use serde::Serialize;
+use terminal::Raw;
+
+use crate::{
+    cluster::Cluster,
+    error::Error,
+    events::{End, Events},
+    history::ATTEMPTS_MAX,
+    pages::count,
+    progress::{OnProgress, report},
+    window::Span,
+};
+
+/// The keys that one or more writes have touched.
+#[derive(Clone, Debug, Serialize)]
+pub struct Write {
+    pub revision: i64,
+    pub created: u64,
+    pub changed: u64,
+    pub deleted: u64,
+    /// The key, or the beginning that all keys share.
+    pub key: Raw,
+}
+
+#[derive(Clone, Debug, Default, Serialize)]
+pub struct Writes {
+    /// The writes up to this revision are unknown. It is 0 if no compaction has cut them.
+    pub compact_revision: i64,
+    /// The number of older writes that the limit leaves out.
+    pub omitted: u64,
+    /// True if the member is too old to confirm that it has sent all changes.
+    pub may_be_incomplete: bool,
+    /// The sum of all writes, listed or not, with the revision of the first.
+    pub total: Option<Write>,
+    /// The oldest comes first.
+    pub writes: VecDeque<Write>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Question<'a> {
+    pub prefix: &'a [u8],
+    pub revisions: RangeInclusive<i64>,
+    pub only_deletions: bool,
+    /// Only the newest so many writes are listed.
+    pub limit: usize,
+}
+
+impl Write {
+    #[must_use]
+    pub fn keys(&self) -> u64 {
+        self.created + self.changed + self.deleted
+    }
+
+    fn add(&mut self, other: &Write) {
+        self.created += other.created;
+        self.changed += other.changed;
+        self.deleted += other.deleted;
+        let shared = self.key.0.iter().zip(&other.key.0).take_while(|(a, b)| a == b).count();
+        self.key.0.truncate(shared);
+    }
+}
+
+impl Writes {
+    fn add(&mut self, event: Event, question: &Question<'_>) {
+        let (is_deletion, row) = (event.r#type() == EventType::Delete, event.kv.unwrap_or_default());
+        if question.only_deletions && !is_deletion {
+            return;
+        }
+        let (created, changed) = ((row.version == 1).into(), (row.version > 1).into());
+        let write = Write {
+            revision: row.mod_revision,
+            created,
+            changed,
+            deleted: is_deletion.into(),
+            key: Raw(row.key.to_vec()),
+        };
+        match &mut self.total {
+            Some(total) => total.add(&write),
+            None => self.total = Some(write.clone()),
+        }
+        match self.writes.back_mut() {
+            Some(last) if last.revision == write.revision => last.add(&write),
+            _ => self.writes.push_back(write),
+        }
+        if self.writes.len() > question.limit {
+            self.writes.pop_front();
+            self.omitted += 1;
+        }
+    }
+}
+
+/// The member reads the history of all keys for this, and sends the values. The progress is in changes.
+///
+/// # Errors
+/// A call fails.
+pub async fn writes(
+    cluster: &Cluster,
+    question: &Question<'_>,
+    on_progress: OnProgress<'_>,
+) -> Result<Writes, Error> {
+    let span = Span::prefix(question.prefix);
+    let last_revision = count(cluster, &span, 0).await?.current_revision.min(*question.revisions.end());
+    let end = End::of_version(&cluster.status().await.unwrap_or_default().version);
+    let (mut compact_revision, mut attempts) = (0, 0);
+    loop {
+        attempts += 1;
+        let mut found = Writes {
+            compact_revision,
+            may_be_incomplete: end == End::UnorderedProgress,
+            ..Writes::default()
+        };
+        let first_revision = (compact_revision + 1).max(*question.revisions.start());
+        if first_revision > last_revision {
+            return Ok(found);
+        }
+        let take = |event| {
+            found.add(event, question);
+            report(on_progress, found.total.as_ref().map_or(0, Write::keys), 0)
+        };
+        let events =
+            Events { key: &span.start, range_end: span.range_end(), first_revision, last_revision, end };
+        match events.read(cluster, take).await {
+            Err(Error::Compacted(revision)) if attempts < ATTEMPTS_MAX => compact_revision = revision,
+            Err(error) if error.is_unknown_token() && attempts < ATTEMPTS_MAX => {}
+            outcome => return outcome.map(|()| found),
+        }
+    }
+}
