@@ -97,7 +97,7 @@ def few_descriptors(cluster: Patient) -> None:
     cluster.await_health()
 
 
-def sees_death(cluster: Patient, endpoints: str, answering: int) -> str:
+def sees_death(cluster: Patient, endpoints: str, answering: int, may_not_know: bool = False) -> str:
     """Returns the green report."""
     def report(code: int, part: str) -> str | None:
         done = cluster.run(["quorate", "doctor", endpoints])
@@ -107,7 +107,7 @@ def sees_death(cluster: Patient, endpoints: str, answering: int) -> str:
     green = until("the doctor is green", lambda: report(0, f"No findings. {answering} of 3 "))
     assert "/a/b" in cluster.must(["quorate", "usage", f"--endpoints={endpoints}"])
     cluster["m3"].kill()
-    until("the doctor sees the death", lambda: report(2, "member-down"))
+    until("the doctor sees the death", lambda: report(2, "member-down") or may_not_know and report(1, "member-unknown"))
     cluster.launch("m3")
     return green
 
@@ -131,7 +131,8 @@ def one_door(cluster: Patient) -> None:
     assert "m1, m2, m3 have the same keys" in sees_death(cluster, f"{host}:4000", 3)
     cluster.spawn(f"exec {cluster.program} grpc-proxy start --listen-addr={host}:4001 --endpoints={','.join(it.url for it in members)}",
                   cluster.directory / "proxy.log")
-    sees_death(cluster, f"{host}:4001", 3)
+    # A proxy serves the metrics of one member, which may be the dead one.
+    sees_death(cluster, f"{host}:4001", 3, may_not_know=True)
 
 
 TROUBLES = [foreign_certificates, all_expired, other_cluster, moved_member, voter_never_started, hung_disk, few_descriptors]

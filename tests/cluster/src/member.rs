@@ -224,8 +224,13 @@ impl<'a> Member<'a> {
             return Err(format!("{} does not hold the bytes to be changed", path.display()));
         }
         for at in places {
+            let page = at - at % PAGE..at - at % PAGE + PAGE;
+            // The pages of Go etcd have data in that place.
+            let was_sealed = sealed(&bytes[page.clone()]).is_some_and(|sealed| sealed == bytes[page.clone()]);
             bytes[at..at + to.len()].copy_from_slice(to);
-            seal(&mut bytes[at - at % PAGE..][..PAGE]);
+            if let Some(sealed) = sealed(&bytes[page.clone()]).filter(|_| was_sealed) {
+                bytes[page].copy_from_slice(&sealed);
+            }
         }
         std::fs::write(&path, bytes).map_err(error)
     }
@@ -281,12 +286,12 @@ impl Drop for Host {
     }
 }
 
-/// Computes a page's checksum again. It follows the header and the elements, of 16 bytes each, and a transaction ID.
-fn seal(page: &mut [u8]) {
+/// Returns a page with its checksum, which follows the header and the elements, of 16 bytes each, and a transaction ID.
+fn sealed(page: &[u8]) -> Option<Vec<u8>> {
     let elements = usize::from(u16::from_le_bytes([page[10], page[11]]));
     let at = 16 + elements * 16 + 8;
-    let sum = crc32c::crc32c_append(crc32c::crc32c(&page[..at]), &page[at + 4..]);
-    page[at..at + 4].copy_from_slice(&sum.to_le_bytes());
+    let (before, after) = (page.get(..at)?, page.get(at + 4..)?);
+    Some([before, &crc32c::crc32c_append(crc32c::crc32c(before), after).to_le_bytes(), after].concat())
 }
 
 pub fn name(number: usize) -> String {

@@ -92,7 +92,9 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
         .map(|(witness, fault)| format!("is refused by {}: {}", witness.label(), fault.label("detail")));
     // The CA files of Go etcd are out of sight, so the certificates that work stand in for them.
     let seen = || {
-        let own = peer_chain(member)?;
+        let own = peer_chain(member).filter(|_| {
+            survey.is_running(member).is_some() || member.silence.as_ref().is_some_and(|it| it.is_hanging)
+        })?;
         let working = survey.witnesses().filter(|(other, _)| other.id != member.id);
         let others: Vec<&tls::Summary> = working.filter_map(|(other, _)| peer_chain(other)).collect();
         let usual = &others.first()?.issuer;

@@ -48,7 +48,11 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             );
         }
         for handshake in &member.handshakes {
-            let subject = format!("{name}'s certificate at {}", handshake.url);
+            let subject = if member.id == 0 {
+                format!("the certificate at {name}")
+            } else {
+                format!("{name}'s certificate at {}", handshake.url)
+            };
             let flag = if handshake.is_peer { "peer-cert-file" } else { "cert-file" };
             let file = member.flag(flag).map_or_else(|| format!("the file of its --{flag}"), terminal::name);
             match &handshake.outcome {

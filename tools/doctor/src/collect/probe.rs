@@ -32,6 +32,8 @@ const ACCEPT_TIMEOUT: Duration = Duration::from_millis(300);
 const LIST_PATIENCE: Duration = Duration::from_millis(100);
 /// A balancer that chooses among five members at random misses one this often in a row in 0.5 % of the cases.
 const TRIES_MAX: u32 = 24;
+/// An endpoint that chooses one wrong member this often in a row always does, as a proxy does for its pages.
+const REPEATS_MAX: u32 = 6;
 
 #[derive(Clone)]
 pub struct Probe {
@@ -155,12 +157,18 @@ impl Probe {
         ask: impl Fn() -> F,
     ) -> Result<T, Error> {
         let Some(wanted) = wanted else { return answer };
+        let (mut last, mut repeats) = (None, 0);
         for attempt in 0..TRIES_MAX {
             match &answer {
                 Ok(answer) if sender(answer).is_some_and(|id| id != wanted) => self.is_shared.set(true),
                 // The balancer may have chosen a member that is down.
                 Err(Error::Plain(_)) if self.is_shared.get() => {}
                 _ => return answer,
+            }
+            let found = answer.as_ref().ok().and_then(&sender);
+            (last, repeats) = (found, if found == last { repeats + 1 } else { 1 });
+            if repeats == REPEATS_MAX {
+                break;
             }
             // Probes that asked in step could each keep missing their member's turn.
             tokio::time::sleep(Duration::from_millis(wanted.rotate_right(2 * attempt) % 4)).await;
