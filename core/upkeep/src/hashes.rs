@@ -1,7 +1,8 @@
 //! Compares the hash of this member's keys with its peers' at a regular interval.
 //!
 //! Every member runs its own rounds and judges only itself, so the check also works under a Go leader. A round first asks
-//! the peers for their status, and then for their hashes at a revision that a majority has reached.
+//! the peers for their status, and then for their hashes at a revision that a majority has reached. It ends with the statuses
+//! once more, because a peer may have become a copy before it gave its hash.
 //!
 //! A mismatch counts when the next round, which follows soon, shows it too. It is weak evidence of damage, because two
 //! members can share a bug. A member is *outvoted* only by a majority of independent [`witnesses`], and
@@ -13,7 +14,7 @@ use crate::{
     survey::{self, Survey},
     witnesses,
 };
-use member::{Fault, Member, Part, reader::ReadJob};
+use member::{Fault, Member, Part, reader::ReadJob, restart::copy_note::UNKNOWN_SOURCE};
 use messages::process::Status;
 use mvcc::{HashJob, HashKv};
 use proto::etcdserverpb::AlarmType;
@@ -39,28 +40,56 @@ struct Round {
     pending: BTreeMap<u64, u64>,
     /// The members' statuses by ID, this member's included. Go etcd and earlier builds have none.
     statuses: BTreeMap<u64, Status>,
+    /// The peers that have not told the same origin of their database both times.
+    doubtful: BTreeSet<u64>,
+    /// True once the statuses are requested for the second time.
+    is_closing: bool,
     /// The round says nothing about a database that has arrived since.
     snapshots_installed: u64,
     survey: Option<Survey>,
     own_hash: Option<u32>,
 }
 
+/// Returns the members by the tokens of the requests.
+fn ask_statuses(is_asked: impl Fn(u64) -> bool, cx: &Context<'_>, out: &mut Outputs) -> BTreeMap<u64, u64> {
+    let (path, timeout_ms) = (messages::process::PATH, cx.member.settings().election_ms);
+    let peers = cx.member.state().members().iter().filter(|peer| is_asked(peer.id));
+    peers
+        .map(|peer| (status::get(&peer.peer_urls, path, String::new(), timeout_ms, cx, out), peer.id))
+        .collect()
+}
+
 impl Round {
     fn start(process: &Process, cx: &Context<'_>, out: &mut Outputs) -> Round {
         let own = status::describe(process, cx);
-        let peers = cx.member.state().members().iter().filter(|peer| peer.id != own.member_id);
-        let timeout_ms = cx.member.settings().election_ms;
-        let pending = peers
-            .map(|peer| {
-                (
-                    status::get(&peer.peer_urls, messages::process::PATH, String::new(), timeout_ms, cx, out),
-                    peer.id,
-                )
-            })
-            .collect();
+        let pending = ask_statuses(|id| id != own.member_id, cx, out);
         let (statuses, snapshots_installed) =
             ([(own.member_id, own.clone())].into(), cx.member.snapshots_installed());
-        Round { own, pending, statuses, snapshots_installed, survey: None, own_hash: None }
+        Round {
+            own,
+            pending,
+            statuses,
+            doubtful: BTreeSet::new(),
+            is_closing: false,
+            snapshots_installed,
+            survey: None,
+            own_hash: None,
+        }
+    }
+
+    fn on_status(&mut self, peer: u64, response: &Response) {
+        let is_peer = |status: &Status| (status.cluster_id, status.member_id) == (self.own.cluster_id, peer);
+        match status::parse(response).filter(is_peer) {
+            Some(status) if !self.is_closing => _ = self.statuses.insert(peer, status),
+            Some(status) if status.copied_from == self.source_of(peer) => {}
+            // Go etcd has no status, and is taken for an original.
+            None if response.as_ref().is_ok_and(|response| response.status == 404) => {}
+            _ => _ = self.doubtful.insert(peer),
+        }
+    }
+
+    fn source_of(&self, id: u64) -> Option<u64> {
+        if self.doubtful.contains(&id) { Some(UNKNOWN_SOURCE) } else { self.statuses.get(&id)?.copied_from }
     }
 
     /// Chooses a revision that this member and a majority have reached. A peer without a status has had a heartbeat
@@ -103,7 +132,8 @@ impl Round {
     /// Returns the hash for which a majority of the voters vouches independently. `survey` includes this member.
     fn proven_hash(&self, survey: &Survey, member: &Member) -> Option<u32> {
         let is_voter = |id: &u64| member.state().members().get(*id).is_some_and(|member| !member.is_learner);
-        let witnesses = |hash| witnesses::count(survey.members_with(hash).filter(is_voter), &self.statuses);
+        let witnesses =
+            |hash| witnesses::count(survey.members_with(hash).filter(is_voter), |id| self.source_of(id));
         survey.majority_hash(member).filter(|hash| witnesses(*hash) >= survey::quorum(member))
     }
 
@@ -111,7 +141,7 @@ impl Round {
     /// all may be copies of one, but none is left to contradict them.
     fn confirms_copy(&self, survey: &Survey, own_hash: u32, member: &Member) -> bool {
         let agrees = |id| survey.hashes.get(&id) == Some(&own_hash);
-        witnesses::count(survey.members_with(own_hash), &self.statuses) > 1
+        witnesses::count(survey.members_with(own_hash), |id| self.source_of(id)) > 1
             || member.state().members().voters().all(|voter| agrees(voter.id))
     }
 
@@ -210,10 +240,13 @@ impl HashCheck {
                     self.plan_next_round(true, cx);
                 }
             }
-            Some(round @ Round { own_hash: Some(_), .. }) => {
-                if let Some((survey, own_hash)) =
-                    round.survey.take_if(|survey| survey.is_complete()).zip(round.own_hash)
-                {
+            Some(Round { survey: Some(survey), is_closing: is_closing @ false, pending, .. })
+                if survey.is_complete() =>
+            {
+                (*pending, *is_closing) = (ask_statuses(|id| survey.hashes.contains_key(&id), cx, out), true);
+            }
+            Some(round @ Round { own_hash: Some(_), is_closing: true, .. }) if round.pending.is_empty() => {
+                if let Some((survey, own_hash)) = round.survey.take().zip(round.own_hash) {
                     let round = self.round.take().expect("matched above");
                     return self.conclude(&round, survey, own_hash, cx, out);
                 }
@@ -225,12 +258,10 @@ impl HashCheck {
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
         let Some(round) = &mut self.round else { return };
-        if let Some(survey) = &mut round.survey {
+        if let Some(peer) = round.pending.remove(&token) {
+            round.on_status(peer, response);
+        } else if let Some(survey) = &mut round.survey {
             survey.on_response(token, response);
-        } else if let Some(peer) = round.pending.remove(&token) {
-            let is_peer =
-                |status: &Status| (status.cluster_id, status.member_id) == (round.own.cluster_id, peer);
-            round.statuses.extend(status::parse(response).filter(is_peer).map(|status| (peer, status)));
         }
     }
 

@@ -4,19 +4,18 @@
 //! one witness.
 
 use member::restart::copy_note::UNKNOWN_SOURCE;
-use messages::process::Status;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-/// Counts the witnesses among `members`. A member without a status, such as Go etcd, is taken for an original.
-pub fn count(members: impl IntoIterator<Item = u64>, statuses: &BTreeMap<u64, Status>) -> usize {
-    members.into_iter().filter_map(|id| original(id, statuses)).collect::<BTreeSet<u64>>().len()
+/// Counts the witnesses among `members`. `source_of` gives the member that one has copied, and `None` for an original.
+pub fn count(members: impl IntoIterator<Item = u64>, source_of: impl Fn(u64) -> Option<u64>) -> usize {
+    members.into_iter().filter_map(|id| original(id, &source_of)).collect::<BTreeSet<u64>>().len()
 }
 
 /// Follows the sources back from the member `id`. Returns `None` if one of them is unknown.
-fn original(id: u64, statuses: &BTreeMap<u64, Status>) -> Option<u64> {
+fn original(id: u64, source_of: impl Fn(u64) -> Option<u64>) -> Option<u64> {
     let mut path = vec![id];
     loop {
-        match statuses.get(path.last()?).and_then(|status| status.copied_from) {
+        match source_of(*path.last()?) {
             None => return path.pop(),
             Some(UNKNOWN_SOURCE) => return None,
             Some(source) => match path.iter().position(|visited| *visited == source) {
@@ -44,9 +43,8 @@ mod tests {
             (&[(2, UNKNOWN_SOURCE), (3, 2)], 1),
         ];
         for (copies, expected) in cases {
-            let status =
-                |(id, source): &(u64, u64)| (*id, Status { copied_from: Some(*source), ..Status::default() });
-            assert_eq!(count([1, 2, 3], &copies.iter().map(status).collect()), expected, "{copies:?}");
+            let source_of = |id| copies.iter().find(|copy| copy.0 == id).map(|copy| copy.1);
+            assert_eq!(count([1, 2, 3], source_of), expected, "{copies:?}");
         }
     }
 }

@@ -156,6 +156,16 @@ fn a_member_and_its_copy_do_not_outvote_the_third() {
     assert_eq!(hosts.all[1].member().copy_source(), Some(source));
 }
 
+/// Hosts 0 and 1 are wrong in the same way. If host 1 gives its hash and no status, it may be a copy.
+#[test]
+fn a_peer_whose_status_is_lost_is_no_witness() {
+    let mut hosts = diverged("abc", &[ODD], checking);
+    hosts.all[1].interceptor =
+        |request, _| (request.path == messages::process::PATH).then(|| call::http::text_error(503, ""));
+    expect_only_alert(&mut hosts, &[1, 1, 2]);
+    assert!(hosts.all[ODD].is_undecided && !hosts.all[ODD].server.upkeep().is_outvoted());
+}
+
 #[test]
 fn a_copy_is_confirmed_by_a_third_member() {
     let mut hosts = Hosts::found("abc", checking);

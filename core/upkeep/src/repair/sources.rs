@@ -121,7 +121,8 @@ impl Sources {
         if let Some(hash) = survey.hashes.get(&reference.member_id).copied() {
             survey.mix_in(&statuses, &reference, hash);
         }
-        let witnesses = |hash: &u32| witnesses::count(survey.members_with(*hash), &statuses);
+        let witnesses =
+            |hash: &u32| witnesses::count(survey.members_with(*hash), |id| statuses.get(&id)?.copied_from);
         let most = survey.hashes.values().map(witnesses).max().unwrap_or(0);
         for (id, hash) in survey.hashes.iter().filter(|_| most > 1) {
             if witnesses(hash) == most {
