@@ -21,6 +21,8 @@ pub struct Totals {
     pub peers: BTreeMap<u64, PeerTotals>,
     /// Requests that could not be read or decoded, keyed by the sender's `ip:port`, or `@` for a Unix socket.
     pub malformed_requests: BTreeMap<String, u64>,
+    /// Requests with another cluster's ID, while the local member had no peers.
+    pub foreign_calls: u64,
     /// The members whose last stream could not be opened.
     pub dial_faults: BTreeMap<u64, DialFault>,
     /// The peer URLs that each member has claimed in its last request for a stream.
@@ -82,6 +84,10 @@ impl Counts {
             Some(fault) => self.lock().dial_faults.insert(id, fault),
             None => self.lock().dial_faults.remove(&id),
         };
+    }
+
+    pub(crate) fn foreign_call(&self) {
+        self.lock().foreign_calls += 1;
     }
 
     pub(crate) fn claimed(&self, id: u64, urls: &str) {

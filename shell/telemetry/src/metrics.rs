@@ -172,6 +172,7 @@ families! {
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
     repairing: Labelled<Gauge, 2> = labelled("quorate_member_repairing", "1 for each member, this one or another, that is repairing damaged data.", ["member_id", "step"]),
     peer_dial_fault: Labelled<Gauge, 4> = labelled("quorate_peer_dial_fault", "1 for each member to which this one cannot open a stream.", ["cause", "claimed_urls", "detail", "member_id"]),
+    foreign_calls: Labelled<Counter, 0> = labelled("quorate_foreign_cluster_calls_total", "Requests from members of another cluster, while this member had no peers.", []),
     last_repair: Labelled<Gauge, 0> = labelled("quorate_last_repair_timestamp_seconds", "When this member last repaired its damaged data, in seconds since 1970; 0 if it has made none.", []),
     rounds: Labelled<Histogram, 1> = labelled_histogram("quorate_loop_cpu_seconds", "CPU time of one round of a thread's loop.", ["thread"], [1e-4, 2e-4, 5e-4, 1e-3, 2e-3, 5e-3, 1e-2, 2e-2, 5e-2, 1e-1].into()),
 

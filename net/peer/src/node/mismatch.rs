@@ -53,6 +53,7 @@ pub(super) fn refused_by_other_cluster(cx: &mut Context, id: u64, cluster_id: u6
 /// to dial, so incoming requests are its only sign of the mistake.
 pub(super) fn called_by_other_cluster(cx: &Context, cluster_id: u64) {
     if cx.peers.is_empty() {
+        cx.counts.foreign_call();
         advise(cx, WrongSide::Unknown, "the member that connects to it", cluster_id);
     }
 }

@@ -303,6 +303,8 @@ fn read_frames(cx: &mut Context, reading: &mut Reading) -> Result<(), CloseReaso
         cx.counts.peer(reading.peer, |totals| totals.received_bytes += received);
     }
     if heartbeats > 0 {
+        // A request from before a partition may fail after the streams are back. Go etcd then keeps the peer inactive.
+        cx.peers.activate(&mut cx.outbox, reading.peer);
         cx.counts.peer(0, |totals| totals.received_bytes += heartbeats);
     }
     cx.outbox.push_messages(batch);

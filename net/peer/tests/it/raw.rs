@@ -158,6 +158,19 @@ fn serve_request(listener: &TcpListener, start: &str, response: &[u8]) -> TcpStr
 const OK: &[u8] = b"HTTP/1.1 200 OK\r\nX-Server-Version: 3.7.1\r\nTransfer-Encoding: chunked\r\n\r\n";
 
 #[test]
+fn a_peer_is_active_again_while_its_stream_lives() {
+    let member = Member::start(1);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
+    let mut stream = serve_next(&listener, "/raft/stream/msgapp/1", OK);
+    drop(listener);
+    member.wait("an inactive peer", |event| matches!(event, Event::Inactive { id: 2, .. }).then_some(()));
+    assert!(member.transport.totals().dial_faults.contains_key(&2));
+    stream.write_all(b"1\r\n\0\r\n").unwrap();
+    member.wait("an active peer", |event| matches!(event, Event::Active(2)).then_some(()));
+}
+
+#[test]
 fn streams_that_break_are_dialled_again() {
     let member = Member::start(1);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

@@ -170,6 +170,7 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
     raise(&metrics.heartbeat_send_failures, late_heartbeats);
     let own = hex(member.settings().member_id);
     metrics.known_peers.each(|gauge| gauge.set(0));
+    raise(&metrics.foreign_calls.with([]), totals.foreign_calls);
     metrics.peer_dial_fault.clear();
     for member in member.state().members().iter() {
         metrics.known_peers.with([&own, &hex(member.id)]).set(1);
