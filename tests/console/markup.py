@@ -79,7 +79,7 @@ def hostile_keys(stage: Stage) -> None:
     tab.link(hostile, tab.main.get_by_role("group", name="Sizes")).click()
 
     tab.link("Edit").click()
-    expect(tab.main.get_by_role("radio", name="Hexadecimal bytes")).to_be_checked()
+    expect(tab.button("Convert to text")).to_be_visible()
     require_equal(bytes.fromhex(tab.field("Value").input_value()), first)
     tab.main.get_by_role("radio", name="Text").check()
     tab.field("Value").fill(BREAKOUT)
@@ -113,7 +113,8 @@ def hostile_input(stage: Stage) -> None:
 
     tab.link("New key").click()
     tab.field("Key").fill(r'"/input/\xff\x00\"<b>"')
-    tab.main.get_by_role("radio", name="Hexadecimal bytes").check()
+    tab.button("Convert to hexadecimal").click()
+    tab.sees("two hexadecimal digits")
     tab.field("Value").fill(bytes(range(256)).hex(" "))
     tab.button("Review the change").click()
     tab.button("Create the key").click()

@@ -50,7 +50,7 @@ def findings(stage: Stage) -> None:
         tab.sees("Writes are refused", "The alarm NOSPACE is raised")
         command = finding(tab, "alarm-nospace").get_by_role("listitem").filter(has_text="alarm disarm")
         tab.sees("etcdctl", "--cacert", within=command)
-        tab.sees("critical finding", within=tab.page.get_by_role("banner"))
+        tab.sees("Writes are refused", within=tab.page.get_by_role("banner"))
         tab.button("Copy the command", command).click()
         until("the command is copied", lambda: tab.page.evaluate("navigator.clipboard.readText()") == command.inner_text().strip())
     finally:

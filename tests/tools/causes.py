@@ -54,6 +54,8 @@ def other_cluster(cluster: Patient) -> None:
     member.set(f"data-dir={member.data}.empty", f"initial-cluster=m3={member.peer_url}")
     member.restart()
     blames(cluster, "other-cluster", "at the address of m3")
+    if not cluster.is_go:
+        until("m3 knows it too", lambda: cluster.doctor(at="m3").findings() == ["other-cluster"])
     member.set(f"data-dir={member.data}")
     member.restart()
     shutil.rmtree(f"{member.data}.empty")

@@ -1,7 +1,8 @@
 //! Returns the keys of a prefix to an earlier state, which comes from the cluster's history or from a backup.
 //!
 //! [`plan`] and [`apply`] each compare that state with the cluster at one revision, key by key, so their memory does not
-//! grow with the number of keys. Only the names and owners of Kubernetes' objects are kept, for their order.
+//! grow with the number of keys. Only names are kept: of Kubernetes' objects and their owners, and of the keys that
+//! [`Undo::keeps_later`] protects.
 //!
 //! Invariants:
 //! - A write takes effect only if its key still has the mod revision that was compared. So a transaction can be sent

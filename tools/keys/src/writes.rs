@@ -1,6 +1,9 @@
 //! The writes under a prefix, by revision, back to the last compaction.
 
-use std::{collections::VecDeque, ops::RangeInclusive};
+use std::{
+    collections::{HashSet, VecDeque},
+    ops::RangeInclusive,
+};
 
 use proto::mvccpb::{Event, event::EventType};
 use serde::Serialize;
@@ -130,4 +133,34 @@ pub async fn writes(
             outcome => return outcome.map(|()| found),
         }
     }
+}
+
+/// A comparison of two states would miss a key that was created and deleted between them.
+pub(crate) async fn keys_written_after(
+    cluster: &Cluster,
+    span: &Span,
+    revision: i64,
+) -> Result<HashSet<Vec<u8>>, Error> {
+    let last_revision = count(cluster, span, 0).await?.current_revision;
+    let end = End::of_version(&cluster.status().await.unwrap_or_default().version);
+    let events = Events {
+        key: &span.start,
+        range_end: span.range_end(),
+        first_revision: revision + 1,
+        last_revision,
+        end,
+    };
+    let mut keys = HashSet::new();
+    for attempt in (1..=ATTEMPTS_MAX).filter(|_| revision < last_revision) {
+        let take = |event: Event| {
+            keys.extend(event.kv.map(|row| row.key.to_vec()));
+            Ok(())
+        };
+        match events.read(cluster, take).await {
+            Ok(()) => break,
+            Err(error) if error.is_unknown_token() && attempt < ATTEMPTS_MAX => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(keys)
 }

@@ -43,7 +43,10 @@ pub static COMMAND: Command<()> = Command {
 /// No member shows its counters at the start.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
-        let session = Session::open(&mut run)?;
+        let mut session = Session::open(&mut run)?;
+        if !run.flags.bool("debug") {
+            session.config.logger = ctl::SILENT_LOGGER;
+        }
         let (flags, wants_json) = (&run.flags, session.wants_json()?);
         let is_live = terminal::is_capable() && !wants_json;
         let count = if flags.changed("count") { flags.int("count") } else { i64::from(!is_live) };

@@ -17,6 +17,7 @@ use seeded::XorshiftStar;
 use serde_json::Value;
 use std::path::Path;
 use std::time::Duration;
+use tokio::process::Command;
 use tokio::time::{Instant, sleep};
 
 const MEMBERS: [usize; 3] = [1, 2, 3];
@@ -165,11 +166,12 @@ async fn probe() -> Vec<usize> {
 
 /// Returns the exit code and the findings. The ports of the testbed are open on purpose.
 async fn doctor(quorate: &Path, members: &[usize]) -> Result<(i32, Vec<Value>), Failure> {
-    let mut command = tokio::process::Command::new(quorate);
-    command
-        .args(["doctor", "-w=json", "--accept=open-client-port,open-peer-port"])
-        .args(members.iter().map(|it| client_url(*it)));
-    let output = command.output().await.map_err(|error| format!("quorate: {error}"))?;
+    let running = Command::new(quorate)
+        .arg("doctor")
+        .args(["-w=json", "--accept=open-client-port,open-peer-port"])
+        .args(members.iter().map(|it| client_url(*it)))
+        .output();
+    let output = running.await.map_err(|error| format!("quorate: {error}"))?;
     let report: Value =
         serde_json::from_slice(&output.stdout).map_err(|_| format!("the doctor has failed: {output:?}"))?;
     Ok((output.status.code().unwrap_or(-1), report["findings"].as_array().cloned().unwrap_or_default()))

@@ -57,7 +57,9 @@ pub fn revisions(survey: &Survey, shell: &Shell, report: &mut Report) {
     let conflicts = |at: usize| all.iter().filter(|(_, other)| other.contradicts(all[at].1)).count();
     let most = (0..all.len()).map(conflicts).max().unwrap_or(0);
     if all.len() < 2 {
-        return if survey.members.len() > 1 && survey.answering().next().is_some() {
+        return if survey.members.iter().filter(|it| !it.is_learner).count() > 1
+            && survey.answering().next().is_some()
+        {
             report.skip("revisions", None, "fewer than two members have given their status")
         };
     } else if most == 0 {

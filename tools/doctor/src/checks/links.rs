@@ -158,6 +158,15 @@ fn stale_url(survey: &Survey, shell: &Shell, member: &Member) -> Option<Finding>
     Some(Finding::new("stale-peer-url", Severity::Critical, message).fix([update]))
 }
 
+/// After a partition, Go etcd may call a peer inactive for good, so its word counts only if that peer agrees.
+fn are_apart(one: (&Member, &Answer), other: (&Member, &Answer)) -> bool {
+    let lacking: Vec<_> = [(one, other.0), (other, one.0)]
+        .into_iter()
+        .filter(|(own, peer)| lacks_link(own.1, peer.id))
+        .collect();
+    lacking.len() == 2 || lacking.iter().any(|(own, _)| own.0.is_quorate() == Some(true))
+}
+
 /// Finds two members that serve, but could not form a majority with each other.
 pub fn pairs(survey: &Survey, _: &Shell, report: &mut Report) {
     let is_settled = |(member, answer): &(&Member, &Answer)| {
@@ -168,9 +177,7 @@ pub fn pairs(survey: &Survey, _: &Shell, report: &mut Report) {
     };
     let settled: Vec<_> = survey.answering().filter(is_settled).collect();
     for (at, (one, answer)) in settled.iter().enumerate() {
-        for (other, _) in
-            settled[..at].iter().filter(|(it, its)| lacks_link(answer, it.id) || lacks_link(its, one.id))
-        {
+        for (other, _) in settled[..at].iter().filter(|(it, its)| are_apart((one, answer), (it, its))) {
             let message =
                 format!("{} and {} serve, but are not connected to each other", other.label(), one.label());
             let advice =

@@ -61,7 +61,7 @@ fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
     .fix([Step::note(advice)])
 }
 
-/// Finds a member that has founded a cluster with the IDs of this one, as an emptied first member does.
+/// Finds a member that has founded a cluster of its own, as an emptied first member does.
 pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
     let committed = survey.answering().filter_map(|(_, answer)| answer.first.committed()).max().unwrap_or(0);
     for (member, answer) in survey.answering() {
@@ -76,6 +76,10 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
             _ if answer.last.metric("quorate_unknown_callers") > Some(0.0) => (
                 Severity::Warning,
                 format!("members that {name} has never known call it with its cluster's ID"),
+            ),
+            _ if answer.growth("quorate_foreign_cluster_calls_total", |_| true) > Some(0.0) => (
+                Severity::Warning,
+                format!("{name} is alone, and members of another cluster call it as their peer"),
             ),
             _ => continue,
         };

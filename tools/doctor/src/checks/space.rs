@@ -158,6 +158,10 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
     );
     let steps = if is_raised && share < FORECAST_SHARE_MIN {
         Vec::new()
+    } else if member.is_learner && used < file / 2 {
+        vec![Step::note(
+            "A learner refuses a defragmentation. Stop it, run `etcdutl defrag --data-dir DIR` on its host, and start it.",
+        )]
     } else {
         make_room(survey, shell, &answer.last, quota)
     };

@@ -321,7 +321,7 @@ impl Probe {
             peer_urls: it.peer_urls,
             is_learner: !it.is_voter,
             silence: Some(Silence {
-                reason: "its client URL is unknown without a login".into(),
+                reason: "its client URL is unknown without the member list".into(),
                 is_hanging: false,
             }),
             ..Member::default()

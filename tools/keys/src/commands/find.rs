@@ -12,7 +12,7 @@ use ctl::Session;
 use terminal::{counted, json, name};
 
 use super::{
-    setup::{AFTER, REV, SHOW_SECRETS, after, bad_args, connect, limit, not_negative, progress},
+    setup::{AFTER, REV, SHOW_SECRETS, after, bad_args, connect, limit, not_negative, of_prefix, progress},
     text::key_argument,
 };
 use crate::{
@@ -66,7 +66,7 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
             searched_max: Some(flags.uint(KEYS_MAX.name)).filter(|most| *most > 0).unwrap_or(u64::MAX),
         };
         let cluster = connect(&session, flags).await?;
-        let found = find(&cluster, &search, &mut progress("searching", || false)).await?;
+        let found = find(&cluster, &search, &mut progress("searching", || false)).await.map_err(of_prefix)?;
         if wants_json {
             return write_line(&json(&found));
         }

@@ -2,7 +2,7 @@
 
 use cobra::{
     complain,
-    exit::{self, Failure, Outcome, write_line, write_out},
+    exit::{Outcome, write_line, write_out},
     flag::{Flag, Kind},
     parse::Arg,
     resolve::Invocation,
@@ -12,7 +12,7 @@ use ctl::Session;
 use terminal::{Align, Columns, Palette, counted, grouped, json, name};
 
 use super::{
-    setup::{AFTER, REV, after, bad_args, connect, limit, not_negative, progress},
+    setup::{AFTER, REV, after, bad_args, connect, limit, not_negative, of_prefix, progress},
     text::key_argument,
 };
 use crate::list::{Entry, ListOptions, Listing, list};
@@ -48,13 +48,7 @@ pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
         };
         let cluster = connect(&session, flags).await?;
         let listing = list(&cluster, prefix, &options, &mut progress("listing", || false)).await;
-        let listing = listing.map_err(|error| match error {
-            error if error.is_denied() => Failure::new(
-                exit::ERROR,
-                format!("{error}; give a prefix of which this user may read all keys"),
-            ),
-            error => error.into(),
-        })?;
+        let listing = listing.map_err(of_prefix)?;
         if wants_json { write_line(&json(&listing)) } else { print(&listing, &options) }
     })
 }

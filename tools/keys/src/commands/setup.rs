@@ -78,8 +78,20 @@ pub fn bad_args(message: impl std::fmt::Display) -> Failure {
     Failure::new(exit::BAD_ARGS, message)
 }
 
+/// Converts the error of a command that reads a whole prefix.
+pub fn of_prefix(error: Error) -> Failure {
+    if error.is_denied() {
+        Failure::new(exit::ERROR, format!("{error}; give a prefix of which this user may read all keys"))
+    } else {
+        error.into()
+    }
+}
+
 impl From<Error> for Failure {
     fn from(error: Error) -> Failure {
+        if error.reported().is_some_and(|cause| cause.is(client::EtcdError::NotForLearner)) {
+            return Failure::new(exit::ERROR, format!("{error}; give a voter in --endpoints"));
+        }
         let code = match error {
             Error::EmptyKey => exit::BAD_ARGS,
             Error::Interrupted => exit::INTERRUPTED,

@@ -19,7 +19,9 @@ use terminal::{Palette, json};
 use tokio::runtime::Handle;
 
 use super::{
-    setup::{SHOW_MANAGED, SHOW_SECRETS, bad_args, connect, limit, not_negative, progress, reveal},
+    setup::{
+        SHOW_MANAGED, SHOW_SECRETS, bad_args, connect, limit, not_negative, of_prefix, progress, reveal,
+    },
     undo_report::Report,
     undo_source::{self, Opened, snapshot_path},
 };
@@ -117,7 +119,9 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             // Only the keys around those writes need to be compared.
             let question = Question { prefix: &prefix, revisions, only_deletions: false, limit: 0 };
             let mut on_progress = progress("reading changes", || interrupt.is_raised());
-            let found = Handle::current().block_on(writes(&cluster, &question, &mut on_progress))?;
+            let found = Handle::current()
+                .block_on(writes(&cluster, &question, &mut on_progress))
+                .map_err(of_prefix)?;
             if let Some(total) = found.total.filter(|_| !found.may_be_incomplete) {
                 (is_exact, prefix) = (total.keys() == 1, total.key.0);
             }
@@ -248,7 +252,11 @@ impl Run<'_> {
             .await;
             outcome = match applied.error.take() {
                 Some(error) => Err(self.explain_stop(error)),
-                None if applied.skipped > 0 => Err(Failure::silent(INCOMPLETE)),
+                None if applied.skipped > 0
+                    || report.plan.counts.writes() == 0 && report.plan.counts.leased > 0 =>
+                {
+                    Err(Failure::silent(INCOMPLETE))
+                }
                 None => Ok(()),
             };
             report.applied = Some(applied);

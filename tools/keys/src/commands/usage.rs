@@ -15,7 +15,7 @@ use follow::flags::{WORK_DIR, work_dir};
 use notation::si_size;
 use terminal::{Align, Columns, Palette, Progress, grouped, json, name};
 
-use super::setup::{bad_args, connect, progress};
+use super::setup::{bad_args, connect, of_prefix, progress};
 use crate::{
     error::Error,
     usage::{self, Download, GROUPS_MAX, Question, Size, Source, Usage},
@@ -103,12 +103,7 @@ async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result
         Err(error) if error.is_denied() && !question.prefix.ends_with(b"/") => list(&folder).await,
         listed => listed,
     };
-    listed.map_err(|error| match error {
-        error if error.is_denied() => {
-            Failure::new(exit::ERROR, format!("{error}; give a prefix of which this user may read all keys"))
-        }
-        error => error.into(),
-    })
+    listed.map_err(of_prefix)
 }
 
 fn print(usage: &Usage, flags: &Flags) -> Outcome {

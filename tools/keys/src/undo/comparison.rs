@@ -1,6 +1,10 @@
 //! Compares the past with the cluster at one revision, and yields the keys that differ.
 
-use std::{cmp::Ordering, collections::HashMap, ops::ControlFlow};
+use std::{
+    cmp::Ordering,
+    collections::{HashMap, HashSet},
+    ops::ControlFlow,
+};
 
 use kube::{Identity, Kind};
 use proto::mvccpb::KeyValue;
@@ -10,7 +14,7 @@ use super::{
     request::{Past, Undo},
     rows::Rows,
 };
-use crate::{cluster::Cluster, error::Error};
+use crate::{cluster::Cluster, error::Error, writes::keys_written_after};
 
 /// The most leases whose state is remembered, which takes about 2 MB.
 const LEASES_MAX: usize = 100_000;
@@ -65,8 +69,8 @@ pub struct Comparison<'a> {
     present: Rows<'a>,
     /// The next row of the past and of the present.
     heads: (Option<KeyValue>, Option<KeyValue>),
-    /// The current rows and the next of them, for [`Undo::keeps_later`].
-    latest: (Rows<'a>, Option<KeyValue>),
+    /// The keys that [`Undo::keeps_later`] protects.
+    written_later: HashSet<Vec<u8>>,
     /// True once a key is the prefix itself, or lies in the folder of that name.
     pub has_own_key: bool,
     /// Whether each lease exists.
@@ -84,9 +88,13 @@ impl<'a> Comparison<'a> {
         let mut past = Rows::new(cluster, undo.span(), undo.past);
         let mut present = Rows::new(cluster, undo.span(), Past::Revision(revision));
         let (heads, leases) = ((past.next().await?, present.next().await?), HashMap::new());
-        let latest = (Rows::new(cluster, undo.span(), Past::Revision(0)), None);
+        let written_later = if undo.keeps_later {
+            keys_written_after(cluster, &undo.span(), revision).await?
+        } else {
+            HashSet::new()
+        };
         Ok(Comparison {
-            latest,
+            written_later,
             has_own_key: false,
             cluster,
             undo,
@@ -134,39 +142,23 @@ impl<'a> Comparison<'a> {
         let object = action.writes().then(|| Identity::of(&row.value)).flatten();
         let mut mismatch = Mismatch { action, past, present, object };
         if action.writes() {
-            mismatch.action = self.objection(&mismatch).await?.unwrap_or(action);
+            mismatch.action = self.objection(&mismatch).unwrap_or(action);
         }
         Ok(ControlFlow::Continue(Some(mismatch)))
     }
 
     /// Returns the reason to leave out a write that would do harm.
-    async fn objection(&mut self, mismatch: &Mismatch) -> Result<Option<Action>, Error> {
+    fn objection(&self, mismatch: &Mismatch) -> Option<Action> {
         let Mismatch { past, present, object, .. } = mismatch;
         let is_leased = past.iter().chain(present).any(|row| row.lease != 0)
             || object.as_ref().is_some_and(|it| it.kind == Kind::Lease);
-        Ok(
-            if self.undo.keeps_later
-                && self.latest_write(&mismatch.row().key).await?
-                    != present.as_ref().map(|row| row.mod_revision)
-            {
-                Some(Action::WrittenLater)
-            } else if past.is_some() && object.as_ref().is_some_and(|it| it.is_terminating) {
-                Some(Action::Terminating)
-            } else {
-                (is_leased && !self.undo.touches_leased).then_some(Action::Leased)
-            },
-        )
-    }
-
-    /// Returns the current mod revision of `key`. The keys must ascend from call to call.
-    async fn latest_write(&mut self, key: &[u8]) -> Result<Option<i64>, Error> {
-        let (rows, head) = &mut self.latest;
-        while head.as_ref().is_none_or(|row| row.key[..] < *key)
-            && let Some(next) = rows.next().await?
-        {
-            *head = Some(next);
+        if self.written_later.contains(&mismatch.row().key[..]) {
+            Some(Action::WrittenLater)
+        } else if past.is_some() && object.as_ref().is_some_and(|it| it.is_terminating) {
+            Some(Action::Terminating)
+        } else {
+            (is_leased && !self.undo.touches_leased).then_some(Action::Leased)
         }
-        Ok(head.as_ref().filter(|row| row.key == key).map(|row| row.mod_revision))
     }
 
     async fn action(

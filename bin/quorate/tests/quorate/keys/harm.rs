@@ -37,6 +37,7 @@ fn one_write_is_taken_back_and_so_is_its_undo() {
     assert_eq!(fixture.ctl("get --prefix /a/"), "/a/x1\nv\n/a/x2\nlater\n/a/y\nlater\n");
     follow(&fixture, &applied);
     assert_eq!(fixture.dump(), before);
+    fixture.expect("undo --revision 3", 0, "Keep 2 keys, written again later");
     fixture.expect("undo --revision 99", 1, "has not reached");
     fixture.ctl("compaction 5");
     fixture.expect("history /a/", 0, "(total since the compaction at revision 5)");

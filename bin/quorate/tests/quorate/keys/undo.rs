@@ -59,7 +59,7 @@ fn a_key_keeps_its_lease_or_is_not_restored() {
     fixture.ctl("del /living");
     fixture.ctl(&format!("lease revoke {ended}"));
     fixture.expect("undo / --to-revision 3", 0, &format!("whose lease has ended:\n  /ended (lease {ended})"));
-    fixture.expect("undo /living --to-revision 3 --apply", 0, "Leave out 1 key, with a lease");
+    fixture.expect("undo /living --to-revision 3 --apply", 3, "Leave out 1 key, with a lease");
     fixture.expect(
         "undo / --to-revision 3 --apply --with-leases",
         3,

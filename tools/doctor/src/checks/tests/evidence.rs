@@ -111,6 +111,8 @@ fn an_old_flag_is_no_stale_url_while_the_listed_one_works() {
 fn two_followers_need_their_link() {
     let mut survey = cluster(3);
     set_metrics(&mut survey, &[2], LACKS_3);
+    expect(&survey, &[]);
+    set_metrics(&mut survey, &[3], "etcd_network_active_peers{Remote=\"1\"} 1");
     has(&expect(&survey, &[("link-down", Warning)]), "m2 and m3");
 }
 
