@@ -1,7 +1,8 @@
 //! Finds the largest Kubernetes cluster whose load a server holds.
 //!
 //! Each *step* runs the load of [`crate::kubernetes`] on fresh members. The sizes come from a fixed ladder, so that runs can
-//! be compared step by step.
+//! be compared step by step. A *search* makes short steps. The *confirmation* then makes long ones, downwards from the
+//! result of the searches, until one holds.
 
 mod chart;
 
@@ -9,7 +10,7 @@ pub use chart::draw;
 
 use crate::kubernetes::{self, Model};
 use crate::process::Setup;
-use crate::report::{Better, Figure, Figures, median};
+use crate::report::{self, Better, Figure, Figures, median};
 use std::collections::BTreeMap;
 use std::io;
 use std::time::Duration;
@@ -32,6 +33,7 @@ pub struct Capacity {
     latencies: BTreeMap<u32, Vec<f64>>,
     /// The result of each search. `None` if even the lowest rung failed.
     results: Vec<Option<u32>>,
+    confirmed: Option<u32>,
 }
 
 /// Rounds to two digits.
@@ -46,31 +48,66 @@ impl Capacity {
     pub fn measure(&mut self, setup: &Setup, length: Duration) -> io::Result<Figures> {
         let last = self.results.last().copied().flatten();
         let found = search(last.unwrap_or(FIRST), STRIDES[usize::from(last.is_some())], |rung| {
-            let outcome =
-                kubernetes::run(setup, &Model::for_capacity(nodes(rung) as usize, length), length, false)?;
-            let [writes, gets] = outcome.p99_ms;
-            let holds = outcome.is_correct && outcome.has_compacted && writes.max(gets) < LIMIT_MS;
-            let (verdict, size) = (if holds { "holds" } else { "FAILS" }, nodes(rung));
-            eprintln!(
-                "{} {verdict} {size} nodes: 99 % of writes in {writes:.1} ms, of gets in {gets:.1} ms",
-                setup.binary.display()
-            );
-            self.latencies.entry(rung).or_default().push(writes.max(gets));
+            let (holds, latency_ms) =
+                step(setup, &Model::for_capacity(nodes(rung) as usize, length), length)?;
+            self.latencies.entry(rung).or_default().push(latency_ms);
             Ok(holds)
         })?;
         self.results.push(found);
         Ok(vec![Figure { name: "nodes", value: found.map_or(0.0, nodes), better: Better::Higher }])
     }
 
-    /// The median of the searches.
+    /// Finds the most nodes that hold for `length`.
+    pub fn confirm(&mut self, setup: &Setup, length: Duration) -> io::Result<Figures> {
+        let searched = self.step_down(|rung| {
+            Ok(step(setup, &Model::for_confirmation(nodes(rung) as usize, length), length)?.0)
+        })?;
+        Ok(vec![
+            Figure { name: "nodes", value: self.nodes(), better: Better::Higher },
+            Figure {
+                name: "% of the searches' result",
+                value: searched.map_or(0.0, |rung| 100.0 * self.nodes() / nodes(rung)),
+                better: Better::Neither,
+            },
+        ])
+    }
+
+    /// Starts at the median of the searches, and returns that rung.
+    fn step_down(&mut self, mut holds: impl FnMut(u32) -> io::Result<bool>) -> io::Result<Option<u32>> {
+        self.results.sort_unstable();
+        let searched = self.results[self.results.len() / 2];
+        for rung in (LOWEST..=searched.unwrap_or(0)).rev() {
+            if holds(rung)? {
+                self.confirmed = Some(rung);
+                break;
+            }
+        }
+        Ok(searched)
+    }
+
     fn nodes(&self) -> f64 {
-        median(&self.results.iter().map(|rung| rung.map_or(0.0, nodes)).collect::<Vec<_>>())
+        self.confirmed.map_or(0.0, nodes)
     }
 
     /// Each size that was tried, with its median latency.
     fn curve(&self) -> Vec<(f64, f64)> {
         self.latencies.iter().map(|(rung, latencies)| (nodes(*rung), median(latencies))).collect()
     }
+}
+
+/// Returns whether the server holds the load, and the worse of the two 99th percentiles.
+fn step(setup: &Setup, model: &Model, length: Duration) -> io::Result<(bool, f64)> {
+    let outcome = kubernetes::run(setup, model, length, false)?;
+    let [writes, gets] = outcome.p99_ms;
+    let holds = outcome.is_correct && outcome.has_compacted && writes.max(gets) < LIMIT_MS;
+    let (server, verdict) = (setup.binary.display(), if holds { "holds" } else { "FAILS" });
+    eprintln!(
+        "{server} {verdict} {model} for {length:?}: 99 % of writes in {writes:.1} ms, of gets in {gets:.1} ms"
+    );
+    if holds && model.gives_up {
+        eprintln!("{}", report::alone("the confirmed run", &[outcome.figures]));
+    }
+    Ok((holds, writes.max(gets)))
 }
 
 /// Returns a rung that holds, and whose next does not. It strides from `rung` until the outcome changes, and then bisects.
@@ -102,6 +139,15 @@ mod tests {
             [LOWEST, FIRST, 67, 79, 80, HIGHEST].map(nodes),
             [100.0, 2000.0, 2200.0, 8900.0, 10_000.0, 1e6]
         );
+    }
+
+    #[test]
+    fn a_confirmation_steps_down_from_the_median() {
+        for (limit, confirmed) in [(99, Some(70)), (68, Some(68)), (LOWEST - 1, None)] {
+            let mut capacity = Capacity { results: vec![Some(80), None, Some(70)], ..Capacity::default() };
+            assert_eq!(capacity.step_down(|rung| Ok(rung <= limit)).unwrap(), Some(70));
+            assert_eq!(capacity.confirmed, confirmed);
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@ use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFl
 use std::io;
 use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// The pause after loading keys, in which garbage collection and backend commits finish before a measurement.
@@ -19,7 +20,7 @@ pub const SETTLE: Duration = Duration::from_secs(3);
 /// The server is considered hung after this long without an event.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long a load runs before the measurement begins.
-const WARM_UP: Duration = Duration::from_millis(500);
+pub const WARM_UP: Duration = Duration::from_millis(500);
 const EVENTS_PER_TURN: usize = 1024;
 /// The number of connections, and the number of calls in flight, with which [`fill`] writes keys.
 const FILL: (usize, usize) = (10, 1000);
@@ -35,6 +36,8 @@ pub struct Driver {
     pub done: Vec<(usize, Done)>,
     scratch: Vec<Done>,
     last_event: Instant,
+    /// [`STALL_TIMEOUT`] by default.
+    pub stall_timeout: Duration,
     timer: Option<TimerFd>,
 }
 
@@ -59,6 +62,7 @@ impl Driver {
             done: Vec::new(),
             scratch: Vec::new(),
             last_event: Instant::now(),
+            stall_timeout: STALL_TIMEOUT,
             timer: None,
         })
     }
@@ -91,7 +95,7 @@ impl Driver {
         let now = Instant::now();
         if self.events.iter().any(|event| event.token() != TIMER) {
             self.last_event = now;
-        } else if now - self.last_event > STALL_TIMEOUT {
+        } else if now - self.last_event > self.stall_timeout {
             return Err(io::Error::new(io::ErrorKind::TimedOut, "the server does not respond"));
         }
         for event in &self.events {
@@ -134,6 +138,8 @@ pub struct Meter<'a> {
     server: &'a Subject,
     begin: Instant,
     end: Instant,
+    /// If set, the measurement lasts at least until this is true.
+    stop: Option<&'a AtomicBool>,
     /// The samples from the end of the warm-up: the time, the result of [`Subject::usage`], and this process's usage.
     before: Option<(Instant, (Usage, Duration), Usage)>,
     operations: u64,
@@ -141,11 +147,24 @@ pub struct Meter<'a> {
     latency: Histogram,
 }
 
-impl Meter<'_> {
+impl<'a> Meter<'a> {
+    pub fn until(server: &'a Subject, stop: &'a AtomicBool) -> Meter<'a> {
+        Meter { stop: Some(stop), ..Meter::new(server, Duration::ZERO) }
+    }
+
     pub fn new(server: &Subject, length: Duration) -> Meter<'_> {
         let begin = Instant::now() + WARM_UP;
         let latency = Histogram::default();
-        Meter { server, begin, end: begin + length, before: None, operations: 0, failures: 0, latency }
+        Meter {
+            server,
+            begin,
+            end: begin + length,
+            stop: None,
+            before: None,
+            operations: 0,
+            failures: 0,
+            latency,
+        }
     }
 
     /// Counts `times` operations, each with the latency `took`. Does nothing during the warm-up.
@@ -171,7 +190,7 @@ impl Meter<'_> {
             self.before = Some((Instant::now(), self.server.usage()?, own));
             return Ok(None);
         };
-        if now < self.end {
+        if now < self.end || self.stop.is_some_and(|stop| !stop.load(Relaxed)) {
             return Ok(None);
         }
         let (usage, all_now) = self.server.usage()?;

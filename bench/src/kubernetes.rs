@@ -13,7 +13,7 @@ mod watcher;
 
 pub use model::Model;
 
-use crate::process::Setup;
+use crate::process::{self, Setup};
 use crate::report::{Better, Figure, Figures};
 use crate::subject::Subject;
 use generator::Generator;
@@ -41,7 +41,7 @@ pub struct Outcome {
 pub fn run(setup: &Setup, model: &Model, length: Duration, logs_steps: bool) -> io::Result<Outcome> {
     fs::create_dir_all(&setup.directory)?;
     let each = model.disk_bytes(length) / 1e9;
-    let (needed, free) = (each * f64::from(setup.members), monitor::free_bytes(setup)? as f64 / 1e9);
+    let (needed, free) = (each * f64::from(setup.members), process::free_bytes(setup)? as f64 / 1e9);
     eprintln!(
         "  {model}: needs {needed:.1} GB of disk ({each:.1} GB for each member); {free:.1} GB are free"
     );
@@ -67,11 +67,14 @@ fn measure(setup: &Setup, subject: &Subject, model: &Model, length: Duration) ->
     eprintln!("  measuring {}: processes {pids:?}, leader {}", setup.binary.display(), subject.pid()?);
 
     let mut monitor = Monitor::start(setup, subject)?;
-    let start = generator.start()?;
+    let (start, writes) = (generator.start()?, model.writes_per_second() * length.as_secs_f64());
     let mut drive = || loop {
         let elapsed = generator.turn()?;
         if elapsed > length && (generator.is_drained() || elapsed > length + DRAIN_TIMEOUT) {
             return monitor.sample(elapsed);
+        }
+        if model.gives_up && generator.tally().late_writes() as f64 > writes / 100.0 {
+            return Err(io::Error::other("over 1 % of all its writes were slow or have failed"));
         }
         monitor.tick(elapsed, generator.tally())?;
     };

@@ -53,6 +53,10 @@ pub enum Kind {
     Pauses {
         keys: u32,
     },
+    /// Fills a database, and measures each job that goes through it.
+    Large {
+        gigabytes: u32,
+    },
     /// Loads `keys` keys, then measures resident memory, restart time and the cost of puts and gets.
     Memory {
         keys: u32,
@@ -100,6 +104,7 @@ impl Load {
             | Kind::Storm { .. }
             | Kind::Logins { .. }
             | Kind::Pauses { .. }
+            | Kind::Large { .. }
             | Kind::Held
             | Kind::Memory { .. } => false,
         }
@@ -110,7 +115,7 @@ impl FromStr for Load {
     type Err = String;
 
     /// `NAME-CONNECTIONS-CLIENTS`, `mixed-RATE`, `connect-RATE`, `storm-CONNECTIONS`, `logins-CLIENTS`, `pauses-KEYS`,
-    /// `held`, `memory` or `memory-KEYS-BYTES`.
+    /// `large-GB`, `held`, `memory` or `memory-KEYS-BYTES`.
     fn from_str(text: &str) -> Result<Load, String> {
         let wrong = || {
             format!("{text:?} is not a load: expected e.g. put-10-100, watch-10-1000, mixed-5000 or memory")
@@ -137,6 +142,9 @@ impl FromStr for Load {
                 let kind = Kind::Logins { clients: number(clients)? };
                 Ok(Load { kind, connections: 10, clients: 1000 })
             }
+            ["large", size] => {
+                Ok(Load { kind: Kind::Large { gigabytes: number(size)? }, connections: 1, clients: 1 })
+            }
             ["pauses", keys] => {
                 Ok(Load { kind: Kind::Pauses { keys: number(keys)? }, connections: 1, clients: 1 })
             }
@@ -158,6 +166,7 @@ impl fmt::Display for Load {
         match self.kind {
             MEMORY => write!(f, "memory"),
             Kind::Memory { keys, value_bytes } => write!(f, "memory-{keys}-{value_bytes}"),
+            Kind::Large { gigabytes } => write!(f, "large-{gigabytes}"),
             Kind::Held => write!(f, "held"),
             Kind::Mixed { rate } => write!(f, "mixed-{rate}"),
             Kind::Connect { rate } => write!(f, "connect-{rate}"),

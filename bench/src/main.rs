@@ -11,6 +11,7 @@ mod headers;
 mod held;
 mod histogram;
 mod kubernetes;
+mod large;
 mod load;
 mod logins;
 mod pauses;
@@ -51,6 +52,7 @@ bench capacity ...                      either form: finds the most Kubernetes n
                     logins-N     latency of authenticated puts while N other users log in
                     pauses-KEYS  worst put and get latency, alone and during lists, compaction, defragmentation, backup
                     memory[-KEYS-BYTES] memory, restart time and cost of puts and gets with KEYS values of BYTES
+                    large-GB     restart, hash, snapshot, compaction, defragmentation and backup of such a database
                     held         memory for large and unread responses; cost of puts with many watchers
   --pairs N         runs of each side, alternating with swapped order (5)
   --seconds S       length of one measurement (5)
@@ -68,6 +70,7 @@ bench kubernetes runs one pair of 1200 seconds by default, and measures all memb
   --fall-seconds S  after S seconds, all rates fall to a third; shows how soon an overload ends (never)
 
 bench capacity always uses three members and mutual TLS. It makes 3 pairs of searches, whose steps take 15 seconds.
+  --confirm-seconds S  each result must then hold for this long, or is lowered until it does (600)
   --chart FILE      where the chart goes, as SVG (capacity.svg in --dir)
 ";
 
@@ -75,7 +78,7 @@ bench capacity always uses three members and mutual TLS. It makes 3 pairs of sea
 enum Task {
     Loads(Vec<Load>),
     Kubernetes(kubernetes::Model),
-    Capacity { chart: PathBuf },
+    Capacity { chart: PathBuf, confirmation: Duration },
 }
 
 #[derive(Debug)]
@@ -105,31 +108,33 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
-    let print = |name: &str, run: Run| {
-        let measured = measure(&arguments, name, run);
+    let print = |name: &str, pairs: usize, run: Run| {
+        let measured = measure(&arguments, name, pairs, run);
         measured.map(|text| println!("{text}")).inspect_err(|text| eprintln!("{name}: {text}")).is_ok()
     };
     let (length, is_ours) = (arguments.length, |setup: &Setup| setup.binary == arguments.ours);
     let succeeded = match &arguments.task {
         Task::Loads(loads) => {
-            let failed = loads
-                .iter()
-                .filter(|load| !print(&load.to_string(), &mut |setup| run::run(setup, **load, length)));
+            let failed = loads.iter().filter(|load| {
+                !print(&load.to_string(), arguments.pairs, &mut |setup| run::run(setup, **load, length))
+            });
             failed.count() == 0
         }
         Task::Kubernetes(model) => {
             let mut is_correct = true;
-            let has_run = print(&model.to_string(), &mut |setup| {
+            let has_run = print(&model.to_string(), arguments.pairs, &mut |setup| {
                 let outcome = kubernetes::run(setup, model, length, is_ours(setup))?;
                 is_correct &= outcome.is_correct || !is_ours(setup);
                 Ok(outcome.figures)
             });
             has_run && is_correct
         }
-        Task::Capacity { chart } => {
+        Task::Capacity { chart, confirmation } => {
             let (mut ours, mut go) = (Capacity::default(), Capacity::default());
-            print("capacity", &mut |setup| {
+            print(&format!("capacity in steps of {length:?}"), arguments.pairs, &mut |setup| {
                 if is_ours(setup) { &mut ours } else { &mut go }.measure(setup, length)
+            }) && print(&format!("capacity for {confirmation:?}"), 1, &mut |setup| {
+                if is_ours(setup) { &mut ours } else { &mut go }.confirm(setup, *confirmation)
             }) && {
                 let servers = if arguments.go.is_some() {
                     &[("Quorate", &ours), ("Go etcd", &go)][..]
@@ -147,7 +152,7 @@ fn main() -> ExitCode {
 /// One run of a load against one server.
 type Run<'a> = &'a mut dyn FnMut(&Setup) -> io::Result<Figures>;
 
-fn measure(arguments: &Arguments, name: &str, run: Run) -> Result<String, String> {
+fn measure(arguments: &Arguments, name: &str, pairs: usize, run: Run) -> Result<String, String> {
     let mut run = |binary: &PathBuf| {
         let setup = Setup {
             binary: binary.clone(),
@@ -160,7 +165,7 @@ fn measure(arguments: &Arguments, name: &str, run: Run) -> Result<String, String
         run(&setup).map_err(|e| format!("{}: {e}", binary.display()))
     };
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
-    for pair in 0..arguments.pairs {
+    for pair in 0..pairs {
         match &arguments.go {
             None => ours.push(run(&arguments.ours)?),
             Some(go) if pair % 2 == 0 => {
@@ -186,7 +191,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     let command = words.next_if(|word| ["kubernetes", "capacity"].contains(&word.as_str()));
     let (own, pairs, seconds) = match command.as_deref() {
         Some("kubernetes") => ([&kubernetes::Model::OPTIONS[..], &["members"]].concat(), 1, 1200.0),
-        Some(_) => (vec!["chart"], 3, 15.0),
+        Some(_) => (vec!["chart", "confirm-seconds"], 3, 15.0),
         None => (vec!["loads", "members"], 5, 5.0),
     };
     let is_capacity = command.as_deref() == Some("capacity");
@@ -196,7 +201,7 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     if given.has("help") {
         return Ok(None);
     }
-    let (pairs, seconds) = (given.value_or("pairs", pairs)?, given.value_or("seconds", seconds)?);
+    let (pairs, length) = (given.value_or("pairs", pairs)?, duration(&given, "seconds", seconds)?);
     let (members, port) =
         (given.value_or("members", if is_capacity { 3 } else { 1 })?, given.value_or("port", 21_300)?);
     let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
@@ -210,8 +215,6 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     if port >= 32_767 - 2 * members {
         return Err(format!("--port {port}: want a port below {}", 32_767 - 2 * members));
     }
-    let length = Duration::try_from_secs_f64(seconds).ok().filter(|length| !length.is_zero());
-    let length = length.ok_or_else(|| format!("--seconds {seconds}: want a number above 0"))?;
     let (ours, go) = match (given.value("ours")?, given.value("go")?, given.value("one")?) {
         (Some(ours), Some(go), None) => (ours, Some(go)),
         (None, None, Some(one)) => (one, None),
@@ -219,19 +222,26 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     };
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
     let task = match command {
-        Some(_) if is_capacity => {
-            Task::Capacity { chart: given.value_or("chart", directory.join("capacity.svg"))? }
-        }
+        Some(_) if is_capacity => Task::Capacity {
+            chart: given.value_or("chart", directory.join("capacity.svg"))?,
+            confirmation: duration(&given, "confirm-seconds", 600.0)?,
+        },
         Some(_) => Task::Kubernetes(model(&given)?),
         None => Task::Loads(
             given.text("loads").unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?,
         ),
     };
     let secure = tls.then(|| TlsSetup::make(&directory)).transpose().map_err(|e| e.to_string())?;
-    if let Task::Capacity { chart } = &task {
+    if let Task::Capacity { chart, .. } = &task {
         check_chart(chart)?;
     }
     Ok(Some(Arguments { ours, go, task, pairs, length, port, members, directory, flags, secure }))
+}
+
+fn duration(given: &arguments::Arguments, name: &str, default_seconds: f64) -> Result<Duration, String> {
+    let seconds = given.value_or(name, default_seconds)?;
+    let duration = Duration::try_from_secs_f64(seconds).ok().filter(|duration| !duration.is_zero());
+    duration.ok_or_else(|| format!("--{name} {seconds}: want a number above 0"))
 }
 
 /// The chart is written only after all searches, which take many minutes.

@@ -58,3 +58,9 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
         resident_anonymous: usage::resident_anonymous(pid)?,
     })
 }
+
+/// The free space on the disk of the data directories.
+pub fn free_bytes(setup: &Setup) -> io::Result<u64> {
+    let file_system = nix::sys::statvfs::statvfs(&setup.directory)?;
+    Ok(file_system.blocks_available() * file_system.fragment_size())
+}

@@ -23,6 +23,7 @@ pub const PATHS: &[&str] = &[
     "/etcdserverpb.Auth/UserGrantRole",
     "/etcdserverpb.Auth/AuthEnable",
     "/etcdserverpb.KV/RangeStream",
+    "/etcdserverpb.Maintenance/HashKV",
 ];
 
 pub mod path {
@@ -41,6 +42,7 @@ pub mod path {
     pub const USER_GRANT_ROLE: usize = 12;
     pub const AUTH_ENABLE: usize = 13;
     pub const RANGE_STREAM: usize = 14;
+    pub const HASH_KV: usize = 15;
 }
 
 pub const VALUE_BYTES: usize = 256;

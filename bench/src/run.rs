@@ -3,6 +3,7 @@
 use crate::connects;
 use crate::driver::{self, Driver, Measurement, Meter, Request, SETTLE};
 use crate::held;
+use crate::large;
 use crate::load::{Kind, Load, READ_KEYS, Unary, WRITE_KEYS};
 use crate::logins;
 use crate::pauses;
@@ -20,7 +21,8 @@ use std::time::{Duration, Instant};
 
 /// The put load that the `held` and `memory` loads use for their measurements.
 const PUTS: Load = Load { kind: Kind::Unary(Unary::Put), connections: 100, clients: 1000 };
-const READY_TIMEOUT: Duration = Duration::from_secs(120);
+/// A start reads the whole database.
+const READY_TIMEOUT: Duration = Duration::from_secs(1200);
 
 /// Runs `load` for `length` and removes the data directory.
 pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
@@ -32,6 +34,8 @@ pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
     let mut server = Subject::new(setup, ready)?;
     let figures = if let Kind::Memory { keys, value_bytes } = load.kind {
         memory(server, (u64::from(keys), value_bytes as usize), length)?
+    } else if let Kind::Large { gigabytes } = load.kind {
+        large::run(setup, server, gigabytes, length)?
     } else {
         if load.needs_keys() {
             driver::fill(&server, 0..READ_KEYS, VALUE_BYTES)?;
@@ -89,7 +93,12 @@ fn measure(server: &Subject, load: Load, length: Duration) -> io::Result<Measure
         Kind::Connect { rate } => return connects::run(server, rate, length),
         Kind::Lease => return streams::lease(server, load.connections, load.clients, length),
         Kind::Watch => return streams::watch(server, load.connections, load.clients, length),
-        Kind::Memory { .. } | Kind::Held | Kind::Pauses { .. } | Kind::Storm { .. } | Kind::Logins { .. } => {
+        Kind::Memory { .. }
+        | Kind::Large { .. }
+        | Kind::Held
+        | Kind::Pauses { .. }
+        | Kind::Storm { .. }
+        | Kind::Logins { .. } => {
             unreachable!("have runs of their own")
         }
         Kind::Mixed { rate } => {

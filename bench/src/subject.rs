@@ -80,8 +80,12 @@ impl Subject {
         &self.targets
     }
 
+    pub fn leader(&self) -> &Member {
+        &self.cluster.members[self.leader]
+    }
+
     pub fn pid(&self) -> io::Result<u32> {
-        Ok(self.cluster.members[self.leader].pid()?)
+        Ok(self.leader().pid()?)
     }
 
     /// Returns the leader's resource usage and the total CPU time of all members.
@@ -95,7 +99,7 @@ impl Subject {
 
     /// Reads the leader's turn counts, which need `--metrics=extensive`. They are 0 if the server lacks the metric.
     pub fn turns(&self) -> io::Result<Turns> {
-        let metrics = self.cluster.members[self.leader].metrics()?;
+        let metrics = self.leader().metrics()?;
         let up_to = |seconds: &str| {
             count(&metrics, &format!("quorate_loop_cpu_seconds_bucket{{thread=\"state\",le=\"{seconds}\"}}"))
         };

@@ -30,7 +30,13 @@ fn text(x: f64, y: f64, anchor: &str, colour: &str, words: &str) -> String {
 
 /// `servers` has one or two, each with its name.
 pub fn draw(servers: &[(&str, &Capacity)]) -> String {
-    let sizes = || servers.iter().flat_map(|(_, server)| server.curve()).map(|(nodes, _)| nodes);
+    let sizes = || {
+        servers
+            .iter()
+            .flat_map(|(_, server)| server.curve())
+            .map(|(nodes, _)| nodes)
+            .chain(servers.iter().map(|(_, server)| server.nodes()).filter(|nodes| *nodes > 0.0))
+    };
     let sizes = sizes().fold(f64::MAX, f64::min) / 1.3..sizes().fold(1.0, f64::max) * 1.3;
     let (x, y) = (|nodes| place(nodes, &sizes, &ACROSS), |ms| place(ms, &LATENCIES_MS, &UP));
     let rule = |path: String, style: &str| format!("<path d='{path}' fill='none' {style}/>\n");
@@ -43,7 +49,7 @@ pub fn draw(servers: &[(&str, &Capacity)]) -> String {
         30.0,
         "start",
         "#172030",
-        "99th percentile of writes or of gets, whichever is longer",
+        "99th percentile of writes or of gets, whichever is longer, in short steps. Dotted: the size that lasts",
     );
     svg += &text(400.0, 376.0, "middle", grey, "Kubernetes nodes");
     for (ms, words) in
@@ -85,7 +91,7 @@ mod tests {
     #[test]
     fn a_point_at_the_limit_lies_on_its_line() {
         let latencies = [(60, vec![0.1]), (70, vec![90.0, LIMIT_MS, 500.0]), (80, vec![1e6])].into();
-        let svg = draw(&[("One", &Capacity { latencies, results: vec![Some(70), None, Some(80)] })]);
+        let svg = draw(&[("One", &Capacity { latencies, results: vec![Some(80)], confirmed: Some(70) })]);
         for part in
             ["M70 195H730' fill='none' stroke='#b92020'", "cy='330'", "cy='195'", "cy='60'", ">One: 3,200<"]
         {

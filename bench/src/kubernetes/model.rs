@@ -32,6 +32,8 @@ pub struct Model {
     pub compaction_interval: Duration,
     /// From this time on, all rates are divided by [`FALL`].
     pub fall: Duration,
+    /// If true, the run ends as soon as the 99th percentile of its writes cannot stay under the limit.
+    pub gives_up: bool,
 }
 
 /// The classes of calls whose latencies are reported.
@@ -64,6 +66,7 @@ impl Default for Model {
             node_bytes: 55_000,
             compaction_interval: Duration::from_secs(300),
             fall: Duration::MAX,
+            gives_up: false,
         }
     }
 }
@@ -81,6 +84,15 @@ impl Model {
     /// Two compactions fall into a step of `length`, and the second has history to remove.
     pub fn for_capacity(nodes: usize, length: Duration) -> Model {
         Model { nodes, node_bytes: 10_000, compaction_interval: length / 3, ..Model::default() }
+    }
+
+    /// Nine compactions fall into a confirmation of `length`.
+    pub fn for_confirmation(nodes: usize, length: Duration) -> Model {
+        Model { compaction_interval: length / 10, gives_up: true, ..Model::for_capacity(nodes, length) }
+    }
+
+    pub fn writes_per_second(&self) -> f64 {
+        self.flows().iter().filter(|flow| flow.kind != Kind::Get).map(|flow| flow.rate).sum()
     }
 
     /// Applies one of [`Model::OPTIONS`].

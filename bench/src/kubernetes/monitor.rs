@@ -66,7 +66,7 @@ impl<'a> Monitor<'a> {
     pub fn sample(&mut self, elapsed: Duration) -> io::Result<()> {
         (self.last, self.elapsed) = (read(self.subject)?, elapsed);
         self.peak_sizes = std::array::from_fn(|n| self.peak_sizes[n].max(self.last.sizes[n]));
-        if free_bytes(self.setup)? < FREE_BYTES_MIN {
+        if process::free_bytes(self.setup)? < FREE_BYTES_MIN {
             return Err(io::Error::other("the disk is almost full"));
         }
         Ok(())
@@ -112,10 +112,4 @@ fn read(subject: &Subject) -> io::Result<Sample> {
         sample.sizes[2] += fs::metadata(member.data.join("member/snap/db"))?.len();
     }
     Ok(sample)
-}
-
-/// The free space on the disk of the data directories.
-pub fn free_bytes(setup: &Setup) -> io::Result<u64> {
-    let file_system = nix::sys::statvfs::statvfs(&setup.directory)?;
-    Ok(file_system.blocks_available() * file_system.fragment_size())
 }

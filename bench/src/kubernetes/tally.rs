@@ -100,6 +100,11 @@ impl Tally {
         [ANY_WRITE, Kind::Get as usize].map(|index| self.latencies[index].quantile_us(0.99) / 1e3)
     }
 
+    /// The writes that were slow, have failed or got no response.
+    pub fn late_writes(&self) -> u64 {
+        self.writes - self.fast_writes
+    }
+
     pub fn answered(&self) -> u64 {
         self.writes + self.gets - self.unanswered
     }
@@ -110,7 +115,7 @@ impl Tally {
 
     /// `explained` is the number of slow writes that mostly waited for the log's sync.
     pub fn figures(&self, explained: u64) -> Figures {
-        let slow = self.writes - self.fast_writes;
+        let slow = self.late_writes();
         let counts = [
             ("writes", self.writes),
             ("  not done in 100 ms", slow),

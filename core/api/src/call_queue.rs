@@ -1,32 +1,35 @@
 //! Queues of calls from which a canceled call is removed in logarithmic time. A call is in a queue at most once.
 
 use crate::backlog::Backlogs;
-use call::CallId;
+use call::{
+    CallId,
+    fair_queue::{FairQueue, Place},
+};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A FIFO queue with one item per call, which also tracks the items' sizes.
+/// A queue with one item per call, in which the connections take turns. It also tracks the items' sizes.
 #[derive(Debug)]
 pub struct CallQueue<T> {
-    /// Each item with its call and its bytes, by its number. Numbers ascend in the order of arrival.
-    items: BTreeMap<u64, (CallId, usize, T)>,
-    numbers: BTreeMap<CallId, u64>,
+    /// Each item with its call and its bytes.
+    items: FairQueue<(CallId, usize, T)>,
+    places: BTreeMap<CallId, Place>,
     by_size: BTreeSet<(usize, CallId)>,
     bytes: usize,
 }
 
 impl<T> Default for CallQueue<T> {
     fn default() -> CallQueue<T> {
-        CallQueue { items: BTreeMap::new(), numbers: BTreeMap::new(), by_size: BTreeSet::new(), bytes: 0 }
+        CallQueue { items: FairQueue::default(), places: BTreeMap::new(), by_size: BTreeSet::new(), bytes: 0 }
     }
 }
 
 impl<T> CallQueue<T> {
     pub fn len(&self) -> usize {
-        self.items.len()
+        self.places.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.items.is_empty()
+        self.places.is_empty()
     }
 
     /// The total size of the items.
@@ -40,23 +43,25 @@ impl<T> CallQueue<T> {
     }
 
     pub fn push(&mut self, id: CallId, bytes: usize, item: T) {
-        let number = self.items.last_key_value().map_or(0, |(last, _)| last + 1);
-        assert!(self.numbers.insert(id, number).is_none(), "{id:?} is queued twice");
-        self.items.insert(number, (id, bytes, item));
+        let place = self.items.push(id.connection, (id, bytes, item));
+        assert!(self.places.insert(id, place).is_none(), "{id:?} is queued twice");
         self.by_size.insert((bytes, id));
         self.bytes += bytes;
     }
 
     pub fn pop(&mut self) -> Option<(CallId, T)> {
-        let (_, &(id, ..)) = self.items.first_key_value()?;
-        Some((id, self.remove(id)?))
+        self.items.pop().map(|entry| (entry.0, self.forget(entry)))
     }
 
     pub fn remove(&mut self, id: CallId) -> Option<T> {
-        let (_, bytes, item) = self.items.remove(&self.numbers.remove(&id)?)?;
+        self.items.remove(*self.places.get(&id)?).map(|entry| self.forget(entry))
+    }
+
+    fn forget(&mut self, (id, bytes, item): (CallId, usize, T)) -> T {
+        self.places.remove(&id);
         self.by_size.remove(&(bytes, id));
         self.bytes -= bytes;
-        Some(item)
+        item
     }
 }
 

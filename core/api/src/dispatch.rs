@@ -226,8 +226,8 @@ impl Services {
             Some(Ok(PeerRequest::TimeToLive(request))) => {
                 lease::time_to_live_when_applied(id.into(), request, Credentials::default(), env)
             }
-            Some(Ok(PeerRequest::HashKv { revision })) => {
-                self.maintenance.hash_kv_for_peer(id, revision, env)
+            Some(Ok(PeerRequest::HashKv { revision, rests })) => {
+                self.maintenance.hash_kv_for_peer(id, revision, rests, env)
             }
             Some(Ok(PeerRequest::DowngradeEnabled)) => downgrade::start_for_peer(id, env),
         }

@@ -39,12 +39,12 @@ pub struct Maintenance {
 impl Maintenance {
     pub fn hash_kv(&mut self, mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
         let pb::HashKvRequest { revision } = call.decode()?;
-        self.hashes.request(call.id.into(), HashTarget::Keys { revision }, env);
+        self.hashes.request(call.id.into(), HashTarget::Keys { revision, rests: false }, env);
         Ok(())
     }
 
-    pub fn hash_kv_for_peer(&mut self, id: RequestId, revision: i64, env: &mut Env<'_>) {
-        self.hashes.request(id.into(), HashTarget::Keys { revision }, env);
+    pub fn hash_kv_for_peer(&mut self, id: RequestId, revision: i64, rests: bool, env: &mut Env<'_>) {
+        self.hashes.request(id.into(), HashTarget::Keys { revision, rests }, env);
     }
 
     pub fn move_leader(&mut self, call: Call, env: &mut Env<'_>) -> Result<(), Status> {

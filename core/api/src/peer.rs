@@ -31,6 +31,8 @@ pub enum PeerRequest {
     /// Revision 0 means the current one.
     HashKv {
         revision: i64,
+        /// Quorate's regular comparison sets this field, which Go etcd ignores.
+        rests: bool,
     },
     DowngradeEnabled,
 }
@@ -94,8 +96,10 @@ fn hash_kv_request(request: &HttpRequest, cluster_id: u64) -> Result<PeerRequest
         return Err(text_error(412, "cluster ID mismatch"));
     }
     let revision = requested_revision(&request.body);
+    let rests =
+        serde_json::from_slice(&request.body).is_ok_and(|body: serde_json::Value| body["rests"] == true);
     revision
-        .map(|revision| PeerRequest::HashKv { revision })
+        .map(|revision| PeerRequest::HashKv { revision, rests })
         .ok_or_else(|| text_error(400, "error unmarshalling request"))
 }
 

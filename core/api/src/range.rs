@@ -5,8 +5,9 @@
 //! any code that drops an unfinished scan must call `State::end_range` or `State::end_stream`.
 
 mod chunked;
+mod fetches;
 
-use self::chunked::ChunkedResponses;
+use self::{chunked::ChunkedResponses, fetches::Fetches};
 use crate::{
     auth::{access, credentials::Credentials},
     call_queue::{CallQueue, StreamQueue},
@@ -19,7 +20,7 @@ use crate::{
     waits::{Deadline, Ticket, Wait, WaitFor},
 };
 use call::{CallId, Charge, Status};
-use member::reader::{Interest, LARGE_ROWS, ReadDone, ReadJob, Wanted};
+use member::reader::{Interest, ReadDone, ReadJob, Wanted};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
 use state::{
@@ -48,15 +49,6 @@ struct Scan {
     charge: Charge,
 }
 
-/// A large response whose values have not been read yet.
-#[derive(Debug)]
-struct QueuedFetch {
-    step: FetchStep,
-    fetch: Box<RangeFetch>,
-    timing: CallTiming,
-    charge: Charge,
-}
-
 /// The reads in progress. Each collection is bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Ranges {
@@ -64,9 +56,7 @@ pub struct Ranges {
     scans: CallQueue<Scan>,
     /// The open RangeStream calls. A stream is taken out while a reader thread builds its next message.
     streams: StreamQueue<Box<RangeStream>>,
-    queued_fetches: CallQueue<QueuedFetch>,
-    /// The large response that a reader thread is building. Only one is built at a time.
-    running_fetch: Option<(Ticket, Charge)>,
+    fetches: Fetches,
     chunked: ChunkedResponses,
     fault: Option<state::Error>,
 }
@@ -219,7 +209,7 @@ impl Ranges {
         for _ in 0..SLICES_PER_TURN.min(self.streams.ready_count()) {
             self.advance_stream(env);
         }
-        self.start_queued_fetch(env);
+        self.fetches.start(self.scans.bytes(), env);
         self.chunked.advance(env);
     }
 
@@ -299,39 +289,16 @@ impl Ranges {
 
     /// Starts a reader job that reads the values and builds the response. A large response is queued first.
     fn fetch(&mut self, id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) {
-        if fetch.len() < LARGE_ROWS {
+        if fetch.is_small() {
             start_fetch(id, step, fetch, env);
             return;
         }
-        let charge = env.budget.charge(fetch.bytes());
-        self.queued_fetches.push(
-            id,
-            charge.bytes(),
-            QueuedFetch { step, fetch, timing: env.timer.current, charge },
-        );
-        self.start_queued_fetch(env);
+        self.fetches.push(id, step, fetch, env);
+        self.fetches.start(self.scans.bytes(), env);
     }
 
-    /// Starts the next large fetch if no large fetch is running and other work uses at most half of the memory budget.
-    fn start_queued_fetch(&mut self, env: &mut Env<'_>) {
-        if self.running_fetch.is_some() || self.queued_fetches.is_empty() {
-            return;
-        }
-        // Do not count the memory of scans and queued fetches. That memory is released by running their fetches, so
-        // waiting for its release here could deadlock.
-        let used_by_others =
-            env.budget.used().saturating_sub(self.scans.bytes() + self.queued_fetches.bytes());
-        if used_by_others <= env.budget.limit() / 2
-            && let Some((id, QueuedFetch { step, fetch, timing, charge })) = self.queued_fetches.pop()
-        {
-            env.timer.current = timing;
-            self.running_fetch = Some((start_fetch(id, step, fetch, env), charge));
-        }
-    }
-
-    /// Lets the next large fetch start if the finished job, `ticket`, was the running large fetch.
     pub fn on_job_finished(&mut self, ticket: Ticket) {
-        self.running_fetch.take_if(|(running, _)| *running == ticket);
+        self.fetches.on_job_finished(ticket);
     }
 
     pub fn on_fetched(&mut self, id: CallId, step: FetchStep, done: ReadDone, env: &mut Env<'_>) {
@@ -352,6 +319,7 @@ impl Ranges {
             (Fetched::Reply(reply), FetchStep::StreamMessage { stream, is_last }) => {
                 return self.send_stream_message(id, stream, &reply, is_last, env);
             }
+            (Fetched::Unfinished(fetch), step) => return self.fetch(id, step, fetch, env),
             (Fetched::TooLarge { bytes }, step) => {
                 let in_stream = matches!(step, FetchStep::StreamMessage { .. });
                 return env.fail(id, &status::response_too_large(bytes, unchunked_bytes_max(env), in_stream));
@@ -384,7 +352,7 @@ impl Ranges {
         }
         let step = match wait.map(|wait| wait.next) {
             Some(Continuation::Fetch { step, .. }) => Some(step),
-            _ => self.queued_fetches.remove(id).map(|queued| queued.step),
+            _ => self.fetches.remove(id),
         };
         if let Some(FetchStep::StreamMessage { mut stream, .. }) = step {
             state.end_stream(&mut stream);
@@ -417,10 +385,7 @@ impl Ranges {
     }
 
     pub fn is_idle(&self) -> bool {
-        self.scans.is_empty()
-            && self.streams.is_empty()
-            && self.queued_fetches.is_empty()
-            && self.chunked.is_empty()
+        self.scans.is_empty() && self.streams.is_empty() && self.fetches.is_empty() && self.chunked.is_empty()
     }
 }
 
@@ -444,7 +409,7 @@ fn run_while_wanted(
     env: &mut Env<'_>,
     job: impl FnOnce(Ticket, Wanted) -> ReadJob,
 ) -> Ticket {
-    let (_interest, wanted) = Interest::new();
+    let (_interest, wanted) = Interest::new(id.connection);
     env.run_on_reader(id, Continuation::Fetch { step, _interest }, |tag| job(tag, wanted))
 }
 

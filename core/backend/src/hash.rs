@@ -15,19 +15,55 @@ pub enum HashScope {
     Everything,
 }
 
-/// Hashes the committed contents only. Reads the whole file, so call it on a reader thread.
+/// Hashes the committed contents in one call.
 pub fn hash(read_tx: &ReadTx, scope: HashScope) -> Result<u32> {
-    let mut hash = 0;
-    for bucket in read_tx.buckets()? {
-        hash = crc32c_append(hash, &bucket);
-        let skips = scope == HashScope::Comparable && bucket == Bucket::Meta.name();
-        let mut cursor = read_tx.cursor(&bucket)?;
-        while let Some((key, value)) = cursor.next()? {
-            if skips && [meta::CONSISTENT_INDEX, meta::TERM, meta::STORAGE_VERSION].contains(&&key[..]) {
-                continue;
-            }
-            hash = crc32c_append(crc32c_append(hash, &key), &value);
+    let mut work = FileHash::new(read_tx.clone(), scope);
+    loop {
+        if let Some(hash) = work.read_slice(usize::MAX)? {
+            return Ok(hash);
         }
     }
-    Ok(hash)
+}
+
+/// A [`hash`] in progress.
+#[derive(Debug)]
+pub struct FileHash {
+    read_tx: ReadTx,
+    scope: HashScope,
+    hash: u32,
+    buckets_done: usize,
+    /// The position in the next bucket.
+    cursor: Option<bolt::Cursor>,
+}
+
+impl FileHash {
+    pub fn new(read_tx: ReadTx, scope: HashScope) -> FileHash {
+        FileHash { read_tx, scope, hash: 0, buckets_done: 0, cursor: None }
+    }
+
+    /// Reads about `bytes` of rows. Returns the hash after the last slice.
+    pub fn read_slice(&mut self, mut bytes: usize) -> Result<Option<u32>> {
+        for bucket in self.read_tx.buckets()?.into_iter().skip(self.buckets_done) {
+            let skips = self.scope == HashScope::Comparable && bucket == Bucket::Meta.name();
+            let cursor = match &mut self.cursor {
+                Some(cursor) => cursor,
+                none => {
+                    self.hash = crc32c_append(self.hash, &bucket);
+                    none.insert(self.read_tx.cursor(&bucket)?)
+                }
+            };
+            while let Some((key, value)) = cursor.next()? {
+                if skips && [meta::CONSISTENT_INDEX, meta::TERM, meta::STORAGE_VERSION].contains(&&key[..]) {
+                    continue;
+                }
+                self.hash = crc32c_append(crc32c_append(self.hash, &key), &value);
+                bytes = bytes.saturating_sub(key.len() + value.len());
+                if bytes == 0 {
+                    return Ok(None);
+                }
+            }
+            (self.cursor, self.buckets_done) = (None, self.buckets_done + 1);
+        }
+        Ok(Some(self.hash))
+    }
 }

@@ -23,6 +23,6 @@ pub use bolt::{Error, KEY_MAX, Place, ReadTx, Result, Slice};
 pub use bucket::Bucket;
 pub use buffer::{Buffer, Ticket};
 pub use committer::{Abandoned, Committer};
-pub use hash::{HashScope, hash};
+pub use hash::{FileHash, HashScope, hash};
 pub use schema::{meta, row_key};
 pub use view::{RowCursor, View};

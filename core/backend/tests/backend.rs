@@ -138,6 +138,9 @@ fn defragmentation_keeps_all_buckets_and_rows() {
     let before = backend::hash(buffer.read_tx(), backend::HashScope::Everything).unwrap();
     buffer.defragmented(committer.defragment().unwrap().unwrap());
     assert_eq!(backend::hash(buffer.read_tx(), backend::HashScope::Everything).unwrap(), before);
+    let mut sliced = backend::FileHash::new(buffer.read_tx().clone(), backend::HashScope::Everything);
+    assert_eq!(sliced.read_slice(1).unwrap(), None);
+    assert_eq!((0..10_000).find_map(|_| sliced.read_slice(1).unwrap()), Some(before));
     assert_eq!(
         mains(&buffer.view(), 0),
         (1..=BATCH_CHANGES_MAX as i64).filter(|m| m % 5 == 0).collect::<Vec<_>>()

@@ -64,7 +64,7 @@ pub struct Options {
     pub cache_bytes: usize,
     /// Page size of a file that is created; an existing file keeps its own.
     pub page_size: usize,
-    /// Skips both fdatasyncs of a commit (`--unsafe-no-fsync`).
+    /// Skips both fdatasyncs of a commit, for a scratch file.
     pub no_sync: bool,
     /// Approximate bytes copied per defragmentation step. Commits wait while a step runs.
     pub defragment_chunk_bytes: usize,

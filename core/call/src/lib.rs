@@ -6,6 +6,7 @@
 
 mod budget;
 pub mod code;
+pub mod fair_queue;
 mod headers;
 pub mod http;
 mod outbox;

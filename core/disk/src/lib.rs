@@ -13,6 +13,7 @@ pub mod real;
 #[cfg(feature = "sim")]
 pub mod sim;
 pub mod small_file;
+pub mod unsynced;
 
 use std::{fmt::Debug, io, path::Path, sync::Arc};
 
@@ -83,6 +84,10 @@ pub trait Disk: Send + Sync + Debug {
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
+    /// False if syncs do nothing. Work that only makes them quicker is then skipped.
+    fn is_durable(&self) -> bool {
+        true
+    }
     /// Measures the file system that holds `path`. Returns `None` if it has no known size.
     fn space(&self, _path: &Path) -> Option<Space> {
         None

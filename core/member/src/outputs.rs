@@ -93,7 +93,8 @@ pub enum Notice {
     CompactionFinished {
         revision: i64,
         removed: u64,
-        hash: u32,
+        /// `None` if the compaction has read only the rows that it removed.
+        hash: Option<u32>,
         took_ms: u64,
     },
     AutoCompaction {

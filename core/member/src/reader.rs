@@ -1,9 +1,9 @@
 //! Long or uncached reads. They run on immutable views, so they do not block applying.
 //!
-//! The `etcd` program calls [`run`] on reader threads, and the simulation calls it directly. A job's `tag` is copied
+//! The `etcd` program calls [`run_slice`] on reader threads, and the simulation calls [`run`]. A job's `tag` is copied
 //! into its result, so that the main loop can find the call that waits for it.
 
-use backend::{HashScope, Place, ReadTx, Slice, View};
+use backend::{FileHash, HashScope, Place, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
     Census, Change, CompactionRead, HashKv, HashWork, UsageWalk,
@@ -11,13 +11,19 @@ use mvcc::{
 };
 use sha2::{Digest, Sha256};
 use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch};
-use std::sync::{Arc, Weak};
+use std::{
+    ops::ControlFlow,
+    sync::{Arc, Weak},
+};
 
 /// Bytes of one chunk of a database image, as etcd sends them.
 pub const IMAGE_CHUNK_BYTES: usize = 32 * 1024;
 
 /// Chunks read in one job.
 const IMAGE_CHUNKS_PER_JOB: usize = 8;
+
+/// Bytes of rows in one slice of a hash.
+const HASH_SLICE_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
 pub enum ReadJob {
@@ -41,16 +47,19 @@ pub enum ReadJob {
     },
     HashKv {
         tag: u64,
-        work: HashWork,
+        work: Box<HashWork>,
+        pace: Pace,
     },
     /// Hashes every bucket, for `Maintenance.Hash`.
     Hash {
         tag: u64,
-        read_tx: ReadTx,
+        work: FileHash,
+        pace: Pace,
     },
     /// The next chunks of a database image.
     Image {
         tag: u64,
+        connection: u64,
         image: Box<ImageReader>,
     },
     /// Verifies about `bytes` of pages on the disk, for the background pass.
@@ -81,18 +90,32 @@ pub struct Interest {
 
 /// The job's side of an [`Interest`].
 #[derive(Debug)]
-pub struct Wanted(Weak<()>);
+pub struct Wanted {
+    held: Weak<()>,
+    connection: u64,
+}
+
+/// How a hash goes on after a slice.
+#[derive(Debug)]
+pub enum Pace {
+    Prompt,
+    /// At once, unless its client has gone.
+    WhileWanted(Wanted),
+    /// After a rest that is as long as the slice. Longer rests would make the file grow, because the hash keeps the
+    /// pages of its view from being reused.
+    Resting,
+}
 
 impl Interest {
-    pub fn new() -> (Interest, Wanted) {
+    pub fn new(connection: u64) -> (Interest, Wanted) {
         let held = Arc::new(());
-        let wanted = Wanted(Arc::downgrade(&held));
+        let wanted = Wanted { held: Arc::downgrade(&held), connection };
         (Interest { _held: held }, wanted)
     }
 }
 
-/// A response with at least this many rows counts as large.
-pub const LARGE_ROWS: usize = 64;
+/// The party of the watchers that catch up. No connection has this number.
+const WATCHERS: u64 = u64::MAX;
 
 /// The scheduling class of a job, named after what waits for the result. Jobs of different classes never wait for each
 /// other.
@@ -102,18 +125,39 @@ pub enum Waiter {
     Entry,
     /// A client that reads a few values.
     Few,
-    /// A client that reads many values, or background work.
-    Many,
+    /// A client that reads many values. The parties, which are connections, take turns.
+    Many { party: u64 },
+    /// Work that goes through the database.
+    Background,
 }
 
 impl ReadJob {
+    pub fn hash_file(tag: u64, read_tx: ReadTx, pace: Pace) -> ReadJob {
+        ReadJob::Hash { tag, work: FileHash::new(read_tx, HashScope::Comparable), pace }
+    }
+
     pub fn waiter(&self) -> Waiter {
         match self {
             ReadJob::Rows(_) => Waiter::Entry,
             ReadJob::Previous(_) => Waiter::Few,
-            ReadJob::Range { fetch, .. } if fetch.len() < LARGE_ROWS => Waiter::Few,
-            _ => Waiter::Many,
+            ReadJob::Range { fetch, .. } if fetch.is_small() => Waiter::Few,
+            ReadJob::Range { wanted, .. } | ReadJob::Chunk { wanted, .. } => {
+                Waiter::Many { party: wanted.connection }
+            }
+            ReadJob::Image { connection, .. } => Waiter::Many { party: *connection },
+            ReadJob::History(_) => Waiter::Many { party: WATCHERS },
+            ReadJob::Compaction(_)
+            | ReadJob::HashKv { .. }
+            | ReadJob::Hash { .. }
+            | ReadJob::Scrub { .. }
+            | ReadJob::Census { .. }
+            | ReadJob::Usage { .. } => Waiter::Background,
         }
+    }
+
+    /// True for [`Pace::Resting`].
+    pub fn rests(&self) -> bool {
+        matches!(self, ReadJob::HashKv { pace: Pace::Resting, .. })
     }
 }
 
@@ -140,7 +184,7 @@ pub enum ReadDone {
         tag: u64,
         fetched: Fetched,
     },
-    /// The job's [`Interest`] was dropped, and nothing was read.
+    /// The job's [`Interest`] was dropped.
     Skipped {
         tag: u64,
     },
@@ -224,10 +268,20 @@ impl ImageReader {
     }
 }
 
-/// Runs a job. An error means that the disk or the file is faulty, and is fatal.
-pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
+/// Runs all slices of a job.
+pub fn run(mut job: ReadJob) -> Result<ReadDone, state::Error> {
+    loop {
+        match run_slice(job)? {
+            ControlFlow::Break(done) => return Ok(done),
+            ControlFlow::Continue(rest) => job = rest,
+        }
+    }
+}
+
+/// Runs one slice of a hash, or the whole of another job. An error means that the disk or the file is faulty, and is fatal.
+pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::Error> {
     let fault = state::Error::from_mvcc;
-    Ok(match job {
+    Ok(ControlFlow::Break(match job {
         ReadJob::History(HistoryJob { view, pass }) => {
             let (changes, next) =
                 mvcc::history(&view, pass.from, pass.to + 1, REVISIONS_PER_PASS_MAX).map_err(fault)?;
@@ -242,8 +296,11 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             rows.warm()?;
             ReadDone::Rows
         }
-        ReadJob::Range { tag, wanted, .. } | ReadJob::Chunk { tag, wanted, .. }
-            if wanted.0.strong_count() == 0 =>
+        ReadJob::Range { tag, wanted, .. }
+        | ReadJob::Chunk { tag, wanted, .. }
+        | ReadJob::HashKv { tag, pace: Pace::WhileWanted(wanted), .. }
+        | ReadJob::Hash { tag, pace: Pace::WhileWanted(wanted), .. }
+            if wanted.held.strong_count() == 0 =>
         {
             ReadDone::Skipped { tag }
         }
@@ -252,11 +309,15 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             let piece = rest.next_chunk()?;
             ReadDone::Chunk { tag, rest, piece }
         }
-        ReadJob::HashKv { tag, work } => ReadDone::HashKv { tag, hash: work.run().map_err(fault)? },
-        ReadJob::Hash { tag, read_tx } => {
-            ReadDone::Hash { tag, hash: backend::hash(&read_tx, HashScope::Comparable)? }
-        }
-        ReadJob::Image { tag, mut image } => {
+        ReadJob::HashKv { tag, mut work, pace } => match work.read_slice(HASH_SLICE_BYTES).map_err(fault)? {
+            Some(hash) => ReadDone::HashKv { tag, hash },
+            None => return Ok(ControlFlow::Continue(ReadJob::HashKv { tag, work, pace })),
+        },
+        ReadJob::Hash { tag, mut work, pace } => match work.read_slice(HASH_SLICE_BYTES)? {
+            Some(hash) => ReadDone::Hash { tag, hash },
+            None => return Ok(ControlFlow::Continue(ReadJob::Hash { tag, work, pace })),
+        },
+        ReadJob::Image { tag, mut image, .. } => {
             let mut chunks = Vec::new();
             while chunks.len() < IMAGE_CHUNKS_PER_JOB
                 && let Some(chunk) = image.next()?
@@ -274,5 +335,5 @@ pub fn run(job: ReadJob) -> Result<ReadDone, state::Error> {
             walk.read(&view).map_err(fault)?;
             ReadDone::Usage { tag, walk }
         }
-    })
+    }))
 }

@@ -7,8 +7,9 @@ use crate::{
     KeyRange, Revision,
     key::Key,
     key_map::KeyMap,
-    versions::{EarlierVersions, Found, KeyState},
+    versions::{Dropped, EarlierVersions, Found, KeyState},
 };
+use backend::row_key::RowKey;
 use bytes::Bytes;
 use std::ops::{Bound, ControlFlow};
 
@@ -33,6 +34,8 @@ pub(crate) struct Index {
     earlier: EarlierVersions,
     /// Number of keys that exist at the current revision.
     live: usize,
+    /// Stored rows that are no version of a key, ascending: tombstones of deleted keys, and rows of revision 0.
+    ignored: Vec<RowKey>,
 }
 
 impl Index {
@@ -68,18 +71,25 @@ impl Index {
         now
     }
 
-    /// Adds a row read at restart. The rows of a key must arrive in ascending order.
-    pub fn restore(&mut self, key: &[u8], state: KeyState) {
+    /// Adds a row read at restart. Rows must arrive in ascending order. Returns true if the row is the first version of
+    /// its key.
+    pub fn restore(&mut self, key: &[u8], state: KeyState) -> bool {
+        let mut is_first = false;
         self.keys.update(key, |known| {
-            let Some(known) = known else {
-                self.live += usize::from(state.is_live());
-                return Some(state);
-            };
-            self.live -= usize::from(known.is_live());
-            self.earlier.restore(known, state);
-            self.live += usize::from(known.is_live());
-            None
+            match known {
+                None if state.row().main > 0 => {
+                    is_first = true;
+                    self.live += usize::from(state.is_live());
+                }
+                Some(known) if known.is_live() || state.is_live() => {
+                    self.live = self.live + usize::from(state.is_live()) - usize::from(known.is_live());
+                    self.earlier.replace(known, state);
+                }
+                _ => self.ignored.push(state.row()),
+            }
+            is_first.then_some(state)
         });
+        is_first
     }
 
     /// Deletes every live key of the range, in key order. `write` receives each key and its last state, and returns the
@@ -116,15 +126,17 @@ impl Index {
         step_budget.resume()
     }
 
-    /// Compacts up to `budget` keys at `revision`, starting after the key `resume`. `keep` is called with each revision
-    /// `<= revision` that survives. Returns the key after which to resume, or `None` when all keys are done.
+    /// Compacts up to `budget` keys at `revision`, starting after the key `resume`.
+    /// Returns the key after which to resume, or `None` when all keys are done.
     pub fn compact(
         &mut self,
         resume: Option<&Key>,
         budget: usize,
         revision: i64,
-        mut keep: impl FnMut(Revision),
+        dropped: &mut Dropped,
     ) -> Option<Key> {
+        let ignored = self.ignored.partition_point(|row| row.main <= revision);
+        self.ignored.drain(..ignored).for_each(|row| dropped.add(row));
         // Allocate the full capacity although little may be needed: an allocation this large makes glibc's allocator
         // consolidate the small chunks freed so far. Consolidating at every step avoids one pause of 0.1 s or more for
         // the whole index.
@@ -132,7 +144,7 @@ impl Index {
         let mut step_budget = StepBudget::new(budget, resume);
         self.keys.each_mut((resume.map_or(Bound::Unbounded, after), Bound::Unbounded), |key, now| {
             step_budget.step(key)?;
-            if self.earlier.compact(now, revision, &mut keep) {
+            if self.earlier.compact(now, revision, dropped) {
                 empty.push(key.clone());
             }
             ControlFlow::Continue(())
@@ -222,7 +234,7 @@ mod tests {
         fn rows_are_restored(rows in prop::collection::vec((0..9u32, any::<bool>()), 0..60)) {
             let (mut written, mut restored) = (Index::default(), Index::default());
             for (main, (n, tombstone)) in rows.into_iter().enumerate() {
-                let (key, at) = (key(n), Revision { main: main as i64, sub: 0 });
+                let (key, at) = (key(n), Revision { main: main as i64 + 1, sub: 0 });
                 let state = if tombstone {
                     written.delete_range(&KeyRange::new(key.clone().into(), Bytes::new()), |_, _| at);
                     KeyState::tombstone(at)
@@ -270,12 +282,11 @@ mod tests {
                     keys.remove(&key);
                 }
                 prop_assert_eq!(index.live(), keys.len());
-                let (mut resume, mut kept) = (None, 0);
+                let mut resume = None;
                 loop {
-                    resume = index.compact(resume.as_ref(), budget, main + 1, |_| kept += 1);
+                    resume = index.compact(resume.as_ref(), budget, main + 1, &mut Dropped::default());
                     if resume.is_none() { break }
                 }
-                prop_assert_eq!(kept, keys.len());
                 check(&index, &keys);
                 for (key, modified) in &keys {
                     prop_assert_eq!(index.find(key, main).map(|found| found.modified.main), Some(*modified));

@@ -32,7 +32,7 @@ pub use revision::Revision;
 pub use row::KeyValueRef;
 pub use store::{
     Mvcc,
-    compact::{CompactionRead, CompactionStep},
+    compact::{CompactionRead, CompactionStep, HASHED_BYTES_MAX},
     hash::{COMPACTION_HASHES_MAX, CompactionHash, HashJob, HashKv, HashWork},
     restore::{Indexer, Restored, SpawnThread},
     scan::{Collect, Hits, Scan},

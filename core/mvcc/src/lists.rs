@@ -47,15 +47,16 @@ impl<T: Default> Lists<T> {
     }
 
     /// Removes the list with this number. Panics if there is no such list.
-    pub fn remove(&mut self, number: usize) {
+    pub fn remove(&mut self, number: usize) -> T {
         let (at, chunk) = (number / CHUNK, &mut self.chunks[number / CHUNK]);
         if chunk.len() == CHUNK {
             self.open.push(at);
         }
-        chunk.remove(number % CHUNK);
+        let list = chunk.remove(number % CHUNK);
         if chunk.is_empty() {
             *chunk = Slab::new();
         }
+        list
     }
 
     #[cfg(test)]
@@ -85,7 +86,7 @@ mod tests {
         assert_eq!(again, [7, 8, CHUNK, 3 * CHUNK]);
         assert_eq!(lists.len(), 3 * CHUNK + 1);
         assert_eq!(lists.get(9), Some(&vec![9]));
-        (CHUNK..2 * CHUNK).for_each(|number| lists.remove(number));
+        (CHUNK..2 * CHUNK).for_each(|number| _ = lists.remove(number));
         assert_eq!(lists.chunks[1].capacity(), 0, "an empty chunk takes no memory");
     }
 }

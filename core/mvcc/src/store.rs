@@ -30,6 +30,8 @@ pub struct Mvcc {
     current: i64,
     /// The last compacted revision, whether or not its rows are removed yet; -1 before the first compaction.
     compacted: i64,
+    /// No two committed rows below this revision have the same key.
+    distinct_below: i64,
     /// The number of open scans at each revision. A compaction removes nothing while a scan of a lower revision is
     /// open.
     pins: BTreeMap<i64, usize>,

@@ -3,7 +3,10 @@
 //! The current version is stored in the index itself. Earlier versions are in separate lists, which only historical
 //! reads and compaction access. Invariant: the revisions of a key ascend.
 
+mod dropped;
 mod list;
+
+pub(crate) use dropped::Dropped;
 
 use self::list::VersionList;
 use crate::{Error, Revision, error::corrupt, lists::Lists};
@@ -83,6 +86,10 @@ impl KeyState {
         })
     }
 
+    pub fn row(&self) -> RowKey {
+        RowKey { tombstone: !self.is_live(), ..self.at().into() }
+    }
+
     fn is_before(&self, change: Revision) -> bool {
         self.main < change.main || self.main == change.main && i64::from(self.sub) < change.sub
     }
@@ -118,14 +125,6 @@ impl EarlierVersions {
         }
     }
 
-    /// Like [`EarlierVersions::replace`], for a row read at restart. A tombstone is ignored if the key is already
-    /// deleted.
-    pub fn restore(&mut self, now: &mut KeyState, by: KeyState) {
-        if now.is_live() || by.is_live() {
-            self.replace(now, by);
-        }
-    }
-
     fn flush_pending(&mut self) {
         for list in self.pending.iter().filter_map(|state| self.lists.get(state.list as usize)) {
             list.prefetch_end();
@@ -148,45 +147,32 @@ impl EarlierVersions {
         list.get(list.count_before(before).checked_sub(1)?).found()
     }
 
-    /// Drops the key's versions that a compaction at `revision` makes unreachable. Calls `keep` with each surviving
-    /// revision up to `revision`; normally there is at most one. Returns true if no version is left.
+    /// Drops the key's versions that a compaction at `revision` makes unreachable.
+    /// Returns true if no version is left.
     ///
     /// The rule is that of etcd 3.5.16 and later: keep the newest version up to `revision`, but keep a tombstone only
     /// if it is exactly at `revision`.
     ///
     /// One case differs from etcd. If the transaction at `revision` deletes a key and puts it again, both rows are
     /// kept. etcd deletes the new row, although its index still refers to it.
-    pub fn compact(&mut self, now: &mut KeyState, revision: i64, mut keep: impl FnMut(Revision)) -> bool {
+    pub fn compact(&mut self, now: &mut KeyState, revision: i64, dropped: &mut Dropped) -> bool {
         self.flush_pending();
-        if now.main < revision {
-            self.forget(now);
-            if let Some(found) = now.found() {
-                keep(found.modified);
+        if let Some(list) = self.lists.get_mut(now.list as usize) {
+            let gone = if now.main < revision { list.len() } else { unreachable(list, now, revision) };
+            if gone == list.len() {
+                dropped.add_list(self.lists.remove(now.list as usize));
+                now.list = NO_LIST;
+            } else {
+                dropped.add_list(list.remove_oldest(gone));
+                dropped.has_survivor |= list.get(0).main <= revision;
             }
-            return !now.is_live();
         }
-        let Some(list) = self.lists.get_mut(now.list as usize) else {
-            if now.main == revision {
-                keep(now.at());
-            }
-            return false;
-        };
-        let (gone, len) = (unreachable(list, now, revision), list.len());
-        let kept = (gone..len).map(|index| list.get(index)).chain([*now]);
-        kept.take_while(|state| state.main <= revision).for_each(|state| keep(state.at()));
-        if gone == len {
-            self.forget(now);
-        } else {
-            list.remove_oldest(gone);
+        let is_gone = now.main < revision && !now.is_live();
+        if is_gone {
+            dropped.add(now.row());
         }
-        false
-    }
-
-    fn forget(&mut self, now: &mut KeyState) {
-        if now.list != NO_LIST {
-            self.lists.remove(now.list as usize);
-            now.list = NO_LIST;
-        }
+        dropped.has_survivor |= now.main <= revision && !is_gone;
+        is_gone
     }
 }
 
@@ -293,14 +279,19 @@ mod tests {
         ];
         for (script, revision, left, kept) in table {
             let (mut now, mut earlier) = key(script);
-            let mut keep = Vec::new();
-            let empty = earlier.compact(&mut now, revision, |at| keep.push(name(at)));
+            let mut dropped = Dropped::default();
+            let empty = earlier.compact(&mut now, revision, &mut dropped);
             assert_eq!(
                 if empty { String::new() } else { show(&now, &earlier) },
                 left,
                 "{script} at {revision}"
             );
-            assert_eq!(keep.join(" "), kept, "{script} at {revision}");
+            assert_eq!(dropped.has_survivor, !kept.is_empty(), "{script} at {revision}");
+            dropped.file(usize::MAX);
+            let gone = std::iter::from_fn(|| dropped.pop_if(|_| true));
+            let gone: String =
+                gone.map(|row| name(row.into()) + if row.tombstone { "t " } else { " " }).collect();
+            assert_eq!((gone + left).trim_end(), script, "at {revision}");
             assert_eq!(earlier.lists.len(), usize::from(left.contains(' ')), "{script} at {revision}");
         }
     }
@@ -308,11 +299,11 @@ mod tests {
     #[test]
     fn version_and_creation_survive_compaction() {
         let (mut now, mut earlier) = key("2 3 4 7");
-        earlier.compact(&mut now, 4, |_| {});
+        earlier.compact(&mut now, 4, &mut Dropped::default());
         let found =
             Found { modified: Revision { main: 4, sub: 0 }, created: 2, version: 3, is_latest: false };
         assert_eq!(earlier.find(&now, Revision::after(4)), Some(found));
-        earlier.compact(&mut now, 8, |_| {});
+        earlier.compact(&mut now, 8, &mut Dropped::default());
         assert_eq!(now.put(Revision { main: 9, sub: 0 }).version, 5);
     }
 
@@ -325,13 +316,5 @@ mod tests {
             let found = Found { modified: row.into(), created: 3, version: 1 << 40, is_latest: false };
             assert_eq!(read, fits.then_some(found));
         }
-    }
-
-    #[test]
-    fn a_second_tombstone_changes_nothing() {
-        let (mut now, mut earlier) = key("2 5t");
-        earlier.restore(&mut now, KeyState::tombstone(Revision { main: 6, sub: 0 }));
-        earlier.flush_pending();
-        assert_eq!(show(&now, &earlier), "2 5t");
     }
 }

@@ -26,7 +26,7 @@ mod writer;
 pub use chunked::ChunkedResponse;
 pub use cold::{ColdRows, Stop};
 pub use deferred::DeferredRanges;
-pub use fetch::{Fetched, RangeFetch};
+pub use fetch::{FetchStage, Fetched, RangeFetch};
 pub use invalid::Invalid;
 pub use range::{INLINE_ROWS_MAX, KvResponse, RangeStart};
 pub use reply::{CachedRow, HeaderFields, KvReply};

@@ -6,8 +6,14 @@ mod rounds;
 
 pub use rounds::Intervals;
 
-use crate::{Context, Outputs, Response, TOKENS, survey};
-use member::{Member, reader::ReadJob};
+use crate::{
+    Context, Outputs, Response, TOKENS,
+    survey::{self, Patience},
+};
+use member::{
+    Member,
+    reader::{Pace, ReadJob},
+};
 use mvcc::{HashJob, HashKv};
 use notation::hex;
 use rounds::{Kind, NOBODY, PeerHashes, Query, Rounds, Step};
@@ -84,7 +90,9 @@ impl CorruptionCheck {
             Query::Read => cx.member.read(TOKEN),
             Query::OwnHash => match cx.member.state_mut().hash_kv(0) {
                 Ok(HashJob::Done(hash)) => self.on_own_hash(hash, cx, out),
-                Ok(HashJob::Work(work)) => cx.jobs.reads.push(ReadJob::HashKv { tag: TOKEN, work }),
+                Ok(HashJob::Work(work)) => {
+                    cx.jobs.reads.push(ReadJob::HashKv { tag: TOKEN, work, pace: Pace::Prompt })
+                }
                 Err(_) => self.rounds.give_up(),
             },
         }
@@ -94,7 +102,9 @@ impl CorruptionCheck {
         let own = cx.member.settings().member_id;
         let peers = cx.member.state().members().iter().filter(|peer| peer.id != own);
         self.pending = peers
-            .map(|peer| (survey::ask(&peer.peer_urls, revision, HASH_TIMEOUT_MS, cx, out), peer.id))
+            .map(|peer| {
+                (survey::ask(&peer.peer_urls, revision, Patience::prompt(HASH_TIMEOUT_MS), cx, out), peer.id)
+            })
             .collect();
         self.revision = revision;
         self.hashes.clear();

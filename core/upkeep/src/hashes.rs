@@ -11,10 +11,14 @@
 use crate::{
     Context, Event, Outputs, Response,
     status::{self, Process},
-    survey::{self, Survey},
+    survey::{self, Patience, Survey},
     witnesses,
 };
-use member::{Fault, Member, Part, reader::ReadJob, restart::copy_note::UNKNOWN_SOURCE};
+use member::{
+    Fault, Member, Part,
+    reader::{Pace, ReadJob},
+    restart::copy_note::UNKNOWN_SOURCE,
+};
 use messages::process::Status;
 use mvcc::{HashJob, HashKv};
 use proto::etcdserverpb::AlarmType;
@@ -31,6 +35,8 @@ const RETRIES_MAX: u32 = 3;
 /// Rounds per interval while a mismatch lasts, so that the alert ends soon after a repair. A copied database is compared
 /// as soon.
 const ROUNDS_PER_INTERVAL_AFTER_MISMATCH: u64 = 12;
+/// The share of a member's time that the rounds of all members may take. A large database makes the pauses longer.
+const BUSY_PERCENT_MAX: u64 = 2;
 
 #[derive(Debug)]
 struct Round {
@@ -47,6 +53,7 @@ struct Round {
     /// The round says nothing about a database that has arrived since.
     snapshots_installed: u64,
     survey: Option<Survey>,
+    hashing_since_ms: u64,
     own_hash: Option<u32>,
 }
 
@@ -73,6 +80,7 @@ impl Round {
             is_closing: false,
             snapshots_installed,
             survey: None,
+            hashing_since_ms: 0,
             own_hash: None,
         }
     }
@@ -110,11 +118,12 @@ impl Round {
     /// leaves its hash in the place of the current one.
     fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> bool {
         let at = (self.revision(cx.member), cx.member.state().mvcc().compact_revision());
-        let survey = Survey::start(|id| id != self.own.member_id, at, cx, out);
+        let survey = Survey::start(|id| id != self.own.member_id, at, Patience::resting(cx.member), cx, out);
         let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(survey.asked_revision()) else {
             return false;
         };
-        cx.jobs.reads.push(ReadJob::HashKv { tag: TAG, work });
+        cx.jobs.reads.push(ReadJob::HashKv { tag: TAG, work, pace: Pace::Resting });
+        self.hashing_since_ms = cx.now_ms;
         self.survey = Some(survey);
         true
     }
@@ -177,6 +186,8 @@ pub struct HashCheck {
     next_round_ms: Option<u64>,
     round: Option<Round>,
     retries: u32,
+    /// The time that this member's own hashes have taken since the last long pause, without their rests.
+    busy_ms: u64,
     /// The peers whose last comparable hash differed from this member's.
     suspects: BTreeSet<u64>,
     /// The suspects whose hash before that differed too.
@@ -198,6 +209,7 @@ impl HashCheck {
             next_round_ms: None,
             round: None,
             retries: 0,
+            busy_ms: 0,
             suspects: BTreeSet::new(),
             differing: BTreeSet::new(),
             was_outvoted: false,
@@ -265,9 +277,12 @@ impl HashCheck {
         }
     }
 
-    pub fn on_own_hash(&mut self, hash: HashKv) {
+    pub fn on_own_hash(&mut self, hash: HashKv, cx: &Context<'_>) {
         if let Some(round) = &mut self.round {
             round.own_hash = Some(hash.hash);
+            // Half of the time was rest. The limit keeps a stall of the process from postponing the next round for long.
+            self.busy_ms +=
+                ((cx.now_ms - round.hashing_since_ms) / 2).min(survey::slowest_hash_ms(cx.member));
         }
     }
 
@@ -360,6 +375,10 @@ impl HashCheck {
             false if self.suspects.is_empty() => self.interval_ms,
             false => retry_ms.max(self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH),
         };
-        self.next_round_ms = Some(cx.now_ms + pause_ms.min(self.interval_ms));
+        // This member hashes for each member's rounds.
+        let busy_ms = if repeats { 0 } else { std::mem::take(&mut self.busy_ms) }
+            * cx.member.state().members().len() as u64;
+        self.next_round_ms =
+            Some(cx.now_ms + pause_ms.min(self.interval_ms).max(busy_ms * 100 / BUSY_PERCENT_MAX));
     }
 }

@@ -320,7 +320,7 @@ impl Upkeep {
             self.corruption.on_own_hash(hash, cx, &mut self.out);
         }
         if let (hashes::TAG, Some(hashes)) = (tag, &mut self.hashes) {
-            hashes.on_own_hash(hash);
+            hashes.on_own_hash(hash, cx);
         }
         if let (restored::TOKEN, Some(restored)) = (tag, &mut self.restored) {
             restored.on_own_hash(hash);
@@ -328,8 +328,8 @@ impl Upkeep {
     }
 
     /// Takes a slice that a reader has verified for the background pass.
-    pub fn on_slice(&mut self, slice: backend::Slice) {
-        self.scrub.on_slice(slice);
+    pub fn on_slice(&mut self, slice: backend::Slice, now_ms: u64) {
+        self.scrub.on_slice(slice, now_ms);
     }
 
     pub fn handover(&self) -> &Handover {

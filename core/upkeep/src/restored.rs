@@ -16,7 +16,10 @@ use crate::{
     survey::{self, Survey},
 };
 use call::peer::RequestError;
-use member::{Fault, Member, Part, reader::ReadJob};
+use member::{
+    Fault, Member, Part,
+    reader::{Pace, ReadJob},
+};
 use messages::process::{Counts, Status};
 use mvcc::{HashJob, HashKv};
 use std::collections::BTreeMap;
@@ -117,7 +120,7 @@ impl Local {
         if !self.is_hashing
             && let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(revision)
         {
-            cx.jobs.reads.push(ReadJob::HashKv { tag: TOKEN, work });
+            cx.jobs.reads.push(ReadJob::HashKv { tag: TOKEN, work, pace: Pace::Prompt });
             self.is_hashing = true;
         }
         self.is_hashing
@@ -280,8 +283,10 @@ impl RestoreCheck {
                 && cx.now_ms >= peer.next_ask_ms
             {
                 let timeout_ms = survey::timeout_ms(cx.member) * (1 + peer.timeouts);
-                (peer.token, peer.asked_ms) =
-                    (Some(survey::ask(&voter.peer_urls, 0, timeout_ms, cx, out)), cx.now_ms);
+                (peer.token, peer.asked_ms) = (
+                    Some(survey::ask(&voter.peer_urls, 0, survey::Patience::prompt(timeout_ms), cx, out)),
+                    cx.now_ms,
+                );
                 peer.status_token = Some(status::get(
                     &voter.peer_urls,
                     messages::process::PATH,
@@ -355,9 +360,15 @@ impl RestoreCheck {
         if self.survey.is_none() && cx.now_ms >= self.next_survey_ms {
             let differing = self.differing();
             let newest = differing.values().map(|hash| (hash.hash_revision, hash.compact_revision)).max();
-            self.survey = newest
-                .filter(|_| differing.len() >= survey::quorum(cx.member))
-                .map(|at| Survey::start(|id| differing.contains_key(&id), at, cx, out));
+            self.survey = newest.filter(|_| differing.len() >= survey::quorum(cx.member)).map(|at| {
+                Survey::start(
+                    |id| differing.contains_key(&id),
+                    at,
+                    survey::Patience::prompt(survey::timeout_ms(cx.member)),
+                    cx,
+                    out,
+                )
+            });
         }
         Ok(())
     }

@@ -13,6 +13,10 @@ use member::{Member, reader::ReadJob};
 
 /// Default bytes of a slice. At one slice per heartbeat, a file of Go's gets its checksums at about 10 MB a second.
 const SLICE_BYTES: u64 = 1 << 20;
+/// The share of the time that the slices of a pass may take. On a slow disk, the pass then lasts longer than planned.
+const BUSY_PERCENT_MAX: u64 = 10;
+/// A slower slice has met a stall, which must not postpone the next one for long.
+const BYTES_PER_MS_MIN: u64 = 1000;
 /// Pages are rewritten only while the file stays below this percentage of the quota. A rewritten page needs new space
 /// until the readers of the old one have finished, and that must not raise the NOSPACE alarm.
 const QUOTA_PERCENT_MAX: u64 = 90;
@@ -47,6 +51,8 @@ pub struct Scrub {
     /// When the next pass, or the next slice of a paused pass, is due.
     due_ms: u64,
     started_ms: u64,
+    /// The duration of the last slice.
+    took_ms: u64,
     /// When the last pass ended. `None` before the first tick.
     completed_ms: Option<u64>,
     now_ms: u64,
@@ -67,7 +73,8 @@ impl Scrub {
     }
 
     /// Takes the result of a [`ReadJob::Scrub`].
-    pub fn on_slice(&mut self, slice: Slice) {
+    pub fn on_slice(&mut self, slice: Slice, now_ms: u64) {
+        self.took_ms = now_ms.saturating_sub(self.due_ms).min(slice.bytes / BYTES_PER_MS_MIN);
         self.step = Step::Read(slice);
     }
 
@@ -108,7 +115,8 @@ impl Scrub {
         match slice.next {
             Some(place) => {
                 let share = slice.bytes as f64 / cx.member.state().read_tx().size_in_use() as f64;
-                self.due_ms += (share.min(1.0) * (config.interval_ms / 2) as f64) as u64;
+                let planned_ms = (share.min(1.0) * (config.interval_ms / 2) as f64) as u64;
+                self.due_ms += planned_ms.max(self.took_ms * 100 / BUSY_PERCENT_MAX);
                 self.step = Step::Paused(place);
             }
             None => {

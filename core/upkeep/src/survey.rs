@@ -25,9 +25,39 @@ pub fn timeout_for_ms(database_bytes: u64, member: &Member) -> u64 {
     member.settings().request_timeout_ms + database_bytes / HASHED_BYTES_PER_MS_MIN
 }
 
+/// How long a request for a hash waits, and whether the peer may rest meanwhile.
+#[derive(Clone, Copy, Debug)]
+pub struct Patience {
+    timeout_ms: u64,
+    rests: bool,
+}
+
+impl Patience {
+    pub fn prompt(timeout_ms: u64) -> Patience {
+        Patience { timeout_ms, rests: false }
+    }
+
+    pub fn resting(member: &Member) -> Patience {
+        Patience { timeout_ms: timeout_ms(member) + slowest_hash_ms(member), rests: true }
+    }
+}
+
+/// The longest time that the slices of a hash of this member's database are assumed to take.
+pub fn slowest_hash_ms(member: &Member) -> u64 {
+    member.state().read_tx().size() / HASHED_BYTES_PER_MS_MIN
+}
+
 /// Asks for the hash at `revision`, or at the peer's current revision if that is 0. Returns the request's token.
-pub fn ask(urls: &[String], revision: i64, timeout_ms: u64, cx: &Context<'_>, out: &mut Outputs) -> u64 {
-    status::get(urls, "/members/hashkv", format!("{{\"revision\":{revision}}}"), timeout_ms, cx, out)
+pub fn ask(urls: &[String], revision: i64, patience: Patience, cx: &Context<'_>, out: &mut Outputs) -> u64 {
+    let Patience { timeout_ms, rests } = patience;
+    status::get(
+        urls,
+        "/members/hashkv",
+        format!(r#"{{"revision":{revision},"rests":{rests}}}"#),
+        timeout_ms,
+        cx,
+        out,
+    )
 }
 
 /// Decodes the response to [`ask`] with this revision. etcd before 3.6 does not state the revision that it has hashed.
@@ -67,24 +97,19 @@ impl Survey {
     pub fn start(
         is_asked: impl Fn(u64) -> bool,
         at: (i64, i64),
+        patience: Patience,
         cx: &Context<'_>,
         out: &mut Outputs,
     ) -> Survey {
         let peers = cx.member.state().members().iter().filter(|peer| is_asked(peer.id));
-        Survey::start_among(
-            peers.map(|peer| (peer.id, &peer.peer_urls[..])),
-            at,
-            timeout_ms(cx.member),
-            cx,
-            out,
-        )
+        Survey::start_among(peers.map(|peer| (peer.id, &peer.peer_urls[..])), at, patience, cx, out)
     }
 
     /// Asks the members with these IDs and peer URLs.
     pub fn start_among<'a>(
         peers: impl Iterator<Item = (u64, &'a [String])>,
         (revision, compact_revision): (i64, i64),
-        timeout_ms: u64,
+        patience: Patience,
         cx: &Context<'_>,
         out: &mut Outputs,
     ) -> Survey {
@@ -96,7 +121,7 @@ impl Survey {
             has_gaps: false,
         };
         for (id, urls) in peers {
-            survey.pending.insert(ask(urls, survey.asked_revision(), timeout_ms, cx, out), id);
+            survey.pending.insert(ask(urls, survey.asked_revision(), patience, cx, out), id);
         }
         survey
     }

@@ -122,7 +122,9 @@ pub fn prepare_segment_sized(disk: &dyn Disk, path: &Path, bytes: u64) -> Result
 type AfterChunk<'a> = &'a dyn Fn(&dyn File) -> io::Result<()>;
 
 fn prepare(disk: &dyn Disk, path: &Path, bytes: u64, after_chunk: AfterChunk) -> Result<()> {
-    let outcome = fill_with_zeroes(&*disk.open(path, OpenMode::Truncate)?, bytes, after_chunk);
+    let file = disk.open(path, OpenMode::Truncate)?;
+    let outcome =
+        if disk.is_durable() { fill_with_zeroes(&*file, bytes, after_chunk) } else { file.allocate(bytes) };
     if outcome.is_err() {
         // Remove the partly written file, so that its space is free for other writers.
         disk.remove_file(path)?;

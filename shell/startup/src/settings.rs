@@ -4,7 +4,7 @@ use crate::{Error, Remote, Start, bootstrap, identity, refusal::Refusal};
 use api::auth::tokens::Kind;
 use call::Budget;
 use config::{AutoCompaction, Config};
-use disk::Disk;
+use disk::{Disk, unsynced::UnsyncedDisk};
 use member::{
     Settings,
     auto_compaction::Policy,
@@ -56,10 +56,14 @@ pub fn layout(config: &Config) -> Layout {
     }
 }
 
+pub fn disk(config: &Config, real: Arc<dyn Disk>) -> Arc<dyn Disk> {
+    if config.storage.no_fsync { Arc::new(UnsyncedDisk(real)) } else { real }
+}
+
 pub fn bolt_options(config: &Config) -> bolt::Options {
     let usual = bolt::Options::default();
     let cache_bytes = if config.storage.locked { usize::MAX } else { usual.cache_bytes };
-    bolt::Options { cache_bytes, no_sync: config.storage.no_fsync, ..usual }
+    bolt::Options { cache_bytes, ..usual }
 }
 
 /// Opens the data directory, and plans its repair if it is damaged. When joining a cluster, also returns its other members. `start` is the result
@@ -78,6 +82,10 @@ pub fn open(
         learners_max: config.cluster.learners_max.max(0) as usize,
         spawn_thread: Some(beside),
         compaction_batch_rows: config.compaction.batch_limit,
+        compaction_hashed_bytes_max: config
+            .corruption
+            .compaction
+            .map_or(mvcc::HASHED_BYTES_MAX, |_| u64::MAX),
         ..state::Options::default()
     };
     let mut remotes = Vec::new();

@@ -51,6 +51,11 @@ pub fn written(pid: u32) -> Result<u64> {
     figure(pid, "io", "write_bytes:")
 }
 
+/// The bytes that system calls have read, also from the kernel's cache. Mapped files do not count.
+pub fn bytes_read(pid: u32) -> Result<u64> {
+    figure(pid, "io", "rchar:")
+}
+
 /// Whether the process has a socket that listens on this TCP port.
 pub fn listens_on(pid: u32, port: u16) -> bool {
     // A descriptor may close while the directory is read.

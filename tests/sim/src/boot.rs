@@ -148,5 +148,6 @@ pub fn bolt_options() -> bolt::Options {
 }
 
 pub fn state_options() -> state::Options {
-    state::Options { txn_keys_max: 3, ..state::Options::default() }
+    // The simulated databases lie on both sides of this size, so members compact in both ways.
+    state::Options { txn_keys_max: 3, compaction_hashed_bytes_max: 32 << 10, ..state::Options::default() }
 }

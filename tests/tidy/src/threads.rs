@@ -7,7 +7,8 @@ use std::collections::BTreeSet;
 const SOURCES: [&str; 3] = ["shell/", "lib/", "net/"];
 
 /// The source fragments that directly precede a thread's name where the thread is started.
-const BEFORE_NAME: [&str; 4] = [".name(\"", ".name(format!(\"", "Handshakes::start(\"", "start_thread(\""];
+const BEFORE_NAME: [&str; 5] =
+    ["start_thread(&format!(\"", ".name(\"", ".name(format!(\"", "Handshakes::start(\"", "start_thread(\""];
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
     let document = tree.files().find(|(path, _)| *path == "ARCHITECTURE.md").map_or("", |(_, text)| text);

@@ -4,7 +4,7 @@ use crate::{
     Start, free_ports, get,
     node::{Node, eventually},
 };
-use kit::Signal::SIGTERM;
+use kit::Signal::{SIGKILL, SIGTERM};
 use std::{fs, path::PathBuf};
 
 const KEY: &str = r#"{"key":"aw=="}"#;
@@ -28,6 +28,20 @@ fn files(node: &Node, kind: &str) -> Vec<PathBuf> {
         .map(|entry| entry.unwrap().path())
         .filter(|path| path.extension() == Some(kind.as_ref()))
         .collect()
+}
+
+#[test]
+fn without_syncs_no_zeroes_are_written_and_a_kill_loses_nothing() {
+    let mut node = Node::start("no-fsync", free_ports(), " --unsafe-no-fsync");
+    put(&node, 20);
+    let written = kit::usage::written(node.member.process.id()).unwrap();
+    assert!(written < 10 << 20, "{written}");
+    node.member.signal(SIGKILL);
+    node.member.process.wait().unwrap();
+    node.member = node.call.start();
+    node.await_log("starting etcd server", 2);
+    put(&node, 1);
+    assert_eq!(node.post("kv/range", KEY)["kvs"][0]["version"], "21");
 }
 
 #[test]

@@ -34,6 +34,7 @@ impl Backups {
         while let Some((id, Backup { image, version })) = self.waiting.pop_ready() {
             env.run_on_reader(id, MaintenanceStep::SendBackup { version }, |tag| ReadJob::Image {
                 tag,
+                connection: id.connection,
                 image,
             });
         }

@@ -1,6 +1,6 @@
 //! Hashes of the key space or the database file.
 //!
-//! A hash occupies a reader thread until it has read everything, so only one is computed at a time.
+//! A hash reads everything, and holds the changed keys in memory, so only one is computed at a time.
 
 use crate::{
     call_queue::CallQueue,
@@ -12,7 +12,7 @@ use crate::{
     waits::{Requester, Ticket},
 };
 use call::CallId;
-use member::reader::ReadJob;
+use member::reader::{Interest, Pace, ReadJob};
 use mvcc::{HashJob, HashKv};
 use proto::etcdserverpb as pb;
 use std::collections::VecDeque;
@@ -26,6 +26,7 @@ pub enum HashTarget {
     /// Revision 0 means the current one when the computation starts.
     Keys {
         revision: i64,
+        rests: bool,
     },
     File,
 }
@@ -36,6 +37,8 @@ pub struct Hashes {
     peers: VecDeque<(Requester, HashTarget, CallTiming)>,
     clients: CallQueue<(Requester, HashTarget, CallTiming)>,
     running: Option<Ticket>,
+    /// The client of the latest hash. Its job ends early once this is dropped.
+    interest: Option<(CallId, Interest)>,
 }
 
 impl Hashes {
@@ -74,12 +77,22 @@ impl Hashes {
             && let Some((requester, target, timing)) = self.dequeue()
         {
             env.timer.current = timing;
-            self.running = start(requester, target, env);
+            let pace = match (requester, target) {
+                (Requester::Client(id), _) => {
+                    let (interest, wanted) = Interest::new(id.connection);
+                    self.interest = Some((id, interest));
+                    Pace::WhileWanted(wanted)
+                }
+                (Requester::Peer(_), HashTarget::Keys { rests: true, .. }) => Pace::Resting,
+                (Requester::Peer(_), _) => Pace::Prompt,
+            };
+            self.running = start(requester, target, pace, env);
         }
     }
 
     pub fn cancel(&mut self, id: CallId) {
         self.clients.remove(id);
+        self.interest.take_if(|(client, _)| *client == id);
     }
 
     pub fn is_empty(&self) -> bool {
@@ -88,15 +101,15 @@ impl Hashes {
 }
 
 /// Returns the ticket of the reader job, or `None` if the request was answered at once.
-fn start(requester: Requester, target: HashTarget, env: &mut Env<'_>) -> Option<Ticket> {
+fn start(requester: Requester, target: HashTarget, pace: Pace, env: &mut Env<'_>) -> Option<Ticket> {
     let next = MaintenanceStep::Hash;
-    let HashTarget::Keys { revision } = target else {
+    let HashTarget::Keys { revision, .. } = target else {
         let read_tx = env.member.state().read_tx().clone();
-        return Some(env.run_on_reader(requester, next, |tag| ReadJob::Hash { tag, read_tx }));
+        return Some(env.run_on_reader(requester, next, |tag| ReadJob::hash_file(tag, read_tx, pace)));
     };
     match (env.member.state_mut().hash_kv(revision), requester) {
         (Ok(HashJob::Work(work)), _) => {
-            return Some(env.run_on_reader(requester, next, |tag| ReadJob::HashKv { tag, work }));
+            return Some(env.run_on_reader(requester, next, |tag| ReadJob::HashKv { tag, work, pace }));
         }
         (Ok(HashJob::Done(hash)), _) => send_kv_hash(requester, hash, env),
         (Err(reject), Requester::Client(id)) => env.fail(id, &status::of_reject(&reject)),

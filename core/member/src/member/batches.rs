@@ -62,6 +62,10 @@ impl Batches {
         self.sealed - self.committed
     }
 
+    pub fn sealed(&self) -> u64 {
+        self.sealed
+    }
+
     pub fn committed(&self) -> u64 {
         self.committed
     }

@@ -3,7 +3,7 @@
 //! A compaction takes effect logically when its entry is applied. Its rows are then removed in steps, with etcd's
 //! pauses between them. The state chooses each step, and reader threads scan the rows.
 //!
-//! etcd's pauses count removed rows, but the work is in the bytes of all rows, which are read and hashed. So while clients
+//! etcd's pauses count removed rows, but the work is in the bytes that are read. So while clients
 //! write, each read is followed by a *rest* in proportion to its duration. A busier processor or disk makes the rests longer.
 
 use super::Member;
@@ -14,10 +14,14 @@ use crate::{
 };
 use mvcc::{CompactionRead, CompactionStep};
 use state::{Reject, Reply};
+use std::collections::VecDeque;
 
 /// A rest is this many times as long as the read before it, but no longer than [`REST_MS_MAX`].
 const REST_FACTOR: u64 = 3;
 const REST_MS_MAX: u64 = 200;
+/// Maximum number of reads whose deletes are not committed. More would fill the batches that the clients' writes need,
+/// and their pages would leave the cache before the committer uses them.
+const READS_AHEAD_MAX: usize = 4;
 
 #[derive(Debug)]
 pub(super) struct Compaction {
@@ -28,6 +32,8 @@ pub(super) struct Compaction {
     wake_ms: u64,
     /// If set, the next step waits until the number of committed batches reaches this value.
     needs_batch: Option<u64>,
+    /// For each of the latest reads, the number of committed batches that includes its deletes.
+    deleting: VecDeque<u64>,
     /// While a reader thread scans rows: the time and the applied index at its start.
     reading: Option<(u64, u64)>,
     /// Responses that wait until all queued compactions have finished.
@@ -43,6 +49,7 @@ impl Compaction {
             begun_ms: 0,
             wake_ms: 0,
             needs_batch: None,
+            deleting: VecDeque::new(),
             reading: None,
             waiters: Vec::new(),
         }
@@ -72,13 +79,12 @@ impl Compaction {
 impl Member {
     /// Runs one step if it is due.
     pub(super) fn compact(&mut self, out: &mut Outputs) {
-        let Compaction { active, wake_ms, needs_batch, reading, .. } = self.compaction;
-        let uncommitted = needs_batch.is_some_and(|batch| batch > self.batches.committed());
-        if !active || reading.is_some() || uncommitted || self.now_ms < wake_ms || self.snapshots.installing()
+        self.compaction.needs_batch.take_if(|batch| *batch <= self.batches.committed());
+        if self.compaction.wake_ms().is_none_or(|wake_ms| self.now_ms < wake_ms)
+            || self.snapshots.installing()
         {
             return;
         }
-        self.compaction.needs_batch = None;
         let step = self.state.compaction_step();
         self.stats.times.compacted();
         self.compaction_stepped(&step, out);
@@ -88,6 +94,10 @@ impl Member {
     pub(super) fn compaction_walked(&mut self, read: CompactionRead, out: &mut Outputs) {
         let reading = self.compaction.reading.take();
         let step = self.state.compaction_walked(read);
+        self.compaction.deleting.push_back(self.batches.sealed() + u64::from(self.state.buffer_has_delete()));
+        if self.compaction.deleting.len() == READS_AHEAD_MAX {
+            self.compaction.needs_batch = self.compaction.deleting.pop_front();
+        }
         self.compaction_stepped(&step, out);
         // A compaction for which a client or the next compaction waits does not rest. Rests thus add no more than one to the queue.
         let is_awaited = !self.compaction.waiters.is_empty() || self.state.mvcc().compactions_queued() > 1;

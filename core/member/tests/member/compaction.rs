@@ -77,6 +77,35 @@ fn it_rests_while_clients_write_unless_it_is_awaited() -> Result<(), Fault> {
     Ok(())
 }
 
+#[test]
+fn it_waits_for_a_slow_committer() -> Result<(), Fault> {
+    let mut world = written();
+    let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
+    for _ in 0..3 * PUTS {
+        world.member.propose(Payload::Put(&put))?;
+    }
+    let revision = 4 * PUTS as i64 + 1;
+    world.until(|w| w.member.state().revision() == revision);
+    world.member.propose(Payload::Compaction(&pb::CompactionRequest { revision, physical: true }))?;
+    world.held_reads = Some(Vec::new());
+    world.until(|w| w.held_reads.as_ref().is_some_and(|reads| !reads.is_empty()));
+    let (mut out, mut reads) = (Outputs { reads: world.held_reads.take().unwrap(), ..Outputs::default() }, 0);
+    for _ in 0..20 {
+        if let Some(read) = out.reads.pop() {
+            world.member.read_done(reader::run(read)?, &mut out)?;
+            reads += 1;
+        }
+        world.idle(100);
+        world.member_turn(&mut out)?;
+    }
+    assert_eq!(reads, 4);
+    for batch in std::mem::take(&mut out.commit) {
+        world.member.committed(world.committer.commit(&batch)?, &mut out);
+    }
+    world.until(|w| finished(w) == Some(4 * PUTS as u64 - 1));
+    Ok(())
+}
+
 /// A turn handles a bounded part of the backlog and requests another turn for the rest.
 #[test]
 fn leftover_work_wakes_the_member_at_once() -> Result<(), Fault> {

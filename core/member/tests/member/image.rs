@@ -14,7 +14,7 @@ fn chunks(read_tx: &ReadTx) -> Vec<Chunk> {
     let mut all = Vec::new();
     while !image.is_finished() {
         let ReadDone::Image { tag, image: read, chunks } =
-            reader::run(ReadJob::Image { tag: 3, image }).unwrap()
+            reader::run(ReadJob::Image { tag: 3, connection: 1, image }).unwrap()
         else {
             panic!("an image was asked for");
         };

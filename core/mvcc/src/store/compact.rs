@@ -2,8 +2,10 @@
 //!
 //! The logical compaction happens at apply: reads below the revision fail from then on. The physical work is queued,
 //! and compactions run one at a time, in steps between turns. The first phase compacts the index, 500 keys per step,
-//! and collects the revisions to keep. In the second phase, reader threads walk the committed rows up to the revision
-//! ([`CompactionRead`]), and the rows that are not kept are deleted, with a pause after each batch as in etcd.
+//! and collects the rows that it drops. In the second phase, a reader thread loads their pages ([`CompactionRead`]), so
+//! that the committer need not wait for them, and the rows are deleted, with a pause after each batch as in etcd.
+//!
+//! etcd also hashes all rows up to the revision. That reads the whole database, so it is done only up to a size.
 //!
 //! Invariants:
 //! - The index drops a revision only when no open scan needs it.
@@ -11,20 +13,24 @@
 //! - The "finished" mark commits with the last deletes or after them, so a restart resumes an interrupted compaction.
 
 use super::hash::{CompactionHash, RowHasher};
-use crate::{Error, Mvcc, Reject, Revision, key::Key};
-use backend::{Bucket, Buffer, ReadTx, Ticket, meta, row_key::RowKey};
-use bytes::Bytes;
-use std::{
-    collections::{BTreeSet, VecDeque},
-    sync::Arc,
+use crate::{Error, Mvcc, Reject, Revision, key::Key, versions::Dropped};
+use backend::{
+    Bucket, Buffer, ReadTx, Ticket, meta,
+    row_key::{RowKey, TOMBSTONE_BYTES},
 };
+use bytes::Bytes;
+use std::{collections::VecDeque, sync::Arc};
 
 /// Number of index keys compacted in one step.
 const STEP_KEYS: usize = 500;
+/// Number of dropped rows that one step files.
+const STEP_ROWS: usize = 10_000;
+/// By default, a compaction is hashed if at most this many bytes of the database are in use. Reading them takes a moment.
+pub const HASHED_BYTES_MAX: u64 = 64 << 20;
 /// Maximum number of rows that one [`CompactionRead`] selects for deletion.
 const WALK_REMOVED_MAX: usize = 1000;
 /// Approximate maximum bytes of rows that one [`CompactionRead`] reads.
-const WALK_BYTES_MAX: usize = 4 << 20;
+const WALK_BYTES_MAX: usize = 2 << 20;
 /// Default number of rows deleted between two pauses. `--compaction-batch-limit` overrides it.
 const BATCH_ROWS: usize = 1000;
 
@@ -44,7 +50,7 @@ pub enum CompactionStep {
     /// Run the job from [`Mvcc::compaction_read`], or wait for the one in flight.
     Read,
     /// The compaction at `revision` is finished and committed; `removed` rows were deleted.
-    Finished { revision: i64, removed: u64, hash: u32 },
+    Finished { revision: i64, removed: u64, hash: Option<u32> },
 }
 
 /// The queue and the progress of physical compactions.
@@ -55,6 +61,7 @@ pub(crate) struct Compactor {
     /// Revision of the last finished compaction, as in the `meta` bucket.
     finished: Option<i64>,
     batch_rows: usize,
+    hashed_bytes_max: u64,
     queue: VecDeque<Job>,
     running: Option<(Job, Phase)>,
 }
@@ -71,10 +78,7 @@ struct Job {
 
 #[derive(Debug)]
 enum Phase {
-    Index {
-        resume: Option<Key>,
-        keep: BTreeSet<Revision>,
-    },
+    Index(IndexWalk),
     Rows(RowWalk),
     /// A reader thread is walking rows. The token identifies its [`CompactionRead`].
     Reading(Arc<()>),
@@ -82,17 +86,24 @@ enum Phase {
     Committing {
         marked: Ticket,
         removed: u64,
-        hash: u32,
+        hash: Option<u32>,
     },
+}
+
+#[derive(Debug, Default)]
+struct IndexWalk {
+    resume: Option<Key>,
+    has_ended: bool,
+    dropped: Dropped,
 }
 
 #[derive(Debug)]
 struct RowWalk {
-    /// Revisions to keep that the walk has not passed yet.
-    keep: BTreeSet<Revision>,
-    /// Computes the compaction's hash from the rows walked.
-    hasher: RowHasher,
-    /// The revision at which the next read starts.
+    /// The rows to remove that the walk has not passed yet.
+    dropped: Dropped,
+    /// If set, the walk visits the kept rows too.
+    hasher: Option<RowHasher>,
+    /// The revision at which such a walk continues.
     next: Revision,
     removed: u64,
     removed_since_pause: usize,
@@ -101,7 +112,14 @@ struct RowWalk {
 impl Compactor {
     /// `scheduled` and `finished` are the compaction revisions that the `meta` bucket records.
     pub fn new(scheduled: Option<i64>, finished: Option<i64>) -> Compactor {
-        Compactor { scheduled, finished, batch_rows: BATCH_ROWS, queue: VecDeque::new(), running: None }
+        Compactor {
+            scheduled,
+            finished,
+            batch_rows: BATCH_ROWS,
+            hashed_bytes_max: HASHED_BYTES_MAX,
+            queue: VecDeque::new(),
+            running: None,
+        }
     }
 }
 
@@ -133,16 +151,21 @@ impl Mvcc {
         self.compactor.batch_rows = if rows == 0 { BATCH_ROWS } else { rows };
     }
 
+    /// Replaces [`HASHED_BYTES_MAX`].
+    pub fn set_hashed_bytes_max(&mut self, bytes: u64) {
+        self.compactor.hashed_bytes_max = bytes;
+    }
+
     /// Does one step of the queued physical work, about a millisecond at most.
     pub fn compaction_step(&mut self, buffer: &Buffer) -> CompactionStep {
-        let begin = || Phase::Index { resume: None, keep: BTreeSet::new() };
+        let begin = || Phase::Index(IndexWalk::default());
         let running = self.compactor.running.take();
         let Some((job, phase)) = running.or_else(|| Some((self.compactor.queue.pop_front()?, begin())))
         else {
             return CompactionStep::Idle;
         };
         let (phase, step) = match phase {
-            Phase::Index { resume, keep } => self.compact_index(job, resume, keep),
+            Phase::Index(walk) => self.compact_index(job, walk, buffer),
             Phase::Rows(_) if buffer.first_uncommitted().is_some_and(|main| main <= job.revision) => {
                 (phase, CompactionStep::NeedsCommit)
             }
@@ -156,23 +179,27 @@ impl Mvcc {
         step
     }
 
-    fn compact_index(
-        &mut self,
-        job: Job,
-        resume: Option<Key>,
-        mut keep: BTreeSet<Revision>,
-    ) -> (Phase, CompactionStep) {
+    fn compact_index(&mut self, job: Job, mut walk: IndexWalk, buffer: &Buffer) -> (Phase, CompactionStep) {
         // Wait while a scan is open below the compaction's revision. No new scan can start there, because such reads
         // already fail.
         if self.pins.first_key_value().is_some_and(|(pinned, _)| *pinned < job.revision) {
-            return (Phase::Index { resume, keep }, CompactionStep::Pause);
+            return (Phase::Index(walk), CompactionStep::Pause);
         }
-        let resume = self.index.compact(resume.as_ref(), STEP_KEYS, job.revision, |at| _ = keep.insert(at));
-        if resume.is_some() {
-            return (Phase::Index { resume, keep }, CompactionStep::Again);
+        if !walk.dropped.file(STEP_ROWS) {
+            return (Phase::Index(walk), CompactionStep::Again);
         }
-        let hasher = RowHasher::new(job.previous, job.revision, keep.is_empty());
-        let walk = RowWalk { keep, hasher, next: Revision::default(), removed: 0, removed_since_pause: 0 };
+        if !walk.has_ended {
+            walk.resume =
+                self.index.compact(walk.resume.as_ref(), STEP_KEYS, job.revision, &mut walk.dropped);
+            walk.has_ended = walk.resume.is_none();
+        }
+        if !walk.has_ended || !walk.dropped.file(STEP_ROWS) {
+            return (Phase::Index(walk), CompactionStep::Again);
+        }
+        let (dropped, is_hashed) =
+            (walk.dropped, buffer.read_tx().size_in_use() <= self.compactor.hashed_bytes_max);
+        let hasher = is_hashed.then(|| RowHasher::new(job.previous, job.revision, !dropped.has_survivor));
+        let walk = RowWalk { dropped, hasher, next: Revision::default(), removed: 0, removed_since_pause: 0 };
         (Phase::Rows(walk), CompactionStep::Again)
     }
 
@@ -212,7 +239,7 @@ impl Mvcc {
         if ended {
             meta::put_compaction_mark(buffer, meta::FINISHED_COMPACT, job.revision);
             self.compactor.finished = Some(job.revision);
-            let (removed, hash) = (walk.removed, walk.hasher.finish());
+            let (removed, hash) = (walk.removed, walk.hasher.as_ref().map(RowHasher::finish));
             *phase = Phase::Committing { marked: buffer.ticket(), removed, hash };
             return CompactionStep::NeedsCommit;
         }
@@ -224,9 +251,10 @@ impl Mvcc {
         if pause { CompactionStep::Pause } else { CompactionStep::Again }
     }
 
-    fn finish(&mut self, job: Job, removed: u64, hash: u32) -> CompactionStep {
+    fn finish(&mut self, job: Job, removed: u64, hash: Option<u32>) -> CompactionStep {
         let Job { revision, previous, hash_complete } = job;
-        if hash_complete {
+        self.distinct_below = self.distinct_below.max(revision);
+        if let Some(hash) = hash.filter(|_| hash_complete) {
             self.hashes.store(CompactionHash { hash, revision, compact_revision: previous });
         }
         CompactionStep::Finished { revision, removed, hash }
@@ -250,42 +278,56 @@ pub struct CompactionRead {
 }
 
 impl CompactionRead {
-    /// Hashes rows and selects the ones to delete.
+    /// Selects the next rows to delete.
     pub fn run(mut self) -> Result<CompactionRead, Error> {
+        let mut hasher = self.walk.hasher.take();
+        self.ended = match &mut hasher {
+            Some(hasher) => self.walk_all(hasher)?,
+            None => self.load_dropped()?,
+        };
+        self.walk.hasher = hasher;
+        Ok(self)
+    }
+
+    fn has_room(&self, bytes: usize) -> bool {
+        bytes < WALK_BYTES_MAX && self.removed.len() < self.removed_max
+    }
+
+    /// Leaves the rows' pages in the cache, where the committer finds them. Returns true after the last row.
+    fn load_dropped(&mut self) -> Result<bool, Error> {
+        let mut bytes = 0;
+        while self.has_room(bytes) {
+            let Some(row) = self.walk.dropped.pop_if(|_| true) else { return Ok(true) };
+            let key = Bytes::copy_from_slice(row.encode(&mut [0; TOMBSTONE_BYTES]));
+            if let Some(value) = self.read_tx.get(Bucket::Key.name(), &key)? {
+                bytes += key.len() + value.len();
+                self.removed.push(key);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Returns true after the last row up to the revision.
+    fn walk_all(&mut self, hasher: &mut RowHasher) -> Result<bool, Error> {
         let mut cursor = self.read_tx.cursor(Bucket::Key.name())?;
         cursor.seek(&self.walk.next.row_key())?;
         let mut bytes = 0;
-        while bytes < WALK_BYTES_MAX && self.removed.len() < self.removed_max {
-            let row = cursor.next()?;
-            let Some((key, value)) = row else {
-                self.ended = true;
-                break;
-            };
+        while self.has_room(bytes) {
+            let Some((key, value)) = cursor.next()? else { return Ok(true) };
             let row = RowKey::read(&key)?;
             if row.main > self.revision {
-                self.ended = true;
-                break;
+                return Ok(true);
             }
-            let at = Revision::from(row);
-            let kept = self.walk.keeps(at);
-            self.walk.hasher.row(row, kept, &value);
-            if !kept {
+            let passed = std::iter::from_fn(|| self.walk.dropped.pop_if(|dropped| dropped <= row));
+            let is_kept = passed.last() != Some(row);
+            hasher.row(row, is_kept, &value);
+            if !is_kept {
                 // Copy the key, because the cursor's slice would keep its whole page in memory.
                 self.removed.push(Bytes::copy_from_slice(&key));
             }
-            self.walk.next = Revision { main: at.main, sub: at.sub + 1 };
+            self.walk.next = Revision { main: row.main, sub: row.sub + 1 };
             bytes += key.len() + value.len();
         }
-        Ok(self)
-    }
-}
-
-impl RowWalk {
-    /// Whether the row `at` is kept. Rows arrive in ascending order, so earlier entries of `keep` are dropped.
-    fn keeps(&mut self, at: Revision) -> bool {
-        while self.keep.first().is_some_and(|first| *first < at) {
-            self.keep.pop_first();
-        }
-        self.keep.first() == Some(&at)
+        Ok(false)
     }
 }

@@ -11,10 +11,14 @@
 //! ```
 //!
 //! A row is "kept" if a compaction at the hashed revision would keep it and it is not a tombstone.
+//!
+//! A reader thread has no access to the key index, so a first pass finds the newest row of each key. It starts where a
+//! key can first repeat, usually at the last finished compaction. An older row is kept unless that pass has met its key.
+//! Memory therefore follows the keys that have changed since.
 
 use crate::{Error, Mvcc, Reject, key::Key, row::KeyValueRef};
 use backend::{
-    Bucket, Buffer, View,
+    Bucket, Buffer, RowCursor, View,
     row_key::{RowKey, TOMBSTONE_BYTES},
 };
 use crc32c::{crc32c, crc32c_append};
@@ -23,16 +27,12 @@ use std::collections::BTreeMap;
 /// Number of recent compaction hashes that are kept.
 pub const COMPACTION_HASHES_MAX: usize = 10;
 
-/// Maximum number of rows that [`KeepSet::of_rows`] buffers before it merges them into its map of keys. A full buffer
-/// takes 48 MB, plus the heap memory of long keys.
-const ROWS_GATHERED_MAX: usize = 1_000_000;
-
 /// The result of a HashKV request, or the work that computes it.
 #[derive(Debug)]
 pub enum HashJob {
     Done(HashKv),
     /// Run [`HashWork::run`] on a reader thread.
-    Work(HashWork),
+    Work(Box<HashWork>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -88,8 +88,17 @@ impl Mvcc {
             return Err(Reject::FutureRevision);
         }
         let hash_revision = if revision == 0 { current_revision } else { revision };
-        let compact_revision = self.compacted;
-        Ok(HashJob::Work(HashWork { view: buffer.view(), hash_revision, compact_revision, current_revision }))
+        let hasher = |nothing_kept| RowHasher::new(self.compacted, hash_revision, nothing_kept);
+        let was_compacted = self.compacted >= 0;
+        Ok(HashJob::Work(Box::new(HashWork {
+            view: buffer.view(),
+            current_revision,
+            collects_from: was_compacted.then_some(self.distinct_below),
+            rows: None,
+            changed: BTreeMap::new(),
+            hasher: hasher(false),
+            if_nothing_kept: was_compacted.then(|| hasher(true)),
+        })))
     }
 
     /// Hashes of the last compactions, oldest first; for the leader's comparison with its followers.
@@ -101,103 +110,92 @@ impl Mvcc {
 /// A hash over an immutable view.
 #[derive(Debug)]
 pub struct HashWork {
-    pub view: View,
-    hash_revision: i64,
-    compact_revision: i64,
+    view: View,
     current_revision: i64,
-}
-
-impl HashWork {
-    /// Walks all rows, twice if there was a compaction.
-    pub fn run(self) -> Result<HashKv, Error> {
-        let HashWork { hash_revision, compact_revision, current_revision, .. } = self;
-        let mut keep = KeepSet::default();
-        if compact_revision >= 0 {
-            keep = KeepSet::of_rows(&self.view, hash_revision, compact_revision)?;
-        }
-        let mut hasher = RowHasher::new(compact_revision, hash_revision, keep.nothing_kept);
-        let mut kept = keep.compacted.into_iter().peekable();
-        let mut rows = self.view.rows(0, 0)?;
-        while let Some((row, value)) = rows.next()? {
-            if row.main > hash_revision {
-                break;
-            }
-            while kept.peek().is_some_and(|first| *first < row) {
-                kept.next();
-            }
-            hasher.row(row, kept.peek() == Some(&row), &value);
-        }
-        Ok(HashKv { hash: hasher.finish(), hash_revision, compact_revision, current_revision })
-    }
-}
-
-/// The rows that a compaction at the hashed revision would keep, without tombstones.
-///
-/// The set is computed from the rows, because a reader thread has no access to the key index. A running compaction may
-/// not have deleted all its obsolete rows yet. These rows do not change the set, because each of them is a tombstone or
-/// has a newer row of the same key.
-#[derive(Debug, Default)]
-struct KeepSet {
-    /// True if no row at all would be kept, either below or above the compacted revision.
-    nothing_kept: bool,
-    /// The kept rows up to the compacted revision, ascending. All rows above that revision are hashed anyway.
-    compacted: Vec<RowKey>,
+    /// The revision at which the first pass starts, until that pass has ended.
+    collects_from: Option<i64>,
+    /// The position in the current pass.
+    rows: Option<RowCursor>,
+    changed: BTreeMap<Key, Newest>,
+    hasher: RowHasher,
+    /// The result if no row is kept. It is dropped at the first that is.
+    if_nothing_kept: Option<RowHasher>,
 }
 
 /// The newest row of a key up to the hashed revision.
 #[derive(Clone, Copy, Debug)]
-struct Newest {
-    row: RowKey,
-    /// Main revision of the key's last tombstone; -1 if the key has none.
-    deleted: i64,
+enum Newest {
+    Put {
+        main: i64,
+        sub: u32,
+    },
+    Tombstone,
+    /// The key is deleted at exactly that revision. It has nothing kept, even if the same transaction puts it again.
+    FinalTombstone,
 }
 
-impl KeepSet {
-    fn of_rows(view: &View, revision: i64, compacted: i64) -> Result<KeepSet, Error> {
-        let mut keys = BTreeMap::new();
-        let mut gathered = Vec::new();
-        let mut rows = view.rows(0, 0)?;
-        while let Some((row, value)) = rows.next()? {
-            if row.main > revision {
-                break;
-            }
-            gathered.push((Key::new(KeyValueRef::decode(&value)?.key), row));
-            if gathered.len() == ROWS_GATHERED_MAX {
-                add_rows(&mut keys, &mut gathered);
+impl HashWork {
+    pub fn run(mut self) -> Result<HashKv, Error> {
+        loop {
+            if let Some(hash) = self.read_slice(usize::MAX)? {
+                return Ok(hash);
             }
         }
-        add_rows(&mut keys, &mut gathered);
-        // A key that is deleted at exactly `revision` has nothing kept, even if the same transaction put it again.
-        let kept = |n: &&Newest| !n.row.tombstone && n.deleted != revision;
-        let nothing_kept = !keys.values().any(|n| kept(&n));
-        let kept_rows = keys.values().filter(kept).map(|n| n.row);
-        let mut compacted: Vec<_> = kept_rows.filter(|row| row.main <= compacted).collect();
-        compacted.sort_unstable();
-        Ok(KeepSet { nothing_kept, compacted })
     }
-}
 
-/// Merges `rows`, which are newer than all rows merged before, into `keys`, and empties `rows`. Sorting them by key
-/// first is several times faster than inserting them in revision order.
-fn add_rows(keys: &mut BTreeMap<Key, Newest>, rows: &mut Vec<(Key, RowKey)>) {
-    rows.sort_by(|a, b| a.0.cmp(&b.0));
-    let mut added = Vec::new();
-    for of_key in rows.chunk_by(|a, b| a.0 == b.0) {
-        let (key, row) = &of_key[of_key.len() - 1];
-        let tombstone = of_key.iter().rev().find(|(_, row)| row.tombstone).map(|(_, row)| row.main);
-        let known = keys.get_mut(key);
-        let deleted = tombstone.unwrap_or(known.as_ref().map_or(-1, |known| known.deleted));
-        let newest = Newest { row: *row, deleted };
-        match known {
-            Some(known) => *known = newest,
-            None => added.push((key.clone(), newest)),
+    /// Reads about `bytes` of rows. Returns the hash after the last slice.
+    pub fn read_slice(&mut self, mut bytes: usize) -> Result<Option<HashKv>, Error> {
+        let RowHasher { compacted: compact_revision, revision: hash_revision, .. } = self.hasher;
+        let mut rows =
+            self.rows.take().map_or_else(|| self.view.rows(self.collects_from.unwrap_or(0), 0), Ok)?;
+        while let Some((row, value)) = rows.next()?.filter(|(row, _)| row.main <= hash_revision) {
+            match self.collects_from {
+                Some(_) => self.collect(row, &value)?,
+                None => self.hash(row, &value)?,
+            }
+            bytes = bytes.saturating_sub(TOMBSTONE_BYTES + value.len());
+            if bytes == 0 {
+                self.rows = Some(rows);
+                return Ok(None);
+            }
         }
+        let hash = self.if_nothing_kept.as_ref().unwrap_or(&self.hasher).finish();
+        let result =
+            HashKv { hash, hash_revision, compact_revision, current_revision: self.current_revision };
+        Ok(self.collects_from.take().is_none().then_some(result))
     }
-    rows.clear();
-    if keys.is_empty() {
-        *keys = BTreeMap::from_iter(added);
-    } else {
-        keys.extend(added);
+
+    /// The number of keys that the hash holds in memory.
+    pub fn keys_held(&self) -> usize {
+        self.changed.len()
+    }
+
+    fn collect(&mut self, row: RowKey, value: &[u8]) -> Result<(), Error> {
+        let newest = match row.tombstone {
+            true if row.main == self.hasher.revision => Newest::FinalTombstone,
+            true => Newest::Tombstone,
+            false => Newest::Put { main: row.main, sub: row.sub as u32 },
+        };
+        match self.changed.entry(Key::new(KeyValueRef::decode(value)?.key)).or_insert(newest) {
+            Newest::FinalTombstone => {}
+            known => *known = newest,
+        }
+        Ok(())
+    }
+
+    fn hash(&mut self, row: RowKey, value: &[u8]) -> Result<(), Error> {
+        let matters = row.main <= self.hasher.compacted || self.if_nothing_kept.is_some();
+        let is_kept = matters
+            && match self.changed.get(KeyValueRef::decode(value)?.key) {
+                None => !row.tombstone,
+                Some(Newest::Put { main, sub }) => (*main, i64::from(*sub)) == (row.main, row.sub),
+                Some(Newest::Tombstone | Newest::FinalTombstone) => false,
+            };
+        self.if_nothing_kept.take_if(|_| is_kept);
+        for hasher in self.if_nothing_kept.iter_mut().chain([&mut self.hasher]) {
+            hasher.row(row, is_kept, value);
+        }
+        Ok(())
     }
 }
 
@@ -228,32 +226,5 @@ impl RowHasher {
 
     pub fn finish(&self) -> u32 {
         self.hash
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proptest::prelude::*;
-
-    proptest! {
-        /// The newest row and last tombstone of a key do not depend on how the rows are chunked.
-        #[test]
-        fn rows_can_be_added_in_chunks(rows in prop::collection::vec((0..5u8, any::<bool>()), 0..40), chunk in 1..20usize) {
-            let row = |(main, (key, tombstone)): (usize, &(u8, bool))| {
-                (Key::new(&[*key]), RowKey { main: main as i64, sub: 0, tombstone: *tombstone })
-            };
-            let rows: Vec<_> = rows.iter().enumerate().map(row).collect();
-            let mut keys = BTreeMap::new();
-            for chunk in rows.chunks(chunk) {
-                add_rows(&mut keys, &mut chunk.to_vec());
-            }
-            for key in (0..5).map(|key| Key::new(&[key])) {
-                let of_key = || rows.iter().rev().filter(|row| row.0 == key).map(|row| row.1);
-                prop_assert_eq!(keys.get(&key).map(|n| n.row), of_key().next());
-                let deleted = of_key().find(|row| row.tombstone).map_or(-1, |row| row.main);
-                prop_assert_eq!(keys.get(&key).map_or(-1, |n| n.deleted), deleted);
-            }
-        }
     }
 }

@@ -5,7 +5,8 @@
 
 use super::{compact::Compactor, hash::CompactionHashes};
 use crate::{
-    Error, Mvcc, Operations,
+    Error, Mvcc, Operations, Revision,
+    error::corrupt,
     index::Index,
     key::Key,
     row::{KeyValueRef, RowWriter},
@@ -53,7 +54,7 @@ pub struct Indexer {
     /// Number of rows passed to the builder so far.
     rows: usize,
     /// Revision of the last row.
-    current: i64,
+    last: Option<Revision>,
     /// The error of the first malformed row.
     fault: Option<Error>,
 }
@@ -61,7 +62,7 @@ pub struct Indexer {
 /// The thread on which the index is built.
 #[derive(Debug)]
 enum Builder {
-    Inline(Built),
+    Inline(Box<Built>),
     Thread { batches: SyncSender<Batch>, built: Receiver<Built> },
 }
 
@@ -70,6 +71,8 @@ enum Builder {
 struct Built {
     index: Index,
     leases: Leases,
+    /// The main revision of the first row that is not the first version of its key.
+    first_repeat: Option<i64>,
 }
 
 /// A batch of rows: the concatenated user keys, and for each row the end offset of its key, its state and its lease.
@@ -85,7 +88,9 @@ impl Built {
         for (end, state, lease) in &batch.rows {
             let key = &batch.keys[begin..*end];
             self.leases.attach(key, *lease);
-            self.index.restore(key, *state);
+            if !self.index.restore(key, *state) {
+                self.first_repeat.get_or_insert(state.row().main);
+            }
             begin = *end;
         }
     }
@@ -100,8 +105,8 @@ impl Default for Indexer {
 impl Indexer {
     /// With `spawn`, a large index is built on a second thread.
     pub fn new(spawn: Option<SpawnThread>) -> Indexer {
-        let (work, batch) = (Builder::Inline(Built::default()), Batch::default());
-        Indexer { work, spawn, batch, rows: 0, current: FIRST_REVISION, fault: None }
+        let (work, batch) = (Builder::Inline(Box::default()), Batch::default());
+        Indexer { work, spawn, batch, rows: 0, last: None, fault: None }
     }
 
     /// Adds all rows of a database.
@@ -120,11 +125,11 @@ impl Indexer {
 
     fn try_add(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
         let row = RowKey::read(key)?;
-        if row.main < FIRST_REVISION {
-            return Ok(());
+        // A page without a checksum may hold rows that belong elsewhere.
+        if self.last.replace(row.into()) >= Some(row.into()) {
+            return Err(corrupt(format!("revision {}.{} does not ascend", row.main, row.sub)).into());
         }
-        let kv = KeyValueRef::decode(value)?;
-        self.current = row.main;
+        let kv = if row.main < FIRST_REVISION { KeyValueRef::default() } else { KeyValueRef::decode(value)? };
         let lease = if row.tombstone { 0 } else { kv.lease };
         let state = KeyState::read(row, kv.create_revision, kv.version)?;
         self.batch.keys.extend_from_slice(kv.key);
@@ -160,13 +165,13 @@ impl Indexer {
             return Err(fault);
         }
         let built = match self.work {
-            Builder::Inline(built) => built,
+            Builder::Inline(built) => *built,
             Builder::Thread { batches, built } => {
                 drop(batches);
                 built.recv().expect("the thread gives what it has built")
             }
         };
-        Ok((built, self.current))
+        Ok((built, self.last.map_or(0, |last| last.main).max(FIRST_REVISION)))
     }
 }
 
@@ -187,7 +192,7 @@ impl Builder {
 impl Mvcc {
     /// Restores the key space of `read_tx`. `rows` must have received exactly the rows of its `key` bucket.
     pub fn restore(read_tx: &ReadTx, rows: Indexer) -> Result<Restored, Error> {
-        let (Built { index, leases }, current) = rows.finish()?;
+        let (Built { index, leases, first_repeat }, current) = rows.finish()?;
         let finished = meta::compaction_mark(read_tx, meta::FINISHED_COMPACT)?;
         let scheduled = meta::compaction_mark(read_tx, meta::SCHEDULED_COMPACT)?;
         let compacted = finished.unwrap_or(NEVER_COMPACTED);
@@ -203,6 +208,7 @@ impl Mvcc {
             changes: Vec::new(),
             current,
             compacted,
+            distinct_below: first_repeat.unwrap_or(current),
             pins: BTreeMap::new(),
             compactor: Compactor::new(scheduled, finished),
             hashes: CompactionHashes::default(),
@@ -241,7 +247,6 @@ impl Leases {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Revision;
 
     /// Every ninth row is a tombstone. With `fault`, a malformed row follows at the end.
     fn indexer(spawn: Option<SpawnThread>, rows: usize, fault: bool) -> Indexer {
@@ -264,6 +269,17 @@ mod tests {
             indexer.add(b"?", b"?");
         }
         indexer
+    }
+
+    #[test]
+    fn rows_that_do_not_ascend_are_an_error() {
+        for (main, tombstone, is_valid) in
+            [(3, false, false), (4, false, false), (4, true, false), (5, false, true)]
+        {
+            let mut indexer = indexer(None, 3, false);
+            indexer.add(RowKey { main, sub: 0, tombstone }.encode(&mut [0; 18]), b"");
+            assert_eq!(indexer.finish().is_ok(), is_valid, "{main}");
+        }
     }
 
     #[test]

@@ -78,16 +78,18 @@ impl VersionList {
         }
     }
 
-    /// Removes the oldest `count` versions, which must not be all of them, and frees their memory.
-    pub fn remove_oldest(&mut self, count: usize) {
-        match self {
-            _ if count == 0 => {}
-            VersionList::Puts { first_version, revisions, .. } => {
-                *first_version += count as i64;
-                *revisions = revisions[count..].to_vec();
-            }
-            VersionList::Full(states) => *states = states[count..].to_vec(),
-        }
+    /// Removes the oldest `count` versions, which must not be all of them, and returns them.
+    pub fn remove_oldest(&mut self, count: usize) -> VersionList {
+        let rest = match self {
+            _ if count == 0 => return VersionList::default(),
+            VersionList::Puts { created, first_version, revisions } => VersionList::Puts {
+                created: *created,
+                first_version: *first_version + count as i64,
+                revisions: revisions.split_off(count),
+            },
+            VersionList::Full(states) => VersionList::Full(states.split_off(count)),
+        };
+        std::mem::replace(self, rest)
     }
 }
 
@@ -107,8 +109,7 @@ mod tests {
                 list.push(state);
                 states.push(state);
                 if step == 2 {
-                    list.remove_oldest(states.len() / 2);
-                    states.drain(..states.len() / 2);
+                    prop_assert!(list.remove_oldest(states.len() / 2).iter().eq(states.drain(..states.len() / 2)));
                 }
                 prop_assert_eq!(&list.iter().collect::<Vec<_>>(), &states);
             }

@@ -91,7 +91,9 @@ fn compaction_gives_the_same_rows_and_hash_as_go() {
     let mut world = before();
     assert!(world.mvcc.compact_revision() < status("compacted"));
     world.mvcc.compact(&mut world.buffer, status("compacted")).unwrap();
-    let Some(CompactionStep::Finished { hash, removed, .. }) = world.finish_compaction() else { panic!() };
+    let Some(CompactionStep::Finished { hash: Some(hash), removed, .. }) = world.finish_compaction() else {
+        panic!()
+    };
     assert!(removed > 10);
     assert_eq!(world.row_keys(), after().row_keys());
     check_ranges(&mut world);

@@ -1,5 +1,6 @@
 //! The key space through its public interface, on a real backend file in memory.
 
+mod foreign_rows;
 mod golden;
 mod many_watchers;
 mod model;

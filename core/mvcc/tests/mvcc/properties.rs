@@ -21,6 +21,8 @@ enum Op {
     Write(Vec<Change>),
     /// Compacts at the current revision minus this number.
     Compact(i64),
+    /// Chooses whether compactions walk and hash all rows.
+    Hashing(bool),
     Step,
     Finish,
     Seal,
@@ -48,6 +50,7 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         20 => prop::collection::vec(change(), 1..4).prop_map(Op::Write),
         3 => (0..6i64).prop_map(Op::Compact),
+        3 => prop::bool::weighted(0.3).prop_map(Op::Hashing),
         6 => Just(Op::Step),
         1 => Just(Op::Finish),
         3 => Just(Op::Seal),
@@ -100,6 +103,7 @@ impl Pair {
         match op {
             Op::Write(changes) => self.write(changes),
             Op::Compact(back) => self.compact(self.model.current - back),
+            Op::Hashing(is_on) => self.world().mvcc.set_hashed_bytes_max(if *is_on { u64::MAX } else { 0 }),
             Op::Step => {
                 let step = self.world().step();
                 self.stepped(step);
@@ -195,7 +199,7 @@ impl Pair {
     fn stepped(&mut self, step: CompactionStep) {
         if let CompactionStep::Finished { revision, hash, .. } = step {
             let (previous, hashed) = self.previous_compactions.remove(0);
-            if !self.repeats && hashed {
+            if let Some(hash) = hash.filter(|_| !self.repeats && hashed) {
                 assert_eq!(hash, self.model.compaction_hash(revision, previous), "compaction at {revision}");
             }
             self.finished = revision;

@@ -113,7 +113,9 @@ fn the_last_ten_compaction_hashes_are_served() {
     let mut hashes = Vec::new();
     for revision in 2..=13 {
         world.mvcc.compact(&mut world.buffer, revision).unwrap();
-        let Some(CompactionStep::Finished { hash, .. }) = world.finish_compaction() else { panic!() };
+        let Some(CompactionStep::Finished { hash: Some(hash), .. }) = world.finish_compaction() else {
+            panic!()
+        };
         hashes.push(hash);
     }
     assert_eq!(world.mvcc.compaction_hashes().len(), mvcc::COMPACTION_HASHES_MAX);

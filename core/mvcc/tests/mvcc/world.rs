@@ -101,7 +101,9 @@ impl World {
     pub fn hash(&mut self, revision: i64) -> Result<HashKv, Reject> {
         match self.mvcc.hash_kv(&mut self.buffer, revision)? {
             HashJob::Done(hash) => Ok(hash),
-            HashJob::Work(work) => Ok(work.run().unwrap()),
+            HashJob::Work(mut work) => {
+                Ok((0..STEPS_MAX).find_map(|_| work.read_slice(100).unwrap()).unwrap())
+            }
         }
     }
 

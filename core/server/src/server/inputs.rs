@@ -83,7 +83,7 @@ impl Server {
             JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {
                 self.with_upkeep(|upkeep, cx| upkeep.on_own_hash(tag, hash, cx))
             }
-            JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice),
+            JobResult::Read(ReadDone::Scrub(slice)) => self.upkeep.on_slice(slice, self.now_ms),
             JobResult::Read(ReadDone::Census(census)) => self.upkeep.on_census(census),
             JobResult::Read(ReadDone::Usage { tag, walk }) => {
                 self.out.reads.extend(self.api.walks().on_slice(tag, walk, &mut self.member, self.now_ms))

@@ -40,6 +40,22 @@ fn equal_members_compare_once_per_interval() {
     assert!(hosts.all.iter().all(|host| host.comparisons == [(2, 0)]));
 }
 
+/// A hash of 100 ms works for half of that time, and a member makes three for each of its rounds: 2 % of 7.5 s.
+#[test]
+fn slow_hashes_make_the_rounds_rarer() {
+    let rounds = [false, true].map(|hashes_slowly| {
+        let mut hosts = Hosts::found("abc", |config| config.upkeep.hash_check_ms = Some(1000));
+        hosts.put(0, &"v".repeat(600_000));
+        hosts.pass_seconds(1);
+        hosts.all[0].hashes_slowly = hashes_slowly;
+        hosts.pass_seconds(3);
+        hosts.all[0].comparisons.clear();
+        hosts.pass_seconds(16);
+        hosts.all[0].comparisons.len()
+    });
+    assert!(rounds[0] >= 10 && rounds[1] == 2, "{rounds:?}");
+}
+
 #[test]
 fn without_an_interval_nothing_is_compared() {
     let mut hosts = diverged("abc", &[ODD], |_| {});

@@ -8,6 +8,7 @@ use disk::{Disk, sim::SimDisk};
 use member::{
     Cause, Fault, Member,
     log_writer::LogDone,
+    reader::ReadDone,
     restart::{self, Bootstrap, InitialMember, Layout, NewCluster},
 };
 use proto::{Message, etcdserverpb as pb, raftpb};
@@ -51,6 +52,8 @@ pub struct Host {
     pub messages_sent: usize,
     /// If set, no raft message reaches the host.
     pub is_deaf: bool,
+    /// If set, the result of a hash arrives only in the next step.
+    pub hashes_slowly: bool,
     /// The number of snapshots that the member has logged.
     pub disk_snapshots: usize,
     /// If set, the host receives its index in place of each `?` that follows `value` in an entry.
@@ -135,6 +138,7 @@ impl Hosts {
             accepts_clients: false,
             messages_sent: 0,
             is_deaf: false,
+            hashes_slowly: false,
             disk_snapshots: 0,
             garbles_entries: false,
             comparisons: Vec::new(),
@@ -189,7 +193,7 @@ impl Hosts {
 
     pub fn step(&mut self) {
         self.now_ms += HEARTBEAT_MS;
-        let count = self.all.len();
+        let (count, mut late) = (self.all.len(), Vec::new());
         for index in (0..TURNS).flat_map(|_| 0..count) {
             let Host { server, driver, end: end @ None, disk_snapshots, .. } = &mut self.all[index] else {
                 continue;
@@ -201,7 +205,14 @@ impl Hosts {
             driver.now_ms = self.now_ms;
             *end = server.turn(driver).transpose();
             driver.run_jobs().unwrap().into_iter().for_each(|output| self.execute(index, output));
+            let Host { driver, hashes_slowly, .. } = &mut self.all[index];
+            let is_late = |result: &JobResult| {
+                *hashes_slowly && matches!(result, JobResult::Read(ReadDone::HashKv { .. }))
+            };
+            let at = driver.job_results.iter().position(is_late);
+            late.extend(at.map(|at| (index, driver.job_results.remove(at))));
         }
+        late.into_iter().for_each(|(index, result)| self.all[index].driver.job_results.extend(result));
     }
 
     fn execute(&mut self, from: usize, output: Output) {

@@ -1,4 +1,4 @@
-//! A member does not work for calls that have ended.
+//! A member does not work for calls that have ended, and lets no client starve another.
 
 use crate::cluster::{Cluster, FOLLOWER, LEADER, Process};
 use call::{CallId, Event, Metadata};
@@ -49,4 +49,66 @@ fn a_read_whose_deadline_has_passed_is_not_executed() {
     cluster.follower_is_cut_off = false;
     cluster.response::<()>(long).unwrap();
     assert_eq!(ranges(&cluster), before + 1);
+}
+
+#[test]
+fn a_hash_ends_with_its_client_and_lets_the_next_one_begin() {
+    for rpc in [Rpc::HashKv, Rpc::Hash] {
+        let mut cluster = Cluster::start();
+        cluster.write("Hash", &());
+        let Process { server, driver, .. } = &mut cluster.processes[LEADER];
+        let ids = [1, 2].map(|stream| CallId { connection: 9, stream });
+        let call = |id| Event::Call {
+            id,
+            method: rpc as usize,
+            metadata: Metadata::default(),
+            body: Default::default(),
+        };
+        driver.client_events.extend(ids.map(call));
+        server.turn(driver).unwrap();
+        driver.client_events.push(Event::Closed { id: ids[0] });
+        server.turn(driver).unwrap();
+        driver.run_jobs().unwrap();
+        assert!(
+            matches!(driver.job_results.back(), Some(JobResult::Read(ReadDone::Skipped { .. }))),
+            "{rpc:?}"
+        );
+        cluster.run();
+        assert_eq!(ids.map(|id| cluster.message_counts.contains_key(&id)), [false, true]);
+    }
+}
+
+#[test]
+fn a_short_list_passes_the_long_ones_of_another_client() {
+    let mut cluster = Cluster::start();
+    for (prefix, bytes) in (0..7).map(|n| (format!("long{n}"), 10_000)).chain([("short".into(), 3000)]) {
+        let put = |n| pb::PutRequest {
+            key: format!("{prefix}/{n}").into(),
+            value: vec![0; bytes].into(),
+            ..Default::default()
+        };
+        let put = |n| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put(n))) };
+        cluster.write("Txn", &pb::TxnRequest { success: (0..100).map(put).collect(), ..Default::default() });
+    }
+    let list = |connection, stream, key: &'static str, end: &'static str| {
+        let range = pb::RangeRequest {
+            key: key.into(),
+            range_end: end.into(),
+            serializable: true,
+            ..Default::default()
+        };
+        let (id, body) = (CallId { connection, stream }, range.encode_to_vec().into());
+        Event::Call { id, method: Rpc::Range as usize, metadata: Metadata::default(), body }
+    };
+    let Process { server, driver, .. } = &mut cluster.processes[LEADER];
+    driver
+        .client_events
+        .extend((0..20).map(|stream| list(8, stream, "l", "m")).chain([list(9, 0, "s", "t")]));
+    let mut answered = Vec::new();
+    for _ in 0..100 {
+        server.turn(driver).unwrap();
+        driver.responses.drain(|id, _, _| answered.push(id.connection));
+        driver.run_jobs().unwrap();
+    }
+    assert_eq!(answered[..2], [9, 8]);
 }

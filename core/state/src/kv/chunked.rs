@@ -3,11 +3,7 @@
 //! Only one chunk of rows is in memory at a time. All rows come from one view (an immutable snapshot of the database),
 //! so the response is consistent. The view's pages cannot be reused until the response is dropped.
 
-use super::{
-    backward::Tag,
-    reply::{EncodeError, KVS, KvReply, put_field, put_tail, row_len},
-    stored_row,
-};
+use super::{backward::Tag, reply::put_field, stored_row};
 use crate::Error;
 use backend::View;
 use bytes::Bytes;
@@ -42,8 +38,13 @@ pub(super) struct Section {
 }
 
 impl ChunkedResponse {
-    /// A response whose length is not known yet.
-    fn unmeasured(view: View, skeleton: Vec<Bytes>, sections: Vec<Section>) -> ChunkedResponse {
+    /// `len` is the total encoded size of the skeleton and the rows.
+    pub(super) fn new(
+        view: View,
+        skeleton: Vec<Bytes>,
+        sections: Vec<Section>,
+        len: usize,
+    ) -> ChunkedResponse {
         let skeleton_left = skeleton.iter().map(Bytes::len).sum();
         let (skeleton, sections) = (skeleton.into(), sections.into());
         ChunkedResponse {
@@ -52,43 +53,9 @@ impl ChunkedResponse {
             skeleton_left,
             sections,
             encoded_rows: 0,
-            remaining: 0,
+            remaining: len,
             disable_chunking: false,
         }
-    }
-
-    /// `len` is the total encoded size of the skeleton and the rows.
-    pub(super) fn new(
-        view: View,
-        skeleton: Vec<Bytes>,
-        sections: Vec<Section>,
-        len: usize,
-    ) -> ChunkedResponse {
-        ChunkedResponse { remaining: len, ..ChunkedResponse::unmeasured(view, skeleton, sections) }
-    }
-
-    /// Returns the first chunk of a range response, and the remainder if any. `revision` goes into the header.
-    pub(super) fn begin(
-        view: View,
-        revision: i64,
-        rows: Vec<Revision>,
-        (more, count): (bool, i64),
-        bytes_max: usize,
-    ) -> Result<(KvReply, Option<ChunkedResponse>), EncodeError> {
-        let mut tail = Vec::new();
-        put_tail(more, count, &mut tail);
-        let rows = Section { tag: KVS, rows, skeleton_after: tail.len() };
-        let mut rest = ChunkedResponse::unmeasured(view, vec![tail.into()], vec![rows]);
-        let first = rest.encode()?;
-        let mut remaining = rest.skeleton_left;
-        for at in rest.sections.iter().flat_map(|section| &section.rows[rest.encoded_rows..]) {
-            remaining += row_len(&stored_row(&rest.view, *at)?);
-            if first.len() + remaining > bytes_max {
-                return Err(EncodeError::TooLarge(first.len() + remaining));
-            }
-        }
-        rest.remaining = remaining;
-        Ok((KvReply::new(revision, vec![first]), Some(rest).filter(|_| remaining > 0)))
     }
 
     /// Bytes still to come.
@@ -109,14 +76,9 @@ impl ChunkedResponse {
 
     /// Encodes the next chunk. Call it while `remaining` is above zero.
     pub fn next_chunk(&mut self) -> Result<Bytes, Error> {
-        let chunk = self.encode()?;
-        self.remaining -= chunk.len();
-        Ok(chunk)
-    }
-
-    fn encode(&mut self) -> Result<Bytes, Error> {
         let mut chunk = Vec::with_capacity(if self.disable_chunking { self.remaining } else { 0 });
         while (self.disable_chunking || chunk.len() < CHUNK_BYTES) && self.encode_next(&mut chunk)? {}
+        self.remaining -= chunk.len();
         Ok(chunk.into())
     }
 

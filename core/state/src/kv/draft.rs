@@ -98,6 +98,22 @@ impl Draft {
         }
     }
 
+    /// The lists of rows that go into the response as they are stored, in order. [`Draft::select`] must have been called.
+    pub fn stored_rows(&self) -> Vec<&[Revision]> {
+        let (mut lists, mut drafts) = (Vec::new(), vec![self]);
+        while let Some(draft) = drafts.pop() {
+            match &draft.part {
+                Part::Range { rows: Rows::Stored(rows), .. } | Part::DeleteRange { previous: rows, .. } => {
+                    lists.push(&rows[..])
+                }
+                Part::Put { previous } => lists.push(previous.as_slice()),
+                Part::Txn { responses, .. } => drafts.extend(responses.iter().flatten().rev()),
+                Part::Deferred(..) | Part::Found(..) | Part::Range { .. } => {}
+            }
+        }
+        lists
+    }
+
     /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let within = match &self.part {

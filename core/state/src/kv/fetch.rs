@@ -1,23 +1,52 @@
 //! Builds a response on a reader thread, whole or in chunks, when its values are large or not in memory.
+//!
+//! A message begins with its length, so a large response is measured before its first chunk is sent. That takes many
+//! jobs, between which other responses have their turn.
 
 use super::{
     chunked::{CHUNK_BYTES, ChunkedResponse},
-    draft::{Draft, Part, Rows},
-    reply::{EncodeError, KvReply},
+    draft::Draft,
+    reply::{EncodeError, KvReply, row_len},
     stored_row,
     writer::{self, Bounds, Writer},
 };
 use crate::Error;
 use backend::View;
+use std::cell::Cell;
 
-/// An unchunked response of up to this many bytes is encoded directly. A larger one is measured first.
-const SHORT_BYTES: usize = 4 << 20;
+/// A response with fewer rows counts as small, until its first job finds otherwise.
+const LARGE_ROWS: usize = 64;
+/// A response of up to this many bytes is encoded directly. A larger one is measured first.
+const SHORT_BYTES: usize = 2 * CHUNK_BYTES;
+/// That limit for a response that cannot be chunked. It covers the usual message of a RangeStream.
+const SHORT_UNCHUNKED_BYTES: usize = 4 << 20;
+/// More rows are rarely a short response, and sorting them takes milliseconds.
+const SHORT_ROWS_MAX: usize = 50_000;
+/// Bytes of rows that one job measures.
+const SLICE_BYTES: usize = 2 << 20;
 
-/// A job that reads the values of a response and encodes it. Runs on any thread.
+/// The work of a fetch's next job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FetchStage {
+    /// Builds the response if it is short.
+    Short,
+    /// Measures a slice of the rows.
+    Measuring,
+    /// Builds a large response that needs all of its rows at once. This job can be long, and take much memory.
+    Whole,
+}
+
+/// Reads the values of a response and encodes it. Runs on any thread.
 #[derive(Clone, Debug)]
 pub struct RangeFetch {
-    pub(super) draft: Draft,
-    pub(super) view: View,
+    draft: Draft,
+    view: View,
+    bytes: usize,
+    stage: FetchStage,
+    /// The encoded bytes of each of the draft's lists of stored rows, as far as they are measured.
+    lengths: Vec<usize>,
+    /// The number of the list at which measuring continues, and of the row in it.
+    next: (usize, usize),
 }
 
 /// The result of [`RangeFetch::run`].
@@ -33,34 +62,102 @@ pub enum Fetched {
     TooLarge {
         bytes: usize,
     },
+    /// Another job must follow.
+    Unfinished(Box<RangeFetch>),
 }
 
 impl RangeFetch {
-    /// Reads the values and encodes the response, or only its first chunk.
-    pub fn run(self, bounds: Bounds) -> Result<Fetched, Error> {
-        let RangeFetch { mut draft, view } = self;
-        draft.select();
-        let response = match (draft.part, bounds.chunked) {
-            (Part::Range { rows: Rows::Stored(rows), more, count }, Some(bytes_max)) => {
-                ChunkedResponse::begin(view, draft.revision, rows, (more, count), bytes_max)
-            }
-            (part, chunked) => {
-                let draft = Draft { part, ..draft };
-                let short = if chunked.is_some() { CHUNK_BYTES } else { SHORT_BYTES };
-                let row = |at| Ok(stored_row(&view, at)?);
-                match writer::encode(&draft, bounds.whole.min(short), &row) {
-                    Err(EncodeError::TooLarge(_)) => encode_large(&draft, view, bounds),
-                    finished => finished.map(|reply| (reply, None)),
-                }
-            }
-        };
-        match response {
-            Ok((reply, None)) => Ok(Fetched::Reply(reply)),
-            Ok((first, Some(rest))) => Ok(Fetched::Chunked { first, rest: Box::new(rest) }),
+    pub(super) fn new(draft: Draft, view: View) -> RangeFetch {
+        let stage = if draft.len() > SHORT_ROWS_MAX { FetchStage::Measuring } else { FetchStage::Short };
+        RangeFetch { bytes: draft.bytes(), draft, view, stage, lengths: Vec::new(), next: (0, 0) }
+    }
+
+    pub fn stage(&self) -> FetchStage {
+        self.stage
+    }
+
+    pub fn is_small(&self) -> bool {
+        self.stage == FetchStage::Short && self.len() < LARGE_ROWS
+    }
+
+    /// Does one job.
+    pub fn run(mut self, bounds: Bounds) -> Result<Fetched, Error> {
+        match self.advance(bounds) {
+            Ok(fetched) => Ok(fetched.unwrap_or_else(|| Fetched::Unfinished(Box::new(self)))),
             Err(EncodeError::TooLarge(bytes)) => Ok(Fetched::TooLarge { bytes }),
             Err(EncodeError::Cold) => unreachable!("a view reads what is not in memory"),
             Err(EncodeError::Fault(fault)) => Err(fault),
         }
+    }
+
+    fn advance(&mut self, bounds: Bounds) -> Result<Option<Fetched>, EncodeError> {
+        self.draft.select();
+        if self.stage == FetchStage::Short {
+            match self.encode_short(bounds) {
+                Err(EncodeError::TooLarge(_)) => self.stage = FetchStage::Measuring,
+                finished => return Ok(Some(Fetched::Reply(finished?))),
+            }
+        }
+        if self.stage == FetchStage::Measuring {
+            if !self.measure_slice(bounds)? {
+                return Ok(None);
+            }
+            let stored_rows: usize = self.draft.stored_rows().iter().map(|rows| rows.len()).sum();
+            if bounds.chunked.is_none() || stored_rows < self.draft.len() {
+                self.stage = FetchStage::Whole;
+                return Ok(None);
+            }
+        }
+        self.encode_measured(bounds).map(Some)
+    }
+
+    fn encode_short(&self, bounds: Bounds) -> Result<KvReply, EncodeError> {
+        // A short response can need many bytes of rows, if it leaves their values out.
+        let read = Cell::new(0);
+        let row = |at| match read.get() {
+            0..SHORT_UNCHUNKED_BYTES => {
+                Ok(stored_row(&self.view, at).inspect(|row| read.set(read.get() + row.len()))?)
+            }
+            bytes => Err(EncodeError::TooLarge(bytes)),
+        };
+        let short = bounds.chunked.map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| bytes_max.min(SHORT_BYTES));
+        writer::encode(&self.draft, bounds.whole.min(short), &row)
+    }
+
+    /// Returns true once all stored rows are measured.
+    fn measure_slice(&mut self, bounds: Bounds) -> Result<bool, EncodeError> {
+        let lists = self.draft.stored_rows();
+        self.lengths.resize(lists.len(), 0);
+        let (before, mut bytes): (usize, usize) = (self.lengths.iter().sum(), 0);
+        while let Some(rows) = lists.get(self.next.0) {
+            for at in &rows[self.next.1..] {
+                if before + bytes > bounds.chunked.unwrap_or(bounds.whole) {
+                    return Err(EncodeError::TooLarge(before + bytes));
+                }
+                if bytes >= SLICE_BYTES {
+                    return Ok(false);
+                }
+                let len = row_len(&stored_row(&self.view, *at)?);
+                self.lengths[self.next.0] += len;
+                self.next.1 += 1;
+                bytes += len;
+            }
+            self.next = (self.next.0 + 1, 0);
+        }
+        Ok(true)
+    }
+
+    /// Encodes the first chunk, or everything if the caller cannot take chunks.
+    fn encode_measured(&self, bounds: Bounds) -> Result<Fetched, EncodeError> {
+        let row = |at| Ok(stored_row(&self.view, at)?);
+        let (skeleton, sections, len) =
+            Writer::new(bounds, &row).skip_rows(&self.lengths).write(&self.draft.part)?;
+        let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, len));
+        if bounds.chunked.is_none() {
+            rest.disable_chunking();
+        }
+        let first = KvReply::new(self.draft.revision, vec![rest.next_chunk()?]);
+        Ok(if rest.remaining() > 0 { Fetched::Chunked { first, rest } } else { Fetched::Reply(first) })
     }
 
     /// Number of keys and rows in the response.
@@ -74,22 +171,6 @@ impl RangeFetch {
 
     /// Approximate memory use in bytes, excluding the encoded response.
     pub fn bytes(&self) -> usize {
-        self.draft.bytes()
+        self.bytes
     }
-}
-
-/// Measures a large response against `bounds`, and only then encodes its first chunk.
-fn encode_large(
-    draft: &Draft,
-    view: View,
-    bounds: Bounds,
-) -> Result<(KvReply, Option<ChunkedResponse>), EncodeError> {
-    let row = |at| Ok(stored_row(&view, at)?);
-    let (skeleton, sections, len) = Writer::new(bounds, &row).skip_rows().write(&draft.part)?;
-    let mut response = ChunkedResponse::new(view, skeleton, sections, len);
-    if bounds.chunked.is_none() {
-        response.disable_chunking();
-    }
-    let first = KvReply::new(draft.revision, vec![response.next_chunk()?]);
-    Ok((first, Some(response).filter(|rest| rest.remaining() > 0)))
 }

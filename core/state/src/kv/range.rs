@@ -133,7 +133,7 @@ impl KvStore {
                 Err(EncodeError::TooLarge(_) | EncodeError::Cold) => {}
             }
         }
-        Ok(KvResponse::Fetch(Box::new(RangeFetch { draft, view: self.buffer.view() })))
+        Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, self.buffer.view()))))
     }
 
     pub(super) fn row(&self, at: Revision) -> Result<Bytes, Error> {

@@ -1,6 +1,6 @@
 //! Encodes a [`Draft`] as a protobuf response, writing from the last byte to the first.
 //!
-//! For a large response, stored rows are only measured here; they are read again when their chunk is encoded.
+//! For a large response, stored rows are skipped here; they are read when their chunk is encoded.
 
 use super::{
     backward::{Backward, Tag},
@@ -37,16 +37,18 @@ pub(super) struct Writer<'a> {
     row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>,
     /// The sections of skipped rows, last one first; `None` if rows are written inline.
     skipped_rows: Option<Vec<Section>>,
+    /// The encoded bytes of the lists of stored rows that are still to be skipped.
+    lengths: &'a [usize],
 }
 
 impl<'a> Writer<'a> {
     pub fn new(bounds: Bounds, row: &'a dyn Fn(Revision) -> Result<Bytes, EncodeError>) -> Writer<'a> {
-        Writer { out: Backward::default(), bounds, row, skipped_rows: None }
+        Writer { out: Backward::default(), bounds, row, skipped_rows: None, lengths: &[] }
     }
 
-    /// Makes the writer measure stored rows instead of copying them.
-    pub fn skip_rows(self) -> Writer<'a> {
-        Writer { skipped_rows: Some(Vec::new()), ..self }
+    /// Makes the writer leave stored rows out. `lengths` has the encoded bytes of each list of [`Draft::stored_rows`].
+    pub fn skip_rows(self, lengths: &'a [usize]) -> Writer<'a> {
+        Writer { skipped_rows: Some(Vec::new()), lengths, ..self }
     }
 
     /// Returns the written bytes, the sections of skipped rows, and the total length of both.
@@ -124,7 +126,7 @@ impl<'a> Writer<'a> {
                 }
                 self.out.number(Tag::varint(3), u64::from(more));
                 if !request.keys_only {
-                    return self.stored(KVS, &rows);
+                    return self.rows(KVS, &rows, None);
                 }
                 rows.iter().rev().try_for_each(|at| {
                     let mut kv = decode_row((self.row)(*at)?)?;
@@ -136,20 +138,20 @@ impl<'a> Writer<'a> {
     }
 
     fn stored(&mut self, tag: Tag, rows: &[Revision]) -> Result<(), EncodeError> {
-        let skeleton_after = self.out.stored_len();
-        for at in rows.iter().rev() {
-            let row = (self.row)(*at)?;
-            if self.skipped_rows.is_some() {
-                self.out.skip(row_len(&row));
-                self.check()?;
-            } else {
-                self.row(tag, &row)?;
-            }
-        }
-        if let Some(sections) = &mut self.skipped_rows {
-            sections.push(Section { tag, rows: rows.to_vec(), skeleton_after });
-        }
-        Ok(())
+        let length = self.lengths.split_off_last().copied();
+        self.rows(tag, rows, length)
+    }
+
+    /// `length` is given if the rows are measured already.
+    fn rows(&mut self, tag: Tag, rows: &[Revision], length: Option<usize>) -> Result<(), EncodeError> {
+        let read = self.row;
+        let Some(sections) = &mut self.skipped_rows else {
+            return rows.iter().rev().try_for_each(|at| self.row(tag, &read(*at)?));
+        };
+        sections.push(Section { tag, rows: rows.to_vec(), skeleton_after: self.out.stored_len() });
+        let measure = || rows.iter().map(|at| read(*at).map(|row| row_len(&row))).sum();
+        self.out.skip(length.map_or_else(measure, Ok)?);
+        self.check()
     }
 
     fn row(&mut self, tag: Tag, row: &[u8]) -> Result<(), EncodeError> {

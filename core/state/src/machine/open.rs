@@ -20,6 +20,8 @@ pub struct Options {
     pub spawn_thread: Option<mvcc::SpawnThread>,
     /// `--compaction-batch-limit`: the number of rows that a compaction deletes between pauses. 0 selects the default.
     pub compaction_batch_rows: usize,
+    /// See [`mvcc::HASHED_BYTES_MAX`].
+    pub compaction_hashed_bytes_max: u64,
     /// Number of keys that a transaction's ranges may visit during the apply. Further ranges are deferred.
     pub txn_keys_max: usize,
     /// The feature gate `LeaseCheckpointPersist`: persists checkpoints even below cluster version 3.6.
@@ -38,6 +40,7 @@ impl Default for Options {
             learners_max: 1,
             spawn_thread: None,
             compaction_batch_rows: 0,
+            compaction_hashed_bytes_max: mvcc::HASHED_BYTES_MAX,
             txn_keys_max: 1000,
             checkpoint_persist: false,
             replay_from: 0,
@@ -69,6 +72,7 @@ impl State {
         let Restored { mut mvcc, leases, resume_compaction } =
             Mvcc::restore(&read_tx, rows).map_err(Error::from_mvcc)?;
         mvcc.set_compaction_batch(options.compaction_batch_rows);
+        mvcc.set_hashed_bytes_max(options.compaction_hashed_bytes_max);
         let leases = Leases::restore(&read_tx, options.lease_ttl_min_s, leases)?;
         let (members, replay_members) = open_members(&read_tx, &mut buffer, storage_version, &options)?;
         if let Some(cluster) = members.version().filter(|cluster| *cluster > options.release.minor_only()) {

@@ -2,7 +2,7 @@
 
 use crate::{
     parse,
-    world::{World, fetched},
+    world::{World, fetched, finished},
 };
 use proto::{
     etcdserverpb::{self as pb, request_op::Request},
@@ -258,10 +258,10 @@ fn a_large_response_is_chunked() {
             }
         };
         let whole = fetched(fetch.clone());
-        let bounds = |pieces| Bounds { whole: 0, chunked: Some(pieces) };
-        let too_large = fetch.clone().run(bounds(whole.body_len() - 1)).unwrap();
+        let bounds = |pieces| Bounds { whole: 10, chunked: Some(pieces) };
+        let too_large = finished(fetch.clone(), bounds(whole.body_len() - 1));
         assert!(matches!(too_large, Fetched::TooLarge { .. }));
-        let Fetched::Chunked { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
+        let Fetched::Chunked { first, rest } = finished(fetch, bounds(whole.body_len())) else {
             panic!("as a whole")
         };
         // Later writes do not affect the response.
@@ -318,17 +318,18 @@ fn a_large_transaction_response_is_chunked() {
     ]);
     let applied = world.apply(pb::InternalRaftRequest { txn: Some(request), ..Default::default() }).unwrap();
     let Ok(Reply::Txn(KvResponse::Fetch(fetch))) = applied.result else { panic!("answered at once") };
-    let whole = fetched((*fetch).clone());
+    let fetch = *fetch;
+    let whole = fetched(fetch.clone());
     let response: pb::TxnResponse = whole.message().unwrap();
     assert_eq!(response.responses.len(), 5);
 
     let bounds = |pieces| Bounds { whole: 1_200_000, chunked: Some(pieces) };
-    let too_large = fetch.clone().run(bounds(whole.body_len() - 1)).unwrap();
+    let too_large = finished(fetch.clone(), bounds(whole.body_len() - 1));
     assert!(matches!(too_large, Fetched::TooLarge { .. }));
     // Sorting by value needs all values in memory at once.
-    let held = fetch.clone().run(Bounds { whole: 500_000, ..bounds(usize::MAX) }).unwrap();
+    let held = finished(fetch.clone(), Bounds { whole: 500_000, ..bounds(usize::MAX) });
     assert!(matches!(held, Fetched::TooLarge { .. }));
-    let Fetched::Chunked { first, rest } = fetch.run(bounds(whole.body_len())).unwrap() else {
+    let Fetched::Chunked { first, rest } = finished(fetch, bounds(whole.body_len())) else {
         panic!("as a whole")
     };
     assert!(rest.bytes() < 100_000, "{} bytes held", rest.bytes());

@@ -2,7 +2,7 @@
 
 use crate::{
     parse,
-    world::{World, fetched, resolve},
+    world::{World, fetched, finished, resolve},
 };
 use proptest::{prelude::*, sample::select};
 use proto::etcdserverpb as pb;
@@ -155,10 +155,8 @@ fn a_response_above_the_limit_is_not_built() {
     let outcome = world.state.range(range()).unwrap();
     let fetch = fetch_of(outcome, &mut world);
     let whole = fetched(fetch.clone()).body_len();
-    assert!(matches!(fetch.clone().run(Bounds::whole(whole)).unwrap(), Fetched::Reply(_)));
-    let Fetched::TooLarge { bytes } = fetch.clone().run(Bounds::whole(5000)).unwrap() else {
-        panic!("built")
-    };
+    assert!(matches!(finished(fetch.clone(), Bounds::whole(whole)), Fetched::Reply(_)));
+    let Fetched::TooLarge { bytes } = finished(fetch.clone(), Bounds::whole(5000)) else { panic!("built") };
     assert!(bytes > 5000 && bytes < 5200, "{bytes}");
     let sorted = pb::RangeRequest {
         sort_target: pb::range_request::SortTarget::Value as i32,
@@ -166,7 +164,7 @@ fn a_response_above_the_limit_is_not_built() {
         ..range()
     };
     let outcome = world.state.range(sorted).unwrap();
-    let Fetched::TooLarge { bytes } = fetch_of(outcome, &mut world).run(Bounds::whole(5000)).unwrap() else {
+    let Fetched::TooLarge { bytes } = finished(fetch_of(outcome, &mut world), Bounds::whole(5000)) else {
         panic!("built")
     };
     assert!(bytes > 5000 && bytes < 5200, "{bytes}");

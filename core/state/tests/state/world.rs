@@ -134,12 +134,18 @@ impl World {
     }
 }
 
-/// Runs a fetch as a reader thread would.
+/// Runs all jobs of a fetch.
+pub fn finished(fetch: RangeFetch, bounds: Bounds) -> Fetched {
+    match fetch.run(bounds).unwrap() {
+        Fetched::Unfinished(fetch) => finished(*fetch, bounds),
+        fetched => fetched,
+    }
+}
+
 pub fn fetched(fetch: RangeFetch) -> KvReply {
-    match fetch.run(Bounds::whole(usize::MAX)).unwrap() {
+    match finished(fetch, Bounds::whole(usize::MAX)) {
         Fetched::Reply(reply) => reply,
-        Fetched::Chunked { .. } => panic!("nobody asked for pieces"),
-        Fetched::TooLarge { bytes } => panic!("{bytes} bytes"),
+        other => panic!("{other:?}"),
     }
 }
 

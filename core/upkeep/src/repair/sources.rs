@@ -108,7 +108,7 @@ impl Sources {
         let survey = Survey::start_among(
             peers,
             (reference.revision, reference.compact_revision?),
-            timeout_ms,
+            survey::Patience::prompt(timeout_ms),
             cx,
             out,
         );

@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 
 /// Maximum number of samples. They are a second apart unless the retention is too long or too short for that.
 const SAMPLES_MAX: u64 = 10_000;
-/// A compaction reads the whole database, so the next one waits until the database has grown by this percentage of the
+/// A compaction walks the whole index, so the next one waits until the database has grown by this percentage of the
 /// quota, or until a pause has passed.
 const GROWTH_PERCENT: u64 = 2;
 /// That pause, which is kube-apiserver's interval between compactions.

@@ -16,6 +16,8 @@ const SLICE_BYTES: u64 = 16 << 20;
 const PREFIXES_NAMED: usize = 3;
 /// The time after which the census and the line are repeated.
 const REPEAT_MS: u64 = 600_000;
+/// On average, repeated censuses read no more than this. A database above 6 GB therefore has fewer.
+const REPEAT_BYTES_PER_MS: u64 = 10_000;
 /// The time between two samples of the bytes in use.
 const SAMPLE_MS: u64 = 1000;
 /// The number of samples from which the growth is computed: five minutes.
@@ -92,7 +94,7 @@ impl UsageMonitor {
         };
         self.data_bytes = Some((used as f64 * share) as u64);
         if is_news {
-            self.reported = (percent, cx.now_ms + REPEAT_MS);
+            self.reported = (percent, cx.now_ms + REPEAT_MS.max(used / REPEAT_BYTES_PER_MS));
             let usage = self.usage(cx.member, cx.now_ms);
             let (largest, action) = (census.into_largest(PREFIXES_NAMED), action(&usage, config, cx.member));
             notify(SpaceNotice::Filling { percent, usage, largest, action }, out);

@@ -60,7 +60,7 @@ pub(super) fn start(
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
     let certificates = security::expiry_monitor(&members, &clients);
-    let disk = failpoints::disk();
+    let disk = settings::disk(&config, failpoints::disk());
     let (opened, findings, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
     let dropped_members = DroppedMembers::find(&opened);
 

@@ -179,7 +179,7 @@ pub fn write(notice: &Notice, member: &Member, config: &Config) {
         Notice::CompactionScheduled { revision } => log::info!(revision; "compact tree index"),
         Notice::CompactionFinished { revision, removed, hash, took_ms } => log::info!(
             "compact-revision" = revision, took:% = GoDuration::from(Duration::from_millis(*took_ms)),
-            "number-of-keys-compacted" = removed, hash;
+            "number-of-keys-compacted" = removed, hash = hash.unwrap_or(0);
             "finished scheduled compaction"
         ),
         Notice::AutoCompaction { revision } => log::info!(revision; "starting auto compaction"),

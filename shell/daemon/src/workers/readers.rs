@@ -1,78 +1,126 @@
 //! The reader threads and their queues.
 
 use crate::workers::stages::{Done, ResultSender};
+use call::fair_queue::FairQueue;
 use member::reader::{self, ReadJob, Waiter};
 use std::{
     io,
+    ops::ControlFlow,
     sync::{Arc, Mutex, mpsc},
     thread,
-    time::Instant,
+    time::{Duration, Instant},
 };
 
-/// The number of threads for large reads. There are two, so that a running backup does not delay a hash job.
+/// The number of threads for large reads. There are two, because one may be building a long response that has no chunks.
 const MANY_THREADS: usize = 2;
 
-/// Sends jobs to the reader threads. The queues need no limit of their own: the server submits at most one job per call
-/// in flight, plus one scan of the history for lagging watchers and the reads of the watch events that are held back.
+/// Sends jobs to the threads of their [`Waiter`]. The queues need no limit of their own: the server submits at most one job
+/// per call in flight, plus one scan of the history for lagging watchers and the reads of the watch events that are held back.
 #[derive(Debug)]
 pub struct Readers {
-    /// The queue for reads that the next log entry needs before it can be applied.
     entry: mpsc::Sender<ReadJob>,
-    /// The queue for client reads of a few values.
     few: mpsc::Sender<ReadJob>,
-    /// The queue for client reads of many values, and for background work.
-    many: mpsc::Sender<ReadJob>,
+    /// Each job comes with its party.
+    many: mpsc::Sender<(u64, ReadJob)>,
+    background: mpsc::Sender<ReadJob>,
 }
 
 impl Readers {
     pub fn start(to_main: &ResultSender) -> io::Result<Readers> {
-        let (entry, few) = (start_thread("reader-entry", to_main)?, start_thread("reader-few", to_main)?);
-        let (many, queue) = mpsc::channel();
+        let (entry, queue) = mpsc::channel();
+        start_thread("reader-entry", to_main, move |to_main| run_whole(queue.iter(), to_main))?;
+        let (few, queue) = mpsc::channel();
+        start_thread("reader-few", to_main, move |to_main| run_whole(queue.iter(), to_main))?;
+        let (background, queue) = mpsc::channel();
+        start_thread("reader-upkeep", to_main, move |to_main| run_in_slices(&queue, to_main))?;
+        let (many, arrivals) = mpsc::channel();
         // A thread holds the lock only while it waits for the next job.
-        let queue = Arc::new(Mutex::new(queue));
+        let turns = Arc::new(Mutex::new(Turns { arrivals, queue: FairQueue::default() }));
         for n in 0..MANY_THREADS {
-            let (queue, to_main) = (queue.clone(), to_main.clone());
-            thread::Builder::new()
-                .name(format!("reader-{n}"))
-                .spawn(move || {
-                    // Lower the priority, so that large reads do not delay small reads and writes.
-                    link::lower_thread_priority();
-                    work(&to_main, || queue.lock().ok()?.recv().ok());
-                })
-                .map_err(notation::os_context(format!("start thread reader-{n}")))?;
+            let turns = turns.clone();
+            start_thread(&format!("reader-{n}"), to_main, move |to_main| {
+                // Lower the priority, so that large reads do not delay small reads and writes.
+                link::lower_thread_priority();
+                run_whole(std::iter::from_fn(|| turns.lock().ok()?.next()), to_main);
+            })?;
         }
-        Ok(Readers { entry, few, many })
+        Ok(Readers { entry, few, many, background })
     }
 
     pub fn submit(&self, job: ReadJob) {
-        let queue = match job.waiter() {
-            Waiter::Entry => &self.entry,
-            Waiter::Few => &self.few,
-            Waiter::Many => &self.many,
-        };
-        // The result is ignored: the threads receive jobs until these senders are dropped.
-        let _ = queue.send(job);
+        // The results are ignored: the threads receive jobs until these senders are dropped.
+        match job.waiter() {
+            Waiter::Entry => _ = self.entry.send(job),
+            Waiter::Few => _ = self.few.send(job),
+            Waiter::Many { party } => _ = self.many.send((party, job)),
+            Waiter::Background => _ = self.background.send(job),
+        }
     }
 }
 
-/// Starts a reader thread with its own queue.
-fn start_thread(name: &str, to_main: &ResultSender) -> io::Result<mpsc::Sender<ReadJob>> {
-    let (jobs, queue) = mpsc::channel();
-    let to_main = to_main.clone();
-    thread::Builder::new()
-        .name(name.into())
-        .spawn(move || work(&to_main, || queue.recv().ok()))
-        .map_err(notation::os_context(format!("start thread {name}")))?;
-    Ok(jobs)
+struct Turns {
+    arrivals: mpsc::Receiver<(u64, ReadJob)>,
+    queue: FairQueue<ReadJob>,
 }
 
-/// Runs jobs until `next` returns `None`.
-fn work(to_main: &ResultSender, next: impl Fn() -> Option<ReadJob>) {
-    while let Some(job) = next() {
+impl Turns {
+    fn next(&mut self) -> Option<ReadJob> {
+        self.arrivals.try_iter().for_each(|(party, job)| _ = self.queue.push(party, job));
+        self.queue.pop().or_else(|| Some(self.arrivals.recv().ok()?.1))
+    }
+}
+
+fn start_thread(
+    name: &str,
+    to_main: &ResultSender,
+    work: impl FnOnce(&ResultSender) + Send + 'static,
+) -> io::Result<()> {
+    let to_main = to_main.clone();
+    let thread = thread::Builder::new().name(name.into()).spawn(move || work(&to_main));
+    thread.map(drop).map_err(notation::os_context(format!("start thread {name}")))
+}
+
+fn run_whole(jobs: impl Iterator<Item = ReadJob>, to_main: &ResultSender) {
+    for job in jobs {
         let started = Instant::now();
-        match reader::run(job) {
-            Ok(done) => to_main.send(Done::Read { done, took: started.elapsed() }),
-            Err(fault) => crate::damage::stop(fault),
+        let done = reader::run(job).unwrap_or_else(|fault| crate::damage::stop(fault));
+        to_main.send(Done::Read { done, took: started.elapsed() });
+    }
+}
+
+/// A job between two slices.
+struct Paused {
+    job: ReadJob,
+    due: Instant,
+    /// The time of its slices so far.
+    took: Duration,
+}
+
+/// Lets the jobs take turns. There are only a few: one of each policy, and those of single clients.
+fn run_in_slices(queue: &mpsc::Receiver<ReadJob>, to_main: &ResultSender) {
+    link::lower_thread_priority();
+    let mut jobs: Vec<Paused> = Vec::new();
+    loop {
+        jobs.sort_by_key(|paused| paused.due);
+        let wait =
+            jobs.first().map_or(Duration::MAX, |first| first.due.saturating_duration_since(Instant::now()));
+        let Paused { job, took, .. } = match queue.recv_timeout(wait) {
+            Ok(job) => {
+                jobs.push(Paused { job, due: Instant::now(), took: Duration::ZERO });
+                continue;
+            }
+            Err(mpsc::RecvTimeoutError::Timeout) => jobs.remove(0),
+            Err(mpsc::RecvTimeoutError::Disconnected) => return,
+        };
+        let started = Instant::now();
+        let outcome = reader::run_slice(job).unwrap_or_else(|fault| crate::damage::stop(fault));
+        let slice = started.elapsed();
+        match outcome {
+            ControlFlow::Break(done) => to_main.send(Done::Read { done, took: took + slice }),
+            ControlFlow::Continue(job) => {
+                let rest = if job.rests() { slice } else { Duration::ZERO };
+                jobs.push(Paused { job, due: Instant::now() + rest, took: took + slice });
+            }
         }
     }
 }
