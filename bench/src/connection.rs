@@ -331,11 +331,11 @@ impl Connection {
         }
         let Some(call) = self.calls.get_mut(&stream) else { return Ok(()) };
         call.bytes += payload.len();
+        call.uncredited += length;
+        if call.uncredited >= CREDIT_BYTES {
+            credit(&mut self.output, stream, &mut call.uncredited);
+        }
         if let Some(partial) = &mut call.partial {
-            call.uncredited += length;
-            if call.uncredited >= CREDIT_BYTES {
-                credit(&mut self.output, stream, &mut call.uncredited);
-            }
             messages(call.tag, partial, payload, message);
         }
         if flags & flag::END_STREAM != 0 {

@@ -114,18 +114,18 @@ impl Interest {
     }
 }
 
-/// The party of the watchers that catch up. No connection has this number.
+/// The party of the reads for watchers. No connection has this number.
 const WATCHERS: u64 = u64::MAX;
 
 /// The scheduling class of a job, named after what waits for the result. Jobs of different classes never wait for each
-/// other.
+/// other. Within a class, the parties take turns: each connection is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Waiter {
     /// The next entry to apply waits for the job, so all writes wait too.
     Entry,
     /// A client that reads a few values.
-    Few,
-    /// A client that reads many values. The parties, which are connections, take turns.
+    Few { party: u64 },
+    /// A client that reads many values.
     Many { party: u64 },
     /// Work that goes through the database.
     Background,
@@ -139,8 +139,10 @@ impl ReadJob {
     pub fn waiter(&self) -> Waiter {
         match self {
             ReadJob::Rows(_) => Waiter::Entry,
-            ReadJob::Previous(_) => Waiter::Few,
-            ReadJob::Range { fetch, .. } if fetch.is_small() => Waiter::Few,
+            ReadJob::Previous(_) => Waiter::Few { party: WATCHERS },
+            ReadJob::Range { fetch, wanted, .. } if fetch.is_small() => {
+                Waiter::Few { party: wanted.connection }
+            }
             ReadJob::Range { wanted, .. } | ReadJob::Chunk { wanted, .. } => {
                 Waiter::Many { party: wanted.connection }
             }

@@ -11,6 +11,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+/// The number of threads for small reads. They mostly wait for the disk, and one slow read must not hold up the others.
+const FEW_THREADS: usize = 4;
 /// The number of threads for large reads. There are two, because one may be building a long response that has no chunks.
 const MANY_THREADS: usize = 2;
 
@@ -19,8 +21,7 @@ const MANY_THREADS: usize = 2;
 #[derive(Debug)]
 pub struct Readers {
     entry: mpsc::Sender<ReadJob>,
-    few: mpsc::Sender<ReadJob>,
-    /// Each job comes with its party.
+    few: mpsc::Sender<(u64, ReadJob)>,
     many: mpsc::Sender<(u64, ReadJob)>,
     background: mpsc::Sender<ReadJob>,
 }
@@ -29,19 +30,20 @@ impl Readers {
     pub fn start(to_main: &ResultSender) -> io::Result<Readers> {
         let (entry, queue) = mpsc::channel();
         start_thread("reader-entry", to_main, move |to_main| run_whole(queue.iter(), to_main))?;
-        let (few, queue) = mpsc::channel();
-        start_thread("reader-few", to_main, move |to_main| run_whole(queue.iter(), to_main))?;
+        let (few, turns) = Turns::shared();
+        for n in 0..FEW_THREADS {
+            let jobs = Turns::jobs(turns.clone());
+            start_thread(&format!("reader-few-{n}"), to_main, move |to_main| run_whole(jobs, to_main))?;
+        }
         let (background, queue) = mpsc::channel();
         start_thread("reader-upkeep", to_main, move |to_main| run_in_slices(&queue, to_main))?;
-        let (many, arrivals) = mpsc::channel();
-        // A thread holds the lock only while it waits for the next job.
-        let turns = Arc::new(Mutex::new(Turns { arrivals, queue: FairQueue::default() }));
+        let (many, turns) = Turns::shared();
         for n in 0..MANY_THREADS {
-            let turns = turns.clone();
+            let jobs = Turns::jobs(turns.clone());
             start_thread(&format!("reader-{n}"), to_main, move |to_main| {
                 // Lower the priority, so that large reads do not delay small reads and writes.
                 link::lower_thread_priority();
-                run_whole(std::iter::from_fn(|| turns.lock().ok()?.next()), to_main);
+                run_whole(jobs, to_main);
             })?;
         }
         Ok(Readers { entry, few, many, background })
@@ -51,19 +53,30 @@ impl Readers {
         // The results are ignored: the threads receive jobs until these senders are dropped.
         match job.waiter() {
             Waiter::Entry => _ = self.entry.send(job),
-            Waiter::Few => _ = self.few.send(job),
+            Waiter::Few { party } => _ = self.few.send((party, job)),
             Waiter::Many { party } => _ = self.many.send((party, job)),
             Waiter::Background => _ = self.background.send(job),
         }
     }
 }
 
+/// The queue of several threads. Each job arrives with its party.
 struct Turns {
     arrivals: mpsc::Receiver<(u64, ReadJob)>,
     queue: FairQueue<ReadJob>,
 }
 
 impl Turns {
+    fn shared() -> (mpsc::Sender<(u64, ReadJob)>, Arc<Mutex<Turns>>) {
+        let (sender, arrivals) = mpsc::channel();
+        (sender, Arc::new(Mutex::new(Turns { arrivals, queue: FairQueue::default() })))
+    }
+
+    /// A thread holds the lock only while it waits for the next job.
+    fn jobs(turns: Arc<Mutex<Turns>>) -> impl Iterator<Item = ReadJob> {
+        std::iter::from_fn(move || turns.lock().ok()?.next())
+    }
+
     fn next(&mut self) -> Option<ReadJob> {
         self.arrivals.try_iter().for_each(|(party, job)| _ = self.queue.push(party, job));
         self.queue.pop().or_else(|| Some(self.arrivals.recv().ok()?.1))
