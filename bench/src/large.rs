@@ -70,8 +70,9 @@ pub fn run(setup: &Setup, mut server: Subject, gigabytes: u32, length: Duration)
         (labels!("hash, all keys changed"), &|| call(path::HASH_KV, None)),
         (labels!("compaction of 49 %"), &|| call(path::COMPACT, Some(1 + 2 * keys))),
         (labels!("defragmentation"), &|| call(path::DEFRAGMENT, None)),
-        (labels!("hash, few keys changed"), &|| call(path::HASH_KV, None)),
         (labels!("backup's base"), &|| backup::store_base(&quorate, setup, &server, JOB_TIMEOUT)),
+        // By now the calls have filled the new file's cache, whose growth would count as the hash's.
+        (labels!("hash, few keys changed"), &|| call(path::HASH_KV, None)),
     ];
     for (names, job) in jobs {
         // The report shows how far a server gets.

@@ -179,6 +179,12 @@ files() {
     hold=3.5 exchange ours-to-3.5 "$bin/etcd" "$oracle/3.5/etcd" rollback.txt
     hold=3.4 exchange ours-to-3.4 "$bin/etcd" "$oracle/3.4/etcd" rollback.txt
 
+    if [ -x "$oracle/etcd" ]; then
+        under_kit compact-hash 300 "$bin/etcd" --members 3 -- "$here/compact-hash.sh" "$oracle/etcd"
+    else
+        skip compact-hash "no Go etcd"
+    fi
+
     # Recovery after a member is killed.
     if [ -x "$oracle/etcd" ]; then
         step crash 900 "$bin/crash" --server "$bin/etcd" --etcdutl "$oracle/etcdutl" --other "$oracle/etcd" --rounds 100 \
