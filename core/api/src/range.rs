@@ -24,7 +24,8 @@ use member::reader::{Interest, ReadDone, ReadJob, Wanted};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
 use state::{
-    Bounds, Failure, Fetched, KvReply, KvResponse, RangeFetch, RangeStart, RangeStep, RangeTask,
+    Bounds, ChunkedResponse, Failure, Fetched, KvReply, KvResponse, RangeFetch, RangeStart, RangeStep,
+    RangeTask,
     auth::Refusal,
     kv::{Invalid, RangeStream, StreamStep, check},
 };
@@ -182,7 +183,7 @@ impl Ranges {
         match answer {
             Ok(RangeStart::Reply(reply)) => {
                 env.reply_kv(id, &reply);
-                env.timer.record_read(logged_request, &reply, false, env.member, env.now_ms);
+                env.timer.record_read(logged_request, &reply, None, false, env.member, env.now_ms);
             }
             Ok(RangeStart::Task(task)) => self.start_scan(id, task, env),
             Err(failure) => self.fail(id, failure, env),
@@ -226,7 +227,7 @@ impl Ranges {
                 Ok(RangeStep::Again) => self.requeue(scan, env),
                 Ok(RangeStep::Reply(reply)) => {
                     env.reply_kv(id, &reply);
-                    env.timer.record_read(task.take_request(), &reply, true, env.member, env.now_ms);
+                    env.timer.record_read(task.take_request(), &reply, None, true, env.member, env.now_ms);
                 }
                 Ok(RangeStep::Fetch(fetch)) => {
                     self.fetch(id, FetchStep::Response(task.take_request()), fetch, env)
@@ -307,27 +308,32 @@ impl Ranges {
             ReadDone::Chunk { rest, piece, .. } => return self.chunked.send_next(id, rest, &piece, env),
             _ => unreachable!("{step:?} does not expect {done:?}"),
         };
-        let (reply, request) = match (fetched, step) {
+        let record = |request: Option<pb::RangeRequest>,
+                      reply: &KvReply,
+                      rest: Option<&ChunkedResponse>,
+                      env: &mut Env<'_>| {
+            if request.is_some() {
+                env.timer.record_read(request, reply, rest, true, env.member, env.now_ms);
+            }
+        };
+        match (fetched, step) {
             (Fetched::Reply(reply), FetchStep::Response(request)) => {
                 env.reply_kv(id, &reply);
-                (reply, request)
+                record(request, &reply, None, env);
             }
             (Fetched::Chunked { first, rest }, FetchStep::Response(request)) => {
+                record(request, &first, Some(&rest), env);
                 self.chunked.send_first(id, &first, rest, env);
-                (first, request)
             }
             (Fetched::Reply(reply), FetchStep::StreamMessage { stream, is_last }) => {
-                return self.send_stream_message(id, stream, &reply, is_last, env);
+                self.send_stream_message(id, stream, &reply, is_last, env);
             }
-            (Fetched::Unfinished(fetch), step) => return self.fetch(id, step, fetch, env),
+            (Fetched::Unfinished(fetch), step) => self.fetch(id, step, fetch, env),
             (Fetched::TooLarge { bytes }, step) => {
                 let in_stream = matches!(step, FetchStep::StreamMessage { .. });
-                return env.fail(id, &status::response_too_large(bytes, unchunked_bytes_max(env), in_stream));
+                env.fail(id, &status::response_too_large(bytes, unchunked_bytes_max(env), in_stream));
             }
             (fetched, step) => unreachable!("{step:?} does not expect {fetched:?}"),
-        };
-        if request.is_some() {
-            env.timer.record_read(request, &reply, true, env.member, env.now_ms);
         }
     }
 

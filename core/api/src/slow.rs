@@ -7,7 +7,7 @@ use proto::{
     method::Rpc,
     raftpb,
 };
-use state::{KvReply, KvResponse, Op, Reject, Reply};
+use state::{ChunkedResponse, KvReply, KvResponse, Op, Reject, Reply};
 use std::{mem, net::SocketAddr};
 
 /// Maximum number of slow calls that are kept until the server takes them. Further ones are only counted, so that they
@@ -139,18 +139,20 @@ impl CallTimer {
         self.keep(rpc, SlowRequest::Write { entry, steps }, response_bytes, None, now_ms);
     }
 
-    /// Records a successful read. `spans_turns` is true if it finished in a later turn than it started in.
+    /// Records a successful read. `spans_turns` is true if it finished in a later turn than it started in. With `rest`,
+    /// `reply` is only the first chunk.
     pub fn record_read(
         &mut self,
         request: Option<RangeRequest>,
         reply: &KvReply,
+        rest: Option<&ChunkedResponse>,
         spans_turns: bool,
         member: &mut Member,
         now_ms: u64,
     ) {
         self.count_read(spans_turns, member, now_ms);
         if self.current.read_op().is_some() && self.is_slow_read(now_ms) {
-            self.keep_read(request, reply, member, now_ms);
+            self.keep_read(request, reply, rest, member, now_ms);
         }
     }
 
@@ -176,7 +178,14 @@ impl CallTimer {
     }
 
     #[cold]
-    fn keep_read(&mut self, request: Option<RangeRequest>, reply: &KvReply, member: &Member, now_ms: u64) {
+    fn keep_read(
+        &mut self,
+        request: Option<RangeRequest>,
+        reply: &KvReply,
+        rest: Option<&ChunkedResponse>,
+        member: &Member,
+        now_ms: u64,
+    ) {
         let CallTiming { rpc: Some(rpc), since_ms, read_index_ms, .. } = self.current else { return };
         self.slow_reads += u64::from(now_ms - since_ms > self.slow_read_ms);
         if self.omit_if_full() {
@@ -185,13 +194,14 @@ impl CallTimer {
         let bytes = reply.encoded_len(headers::fields(member));
         let is_range = rpc == Rpc::Range;
         let response = (is_range && bytes <= COUNTED_BYTES_MAX).then(|| reply.message().ok()).flatten();
-        let rows = response.map(|response: RangeResponse| response.kvs.len() as i64);
+        let (rest_bytes, rest_rows) = rest.map_or((0, 0), |rest| (rest.remaining(), rest.remaining_rows()));
+        let rows = response.map(|response: RangeResponse| (response.kvs.len() + rest_rows) as i64);
         let request = if is_range {
             SlowRequest::Range { request, read_index_ms }
         } else {
             SlowRequest::Txn { read_index_ms }
         };
-        self.keep(rpc, request, bytes, rows, now_ms);
+        self.keep(rpc, request, bytes + rest_bytes, rows, now_ms);
     }
 
     /// Counts the current call as omitted, and returns true, if no more slow calls can be kept.

@@ -105,10 +105,17 @@ fn a_short_list_passes_the_long_ones_of_another_client() {
         .client_events
         .extend((0..20).map(|stream| list(8, stream, "l", "m")).chain([list(9, 0, "s", "t")]));
     let mut answered = Vec::new();
-    for _ in 0..100 {
+    for turn in 0..100 {
+        driver.now_ms += if turn == 1 { 200 } else { 0 };
         server.turn(driver).unwrap();
         driver.responses.drain(|id, _, _| answered.push(id.connection));
         driver.run_jobs().unwrap();
     }
     assert_eq!(answered[..2], [9, 8]);
+    // The log of slow calls has the whole size of a list, and not that of its first chunk.
+    let (slow, _) = server.with_api(|api, _| api.take_slow());
+    assert_eq!(
+        slow.last().map(|call| (call.response_rows, call.response_bytes / 1_000_000)),
+        Some((Some(700), 7))
+    );
 }

@@ -7,8 +7,9 @@ use proto::put_varint;
 
 /// Minimum bytes of a chunk.
 const CHUNK_BYTES_MIN: usize = 512;
-/// Maximum bytes of a chunk. A longer write is split over several chunks.
-const CHUNK_BYTES_MAX: usize = 1 << 20;
+/// Maximum bytes of a chunk. A longer write is split over several chunks. Zeroing the unused part of the last
+/// one is wasted work.
+const CHUNK_BYTES_MAX: usize = 64 << 10;
 /// Bytes of the longest varint.
 const VARINT_BYTES_MAX: usize = 10;
 

@@ -63,6 +63,11 @@ impl ChunkedResponse {
         self.remaining
     }
 
+    /// Stored rows still to come.
+    pub fn remaining_rows(&self) -> usize {
+        self.sections.iter().map(|section| section.rows.len()).sum::<usize>() - self.encoded_rows
+    }
+
     /// Approximate memory use in bytes.
     pub fn bytes(&self) -> usize {
         let rows: usize = self.sections.iter().map(|section| section.rows.capacity()).sum();
