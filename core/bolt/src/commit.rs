@@ -87,7 +87,7 @@ impl Commit {
         self.file.page(id, &self.meta, Keep::Yes)
     }
 
-    /// Like [`Commit::page`], but adds nothing to the cache. A walk or an edit needs each page once, and a compaction would
+    /// Like [`Commit::page`], but adds nothing to the cache. A walk or an edit needs each page once, and a hash would
     /// otherwise replace the whole cache.
     pub fn page_once(&self, id: u64) -> Result<Page> {
         self.file.page(id, &self.meta, Keep::No)
