@@ -147,7 +147,8 @@ mod tests {
         let mut out = Backward::default();
         (0..100_000).for_each(|_| out.put(&[7; 100]));
         let chunks = out.finish();
-        assert!(chunks.len() < 25, "{} chunks", chunks.len());
+        // The first chunks are smaller.
+        assert!(chunks.len() < 10_000_000 / CHUNK_BYTES_MAX + 10, "{} chunks", chunks.len());
         assert!(chunks.iter().all(|chunk| chunk.len() <= CHUNK_BYTES_MAX));
     }
 }
