@@ -23,6 +23,8 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Time limit for the response head. It is long because the receiver responds only after it has saved the image and
 /// passed the message to raft.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(300);
+/// The receiver also verifies the image first. The limit grows by a second for this many bytes, as on a slow disk.
+const VERIFIED_BYTES_PER_SECOND: u64 = 20 << 20;
 /// Time limit for each read of the response body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 const PATH: &str = "/raft/snapshot";
@@ -90,8 +92,9 @@ impl Sender {
         let failed = |error: String| PostError::Failed(format!("Post {url:?}: {error}"));
         let stream = blocking::connect(&self.endpoint, &self.dialer, self.dial_timeout).map_err(failed)?;
         let mut socket = CancellableSocket::new(stream, self.stop.clone()).map_err(failed)?;
+        let timeout = RESPONSE_TIMEOUT + Duration::from_secs(self.image.bytes / VERIFIED_BYTES_PER_SECOND);
         let response = match self.write(&mut socket, envelope) {
-            Ok(()) => read_response(&mut socket, RESPONSE_TIMEOUT).map_err(failed)?,
+            Ok(()) => read_response(&mut socket, timeout).map_err(failed)?,
             Err(WriteError::Image(error)) => return Err(PostError::Failed(error)),
             // A receiver that rejects the snapshot may respond and close before it has read the whole request.
             Err(WriteError::Socket(error)) => match read_response(&mut socket, BODY_TIMEOUT) {
