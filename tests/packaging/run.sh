@@ -280,7 +280,9 @@ the_run_book() {
 # The machine and two of its namespaces run etcd-aws.service, over a mock of the AWS CLI.
 the_aws_units_assemble() {
     local n endpoint=https://10.1.0.254:2379
-    local -x ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true
+    local -x ETCDCTL_SECRET_FILE=/etc/etcd/secret
+    inside quorate secret new --output /srv/secret
+    inside install -D -m 640 -g etcd /srv/secret /etc/etcd/secret
     write /srv/mock/aws <"$here/mock/aws"
     inside chmod +x /srv/mock/aws
     for n in 1 2 254; do write /srv/instances/i-$n <<<"10.1.0.$n InService"; done
@@ -291,9 +293,8 @@ MOCK_INSTANCES=/srv/instances
 QUORATE_AWS_GROUP=my-asg
 QUORATE_AWS_POLL_SECONDS=1
 ETCD_INITIAL_CLUSTER_TOKEN=my-asg
-ETCD_AUTO_TLS=true
-ETCD_PEER_AUTO_TLS=true
-ETCDCTL_INSECURE_SKIP_TLS_VERIFY=true
+ETCD_QUORATE_SECRET_FILE=/etc/etcd/secret
+ETCDCTL_SECRET_FILE=/etc/etcd/secret
 CONF
     inside rm -rf /var/lib/etcd/default
     inside ip route add default dev hosts src 10.1.0.254

@@ -56,8 +56,7 @@ fn log_lines() {
         line.starts_with("{\"level\":\"warn\",\"ts\":\"2") && line.contains("+0530\",\"caller\":\""),
         "{line}"
     );
-    let end =
-        "\"msg\":\"unrecognized environment variable\",\"environment-variable\":\"ETCDCTL_NOTHING=<a>\"}";
+    let end = "\"msg\":\"unrecognized environment variable\",\"environment-variable\":\"ETCDCTL_NOTHING=<hidden>\"}";
     assert!(line.ends_with(end), "{line}");
 }
 
@@ -147,11 +146,9 @@ fn the_environment() {
     assert!(shadowed.err.ends_with(",\"environment-variable\":\"ETCDCTL_ENDPOINTS\"}\n"));
     assert_eq!(shadowed.code, Some(1));
     let unknown = run(&["get", "k", "-w", "x"], &[("ETCDCTL_API", "3")], "");
-    assert!(
-        unknown
-            .err
-            .contains("\"unrecognized environment variable\",\"environment-variable\":\"ETCDCTL_API=3\"}")
-    );
+    assert!(unknown.err.contains(
+        "\"unrecognized environment variable\",\"environment-variable\":\"ETCDCTL_API=<hidden>\"}"
+    ));
     let format = run(&["get", "k"], &[("ETCDCTL_WRITE_OUT", "x")], "");
     assert_eq!((format.err.as_str(), format.code), ("Error: unsupported output format\n", Some(4)));
     let conflict = run(&["watch", "k"], &[("ETCDCTL_WATCH_KEY", "x")], "");

@@ -54,8 +54,8 @@ async fn hint(client: Client, endpoint: &str) -> Option<String> {
         match metrics::fetch(&client, endpoint, CallOptions::default()).await {
             Ok(metrics) => no_leader(&metrics).map(|text| format!("{text}; see docs/recovery.md")),
             Err(_) if probe::lacks_tls(&client, endpoint).await => Some(
-                "this port speaks TLS; use https:// with --cacert, and --cert and --key if the member requires them; \
-                 see docs/errors.md".to_owned()
+                "this port speaks TLS; use https:// with --cacert, and --cert and --key if the member requires them, \
+                 or --secret-file; see docs/errors.md".to_owned()
             ),
             // The log of etcdctl has named the cause already.
             Err(_) if program::is_etcdctl() => None,

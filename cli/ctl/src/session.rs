@@ -5,10 +5,14 @@
 
 use cobra::complain;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use client::{CallOptions, Client, Config, Login, Tls};
-use tls::{KeyPairFiles, Settings};
+use tls::{
+    KeyPairFiles, Settings,
+    secret::{self, Identity, Keyring, Port, Usage},
+};
 
 use crate::discovery;
 use crate::print::{Printer, Style};
@@ -23,6 +27,7 @@ use zap::Level;
 pub const WATCH_KEY: &str = "ETCDCTL_WATCH_KEY";
 /// The environment variable that supplies the range end for `watch`. No other command accepts it.
 pub const WATCH_END: &str = "ETCDCTL_WATCH_RANGE_END";
+const SECRET_FILE: &str = "secret-file";
 
 /// The client configuration and output settings of a command.
 #[derive(Debug, Clone)]
@@ -42,6 +47,7 @@ impl Session {
     pub fn open<A>(run: &mut Invocation<A>) -> Result<Session, Failure> {
         read_environment(run)?;
         let flags = &run.flags;
+        secret::refuse_as_argument(flags.string(SECRET_FILE)).map_err(exit::with(exit::BAD_ARGS))?;
         logging::install(if flags.bool("debug") { Level::Debug } else { environment_level() });
         if flags.bool("debug") {
             print_flags(run);
@@ -132,8 +138,8 @@ fn read_environment<A>(run: &mut Invocation<A>) -> Result<(), Failure> {
             used.push(name);
         }
     }
-    for (name, value) in std::env::vars_os() {
-        let (name, value) = (name.to_string_lossy(), value.to_string_lossy());
+    for (name, _) in std::env::vars_os() {
+        let name = name.to_string_lossy();
         if used.iter().any(|used| *used == name) {
             continue;
         }
@@ -150,7 +156,8 @@ fn read_environment<A>(run: &mut Invocation<A>) -> Result<(), Failure> {
             return Err(Failure::silent(exit::ERROR));
         }
         if name.starts_with("ETCDCTL_") {
-            let pair = format!("{name}={value}");
+            // Go's etcdctl logs the value too, which may be a password.
+            let pair = format!("{name}=<hidden>");
             let fields = [("environment-variable", pair.as_str())];
             logging::line(
                 Level::Warn,
@@ -167,6 +174,8 @@ fn read_environment<A>(run: &mut Invocation<A>) -> Result<(), Failure> {
 /// For `--debug`, prints each inherited flag as the environment variable that would set it.
 fn print_flags<A>(run: &Invocation<A>) {
     let mut names: Vec<&str> = run.path.inherited_flags().map(|flag| flag.name).collect();
+    // Go's etcdctl lacks this flag.
+    names.retain(|name| *name != SECRET_FILE || run.flags.changed(name));
     names.sort_unstable();
     names.iter().for_each(|name| complain!("{}={}", variable(name), run.flags.text(name)));
 }
@@ -178,7 +187,7 @@ fn environment_level() -> Level {
 
 /// Refuses TLS file flags that are explicitly set to an empty string.
 fn refuse_empty(flags: &Flags) -> Result<(), Failure> {
-    for name in ["cert", "key", "cacert"] {
+    for name in ["cert", "key", "cacert", SECRET_FILE] {
         if flags.changed(name) && flags.string(name).is_empty() {
             return Err(Failure::new(exit::BAD_ARGS, format!("empty string is passed to --{name} option")));
         }
@@ -197,16 +206,21 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
     };
     let (certificate, key, authorities) = (file("cert"), file("key"), file("cacert"));
     let given = certificate.is_some() || key.is_some() || authorities.is_some();
+    let identity = if prefix.is_empty() { identity(flags)? } else { None };
+    if given && identity.is_some() {
+        return Err(Failure::new(exit::BAD_ARGS, "give either --secret-file, or --cacert, --cert and --key"));
+    }
     // Only the discovered endpoints are verified against the discovery domain. The destination of `make-mirror`, whose
     // flags have the prefix `dest-`, is not.
     let server_name = if prefix.is_empty() { discovery::server_name(flags) } else { None };
-    let given = given || server_name.is_some();
+    let given = given || identity.is_some() || server_name.is_some();
     if !given && flags.bool(&format!("{prefix}insecure-transport")) && !trust_anybody {
         return Ok(None);
     }
     let pair = (certificate.is_some() || key.is_some())
         .then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
     let settings = Settings {
+        identity,
         certificate: pair,
         ca_file: authorities,
         insecure_skip_verify: trust_anybody,
@@ -214,6 +228,18 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
         ..Settings::default()
     };
     Tls::new(settings).map(Some).map_err(exit::with(exit::BAD_ARGS))
+}
+
+/// The certificate names `root`, unless the caller logs in.
+fn identity(flags: &Flags) -> Result<Option<Arc<Identity>>, Failure> {
+    let path = flags.string(SECRET_FILE);
+    if path.is_empty() {
+        return Ok(None);
+    }
+    let keyring = Keyring::open(path.as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
+    let logs_in = ["user", "auth-jwt-token"].iter().any(|name| !flags.string(name).is_empty());
+    let user = (!logs_in).then(|| state::auth::ROOT.to_owned());
+    Ok(Some(Identity::new(keyring, Port::Client, Usage::Client { user })))
 }
 
 fn login(flags: &Flags) -> Result<Login, Failure> {

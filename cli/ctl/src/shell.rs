@@ -30,6 +30,7 @@ impl Shell {
     pub fn new(given: &Flags, variables: BTreeSet<String>) -> Shell {
         let mut flags = String::new();
         let names = [
+            "secret-file",
             "cacert",
             "cert",
             "key",

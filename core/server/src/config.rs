@@ -1,5 +1,6 @@
 //! The settings of a server.
 
+use crate::root_password::RootPassword;
 use call::Budget;
 use member::{Settings, auto_compaction::Policy, raft::NodeConfig};
 
@@ -21,6 +22,7 @@ pub struct Config {
     pub outbox_batches: usize,
     /// A random number that clients cannot learn. It keys hash tables, and affects no output.
     pub hash_secret: u64,
+    pub root_password: Option<RootPassword>,
 }
 
 impl Config {
@@ -78,6 +80,7 @@ impl Config {
             budget: Budget::new(1 << 30),
             outbox_batches: 1,
             hash_secret: member_id,
+            root_password: None,
         }
     }
 }

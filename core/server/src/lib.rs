@@ -19,6 +19,7 @@ pub mod inline;
 mod io;
 mod leaderless;
 mod peer_requests;
+mod root_password;
 mod server;
 mod shutdown;
 mod timers;
@@ -27,6 +28,7 @@ pub use config::Config;
 pub use io::{Exit, JobResult, Output, PeerEvent, Phase};
 pub use leaderless::{LeaderNotice, NoLeader, SilentVoter};
 pub use member::Fault;
+pub use root_password::RootPassword;
 pub use server::{
     Driver, Port, ROUTES, RaftOnly, Route, RouteReply, RouteRequest, Server, verdict_response, versions,
 };

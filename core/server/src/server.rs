@@ -14,6 +14,7 @@ use crate::{
     io::{Exit, Output, Phase},
     leaderless::LeaderMonitor,
     peer_requests::PeerRequests,
+    root_password::RootSetup,
     shutdown::Shutdown,
     timers::Timers,
 };
@@ -43,6 +44,8 @@ pub struct Server {
     requests: PeerRequests,
     caretaker: Caretaker,
     upkeep: Upkeep,
+    /// Set while clients must wait for authentication to be enabled.
+    root_setup: Option<Box<RootSetup>>,
     /// True once the driver has been told to accept clients.
     is_serving: bool,
     now_ms: u64,
@@ -86,6 +89,7 @@ impl Server {
             has_more_results: false,
             caretaker,
             upkeep,
+            root_setup: config.root_password.map(|password| Box::new(RootSetup::new(password))),
             is_serving: false,
             departure: None,
             shutdown: None,
@@ -186,6 +190,16 @@ impl Server {
         self.caretaker.keep_cluster(&self.member)
     }
 
+    /// True while the member serves no client, because its root password is not in force yet.
+    pub fn awaits_authentication(&self) -> bool {
+        self.root_setup.is_some()
+    }
+
+    /// True if the member's data is its cluster's, and newer than its start.
+    fn has_joined(&self) -> bool {
+        self.member.is_published() && self.upkeep.may_serve() && !self.upkeep.is_suspended(&self.member)
+    }
+
     pub fn caretaker(&self) -> &Caretaker {
         &self.caretaker
     }
@@ -278,6 +292,11 @@ impl Server {
             self.departure.get_or_insert((now_ms, reason));
         }
         self.with_upkeep(Upkeep::tick)?;
+        if self.has_joined()
+            && let Some(job) = self.root_setup.as_mut().and_then(|it| it.tick(&mut self.member, now_ms))
+        {
+            driver.execute(Output::Secret(job));
+        }
         let connected = self.api.connected_mut().active_count();
         (0..self.timers.take_advance(connected, has_leader, now_ms)).for_each(|_| self.member.tick());
         if self.timers.take_purge(now_ms) {
@@ -304,6 +323,9 @@ impl Server {
             self.member.long_entry_applied(applied, &mut self.out);
         }
         self.with_upkeep(Upkeep::after_apply)?;
+        if let Some(setup) = &mut self.root_setup {
+            setup.after_apply(&mut self.out);
+        }
         let applied_entries = self.member.applied_index() > index;
         let changed_keys = self.member.state().revision() > revision;
         driver.observe(Phase::AfterApply { applied_entries, changed_keys }, self);

@@ -59,6 +59,7 @@ struct Account {
 #[derive(Clone, Debug)]
 pub struct Auth {
     enabled: bool,
+    was_ever_enabled: bool,
     revision: u64,
     users: BTreeMap<String, Account>,
     roles: BTreeMap<String, Role>,
@@ -81,6 +82,8 @@ impl Auth {
         };
         let mut auth = Auth {
             enabled,
+            // Only a change writes this row, in Go too.
+            was_ever_enabled: read_tx.get(Bucket::Auth.name(), ENABLED_KEY)?.is_some(),
             revision,
             users: BTreeMap::new(),
             roles: BTreeMap::new(),
@@ -107,6 +110,19 @@ impl Auth {
 
     pub fn is_enabled(&self) -> bool {
         self.enabled
+    }
+
+    pub fn was_ever_enabled(&self) -> bool {
+        self.was_ever_enabled
+    }
+
+    /// The stored user, whether or not authentication is enabled.
+    pub fn find_user(&self, name: &str) -> Option<&User> {
+        self.users.get(name).map(|account| &account.row)
+    }
+
+    pub fn has_role(&self, name: &str) -> bool {
+        self.roles.contains_key(name)
     }
 
     pub fn revision(&self) -> u64 {

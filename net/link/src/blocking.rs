@@ -34,6 +34,7 @@ impl Blocking {
         host: &str,
         deadline: Instant,
     ) -> Result<Blocking, String> {
+        let pass = connector.settings().pass();
         let mut connection = session::new_client(connector, host)?;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -44,7 +45,7 @@ impl Blocking {
             match session::advance_handshake(&mut connection, &mut self.socket) {
                 Ok(Progress::Pending) => {}
                 Ok(Progress::Secure { more }) => {
-                    self.session = Some(Box::new(Session::new(*connection, more)));
+                    self.session = Some(Box::new(Session::new(*connection, more, pass)));
                     return Ok(self);
                 }
                 Err(HandshakeError::Eof) => return Err("EOF".into()),

@@ -28,7 +28,7 @@ use std::{
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
-use tls::{Origin, Refused, Subject};
+use tls::{Origin, Refused, Subject, secret::Pass};
 
 /// etcd's time limit for one handshake.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -256,6 +256,7 @@ struct InFlight {
     phase: Phase,
     deadline: Instant,
     server_name: String,
+    pass: Option<Pass>,
 }
 
 enum Phase {
@@ -344,6 +345,10 @@ impl Worker {
     }
 
     fn begin(&mut self, handshake: Handshake) {
+        let pass = match &handshake.side {
+            Side::Accept { acceptor, .. } => acceptor.settings().pass(),
+            Side::Connect { connector, .. } => connector.settings().pass(),
+        };
         let phase = match &handshake.side {
             Side::Accept { plain: true, .. } => Ok(Phase::FirstByte),
             Side::Accept { plain: false, .. } => Ok(Phase::Hello(Box::default())),
@@ -353,7 +358,7 @@ impl Worker {
         };
         let deadline = Instant::now() + TIMEOUT;
         let mut in_flight =
-            InFlight { handshake, phase: Phase::FirstByte, deadline, server_name: String::new() };
+            InFlight { handshake, phase: Phase::FirstByte, deadline, server_name: String::new(), pass };
         self.last_token += 1;
         let registered = in_flight.handshake.stream.register(self.poll.registry(), Token(self.last_token));
         match phase.and_then(|phase| Ok((phase, registered?))) {
@@ -385,8 +390,9 @@ impl Worker {
     /// Completes a successful handshake. If the acceptor requires it, first checks the client's IP address against the
     /// addresses and host names in the client's certificate.
     fn complete(&self, in_flight: InFlight, more: bool) {
-        let InFlight { handshake: Handshake { stream, remote, side, done }, phase, server_name, .. } =
-            in_flight;
+        let InFlight {
+            handshake: Handshake { stream, remote, side, done }, phase, server_name, pass, ..
+        } = in_flight;
         let Phase::Handshaking(connection) = phase else { unreachable!("nothing else becomes secure") };
         let origin = match &side {
             Side::Accept { acceptor, .. } if acceptor.checks_origin() => {
@@ -396,7 +402,7 @@ impl Worker {
             }
             _ => Origin::Match,
         };
-        let stream = stream.secured(Session::new(*connection, more));
+        let stream = stream.secured(Session::new(*connection, more, pass));
         let (subject, remote) = match (origin, remote) {
             (Origin::Mismatch(subject, error), _) => {
                 let subject = Some(Box::new(subject));

@@ -4,7 +4,9 @@ use rustls::{ClientConnection, Connection};
 use std::{
     fmt,
     io::{self, ErrorKind, Read, Write},
+    time::Instant,
 };
+use tls::secret::{Pass, Standing};
 
 /// `read_all` yields to other connections once it has read this many bytes of TLS overhead (socket bytes minus
 /// plaintext). The overhead can be large, because a sender may put every byte
@@ -17,6 +19,8 @@ pub struct Session {
     unflushed: usize,
     /// True if input or a TLS close may be pending that no readiness event will announce.
     more: bool,
+    /// `None` unless a secret has admitted the connection.
+    pass: Option<Pass>,
 }
 
 /// A socket that notes what is read from it.
@@ -43,8 +47,15 @@ impl<S: Read> Read for Metered<'_, S> {
 
 impl Session {
     /// `more` is true if application data or EOF arrived together with the end of the handshake.
-    pub(crate) fn new(connection: Connection, more: bool) -> Session {
-        Session { connection, unflushed: 0, more }
+    pub(crate) fn new(connection: Connection, more: bool, mut pass: Option<Pass>) -> Session {
+        if let (Some(pass), Some([leaf, ..])) = (&mut pass, connection.peer_certificates()) {
+            pass.certify(leaf);
+        }
+        Session { connection, unflushed: 0, more, pass }
+    }
+
+    pub(crate) fn standing(&mut self, now: Instant) -> Standing {
+        self.pass.as_mut().map_or(Standing::Current, |pass| pass.standing(now))
     }
 
     /// Returns the common name of the remote certificate, which may be empty, or `None` without a certificate.
@@ -68,6 +79,9 @@ impl Session {
         socket: &mut (impl Read + Write),
         buffer: &mut [u8],
     ) -> io::Result<usize> {
+        if self.pass.as_ref().is_some_and(Pass::is_shut_out) {
+            return Err(ErrorKind::PermissionDenied.into());
+        }
         self.more = false;
         let (socket, mut filled) = (&mut Metered::new(socket), 0);
         while filled < buffer.len() {

@@ -10,8 +10,9 @@ use socket2::SockRef;
 use std::{
     io::{self, Read, Write},
     net::Shutdown,
-    time::Duration,
+    time::{Duration, Instant},
 };
+use tls::secret::Standing;
 
 #[derive(Debug)]
 pub struct Stream {
@@ -77,6 +78,11 @@ impl Stream {
 
     pub fn is_secure(&self) -> bool {
         self.session.is_some()
+    }
+
+    /// The owner of a lasting connection must ask this about once a second, and act on it.
+    pub fn standing(&mut self, now: Instant) -> Standing {
+        self.session.as_mut().map_or(Standing::Current, |session| session.standing(now))
     }
 
     /// True if the TLS layer may have pending input that no readiness event will announce.

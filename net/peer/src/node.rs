@@ -60,6 +60,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
+use tls::secret::Standing;
 use writer::Writers;
 
 /// Limit on readiness events returned by one poll.
@@ -392,6 +393,7 @@ impl Node {
             self.cx.close_if_expired(key);
             self.run_tasks();
         }
+        self.review_connections();
         self.dials.expire_lookups(&mut self.cx);
         self.run_tasks();
         self.readers.dial_due(&mut self.cx);
@@ -400,6 +402,21 @@ impl Node {
         self.run_tasks();
         self.probes.run_due(&mut self.cx);
         self.run_tasks();
+    }
+
+    /// Follows a change of the secrets. Streams are replaced before a peer stops trusting them, so a rotation loses no message.
+    fn review_connections(&mut self) {
+        for key in self.cx.connections.keys() {
+            let cx = &mut self.cx;
+            match cx.connections.get_mut(key).map(|connection| connection.socket.standing(cx.now)) {
+                None | Some(Standing::Current) => {}
+                Some(Standing::Outdated | Standing::Withdrawn) => self.readers.replace(cx, key),
+                Some(Standing::Ended) => {
+                    cx.close(key, CloseReason::Error("its secret is no longer trusted".into()))
+                }
+            }
+            self.run_tasks();
+        }
     }
 
     /// Sends queued messages. Returns true if a stream reached its limit for this iteration and may have more.

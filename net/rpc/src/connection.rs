@@ -16,6 +16,7 @@ use std::{
     sync::Arc,
     time::{Duration, Instant},
 };
+use tls::secret::Standing;
 
 /// Time that a client has to send enough bytes for protocol detection, or to complete an HTTP/1.1 request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
@@ -334,8 +335,13 @@ impl Connection {
         log::warn!(peer:? = self.peer, bytes; "memory for clients is short; closed one that does not read");
     }
 
-    /// Checks the connection's timeouts.
+    /// Checks the connection's timeouts, and whether its client is still trusted.
     pub(crate) fn tick(&mut self, limits: &Limits, now: Instant) -> Disposition {
+        match self.stream.standing(now) {
+            Standing::Current | Standing::Outdated => {}
+            Standing::Withdrawn => self.drain(now),
+            Standing::Ended => return Disposition::Close,
+        }
         let urgent = limits.budget.is_overdrawn() && self.blocked_output().is_some();
         let timeout = if urgent { OVERDRAWN_STALL_TIMEOUT } else { limits.stall_timeout };
         if self.stall.is_stalled(self.unsent_bytes() > 0, timeout, now) && limits.budget.is_low() {

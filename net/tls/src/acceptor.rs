@@ -28,7 +28,7 @@ impl Acceptor {
         let pair = settings.certificate.iter().flat_map(|pair| [&pair.certificate, &pair.key]);
         let others = settings.ca_file.iter().chain(&settings.crl_file);
         let paths: Vec<PathBuf> = pair.chain(others).cloned().collect();
-        let files = FileCache::load(paths, || Configs::load(&settings))?;
+        let files = FileCache::load(paths, settings.identity.clone(), || Configs::load(&settings))?;
         Ok(Acceptor { settings, files })
     }
 
@@ -59,15 +59,17 @@ fn offers_http1(hello: &ClientHello) -> bool {
 
 impl Configs {
     fn load(settings: &Settings) -> Result<Configs, String> {
-        let Some(pair) = &settings.certificate else {
-            return Err("KeyFile and CertFile are not presented".into());
-        };
         let provider = settings.provider();
-        let key = certificates::key_pair(pair, &provider)?;
+        let key = match (&settings.identity, &settings.certificate) {
+            (Some(identity), _) => identity.issue(&provider)?,
+            (None, Some(pair)) => certificates::key_pair(pair, &provider)?,
+            (None, None) => return Err("KeyFile and CertFile are not presented".into()),
+        };
         let builder = ServerConfig::builder_with_provider(provider.clone())
             .with_protocol_versions(&settings.versions.supported())
             .map_err(|error| crate::error_text(&error))?;
-        let builder = if settings.ca_file.is_some() || settings.client_cert_auth {
+        let has_roots = settings.ca_file.is_some() || settings.verifying_identity().is_some();
+        let builder = if has_roots || settings.client_cert_auth {
             builder.with_client_cert_verifier(Arc::new(ClientVerifier::load(settings)?))
         } else {
             builder.with_no_client_auth()

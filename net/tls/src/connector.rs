@@ -20,7 +20,7 @@ impl Connector {
         let pair = settings.client_certificate.as_ref().or(settings.certificate.as_ref());
         let pair = pair.into_iter().flat_map(|pair| [&pair.certificate, &pair.key]);
         let paths: Vec<PathBuf> = pair.chain(&settings.ca_file).cloned().collect();
-        let files = FileCache::load(paths, || load(&settings, &protocols))?;
+        let files = FileCache::load(paths, settings.identity.clone(), || load(&settings, &protocols))?;
         Ok(Connector { settings, protocols, files })
     }
 
@@ -60,11 +60,13 @@ fn load(settings: &Settings, protocols: &[Vec<u8>]) -> Result<Arc<ClientConfig>,
         .map_err(|error| crate::error_text(&error))?
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(verifier));
-    let mut config = match settings.client_certificate.as_ref().or(settings.certificate.as_ref()) {
-        Some(pair) => {
-            let key = certificates::key_pair(pair, &provider)?;
-            builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key)))
-        }
+    let pair = settings.client_certificate.as_ref().or(settings.certificate.as_ref());
+    let key = match &settings.identity {
+        Some(identity) => Some(identity.issue(&provider)?),
+        None => pair.map(|pair| certificates::key_pair(pair, &provider)).transpose()?,
+    };
+    let mut config = match key {
+        Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
         None => builder.with_no_client_auth(),
     };
     config.resumption = Resumption::disabled();

@@ -1,5 +1,6 @@
-//! Caches a value that is loaded from files, and reloads it when one of them changes.
+//! Caches a value that is loaded from files, and reloads it when one of them, or an identity's edition, changes.
 
+use crate::secret::{Edition, Identity};
 use std::{
     fs,
     os::unix::fs::MetadataExt,
@@ -13,24 +14,27 @@ pub(crate) type Stamp = Option<(u64, u64, i128, i128)>;
 #[derive(Debug)]
 pub(crate) struct FileCache<T> {
     paths: Vec<PathBuf>,
+    identity: Option<Arc<Identity>>,
     state: Mutex<State<T>>,
 }
 
 #[derive(Debug)]
 struct State<T> {
     stamps: Vec<Stamp>,
+    edition: Option<Edition>,
     value: Arc<T>,
 }
 
 impl<T> FileCache<T> {
     pub(crate) fn load(
         paths: Vec<PathBuf>,
+        identity: Option<Arc<Identity>>,
         load: impl FnOnce() -> Result<T, String>,
     ) -> Result<FileCache<T>, String> {
         // Take the stamps before reading, so that the next call of `current` notices a concurrent change.
-        let stamps = stamps(&paths);
-        let state = Mutex::new(State { stamps, value: Arc::new(load()?) });
-        Ok(FileCache { paths, state })
+        let (stamps, edition) = (stamps(&paths), identity.as_deref().map(Identity::edition));
+        let state = Mutex::new(State { stamps, edition, value: Arc::new(load()?) });
+        Ok(FileCache { paths, identity, state })
     }
 
     /// Returns the value, reloaded if a file has changed. Keeps the previous value if loading fails, for example
@@ -38,12 +42,16 @@ impl<T> FileCache<T> {
     pub(crate) fn current(&self, load: impl FnOnce() -> Result<T, String>) -> Arc<T> {
         let stamps = stamps(&self.paths);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if state.stamps != stamps {
-            state.stamps = stamps;
+        let (has_new_files, edition) =
+            (state.stamps != stamps, self.identity.as_deref().map(Identity::edition));
+        if has_new_files || state.edition != edition {
+            (state.stamps, state.edition) = (stamps, edition);
             match load() {
                 Ok(value) => {
                     state.value = Arc::new(value);
-                    log::info!("loaded changed certificates");
+                    if has_new_files {
+                        log::info!("loaded changed certificates");
+                    }
                 }
                 Err(error) => {
                     log::warn!(error = error; "failed to load changed certificates; keeping the previous ones");

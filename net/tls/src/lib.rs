@@ -1,5 +1,5 @@
 //! TLS as etcd configures it: certificates, keys and CAs that are reloaded when their files change, verification of
-//! clients and servers, and self-signed certificates.
+//! clients and servers, self-signed certificates, and certificates from a [`secret`].
 //!
 //! The crate builds `rustls` configurations; its callers own the sockets. Start at [`Settings`]; [`Acceptor`] is for
 //! incoming connections, [`Connector`] for outgoing ones. The module `x509` lists the rules for certificates.
@@ -13,6 +13,7 @@ mod files;
 mod keys;
 mod origin;
 mod pem_blocks;
+pub mod secret;
 mod self_signed;
 mod settings;
 mod subject;

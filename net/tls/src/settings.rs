@@ -2,6 +2,7 @@
 //!
 //! [`Acceptor`](crate::Acceptor) and [`Connector`](crate::Connector) read and validate the files.
 
+use crate::secret::{Identity, Pass};
 use rustls::{
     CipherSuite, SupportedCipherSuite, SupportedProtocolVersion,
     crypto::{CryptoProvider, aws_lc_rs},
@@ -19,6 +20,8 @@ pub struct KeyPairFiles {
 /// The TLS files and options for client or peer connections; the counterpart of etcd's `TLSInfo`.
 #[derive(Clone, Debug, Default)]
 pub struct Settings {
+    /// Takes the place of the certificates and the CA file. With `insecure_skip_verify`, clients are not verified either.
+    pub identity: Option<Arc<Identity>>,
     /// Presented on incoming connections, and on outgoing ones unless `client_certificate` is set.
     pub certificate: Option<KeyPairFiles>,
     /// Presented on outgoing connections.
@@ -116,6 +119,21 @@ fn suite(name: &str) -> Option<SupportedCipherSuite> {
 }
 
 impl Settings {
+    /// True if these settings can accept connections.
+    pub fn has_certificate(&self) -> bool {
+        self.certificate.is_some() || self.identity.is_some()
+    }
+
+    /// The identity, if its secrets decide who may connect.
+    pub fn verifying_identity(&self) -> Option<&Arc<Identity>> {
+        self.identity.as_ref().filter(|_| !self.insecure_skip_verify)
+    }
+
+    /// Returns the pass for a handshake that is about to begin, if a secret guards it.
+    pub fn pass(&self) -> Option<Pass> {
+        self.verifying_identity().cloned().map(Pass::new)
+    }
+
     /// Returns a provider restricted to `cipher_suites`. As in Go, the list does not apply to TLS 1.3.
     pub(crate) fn provider(&self) -> Arc<CryptoProvider> {
         let mut provider = aws_lc_rs::default_provider();

@@ -5,6 +5,7 @@
 use crate::{
     Settings, Subject, certificates,
     error_text::{bad_certificate, unverified},
+    secret::Identity,
     x509::{
         self, Certificate, ChainError, Purpose, Timestamp,
         der::hex,
@@ -129,6 +130,8 @@ fn is_allowed_in_tls13(key: KeyKind, algorithm: Algorithm) -> bool {
 /// both lists are empty, every name is allowed.
 #[derive(Debug)]
 struct Trust {
+    /// Set if the roots come from a secret.
+    identity: Option<Arc<Identity>>,
     roots: Vec<Certificate>,
     common_names: Vec<String>,
     hosts: Vec<String>,
@@ -136,11 +139,15 @@ struct Trust {
 
 impl Trust {
     fn load(settings: &Settings) -> Result<Trust, String> {
-        let mut roots = certificates::authorities(settings.ca_file.as_deref())?;
+        let mut roots = match &settings.identity {
+            Some(identity) => identity.roots()?,
+            None => certificates::authorities(settings.ca_file.as_deref())?,
+        };
         if settings.keeps_system_roots && settings.ca_file.is_some() {
             roots.extend(certificates::authorities(None)?);
         }
         Ok(Trust {
+            identity: settings.identity.clone(),
             roots,
             common_names: settings.allowed_names.clone(),
             hosts: settings.allowed_hosts.clone(),
@@ -154,9 +161,14 @@ impl Trust {
         purpose: Purpose,
         now: UnixTime,
     ) -> Result<(), Error> {
-        x509::verify(leaf, others, &self.roots, purpose, now.into()).map_err(|error| match purpose {
-            Purpose::Client => with_alert_for_client(&error, now),
-            Purpose::Server { .. } => bad_certificate(unverified(&error)),
+        x509::verify(leaf, others, &self.roots, purpose, now.into()).map_err(|error| {
+            match (&self.identity, purpose) {
+                (Some(identity), _) if matches!(error, ChainError::UnknownAuthority) => {
+                    bad_certificate(format!("tls: {}", identity.explain_unknown(leaf)))
+                }
+                (_, Purpose::Client) => with_alert_for_client(&error, now),
+                (_, Purpose::Server { .. } | Purpose::AnyServer) => bad_certificate(unverified(&error)),
+            }
         })?;
         let allowed = self.common_names.is_empty() && self.hosts.is_empty()
             || self.common_names.contains(&leaf.subject.common_name)
@@ -186,7 +198,8 @@ fn with_alert_for_client(error: &ChainError, time: UnixTime) -> Error {
 pub(crate) struct ClientVerifier {
     trust: Trust,
     /// The subjects of the CA file's certificates, which are sent to a client so that it can select its certificate.
-    /// Empty if the system's roots are used.
+    /// Empty for the system's roots. Also empty for a secret: Go's client would hide a certificate of another
+    /// secret, and the log could not name that cause.
     hints: Vec<DistinguishedName>,
     /// The revocation list, or the error from reading it. While it is an error, every client is refused.
     revoked: Result<RevocationList, String>,
@@ -214,6 +227,10 @@ impl ClientVerifier {
 }
 
 impl ClientCertVerifier for ClientVerifier {
+    fn client_auth_mandatory(&self) -> bool {
+        !self.trust.identity.as_deref().is_some_and(Identity::admits_anonymous)
+    }
+
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &self.hints
     }
@@ -280,7 +297,11 @@ impl ServerCertVerifier for ServerVerifier {
     ) -> Result<ServerCertVerified, Error> {
         let (leaf, others) = Sender::Server.parse_chain(leaf, others)?;
         if let Some(trust) = &self.trust {
-            trust.check(&leaf, &others, Purpose::Server { host: &name.to_str() }, now)?;
+            // Only the cluster's members have server certificates from its secret, and each could issue any name.
+            let host = &name.to_str();
+            let purpose =
+                if trust.identity.is_some() { Purpose::AnyServer } else { Purpose::Server { host } };
+            trust.check(&leaf, &others, purpose, now)?;
         }
         Ok(ServerCertVerified::assertion())
     }
@@ -322,8 +343,12 @@ mod tests {
         let mut params = CertificateParams::new(["a".to_owned()]).unwrap();
         (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1));
         let leaf = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone();
-        let trust =
-            Trust { roots: vec![Certificate::parse(&leaf).unwrap()], common_names: vec![], hosts: vec![] };
+        let trust = Trust {
+            identity: None,
+            roots: vec![Certificate::parse(&leaf).unwrap()],
+            common_names: vec![],
+            hosts: vec![],
+        };
         (ClientVerifier { trust, hints: vec![], revoked: Ok(RevocationList::default()) }, leaf)
     }
 

@@ -52,12 +52,20 @@ fn default_route_sources() -> Vec<IpAddr> {
 /// initial cluster is rewritten with that name. Returns the host if a URL now uses it.
 pub fn apply_default_host(config: &mut Config, detected: &Result<String, String>) -> Option<String> {
     let host = detected.as_deref().ok();
+    let has_secret = config.security.secret.is_some();
+    let is_default = |text: &str, default: &str| {
+        text == default || has_secret && text == default.replace("http:", "https:")
+    };
     let mut used = false;
     if let Some(host) = host {
-        used |=
-            replace_host(&mut config.advertise.peer_urls, DEFAULT_PEER_URL, &config.listen.peer_urls, host);
+        used |= replace_host(
+            &mut config.advertise.peer_urls,
+            |url| is_default(url, DEFAULT_PEER_URL),
+            &config.listen.peer_urls,
+            host,
+        );
     }
-    if config.member.name != DEFAULT_NAME && config.cluster.initial == DEFAULT_CLUSTER {
+    if config.member.name != DEFAULT_NAME && is_default(&config.cluster.initial, DEFAULT_CLUSTER) {
         let name = if config.member.name.is_empty() { DEFAULT_NAME } else { &config.member.name };
         let pairs: Vec<String> =
             config.advertise.peer_urls.iter().map(|url| format!("{name}={url}")).collect();
@@ -66,7 +74,7 @@ pub fn apply_default_host(config: &mut Config, detected: &Result<String, String>
     if let Some(host) = host {
         used |= replace_host(
             &mut config.advertise.client_urls,
-            DEFAULT_CLIENT_URL,
+            |url| is_default(url, DEFAULT_CLIENT_URL),
             &config.listen.client_urls,
             host,
         );
@@ -102,9 +110,14 @@ pub fn choose_local_address(config: &mut Config) {
     config.advertise.local_address = found;
 }
 
-fn replace_host(advertised: &mut [Url], default: &str, listened: &[Url], host: &str) -> bool {
+fn replace_host(
+    advertised: &mut [Url],
+    is_default: impl Fn(&str) -> bool,
+    listened: &[Url],
+    host: &str,
+) -> bool {
     let ([advertised], Some(listened)) = (advertised, listened.first()) else { return false };
-    let replace = advertised.as_str() == default && listened.host() == "0.0.0.0";
+    let replace = is_default(advertised.as_str()) && listened.host() == "0.0.0.0";
     if replace {
         *advertised = advertised.with_host(host, listened.port());
     }

@@ -216,6 +216,7 @@ fn auth(flags: &Flags) -> Auth {
         token_options: flags.text("auth-token").to_owned(),
         token_ttl: Duration::from_secs(seconds.min(TOKEN_TTL_SECONDS_MAX)),
         bcrypt_cost: flags.uint("bcrypt-cost"),
+        root_password: path(flags, "quorate-root-password-file").map(RootPassword::Flag),
     }
 }
 

@@ -52,6 +52,13 @@ impl Flags {
         self.given.insert(row.name);
     }
 
+    /// Replaces the value, unless the flag is given.
+    pub(super) fn set_default(&mut self, name: &str, value: Value) {
+        if !self.is_given(name) {
+            self.values[Flags::index(name)] = value;
+        }
+    }
+
     /// Empties the value, without changing whether the flag counts as given.
     pub(super) fn clear(&mut self, name: &str) {
         self.values[Flags::index(name)] = table::find(name).kind.empty();

@@ -14,6 +14,8 @@ mod compaction;
 mod discovery;
 pub mod flags;
 mod invalid;
+mod root_password;
+mod secret;
 mod security;
 mod source;
 mod summary;
@@ -27,6 +29,8 @@ pub use auto::{Auto, PeerSource, bracketed};
 pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
 pub use invalid::Invalid;
+pub use root_password::RootPassword;
+pub use secret::Secret;
 pub use security::{Security, TlsConfig};
 pub use source::{Inspection, configure, inspect};
 pub use summary::log_summary;
@@ -240,6 +244,7 @@ pub struct Auth {
     /// The lifetime of a simple token.
     pub token_ttl: Duration,
     pub bcrypt_cost: u64,
+    pub root_password: Option<RootPassword>,
 }
 
 /// The feature gates that the server reads, under etcd's names.

@@ -1,6 +1,6 @@
 //! The TLS settings for clients and for peers.
 
-use super::{Invalid, flags::Flags};
+use super::{Invalid, flags::Flags, secret::Secret};
 use std::path::PathBuf;
 use tls::{KeyPairFiles, Settings, Versions};
 
@@ -13,6 +13,7 @@ pub struct Security {
     pub members: TlsConfig,
     /// The validity of self-signed certificates, in years.
     pub validity: u64,
+    pub secret: Option<Secret>,
 }
 
 /// The TLS settings for either clients or peers.
@@ -59,6 +60,7 @@ impl Security {
             verify_metrics_client_san: !flags.bool("client-skip-client-san-verification"),
             members: TlsConfig { settings: members, automatic: flags.bool("peer-auto-tls") },
             validity: flags.uint("self-signed-cert-validity"),
+            secret: Secret::new(flags),
         }
     }
 }

@@ -2,9 +2,9 @@
 //! etcd's adjustments before validation.
 
 use super::{
-    Config, Invalid,
+    Config, Invalid, RootPassword,
     flags::{Flags, environment, file, former, table},
-    validate,
+    secret, validate,
 };
 use notation::{GoDuration, os_error};
 use std::{
@@ -33,10 +33,14 @@ pub fn configure(
     given: Flags,
     variables: &environment::Variables,
 ) -> Result<Result<Config, Invalid>, environment::Shadowed> {
-    match file_path(&given, variables) {
-        Some(path) => Ok(from_file(&path, &given)),
-        None => from_command_line(given, variables),
+    let mut outcome = match file_path(&given, variables) {
+        Some(path) => from_file(&path, &given, variables),
+        None => from_command_line(given, variables)?,
+    };
+    if let Ok(Config { auth, .. }) = &mut outcome {
+        auth.root_password = auth.root_password.take().or_else(|| RootPassword::from_variables(variables));
     }
+    Ok(outcome)
 }
 
 /// Another process's settings, which can be read and ask for no removed feature.
@@ -77,8 +81,17 @@ fn file_path(given: &Flags, variables: &environment::Variables) -> Option<String
 
 /// Builds the configuration from a file. The command-line flags (`given`) are ignored, except for the two raft
 /// timeouts, which have no key in the file.
-fn from_file(path: &str, given: &Flags) -> Result<Config, Invalid> {
+fn from_file(path: &str, given: &Flags, variables: &environment::Variables) -> Result<Config, Invalid> {
     let mut flags = file::parse(&read(path).map_err(Invalid::Flag)?)?;
+    for name in secret::PROTECTING_FLAGS {
+        let has_variable =
+            variables.iter().any(|(key, value)| *key == table::variable_of(name) && !value.is_empty());
+        if (given.is_given(name) || has_variable) && !flags.is_given(name) {
+            return Err(Invalid::Flag(format!(
+                "--{name} has no effect beside a configuration file; set {name} in {path}"
+            )));
+        }
+    }
     for name in RAFT_TIMEOUTS {
         flags.take_from(given, name);
     }

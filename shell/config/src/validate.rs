@@ -18,6 +18,7 @@ pub(super) fn set_up_log(flags: &Flags) -> Result<Settings, Invalid> {
 }
 
 pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, Invalid> {
+    secret::apply_defaults(&mut flags);
     auto::apply_defaults(&mut flags, advertise::detect_routable_host)?;
     check_urls(&flags)?;
     let auto = Auto::new(&flags)?;
@@ -33,6 +34,7 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
     check_stop_reservation(&flags)?;
     warn_default_name(&flags);
     security::check(&flags)?;
+    secret::check(&flags)?;
     let release = release(&flags)?;
     let audit = Audit::new(&flags)?;
     Ok(build(flags, logging, mode, release, auto, audit))

@@ -37,6 +37,7 @@ fn start_and_serve(config: Config, connections_max: usize) -> Result<(), StartEr
             server.shut_down();
         }
         let exit = server.turn(&mut shell).unwrap_or_else(|error| damage::stop(error));
+        shell.follow_authentication(&server);
         shell.timer.round();
         if let Some(exit) = exit {
             shell.close(exit, &mut server);

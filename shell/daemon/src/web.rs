@@ -9,7 +9,7 @@ use self::http::{
     Deferred, Handled, Headers, HealthCheck, MemberStatus, Port, Progress, RaftStatus, ReadResults,
 };
 use ::rpc::{ListenOptions, Server};
-use api::{Context, Probe};
+use api::Probe;
 use call::{CallId, HttpRequest, Origin};
 use config::{Config, Listen};
 use member::{Member, raft::Role};
@@ -89,15 +89,23 @@ impl Web {
     }
 
     /// Responds to the health checks whose reads have completed.
-    pub fn probed(&mut self, probes: Vec<Probe>, is_outvoted: bool, metrics: &Metrics, cx: &mut Context<'_>) {
-        for Probe { call, result } in probes {
+    pub fn probed(&mut self, server: &mut ::server::Server, metrics: &Metrics) {
+        for Probe { call, result } in server.with_api(|api, _| api.take_probes()) {
             let Some(plan) = self.plans.remove(&call) else { continue };
-            let outcomes =
-                ReadResults { serializable: Ok(()), linearizable: result.map_err(|status| status.message) };
-            let response = with_member_status(cx.member, is_outvoted, &self.arguments, |facts| {
-                plan.answer(&outcomes, facts, metrics)
-            });
-            cx.outbox.http(call, response);
+            let linearizable = match result {
+                Ok(()) if server.awaits_authentication() => {
+                    Err("authentication is not enabled yet".to_owned())
+                }
+                result => result.map_err(|status| status.message),
+            };
+            let outcomes = ReadResults { serializable: Ok(()), linearizable };
+            let response = with_member_status(
+                server.member(),
+                server.upkeep().is_outvoted(),
+                &self.arguments,
+                |facts| plan.answer(&outcomes, facts, metrics),
+            );
+            server.outbox().http(call, response);
         }
     }
 }

@@ -39,6 +39,8 @@ pub enum Error {
     SelfSigned { side: &'static str, error: String },
     #[error("{0}")]
     Tls(String),
+    #[error("{0}")]
+    RootPassword(String),
 
     #[error(transparent)]
     Directory(#[from] DirError),

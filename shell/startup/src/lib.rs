@@ -2,6 +2,7 @@
 
 pub mod ban;
 mod bootstrap;
+pub mod credentials;
 mod data_dir;
 pub mod discovery;
 mod error;

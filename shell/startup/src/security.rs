@@ -46,13 +46,11 @@ pub fn for_peers(config: &Config) -> Result<Members, Error> {
         );
     }
     // As in etcd, a `unixs` URL without a certificate is accepted; only file permissions then protect the socket.
-    if let Some(url) = urls.iter().find(|url| settings.certificate.is_none() && url.scheme() == Scheme::Https)
-    {
+    if let Some(url) = urls.iter().find(|url| !settings.has_certificate() && url.scheme() == Scheme::Https) {
         return Err(Error::NoPeerCertificate { address: url.authority().to_owned() });
     }
     let acceptor = settings
-        .certificate
-        .is_some()
+        .has_certificate()
         .then(|| Acceptor::new(settings.clone()))
         .transpose()
         .map_err(Error::Tls)?;
@@ -65,6 +63,13 @@ pub fn for_peers(config: &Config) -> Result<Members, Error> {
 pub fn for_clients(config: &Config) -> Result<Clients, Error> {
     let urls = || config.listen.client_urls.iter().chain(&config.listen.client_http_urls);
     let settings = effective_settings(config, &config.security.clients, "client", urls())?;
+    if settings.identity.is_some() {
+        log_ignored(
+            urls().filter(|url| url.scheme() == Scheme::Http),
+            "client-url",
+            "the secret does not protect an http URL; only a password can keep clients out there",
+        );
+    }
     if settings.certificate.is_some() {
         log_ignored(
             urls().filter(|url| !url.scheme().is_tls()),
@@ -79,14 +84,14 @@ pub fn for_clients(config: &Config) -> Result<Clients, Error> {
             "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL",
         );
     }
-    if let Some(url) = urls().find(|url| settings.certificate.is_none() && url.scheme().is_tls()) {
+    if let Some(url) = urls().find(|url| !settings.has_certificate() && url.scheme().is_tls()) {
         return Err(Error::NoClientCertificate { url: url.to_string() });
     }
-    if settings.certificate.is_none() && config.listen.metrics_urls.iter().any(|url| url.scheme().is_tls()) {
+    if !settings.has_certificate() && config.listen.metrics_urls.iter().any(|url| url.scheme().is_tls()) {
         return Err(Error::NoMetricsCertificate);
     }
     let used = |mut urls: Box<dyn Iterator<Item = &Url> + '_>| {
-        settings.certificate.is_some() && urls.any(|url| url.scheme().is_tls())
+        settings.has_certificate() && urls.any(|url| url.scheme().is_tls())
     };
     let load = |used: bool, settings: Settings| {
         let acceptor = used.then(|| Acceptor::new(settings)).transpose().map_err(Error::Tls)?;
@@ -119,7 +124,7 @@ fn effective_settings<'a>(
     if !unsound.is_empty() {
         log::warn!("cipher-suites":serde = unsound; "cipher suites without forward secrecy, or broken ones, are left out");
     }
-    if !side.automatic {
+    if !side.automatic || side.settings.identity.is_some() {
         return Ok(side.settings.clone());
     }
     if side.settings.certificate.is_some() {

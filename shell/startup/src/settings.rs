@@ -167,6 +167,7 @@ pub fn server_config(
         budget,
         outbox_batches,
         hash_secret: random_number()?,
+        root_password: None,
     })
 }
 
@@ -195,6 +196,7 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
 
 pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {
     let some = |d: Duration| if d.is_zero() { None } else { Some(d) };
+    let tls = &config.security.clients.settings;
     Limits {
         message_bytes_max: config.limits.request_bytes_max + 512 * 1024,
         streams_max: config.limits.concurrent_streams_max,
@@ -206,7 +208,7 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
         worker_threads: connection_workers(config.limits.connection_workers),
         budget: budget.clone(),
         connections_max,
-        certificates_name_clients: config.security.clients.settings.client_cert_auth,
+        certificates_name_clients: tls.client_cert_auth || tls.verifying_identity().is_some(),
         timed: config.observe.extensive_metrics,
         streaming_paths: if config.http.gateway { gateway::streaming_paths() } else { &[] },
     }

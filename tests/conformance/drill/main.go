@@ -1,4 +1,5 @@
-// Command drill is the client of `cluster failover`. It starts 100 puts and 100 gets a second through clientv3, whether or
+// Command drill is the client of `cluster failover` and of a secret's rotation.
+// It starts 100 puts and 100 gets a second through clientv3, whether or
 // not earlier calls have ended, until its standard input closes.
 //
 // It prints "ready" once it is connected. At the end it prints four numbers: the failed calls, the slowest call in
@@ -8,6 +9,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"flag"
 	"fmt"
 	"io"
@@ -34,6 +37,7 @@ const (
 var (
 	endpoints = flag.String("endpoints", "", "client URLs, separated by commas")
 	round     = flag.String("round", "", "a name that no earlier round on this cluster had")
+	files     = flag.String("tls", "", "a directory with ca.crt, tls.crt and tls.key")
 )
 
 type tally struct {
@@ -139,9 +143,22 @@ func (t *tally) audit(client *clientv3.Client) (twice int) {
 	return twice
 }
 
+// security reads the CAs once, and the certificate at each handshake, as etcd's own TLSInfo does.
+func security() *tls.Config {
+	if *files == "" {
+		return nil
+	}
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(must(os.ReadFile(*files + "/ca.crt")))
+	return &tls.Config{RootCAs: roots, GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		pair, err := tls.LoadX509KeyPair(*files+"/tls.crt", *files+"/tls.key")
+		return &pair, err
+	}}
+}
+
 func main() {
 	flag.Parse()
-	client := must(clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ","), Logger: zap.NewNop()}))
+	client := must(clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ","), TLS: security(), Logger: zap.NewNop()}))
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	first := prefix + *round

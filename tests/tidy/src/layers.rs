@@ -222,12 +222,13 @@ const LAYERS: &[Layer] = &[
             "proto", "notation",
         ],
     ),
+    layer("secret", "tools/secret", &["tls", "cobra", "terminal", "notation"]),
     layer(
         "toolbox",
         "tools/toolbox",
         &[
-            "console", "doctor", "top", "keys", "backup", "trial", "salvage", "daemon", "config", "proxy",
-            "ctl", "utl", "cobra", "state",
+            "console", "doctor", "top", "keys", "backup", "trial", "salvage", "secret", "daemon", "config",
+            "proxy", "ctl", "utl", "cobra", "state",
         ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),

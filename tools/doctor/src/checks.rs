@@ -7,6 +7,7 @@ mod links;
 mod log;
 mod order;
 mod quorum;
+mod secret;
 pub mod security;
 mod space;
 mod speed;
@@ -20,6 +21,8 @@ type Check = fn(&Survey, &Shell, &mut Report);
 /// A cause comes before its symptoms, and findings of one severity keep this order.
 const CHECKS: &[Check] = &[
     security::certificates,
+    secret::files,
+    secret::rotation,
     quorum::endpoints,
     links::causes,
     log::strays,

@@ -24,6 +24,7 @@ pub fn tools() -> Vec<Tool> {
         Tool::standalone(&utl::quorate::DUMP_LOGS, utl::run),
         Tool::standalone(&utl::quorate::VERIFY, utl::run),
         Tool::standalone(&salvage::COMMAND, salvage::run),
+        Tool::standalone(&secret::COMMAND, secret::run),
         Tool::client(&doctor::COMMAND, doctor::run),
         Tool::client(&console::COMMAND, console::run),
     ];

@@ -118,7 +118,7 @@ fn variables_are_used_reported_or_refused() {
         ]
     );
     assert_eq!(lines[1].2, serde_json::json!({"variable-name": "ETCD_NAME", "variable-value": "zed"}));
-    assert_eq!(lines[2].2, serde_json::json!({"environment-variable": "ETCD_FOO=1"}));
+    assert_eq!(lines[2].2, serde_json::json!({"environment-variable": "ETCD_FOO=<hidden>"}));
     assert_eq!(lines[4].2["error"], "invalid value \"x\" for ETCD_HEARTBEAT_INTERVAL: parse error");
 
     let ran = etcd("--name x").env("ETCD_NAME", "").run();

@@ -40,7 +40,7 @@ pub static PROGRAM: Program<Action> = Program {
 };
 
 /// Flags of every command; each has an environment variable.
-pub static GLOBAL: [Flag; 21] = [
+pub static GLOBAL: [Flag; 22] = [
     Flag::new("endpoints", Kind::Strings, "127.0.0.1:2379", "addresses of the members to connect to"),
     Flag::bool("debug", "write the client's debug log to standard error"),
     WRITE_OUT,
@@ -62,6 +62,11 @@ pub static GLOBAL: [Flag; 21] = [
     Flag::string("cert", "", "client TLS certificate file"),
     Flag::string("key", "", "client TLS key file"),
     Flag::string("cacert", "", "CA file for verifying servers"),
+    Flag::string(
+        "secret-file",
+        "",
+        "the cluster's secret, instead of --cacert, --cert and --key; acts as root",
+    ),
     Flag::string("auth-jwt-token", "", "token to authenticate with, instead of a user and password"),
     Flag::string("user", "", "name[:password] to authenticate with; prompts for a missing password"),
     Flag::string("password", "", "password to authenticate with; --user is then only the name"),

@@ -8,6 +8,7 @@ use super::{
 use crate::{
     io::{JobResult, Output, PeerEvent},
     peer_requests::Completed,
+    root_password,
 };
 use api::Api;
 use auto::Rejoin;
@@ -90,6 +91,11 @@ impl Server {
             }
             JobResult::DiskSpace(measured) => self.upkeep.on_disk_space(measured),
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
+            JobResult::Secret { ticket: root_password::TOKEN, result } => {
+                if let Some(setup) = &mut self.root_setup {
+                    setup.on_job_result(result);
+                }
+            }
             JobResult::Secret { ticket, result } => {
                 self.with_api(|api, cx| api.secret_done(ticket, result, cx))
             }

@@ -38,10 +38,10 @@ impl Server {
             driver.notify(notice, &self.member);
         }
         if !self.is_serving
-            && self.member.is_published()
-            && self.upkeep.may_serve()
-            && !self.upkeep.is_suspended(&self.member)
+            && self.has_joined()
+            && self.root_setup.as_ref().is_none_or(|it| it.conclude(&self.member))
         {
+            self.root_setup = None;
             self.is_serving = true;
             driver.execute(Output::AcceptClients);
         }

@@ -1,5 +1,6 @@
 //! Members at addresses, with faults that upkeep must find. The clock advances one heartbeat interval per step.
 
+use api::auth::secret::{Secret, SecretJob, SecretResult};
 use call::{
     CallId, Event, HttpRequest, HttpResponse, Metadata,
     peer::{ReceivedResponse, Request, RequestError, RequestId},
@@ -49,6 +50,8 @@ pub struct Host {
     /// The reason why the process has ended.
     pub end: Option<Result<Exit, Fault>>,
     pub accepts_clients: bool,
+    /// True if authentication was off when the host began to accept clients.
+    pub began_open: bool,
     pub messages_sent: usize,
     /// If set, no raft message reaches the host.
     pub is_deaf: bool,
@@ -136,6 +139,7 @@ impl Hosts {
             interceptor: |_, _| None,
             end: None,
             accepts_clients: false,
+            began_open: false,
             messages_sent: 0,
             is_deaf: false,
             hashes_slowly: false,
@@ -220,7 +224,14 @@ impl Hosts {
             Output::Messages(messages) => messages.into_iter().for_each(|message| self.send(from, message)),
             Output::Request(request) => self.request(from, request),
             Output::Response(id, response) => self.respond(id, Some(response)),
-            Output::AcceptClients => self.all[from].accepts_clients = true,
+            Output::AcceptClients => {
+                let host = &mut self.all[from];
+                (host.accepts_clients, host.began_open) = (true, !host.member().state().auth().is_enabled());
+            }
+            Output::Secret(SecretJob { ticket, secret }) => self.all[from]
+                .driver
+                .job_results
+                .push_back(JobResult::Secret { ticket, result: hash(secret) }),
             Output::Upkeep(upkeep::Event::Space(notice)) => self.all[from].space_notices.push(notice),
             Output::Upkeep(upkeep::Event::HashesCompared { compared, differing, is_undecided }) => {
                 self.all[from].is_undecided = is_undecided;
@@ -270,6 +281,17 @@ impl Hosts {
             ReceivedResponse { status, headers, body }
         });
         self.all[to].driver.peer_events.push(PeerEvent::Response { token, result });
+    }
+}
+
+/// Stands in for bcrypt. A password's hash has three bytes for each of its own, so the tests' passwords differ in length.
+fn hash(job: Secret) -> SecretResult {
+    match job {
+        Secret::Hash { password } => SecretResult::Hash("hash".repeat(password.len())),
+        Secret::Compare { password, hash } if hash.len() == 3 * password.len() => {
+            SecretResult::Match(String::new())
+        }
+        _ => SecretResult::Mismatch,
     }
 }
 

@@ -12,6 +12,7 @@ mod notes;
 mod overload;
 mod repeats;
 mod restored;
+mod root_password;
 mod routes;
 mod scrub;
 mod space;

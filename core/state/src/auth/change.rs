@@ -101,7 +101,7 @@ impl Auth {
     }
 
     fn put_enabled(&mut self, buffer: &mut Buffer, enabled: bool) {
-        self.enabled = enabled;
+        (self.enabled, self.was_ever_enabled) = (enabled, true);
         let row = if enabled { b"\x01" } else { b"\x00" };
         buffer.put(Bucket::Auth, Bytes::from_static(ENABLED_KEY), Bytes::from_static(row));
     }
@@ -126,7 +126,7 @@ impl Auth {
     }
 
     fn row(&self, user: &str) -> Result<&User, Refusal> {
-        self.users.get(user).map(|account| &account.row).ok_or(Refusal::UserNotFound)
+        self.find_user(user).ok_or(Refusal::UserNotFound)
     }
 
     fn enable(&mut self, buffer: &mut Buffer) -> Done {

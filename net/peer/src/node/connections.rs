@@ -75,6 +75,10 @@ impl Connections {
         self.open.get_mut(key)
     }
 
+    pub(super) fn keys(&self) -> Vec<usize> {
+        self.open.iter().map(|(key, _)| key).collect()
+    }
+
     pub(super) fn deadlines(&self) -> impl Iterator<Item = (usize, Instant)> {
         self.open.iter().filter_map(|(key, connection)| Some((key, connection.deadline?)))
     }

@@ -11,6 +11,7 @@ use bytes::BytesMut;
 use link::http1::{ParseError, response_head};
 use proto::raftpb::MessageType;
 use std::{collections::HashMap, time::Duration};
+use tls::secret::Standing;
 
 /// Limit on idle connections for one URL.
 const IDLE_MAX: usize = 64;
@@ -25,10 +26,13 @@ pub(super) struct HttpClient {
 
 impl HttpClient {
     pub(super) fn start(&mut self, cx: &mut Context, exchange: Exchange) {
-        match self.idle.get_mut(exchange.endpoint.url.as_str()).and_then(Vec::pop) {
-            Some(key) => send(cx, exchange, key, true),
-            None => dial(cx, exchange),
+        while let Some(key) = self.idle.get_mut(exchange.endpoint.url.as_str()).and_then(Vec::pop) {
+            if cx.connections[key].socket.standing(cx.now) == Standing::Current {
+                return send(cx, exchange, key, true);
+            }
+            cx.connections.discard(key);
         }
+        dial(cx, exchange);
     }
 
     /// Parses buffered input. Returns true if the connection still waits for the rest of the response.

@@ -87,6 +87,17 @@ impl Readers {
         }
     }
 
+    /// Dials a successor for the connection, if it carries an open stream. The old stream is read to its end.
+    pub(super) fn replace(&mut self, cx: &mut Context, key: usize) {
+        let Role::Reading(reading) = &mut cx.connections[key].role else { return };
+        if matches!(reading.state, StreamState::Open { .. }) && !reading.is_replaced {
+            reading.is_replaced = true;
+            let (id, kind) = (reading.peer, reading.kind);
+            self.open.remove(&(id, kind));
+            self.schedule_dial(cx, id, kind);
+        }
+    }
+
     /// Processes newly read bytes. Returns false if the connection was closed.
     pub(super) fn on_input(&mut self, cx: &mut Context, key: usize, mut reading: Box<Reading>) -> bool {
         cx.connections[key].deadline = Some(cx.now + cx.config.read_timeout);
@@ -111,6 +122,10 @@ impl Readers {
     pub(super) fn on_closed(&mut self, cx: &mut Context, reading: &Reading, reason: &CloseReason) {
         let id = reading.peer;
         let kind = reading.kind;
+        if reading.is_replaced {
+            self.closed.insert(id);
+            return;
+        }
         if !matches!(reading.state, StreamState::Open { .. }) {
             return self.on_open_failed(
                 cx,
@@ -170,8 +185,13 @@ pub(super) fn request_stream(cx: &mut Context, key: usize, peer: u64, kind: Stre
     let to = format!("X-Raft-To: {peer:x}\r\n{}: 1\r\n", term_tags::HEADER);
     let headers = [cx.identity.headers.as_str(), &to];
     put_request(&mut connection.output, "GET", &path, endpoint.authority(), &headers, Framing::Length(0));
-    connection.role =
-        Role::Reading(Box::new(Reading { peer, kind, endpoint, state: StreamState::Requested }));
+    connection.role = Role::Reading(Box::new(Reading {
+        peer,
+        kind,
+        endpoint,
+        state: StreamState::Requested,
+        is_replaced: false,
+    }));
     connection.deadline = Some(cx.now + cx.config.read_timeout);
     cx.flush(key);
 }

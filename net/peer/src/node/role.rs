@@ -172,6 +172,8 @@ pub(super) struct Reading {
     pub(super) kind: StreamKind,
     pub(super) endpoint: Endpoint,
     pub(super) state: StreamState,
+    /// True once a successor is being dialled. The peer ends this stream when that one opens.
+    pub(super) is_replaced: bool,
 }
 
 #[derive(Debug)]

@@ -95,7 +95,9 @@ impl Writers {
         // A stream does not count against the connection limits, so it is never evicted. Only a newer stream replaces
         // it.
         cx.connections.release_slot(key);
-        if let Some(older) = self.insert(key, id, kind, honors_tags, cx.now) {
+        if let Some(mut older) = self.insert(key, id, kind, honors_tags, cx.now) {
+            // A peer that replaces a healthy stream still reads it.
+            while older.write_chunk(cx) {}
             cx.connections.discard(older.key);
             log::warn!(
                 "stream-writer-type" = kind.name(), "local-member-id":% = hex(cx.identity.member_id),

@@ -24,7 +24,11 @@ const CLIENT_AUTH: &[i32] = &[1, 3, 6, 1, 5, 5, 7, 3, 2];
 #[derive(Clone, Copy)]
 pub(crate) enum Purpose<'a> {
     Client,
-    Server { host: &'a str },
+    Server {
+        host: &'a str,
+    },
+    /// A server under any name.
+    AnyServer,
 }
 
 #[derive(Debug)]
@@ -101,6 +105,7 @@ pub(crate) fn verify(
     check_alone(leaf, now)?;
     let usage = match purpose {
         Purpose::Client => CLIENT_AUTH,
+        Purpose::AnyServer => SERVER_AUTH,
         Purpose::Server { host } => {
             hostname::verify(leaf, host).map_err(ChainError::WrongHost)?;
             SERVER_AUTH

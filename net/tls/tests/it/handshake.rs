@@ -18,11 +18,7 @@ pub fn accept(
     let mut config = ClientConfig::clone(&trusting.config());
     config.client_auth_cert_resolver = presented;
     let mut client = ClientConnection::new(config.into(), tls::server_name("a").unwrap()).unwrap().into();
-    let mut start = rustls::server::Acceptor::default();
-    start.read_tls(&mut &output(&mut client)[..]).unwrap();
-    let accepted = start.accept().unwrap().unwrap();
-    let config = acceptor.config(&accepted.client_hello());
-    let mut server = accepted.into_connection(config).unwrap().into();
+    let mut server = respond(&acceptor, &mut client);
     complete(&mut server, &mut client)?;
     Ok(server.peer_certificates().unwrap()[0].clone())
 }
@@ -36,6 +32,26 @@ pub fn connect(settings: Settings, presented: Arc<SingleCertAndKey>) -> Result<(
         .with_no_client_auth()
         .with_cert_resolver(presented);
     complete(&mut client.into(), &mut ServerConnection::new(config.into()).unwrap().into())
+}
+
+/// Runs a handshake in which this crate is both sides. Returns the client's leaf certificate, if it has shown one.
+pub fn between(
+    connector: &Connector,
+    acceptor: &Acceptor,
+) -> Result<Option<CertificateDer<'static>>, String> {
+    let mut client = ClientConnection::new(connector.config(), connector.name_of("a")?).unwrap().into();
+    let mut server = respond(acceptor, &mut client);
+    deliver(&output(&mut server), &mut client)?;
+    complete(&mut server, &mut client)?;
+    Ok(server.peer_certificates().map(|chain| chain[0].clone()))
+}
+
+fn respond(acceptor: &Acceptor, client: &mut Connection) -> Connection {
+    let mut start = rustls::server::Acceptor::default();
+    start.read_tls(&mut &output(client)[..]).unwrap();
+    let accepted = start.accept().unwrap().unwrap();
+    let config = acceptor.config(&accepted.client_hello());
+    accepted.into_connection(config).unwrap().into()
 }
 
 /// Finishes the handshake. Two round trips are enough for both TLS 1.2 and TLS 1.3.

@@ -4,6 +4,7 @@
 mod expiry;
 mod golden;
 mod handshake;
+mod secret;
 
 use golden::Case;
 use rustls::{

@@ -8,6 +8,9 @@ use std::collections::BTreeSet;
 const PREFIX: &str = "ETCD_";
 /// The variable that would set `--version`. etcd logs a warning and ignores it.
 const SPECIAL: &str = "ETCD_VERSION";
+/// These two belong to no flag, and apply beside a configuration file too.
+pub(crate) const ROOT_PASSWORD: &str = "ETCD_ROOT_PASSWORD";
+pub(crate) const ROOT_PASSWORD_FILE: &str = "ETCD_ROOT_PASSWORD_FILE";
 
 /// The environment variables as (name, value) pairs, in the order in which the operating system lists them.
 pub type Variables = [(String, String)];
@@ -49,7 +52,7 @@ pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), Stri
 fn verify(variables: &Variables, given: &BTreeSet<String>, used: &BTreeSet<String>) -> Result<(), Shadowed> {
     let unused =
         variables.iter().filter(|(key, value)| !used.contains(key) && (key != SPECIAL || value.is_empty()));
-    for (key, value) in unused {
+    for (key, _) in unused {
         if given.contains(key) {
             logging::fatal!(
                 "environment-variable":% = key;
@@ -58,8 +61,9 @@ fn verify(variables: &Variables, given: &BTreeSet<String>, used: &BTreeSet<Strin
             );
             return Err(Shadowed);
         }
-        if key.starts_with(PREFIX) {
-            let variable = format!("{key}={value}");
+        if key.starts_with(PREFIX) && key != ROOT_PASSWORD && key != ROOT_PASSWORD_FILE {
+            // Go etcd logs the value too, which may be a password.
+            let variable = format!("{key}=<hidden>");
             log::warn!("environment-variable":% = variable; "unrecognized environment variable");
         }
     }

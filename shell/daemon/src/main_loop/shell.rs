@@ -110,6 +110,16 @@ impl Shell {
         self.clients.rpc.poll(Some(timeout), &mut self.clients.events)
     }
 
+    /// Under a secret, a client needs no certificate while it needs a password. Call this after a turn, so that the
+    /// client that has disabled authentication still gets its response.
+    pub fn follow_authentication(&self, server: &Server) {
+        let settings = &self.config.security.clients.settings;
+        if let Some(identity) = &settings.identity {
+            identity
+                .admit_anonymous(!settings.client_cert_auth && server.member().state().auth().is_enabled());
+        }
+    }
+
     /// If SIGINT or SIGTERM has arrived and the member may stop, logs that, tells the init system and returns true.
     pub fn announce_stop_signal(&mut self, server: &mut Server) -> bool {
         let Some(signal) = self.signals.received() else { return false };
@@ -377,10 +387,7 @@ impl Driver for Shell {
             }
             Phase::Answered { calls } => {
                 self.timer.end(calls, server.member_mut());
-                let is_outvoted = server.upkeep().is_outvoted();
-                server.with_api(|api, cx| {
-                    self.clients.web.probed(api.take_probes(), is_outvoted, &self.metrics, cx)
-                });
+                self.clients.web.probed(server, &self.metrics);
             }
             Phase::Delivering => {
                 self.clients.web.operator.deliver(server.outbox());

@@ -31,7 +31,7 @@ use member::{log_writer::LogWriter, restart::Opened};
 use peer::Dialer;
 use server::Server;
 use startup::{
-    Remote, Start, discovery,
+    Remote, Start, credentials, discovery,
     force_new_cluster::{self, DroppedMembers},
     security::{self, Clients},
     settings,
@@ -50,6 +50,8 @@ pub(super) fn start(
 ) -> Result<(Server, Shell), StartError> {
     let clock = Clock::start();
     let _watchdog = Init::from_environment().keep_alive()?;
+    let keyring = credentials::apply_secret(&mut config)?;
+    let root_password = credentials::root_password(&config)?;
     discovery::prepare(&mut config)?;
     let members = security::for_peers(&config)?;
     let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
@@ -87,6 +89,7 @@ pub(super) fn start(
     let caretaker = auto::caretaker_settings(&config, opened.cluster_id);
     let mut settings =
         settings::server_config(&config, (id, opened.cluster_id), api, caretaker, budget, rpc.workers())?;
+    settings.root_password = root_password;
     settings.upkeep.findings = findings;
     settings.upkeep.findings.seeds.extend(remotes.iter().map(|remote| remote.peer_urls.clone()));
     settings.upkeep.process.was_forced = startup::ban::was_forced(&config)?;
@@ -97,7 +100,7 @@ pub(super) fn start(
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
     damage::recall_repair(&metrics);
-    let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone())?;
+    let scraper = Scraper::start(metrics.clone(), certificates, keyring, clock, to_main.clone())?;
     let profiler = Profiler::new(to_main);
     let shell = Shell {
         clients: shell::Clients::new(rpc, gateway, traces, audit),

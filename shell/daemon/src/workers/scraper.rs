@@ -1,6 +1,6 @@
 //! Renders and compresses `/metrics` on its own thread, because thousands of series take milliseconds, too long for the main loop.
 //!
-//! The thread also checks certificate expiry, which reads files.
+//! The thread also checks certificate expiry and follows the secret file, both of which read files.
 
 use crate::{
     os::clock::Clock,
@@ -20,10 +20,12 @@ use std::{
     time::Duration,
 };
 use telemetry::metrics::Metrics;
-use tls::ExpiryMonitor;
+use tls::{ExpiryMonitor, secret::Keyring};
 
 /// Certificates are checked at the start, for each scrape, and at least this often.
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
+/// A removed secret is noticed this soon, even without a new connection.
+const SECRET_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 struct Scrape {
@@ -41,6 +43,7 @@ impl Scraper {
     pub fn start(
         metrics: Arc<Metrics>,
         mut certificates: ExpiryMonitor,
+        keyring: Option<Arc<Keyring>>,
         clock: Clock,
         to_main: ResultSender,
     ) -> io::Result<Scraper> {
@@ -49,11 +52,14 @@ impl Scraper {
             .name("scrape".into())
             .spawn(move || {
                 link::lower_thread_priority();
-                let mut check_certificates =
-                    || advice::certificates(&mut certificates, (clock.unix_ms() / 1000) as i64, &metrics);
+                let mut check_certificates = || {
+                    advice::certificates(&mut certificates, (clock.unix_ms() / 1000) as i64, &metrics);
+                    keyring.iter().for_each(|keyring| follow_secrets(keyring, &metrics));
+                };
+                let interval = if keyring.is_some() { SECRET_INTERVAL } else { CERTIFICATE_INTERVAL };
                 check_certificates();
                 loop {
-                    let first = match queue.recv_timeout(CERTIFICATE_INTERVAL) {
+                    let first = match queue.recv_timeout(interval) {
                         Err(RecvTimeoutError::Disconnected) => return,
                         received => received.ok(),
                     };
@@ -86,6 +92,16 @@ impl Scraper {
         let accepts_gzip = gzip::is_accepted(encodings.map(|(_, value)| &value[..]));
         // The result is ignored: the thread receives requests until this sender is dropped.
         let _ = self.requested.send(Scrape { call, headers, accepts_gzip });
+    }
+}
+
+fn follow_secrets(keyring: &Keyring, metrics: &Metrics) {
+    metrics.secret_file_unusable.with([]).set((!keyring.refresh()).into());
+    metrics.secret_signs.clear();
+    metrics.secret_client_connections.clear();
+    for (place, entry) in keyring.secrets().trusted().enumerate() {
+        metrics.secret_signs.with([&entry.fingerprint]).set((place == 0).into());
+        metrics.secret_client_connections.with([&entry.fingerprint]).set(entry.client_connections() as i64);
     }
 }
 

@@ -109,11 +109,16 @@ fn certificate(survey: &Survey, member: &Member) -> Option<Finding> {
         Some(format!("is for another host: {error}"))
     };
     let message = format!("the peer certificate of {} {}", member.label(), reported.or_else(seen)?);
-    let advice = format!(
-        "Overwrite the files of its --peer-cert-file and --peer-key-file with a certificate for {} from the CA in the \
+    let advice = if survey.members.iter().any(super::secret::is_held_by) {
+        "Give it the other members' secret file, or certificates that are issued from it (docs/secret.md)."
+            .to_owned()
+    } else {
+        format!(
+            "Overwrite the files of its --peer-cert-file and --peer-key-file with a certificate for {} from the CA in the \
          members' --peer-trusted-ca-file (docs/tls.md).",
-        member.peer_urls.join(",")
-    );
+            member.peer_urls.join(",")
+        )
+    };
     Some(Finding::new("peer-certificate", Severity::Critical, message).fix([Step::note(advice)]))
 }
 

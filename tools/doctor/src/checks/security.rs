@@ -81,7 +81,11 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
                 Err(_) => {}
             }
         }
-        if member.answer.is_some() && files.is_empty() && !member.handshakes.is_empty() {
+        if member.answer.is_some()
+            && files.is_empty()
+            && !member.handshakes.is_empty()
+            && !super::secret::is_held_by(member)
+        {
             report.skip(
                 "certificates",
                 Some(member),
@@ -145,7 +149,8 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
         let finding = if open.is_empty() {
             continue;
         } else if is_peer {
-            let advice = "Give the peer ports https:// URLs, --peer-cert-file, --peer-key-file and --peer-trusted-ca-file (docs/tls.md).";
+            let advice = "Move the members to a secret, without --peer-auto-tls (docs/secret.md). Or give the peer ports https:// \
+                          URLs, --peer-cert-file, --peer-key-file and --peer-trusted-ca-file (docs/tls.md).";
             Finding::new(
                 "open-peer-port",
                 Severity::Warning,
@@ -157,7 +162,7 @@ pub fn ports(survey: &Survey, shell: &Shell, report: &mut Report) {
             continue;
         } else {
             let advice = Step::note(
-                "Demand client certificates (docs/tls.md), or give each client a user (docs/users.md).",
+                "Demand client certificates (docs/secret.md, docs/tls.md), or give each client a user (docs/users.md).",
             );
             let commands = ["etcdctl user add root", "etcdctl auth enable"]
                 .map(|words| shell.run(words, &survey.endpoints()).only("Once every client logs in:"));

@@ -419,3 +419,29 @@ fn dropped_audit_lines_are_a_warning() {
     set_metrics(&mut survey, &[2], "quorate_audit_lines_dropped_total 29");
     has(&expect(&survey, &[("audit-gaps", Warning)]), "m2 lacks 29 lines");
 }
+
+#[test]
+fn each_stage_of_a_rotation_is_named() {
+    let survey = |files: [&str; 3]| {
+        let mut survey = cluster(3);
+        for (id, file) in (1..).zip(files) {
+            let line = |(at, name)| {
+                format!("quorate_secret_signs{{fingerprint=\"{name}\"}} {}\n", u8::from(at == 0))
+            };
+            let clients = "quorate_secret_client_connections{fingerprint=\"a\"} 2";
+            set_metrics(&mut survey, &[id], &(file.char_indices().map(line).collect::<String>() + clients));
+        }
+        survey
+    };
+    has(&expect(&survey(["a", "a", "a"]), &[]), "every member signs with a, and trusts no other");
+    assert!(!expect(&survey(["a", "a", ""]), &[]).contains("every member signs"));
+    for (files, part) in [
+        (["ab", "a", "a"], "Finish adding"),
+        (["ab", "ab", ""], "check the files of m3"),
+        (["ab", "ba", "ab"], "m2 signs with b and also trusts a"),
+        (["ba", "ba", "ba"], "client connections: 6 with a, 0 with b"),
+    ] {
+        has(&expect(&survey(files), &[("secret-rotation", Warning)]), part);
+    }
+    expect(&survey(["ba", "a", "ab"]), &[("secret-mismatch", Critical)]);
+}

@@ -1,0 +1,87 @@
+//! `quorate secret`, and a member with a secret and a root password. `tests/tools/secret.py` has the clusters.
+
+use super::{command, site::Site};
+use std::{fs, os::unix::fs::PermissionsExt};
+
+#[track_caller]
+fn tool(site: &Site, line: &str, code: i32, part: &str) {
+    let finished = command("quorate", site.dir(), &format!("secret {line}")).run();
+    let text = finished.stdout + &finished.stderr;
+    assert!(finished.code == Some(code) && text.contains(part), "{line}: {text}");
+}
+
+fn site_with_secret() -> Site {
+    let site = Site::stopped(1);
+    tool(&site, "new --output secret", 0, "fingerprint");
+    site
+}
+
+#[test]
+fn the_tool_replaces_only_its_own_certificates() {
+    let site = site_with_secret();
+    let mode = |name: &str| fs::metadata(site.dir().join(name)).unwrap().permissions().mode() & 0o777;
+    tool(&site, "new --output secret", 128, "exists");
+    let issue = "issue --secret-file secret --output app";
+    tool(&site, issue, 0, "expires on 2");
+    assert_eq!([mode("secret"), mode("app/tls.key")], [0o600; 2]);
+    fs::set_permissions(site.dir().join("app/tls.key"), fs::Permissions::from_mode(0o640)).unwrap();
+    tool(&site, issue, 0, "--cacert app/ca.crt");
+    assert_eq!(mode("app/tls.key"), 0o640);
+    fs::write(site.dir().join("app/peer.key"), "precious").unwrap();
+    for (flags, cause) in [
+        ("--member a", "peer.key exists"),
+        ("--member https://a", "neither a DNS name"),
+        ("--member a --user b", "either"),
+        ("--days 0", "from 1 to"),
+    ] {
+        tool(&site, &format!("{issue} {flags}"), 128, cause);
+    }
+    assert_eq!(fs::read_dir(site.dir().join("app")).unwrap().count(), 4);
+}
+
+#[test]
+fn a_setting_that_would_not_protect_stops_the_start() {
+    let site = site_with_secret();
+    let secret = fs::read_to_string(site.dir().join("secret")).unwrap();
+    for (name, text) in [("empty", "\n"), ("long", &"hunter2".repeat(11)), ("yaml", "name: a")] {
+        fs::write(site.dir().join(name), text).unwrap();
+    }
+    for (flags, cause) in [
+        ("--quorate-secret-file absent", "no such file or directory; copy"),
+        ("--quorate-secret-file=", "is empty"),
+        (&format!("--quorate-secret-file {secret}"), "the secret itself"),
+        ("--quorate-secret-file long", "a password cannot stand in"),
+        ("--quorate-secret-file secret --listen-peer-urls http://127.0.0.1:0", "use https://"),
+        ("--quorate-secret-file secret --trusted-ca-file ca", "its own CA"),
+        ("--quorate-secret-file secret --config-file yaml", "no effect beside"),
+        ("--quorate-secret-file secret --quorate-secret-hosts a:1", "neither a DNS name"),
+        ("--quorate-secret-hosts a", "needs --quorate-secret-file"),
+        ("--quorate-root-password-file empty", "the file is empty"),
+        ("--quorate-root-password-file long", "too long"),
+    ] {
+        let log = site.fail_to_start(1, flags);
+        assert!(log.contains(cause) && !log.contains(&secret[9..30]) && !log.contains("hunter2"), "{log}");
+    }
+}
+
+#[test]
+fn a_client_needs_a_certificate_or_a_password() {
+    let mut site = site_with_secret();
+    fs::write(site.dir().join("password"), "\u{feff}a:$é@\r\n\r\n").unwrap();
+    tool(&site, "issue --secret-file secret --user alice --output app", 0, "the user alice");
+    let flags = "--quorate-secret-file secret --quorate-root-password-file password --bcrypt-cost 4";
+    site.member(1).client_urls = vec!["unixs://localhost:11".to_owned()];
+    site.start(1, flags);
+    let line = |words: &str| format!("{words} --endpoints unixs://localhost:11");
+    let alice = line("get key --cacert app/ca.crt --cert app/tls.crt --key app/tls.key");
+    site.until(&line("put key kept --secret-file secret"), 0, "OK");
+    site.expect(&alice, 1, "permission denied");
+    site.expect(&line("get key --cacert app/ca.crt"), 1, "user name is empty");
+    site.expect(&line("get key --cacert app/ca.crt --user root:a:$é@"), 0, "kept");
+    site.expect(&line("auth disable --secret-file secret"), 0, "Disabled");
+
+    site.kill(&[1]);
+    site.start(1, flags);
+    site.until(&alice, 0, "kept");
+    site.until(&line("get key --cacert app/ca.crt --command-timeout 500ms"), 1, "certificate required");
+}

@@ -1,0 +1,17 @@
+//! Mutual TLS from one shared secret. Each host derives the same two CAs, and issues its own certificates in memory.
+//!
+//! The text of a secret, the derivation and the CAs' names are a stored format: `docs/secret.md` defines them, and they
+//! never change. No error, log line or `Debug` output contains a secret.
+
+mod authority;
+mod identity;
+mod keyring;
+mod pass;
+mod text;
+
+pub use authority::{Authority, Issued, Port, Request, Usage, check_host, fingerprint_in};
+pub(crate) use identity::Edition;
+pub use identity::Identity;
+pub use keyring::{Entry, Keyring, Secrets};
+pub use pass::{Pass, Standing};
+pub use text::{generate, refuse_as_argument};

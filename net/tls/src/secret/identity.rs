@@ -1,0 +1,94 @@
+//! The certificate that a process issues for itself, and the CAs that it trusts, on one port.
+//!
+//! The first handshake of each day gets a new certificate. So renewal needs no timer, and follows any step of the clock.
+
+use super::{
+    authority::{Port, Request, Usage, fingerprint_in},
+    keyring::{Entry, Keyring},
+};
+use crate::x509::{Certificate, Timestamp};
+use rustls::{
+    crypto::CryptoProvider,
+    pki_types::{PrivateKeyDer, UnixTime},
+    sign::CertifiedKey,
+};
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering::Relaxed},
+};
+
+/// Monitors commonly warn when a certificate has fewer than 30 days left.
+const VALID_DAYS: u16 = 90;
+const DAY_SECONDS: u64 = 86_400;
+
+#[derive(Debug)]
+pub struct Identity {
+    pub keyring: Arc<Keyring>,
+    pub(super) port: Port,
+    usage: Usage,
+    admits_anonymous: AtomicBool,
+}
+
+/// Changes whenever the certificate or the CAs must.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Edition {
+    generation: u64,
+    unix_day: u64,
+}
+
+impl Identity {
+    pub fn new(keyring: Arc<Keyring>, port: Port, usage: Usage) -> Arc<Identity> {
+        Arc::new(Identity { keyring, port, usage, admits_anonymous: AtomicBool::new(false) })
+    }
+
+    /// Lets clients connect without a certificate, or shuts those out again, also on their open connections.
+    pub fn admit_anonymous(&self, admits: bool) {
+        if self.admits_anonymous() != admits {
+            self.admits_anonymous.store(admits, Relaxed);
+        }
+    }
+
+    pub(crate) fn admits_anonymous(&self) -> bool {
+        self.admits_anonymous.load(Relaxed)
+    }
+
+    /// Reads the file.
+    pub(crate) fn edition(&self) -> Edition {
+        self.keyring.refresh();
+        Edition {
+            generation: self.keyring.secrets().generation,
+            unix_day: UnixTime::now().as_secs() / DAY_SECONDS,
+        }
+    }
+
+    pub(crate) fn issue(&self, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
+        let Timestamp(unix_seconds) = UnixTime::now().into();
+        let request = Request { usage: &self.usage, unix_seconds, days: VALID_DAYS };
+        let issued = self.keyring.secrets().signer().authority(self.port).issue(request)?;
+        let key = provider.key_provider.load_private_key(PrivateKeyDer::Pkcs8(issued.key.into()));
+        Ok(CertifiedKey::new(vec![issued.certificate.into()], key.map_err(|error| error.to_string())?))
+    }
+
+    pub(crate) fn roots(&self) -> Result<Vec<Certificate>, String> {
+        let parse = |entry: &Entry| Certificate::parse(entry.authority(self.port).certificate());
+        self.keyring.secrets().trusted().map(parse).collect()
+    }
+
+    /// Says why none of the roots has signed `leaf`, and what to do.
+    pub(crate) fn explain_unknown(&self, leaf: &Certificate) -> String {
+        match fingerprint_in(&leaf.issuer.common_name) {
+            Some((port, _)) if port != self.port => {
+                "the other side's certificate is for the other port; clients and peers have a port each".into()
+            }
+            Some((_, theirs)) => format!(
+                "the other side has another secret ({theirs}) than {} ({}); use one secret file everywhere, and issue \
+                 the clients' certificates from it",
+                self.keyring.path().display(),
+                self.keyring.secrets().fingerprints().join(", ")
+            ),
+            None => "the other side's certificate is from no secret; give it the secret file, or a certificate from \
+                     `quorate secret issue`"
+                .into(),
+        }
+    }
+}

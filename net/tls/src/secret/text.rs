@@ -1,0 +1,103 @@
+//! The text of a secret, and the keys that follow from it. The prefix and the checksum keep passwords and typing errors out.
+
+use crate::x509::der::hex;
+use aws_lc_rs::{digest, hkdf, rand};
+
+const PREFIX: &str = "quorate1-";
+const SECRET_BYTES: usize = 32;
+const CHECKSUM_BYTES: usize = 4;
+pub(super) const FINGERPRINT_BYTES: usize = 8;
+const TEXT_BYTES: usize = PREFIX.len() + 2 * SECRET_BYTES + 1 + 2 * CHECKSUM_BYTES;
+const SALT: &[u8] = b"quorate1";
+pub(super) const REMEDY: &str =
+    "copy the cluster's secret file, or make one for a new cluster with `quorate secret new --output FILE`";
+
+#[derive(PartialEq, Eq)]
+pub(super) struct Secret([u8; SECRET_BYTES]);
+
+/// Returns the text of a new secret.
+///
+/// # Errors
+/// The system has no random numbers.
+pub fn generate() -> Result<String, String> {
+    let mut bytes = [0; SECRET_BYTES];
+    rand::fill(&mut bytes).map_err(|_| "the system has no random numbers")?;
+    Ok(Secret(bytes).text())
+}
+
+/// Call this before a path or another argument is logged.
+///
+/// # Errors
+/// The argument contains a secret.
+pub fn refuse_as_argument(argument: &str) -> Result<(), String> {
+    let is_secret = |rest: &str| rest.bytes().take_while(u8::is_ascii_hexdigit).count() >= SECRET_BYTES;
+    if argument.split(PREFIX).skip(1).any(is_secret) {
+        return Err(
+            "a setting contains the secret itself; put the secret into a file, and give that file's path"
+                .into(),
+        );
+    }
+    Ok(())
+}
+
+/// Parses a secret file. The result has at least one secret, and none twice.
+pub(super) fn parse_file(file: &[u8]) -> Result<Vec<Secret>, String> {
+    let mut secrets = Vec::new();
+    for (number, line) in (1..).zip(String::from_utf8_lossy(file).lines()) {
+        // Joined files may each begin with a byte order mark.
+        let line = line.trim_start_matches('\u{feff}').trim();
+        if !line.is_empty() {
+            let secret = Secret::parse(line).map_err(|cause| format!("line {number} {cause}"))?;
+            if !secrets.contains(&secret) {
+                secrets.push(secret);
+            }
+        }
+    }
+    if secrets.is_empty() { Err("it is empty".into()) } else { Ok(secrets) }
+}
+
+impl Secret {
+    fn parse(line: &str) -> Result<Secret, String> {
+        const MISTYPED: &str = "is mistyped, as its checksum shows";
+        let Some(digits) = line.strip_prefix(PREFIX) else {
+            return Err(format!(
+                "does not begin with {PREFIX:?}, and a password cannot stand in for a secret"
+            ));
+        };
+        if digits.contains(PREFIX) {
+            return Err("has two secrets, which need a line each".into());
+        }
+        if line.len() != TEXT_BYTES {
+            let fault = if line.len() < TEXT_BYTES { "short" } else { "long" };
+            return Err(format!(
+                "is too {fault}: it has {} bytes, and a secret has {TEXT_BYTES}",
+                line.len()
+            ));
+        }
+        let mut secret = Secret([0; SECRET_BYTES]);
+        for (at, byte) in secret.0.iter_mut().enumerate() {
+            let pair = digits.get(2 * at..2 * at + 2).ok_or(MISTYPED)?;
+            *byte = u8::from_str_radix(pair, 16).map_err(|_| MISTYPED)?;
+        }
+        if secret.text() == line { Ok(secret) } else { Err(MISTYPED.into()) }
+    }
+
+    fn text(&self) -> String {
+        let body = format!("{PREFIX}{}", hex(&self.0));
+        let checksum = digest::digest(&digest::SHA256, body.as_bytes());
+        format!("{body}-{}", hex(&checksum.as_ref()[..CHECKSUM_BYTES]))
+    }
+
+    /// Names the secret without revealing it.
+    pub(super) fn fingerprint(&self) -> String {
+        hex(&self.derive("fingerprint")[..FINGERPRINT_BYTES])
+    }
+
+    pub(super) fn derive(&self, info: &str) -> [u8; digest::SHA256_OUTPUT_LEN] {
+        let mut bytes = [0; digest::SHA256_OUTPUT_LEN];
+        let key = hkdf::Salt::new(hkdf::HKDF_SHA256, SALT).extract(&self.0);
+        let filled = key.expand(&[info.as_bytes()], hkdf::HKDF_SHA256).and_then(|out| out.fill(&mut bytes));
+        filled.expect("HKDF yields one block");
+        bytes
+    }
+}

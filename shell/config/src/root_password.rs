@@ -1,0 +1,72 @@
+//! The source of the first password of `root`: a flag, or the variables that other images of etcd read.
+
+use crate::flags::environment::{ROOT_PASSWORD, ROOT_PASSWORD_FILE, Variables};
+use std::{
+    fmt,
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+};
+
+/// bcrypt ignores the bytes of a password beyond this length.
+const PASSWORD_BYTES_MAX: usize = 72;
+/// No more of the file is read.
+const FILE_BYTES_MAX: u64 = 4096;
+
+#[derive(Clone)]
+pub enum RootPassword {
+    Flag(PathBuf),
+    FileVariable(PathBuf),
+    Variable(String),
+}
+
+impl RootPassword {
+    /// The file wins if both variables are set. An empty variable counts as unset.
+    pub(super) fn from_variables(variables: &Variables) -> Option<RootPassword> {
+        let find = |name: &str| variables.iter().find(|(key, value)| key == name && !value.is_empty());
+        let file = find(ROOT_PASSWORD_FILE).map(|(_, path)| RootPassword::FileVariable(path.into()));
+        file.or_else(|| find(ROOT_PASSWORD).map(|(_, text)| RootPassword::Variable(text.clone())))
+    }
+
+    /// # Errors
+    /// The text names the source and the cause, and not the password.
+    pub fn read(&self) -> Result<String, String> {
+        let password = match self {
+            RootPassword::Flag(path) | RootPassword::FileVariable(path) => read_line(path),
+            RootPassword::Variable(text) => Ok(text.clone()),
+        };
+        let checked = password.and_then(|password| match password.len() {
+            ..=PASSWORD_BYTES_MAX => Ok(password),
+            _ => Err("the password is too long".into()),
+        });
+        checked.map_err(|cause| {
+            format!("{self:?}: {cause}; it must hold one password of 1 to {PASSWORD_BYTES_MAX} bytes")
+        })
+    }
+}
+
+/// Returns the only line that is not blank. Spaces in it are part of the password.
+fn read_line(path: &Path) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
+    read.map_err(|error| notation::os_error(&error))?;
+    let text = String::from_utf8(bytes).map_err(|_| "the file is not UTF-8")?;
+    let mut lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty());
+    match (lines.next(), lines.next()) {
+        (Some(line), None) => Ok(line.to_owned()),
+        (None, _) => Err("the file is empty".into()),
+        (Some(_), Some(_)) => Err("the file has several lines".into()),
+    }
+}
+
+/// Names the source.
+impl fmt::Debug for RootPassword {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            RootPassword::Flag(path) => write!(f, "--quorate-root-password-file {}", path.display()),
+            // Its value may be the password by mistake, and is logged nowhere else.
+            RootPassword::FileVariable(_) => write!(f, "the file of {ROOT_PASSWORD_FILE}"),
+            RootPassword::Variable(_) => f.write_str(ROOT_PASSWORD),
+        }
+    }
+}

@@ -1,0 +1,109 @@
+//! The settings of `--quorate-secret-file`, and the defaults that it changes.
+//!
+//! A port with certificate flags keeps those. A port with automatic TLS shows the secret's certificates and verifies
+//! nobody, which lets a running cluster move to a secret.
+
+use crate::{
+    flags::{Flags, Value},
+    invalid::{Invalid, refuse},
+};
+use notation::{Scheme, Url};
+use std::path::PathBuf;
+
+const FILE: &str = "quorate-secret-file";
+/// Ignoring one of these flags in silence would leave the member open.
+pub(super) const PROTECTING_FLAGS: [&str; 2] = [FILE, "quorate-root-password-file"];
+const HOSTS: &str = "quorate-secret-hosts";
+/// For each port: the prefix of its TLS flags, and the flags of its listen URLs and its advertised URLs.
+const PORTS: [(&str, [&str; 2]); 2] = [("", ["listen-client-urls", "advertise-client-urls"]), PEER];
+const PEER: (&str, [&str; 2]) = ("peer-", ["listen-peer-urls", "initial-advertise-peer-urls"]);
+
+#[derive(Clone, Debug)]
+pub struct Secret {
+    pub file: PathBuf,
+    /// The hosts that a certificate lists besides those of the member's own URLs.
+    pub hosts: Vec<String>,
+}
+
+impl Secret {
+    pub(super) fn new(flags: &Flags) -> Option<Secret> {
+        let mut hosts: Vec<String> = given_hosts(flags).map(str::to_owned).collect();
+        hosts.extend(peers_url(flags).map(|url| url.host().to_owned()));
+        // Clients that find their endpoints through SRV records verify the domain.
+        hosts.extend(Some(flags.text("discovery-srv").to_owned()).filter(|domain| !domain.is_empty()));
+        (!flags.text(FILE).is_empty()).then(|| Secret { file: flags.text(FILE).into(), hosts })
+    }
+}
+
+fn given_hosts(flags: &Flags) -> impl Iterator<Item = &str> {
+    flags.texts(HOSTS).iter().map(|host| host.trim()).filter(|host| !host.is_empty())
+}
+
+fn peers_url(flags: &Flags) -> Option<Url> {
+    Url::parse(flags.text("quorate-peers-dns")).ok()
+}
+
+/// True if the secret decides who may connect to the port whose flags have this prefix.
+fn guards(flags: &Flags, prefix: &str) -> bool {
+    let lacks = |name: &str| flags.text(&format!("{prefix}{name}")).is_empty();
+    !flags.text(FILE).is_empty()
+        && lacks("cert-file")
+        && lacks("key-file")
+        && !flags.bool(&format!("{prefix}auto-tls"))
+}
+
+/// Turns the default URLs of a guarded port into `https` URLs.
+pub(super) fn apply_defaults(flags: &mut Flags) {
+    let secured = |text: &str| text.replace("http://", "https://");
+    for (prefix, names @ [listen, _]) in PORTS {
+        let stays_plain =
+            flags.is_given(listen) && !flags.urls(listen).iter().any(|url| url.scheme().is_tls());
+        if !guards(flags, prefix) || stays_plain {
+            continue;
+        }
+        for name in names {
+            let urls = flags.urls(name).iter().flat_map(|url| Url::parse(&secured(url.as_str()))).collect();
+            flags.set_default(name, Value::Urls(urls));
+        }
+        if prefix == PEER.0 {
+            flags.set_default("initial-cluster", Value::Text(secured(flags.text("initial-cluster"))));
+        }
+    }
+}
+
+pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
+    if let Some(name) =
+        PROTECTING_FLAGS.iter().find(|name| flags.is_given(name) && flags.text(name).is_empty())
+    {
+        return refuse(format!("--{name} is empty; give a path, or leave the flag out"));
+    }
+    if flags.text(FILE).is_empty() && given_hosts(flags).next().is_some() {
+        return refuse(format!("--{HOSTS} needs --{FILE}"));
+    }
+    given_hosts(flags)
+        .try_for_each(tls::secret::check_host)
+        .or_else(|error| refuse(format!("--{HOSTS}: {error}")))?;
+    for (prefix, _) in PORTS.into_iter().filter(|(prefix, _)| guards(flags, prefix)) {
+        if !flags.text(&format!("{prefix}trusted-ca-file")).is_empty() {
+            return refuse(format!(
+                "--{FILE} brings its own CA; remove --{prefix}trusted-ca-file, or add --{prefix}cert-file and \
+                 --{prefix}key-file to keep your CA on that port"
+            ));
+        }
+    }
+    if !guards(flags, PEER.0) {
+        return Ok(());
+    }
+    if !flags.texts("peer-cert-allowed-cn").is_empty() {
+        return refuse(format!(
+            "the members' certificates from --{FILE} have no common name; remove --peer-cert-allowed-cn"
+        ));
+    }
+    let mut urls = PEER.1.into_iter().flat_map(|name| flags.urls(name)).cloned().chain(peers_url(flags));
+    match urls.find(|url| url.scheme() == Scheme::Http) {
+        Some(url) => refuse(format!(
+            "--{FILE} cannot protect the peer URL {url}; use https://, or see docs/secret.md to convert a running cluster"
+        )),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,383 @@
+"""Clusters with a secret and a root password: `secret.py SERVER DIRECTORY`. QUORATE_SCENARIOS selects some by name."""
+
+import contextlib
+import hashlib
+import http.client
+import json
+import os
+import random
+import shutil
+import ssl
+import subprocess
+import sys
+import threading
+import time
+from pathlib import Path
+from types import SimpleNamespace
+
+from apiserver import ApiServer
+from kit import PATIENCE, Exact, until
+from kit.cluster import Cluster, Member
+
+ORACLE = Path(os.environ["QUORATE_ORACLE"])
+DAY = 86_400
+PASSWORD = "open sesame:$é"
+
+
+def new_secret(cluster, name):
+    cluster.must(["quorate", "secret", "new", "--output", name])
+    return (cluster.directory / name).read_text()
+
+
+def write(path, text):
+    path.with_suffix(".tmp").write_text(text)
+    path.with_suffix(".tmp").replace(path)
+
+
+def give(member, text):
+    write(member.data.with_suffix(".secret"), text)
+    member.set(f"quorate-secret-file={member.data.with_suffix('.secret')}")
+
+
+def plan(cluster, *flags):
+    """Plans three members, each with its own copy of the file `secret`. Returns the secret."""
+    cluster.scheme, cluster.connection = "https", ["--secret-file=secret"]
+    secret = new_secret(cluster, "secret")
+    for member in cluster.plan(3, *flags):
+        give(member, secret)
+    return secret
+
+
+def issue(cluster, name, *flags, source="secret"):
+    """Returns the flags for etcdctl and curl."""
+    cluster.must(["quorate", "secret", "issue", "--secret-file", source, "--output", name, *flags])
+    return ["--cacert", f"{name}/ca.crt", "--cert", f"{name}/tls.crt", "--key", f"{name}/tls.key"]
+
+
+def context(cluster, pair=None):
+    """Accepts any server, so that only the server can refuse."""
+    made = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    made.check_hostname, made.verify_mode = False, ssl.CERT_NONE
+    if pair:
+        made.load_cert_chain(cluster.directory / f"{pair}.crt", cluster.directory / f"{pair}.key")
+    return made
+
+
+def connect(cluster, name, port, pair=None):
+    return http.client.HTTPSConnection(cluster[name].host, port, context=context(cluster, pair), timeout=20)
+
+
+def answers(connection):
+    try:
+        connection.request("GET", "/version")
+        return b"etcdserver" in connection.getresponse().read()
+    except (OSError, http.client.HTTPException):
+        return False
+
+
+def shown(cluster, name):
+    connection = connect(cluster, name, 2379)
+    connection.connect()
+    return connection.sock.getpeercert(binary_form=True)
+
+
+def findings(cluster):
+    report = json.loads(cluster.run(["quorate", "doctor", *cluster.flags(), "-w", "json"]).stdout)
+    return {one["id"]: one["message"] for one in report["findings"] if "secret" in one["id"] or "certificate" in one["id"]}
+
+
+def await_health(cluster):
+    until("all members are healthy", lambda: cluster.try_ctl("endpoint", "health", "--cluster"))
+
+
+def fake_clock(cluster):
+    """Lets the file `clock` shift the members' wall clocks. Returns the prefix that does so for another command."""
+    library = next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1"))
+    variables = {"LD_PRELOAD": str(library), "FAKETIME_TIMESTAMP_FILE": str(cluster.directory / "clock"), "FAKETIME_NO_CACHE": "1",
+                 "FAKETIME_DONT_FAKE_MONOTONIC": "1", "FAKETIME_DISABLE_SHM": "1", "NO_FAKE_STAT": "1"}
+    for member in cluster.members.values():
+        member.variables = variables
+    return ["env", *(f"{name}={value}" for name, value in variables.items())]
+
+
+def shift(cluster, days):
+    write(cluster.directory / "clock", f"{days * DAY:+.0f}")
+
+
+@contextlib.contextmanager
+def load(cluster, directory):
+    """Each member has three of Go's clients, which cannot go to another. No call of theirs may fail."""
+    lines = [[ORACLE / "drill", "-tls", directory, "-endpoints", member.url, "-round", f"{name}-{n}"]
+             for name, member in cluster.members.items() for n in range(3)]
+    clients = [subprocess.Popen(line, cwd=cluster.directory, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) for line in lines]
+    assert all(client.stdout.readline() == "ready\n" for client in clients)
+    yield
+    for client in clients:
+        failed, _slowest, lost, twice = client.communicate(timeout=PATIENCE)[0].split()
+        assert (failed, lost, twice) == ("0", "0", "0"), (failed, lost, twice)
+
+
+def vectors(cluster):
+    lines = (Path(__file__).parents[2] / "net/tls/golden/secret.txt").read_text().splitlines()
+    known = dict(line.split() for line in lines[1:])
+    body, checksum = known["secret"].rsplit("-", 1)
+
+    def openssl(line, given=b""):
+        return subprocess.run(["openssl", *line.split()], input=given, capture_output=True, check=True, cwd=cluster.directory).stdout
+
+    def derive(info):
+        options = ["digest:SHA256", "salt:quorate1", f"hexkey:{body[-64:]}", f"hexinfo:{info.encode().hex()}"]
+        return openssl(f"kdf -binary -keylen 32 -kdfopt {' -kdfopt '.join(options)} HKDF")
+
+    assert openssl("sha256 -binary", body.encode())[:4].hex() == checksum
+    assert derive("fingerprint")[:8].hex() == known["fingerprint"]
+    write(cluster.directory / "secret", known["secret"])
+    for name in "ab":
+        issue(cluster, name, "--member", "a.example")
+    for port, authority, leaf in [("client", "ca", "tls"), ("peer", "peer-ca", "peer")]:
+        # SEC 1's encoding of a private key on P-256.
+        key = bytes.fromhex("30310201010420") + derive(f"{port} ca 0") + bytes.fromhex("a00a06082a8648ce3d030107")
+        public = openssl("pkey -inform DER -pubout -outform DER", key)
+        assert (public.hex(), hashlib.sha256(public).hexdigest()[:40]) == (known[f"{port}-public-key"], known[f"{port}-key-id"])
+        assert public in openssl(f"x509 -in a/{authority}.crt -outform DER")
+        openssl(f"verify -x509_strict -purpose sslserver -verify_hostname a.example -CAfile a/{authority}.crt b/{leaf}.crt")
+
+
+def one_flag(cluster):
+    """The default URLs become https, also for a member that has run without the secret."""
+    new_secret(cluster, "secret")
+    for flags, line in [([], "put key kept"), (["--quorate-secret-file=secret"], "--secret-file=secret get key"),
+                        (["--quorate-secret-file=secret", "--name=fresh"], "--secret-file=secret endpoint health --cluster")]:
+        member = Exact(cluster.program, flags, cluster.log, directory=cluster.directory)
+        assert member.is_ready(PATIENCE)
+        cluster.must(["etcdctl", *line.split()])
+        member.kill()
+
+
+def founding(cluster):
+    peers = cluster.directory / "peers"
+    secret = plan(cluster)
+    cluster.members["m4"] = Member(cluster, 4)
+    for member in cluster.members.values():
+        member.flags = {name: value for name, value in member.flags.items() if "advertise" not in name and name != "initial-cluster"}
+        member.set("initial-cluster-state=auto", "quorate-cluster-size=3", f"quorate-peers-file={peers}", "quorate-replace-after=3s")
+    write(peers, "\n".join(cluster[name].peer_url for name in ["m1", "m2", "m3"]))
+    cluster.launch("m1", "m2", "m3")
+    cluster.ctl("put", "key", "kept")
+    issue(cluster, "app")
+    assert answers(connect(cluster, "m1", 2379, "app/tls"))
+    assert not any(answers(connect(cluster, "m1", port, pair)) for port, pair in [(2380, "app/tls"), (2380, None), (2379, None)])
+
+    cluster["m3"].kill()
+    write(peers, "\n".join(cluster[name].peer_url for name in ["m1", "m2", "m4"]))
+    give(cluster["m4"], new_secret(cluster, "other"))
+    cluster["m4"].start()
+    until("the stranger says why it waits", lambda: "has another secret" in cluster["m4"].log.read_text())
+    assert not cluster["m4"].running.is_ready(6) and cluster["m4"].host not in cluster.ctl("member", "list")
+    give(cluster["m4"], secret)
+    until("it has the lost host's place", lambda: "kept" in cluster.run(["etcdctl", *cluster.flags("m4"), "get", "key"]).stdout)
+    assert "m3" not in cluster.ctl("member", "list") and not findings(cluster)
+
+
+def go_and_kubernetes(cluster):
+    write(cluster.directory / "password", PASSWORD)
+    plan(cluster, "quorate-secret-hosts=balancer.example")
+    go = cluster["m3"]
+    del go.flags["quorate-secret-file"], go.flags["quorate-secret-hosts"]
+    go.program, files = str(ORACLE / "etcd"), cluster.directory / "go"
+    issue(cluster, "go", "--member", go.host)
+    for side, pair in [("", "tls"), ("peer-", "peer")]:
+        go.set(f"{side}trusted-ca-file={files}/{side}ca.crt", f"{side}cert-file={files}/{pair}.crt", f"{side}key-file={files}/{pair}.key",
+               f"{side}client-cert-auth=true")
+    cluster["m1"].set(f"quorate-root-password-file={cluster.directory}/password")
+    cluster.launch()
+    await_health(cluster)
+    root, nameless = issue(cluster, "root", "--user", "root"), issue(cluster, "nameless")
+    login = json.dumps({"name": "root", "password": PASSWORD})
+    for member in cluster.members.values():
+        cluster.must([str(ORACLE / "etcdctl"), "--endpoints", member.url, *root, "put", "key", member.name])
+        assert "token" in cluster.must(["curl", "-sSf", *nameless, f"{member.url}/v3/auth/authenticate", "-d", login])
+    cluster.must(["curl", "-sSf", *nameless, "--resolve", f"balancer.example:2379:{cluster['m1'].host}", "https://balancer.example:2379/health"])
+
+    members = SimpleNamespace(directory=str(cluster.directory), urls=[member.url for member in cluster.members.values()],
+                              ca=f"{files}/ca.crt", certificate=f"{files}/tls.crt", key=f"{files}/tls.key")
+    api = ApiServer(members, ["--etcd-cafile=root/ca.crt", "--etcd-certfile=root/tls.crt", "--etcd-keyfile=root/tls.key"])
+    try:
+        api.start(members)
+        api.kubectl("create", "namespace", "books")
+    finally:
+        api.end()
+    assert "books" in cluster.ctl("get", "/registry/namespaces/books", "--keys-only")
+
+    lurker = connect(cluster, "m1", 2379)
+    assert answers(lurker)
+    cluster.must([str(ORACLE / "etcdctl"), "--endpoints", cluster["m1"].url, *root[:2], "--user", f"root:{PASSWORD}", "auth", "disable"])
+    assert not answers(lurker), "an open connection outlives the need for a password"
+
+
+def rotation(cluster):
+    old, new = plan(cluster), new_secret(cluster, "new")
+    fake_clock(cluster)
+    shift(cluster, -0.5)
+    cluster.launch()
+    write(cluster.directory / "secret", old + new)
+    issue(cluster, "app")
+    thief = issue(cluster, "stolen", "--member", "thief.example")
+    cluster.spawn(f"etcdctl --endpoints {cluster['m1'].url} {' '.join(thief)} watch news", watched := cluster.directory / "watched")
+    until("the thief watches", lambda: cluster.ctl("put", "news", "early") and "early" in watched.read_text())
+
+    def roll(text, midway):
+        for member in cluster.members.values():
+            give(member, text)
+            time.sleep(2)
+            if member.name == "m1":
+                assert midway in findings(cluster)["secret-rotation"]
+
+    with load(cluster, "app"):
+        before = shown(cluster, "m1")
+        shift(cluster, 0.5)
+        assert shown(cluster, "m1") != before, "a day has passed"
+        roll(old + new, "; m2 signs")
+        write(cluster.directory / "secret", new + old)
+        issue(cluster, "app")
+        roll(new + old, "; m2 signs")
+        assert "every member signs" in findings(cluster)["secret-rotation"]
+        give(cluster["m2"], "")
+        assert "secret-file" in findings(cluster)
+        peer = connect(cluster, "m1", 2380, "stolen/peer")
+        assert answers(peer)
+        give(cluster["m1"], new)
+        until("the thief's busy connection to the peer port ends", lambda: not answers(peer), 20)
+        roll(new, "and also trusts")
+        time.sleep(8)
+        cluster.ctl("put", "news", "late")
+        assert not findings(cluster)
+    assert "late" not in watched.read_text()
+    for name, member in cluster.members.items():
+        assert not answers(connect(cluster, name, 2379, "stolen/tls")) and not answers(connect(cluster, name, 2380, "stolen/peer"))
+        assert "lost TCP streaming" not in member.log.read_text()
+        text = member.log.read_text() + cluster.must(["curl", "-sSf", *issue(cluster, "app"), f"{member.url}/metrics", f"{member.url}/debug/vars"])
+        assert old[9:30] not in text and new[9:30] not in text
+
+
+def years(cluster):
+    plan(cluster)
+    shifted = fake_clock(cluster)
+    shift(cluster, 0)
+    cluster.launch()
+    lasting, brief = issue(cluster, "lasting", "--days", "3650"), issue(cluster, "brief")
+
+    def check(day):
+        for name, member in cluster.members.items():
+            cluster.must([*shifted, "etcdctl", *cluster.flags(name), "put", "day", str(day)])
+            cluster.must([*shifted, "curl", "-sSf", *lasting, f"{member.url}/health"])
+
+    for day in range(0, 3 * 366 + 20, 20):
+        shift(cluster, day)
+        check(day)
+    assert cluster.run([*shifted, "curl", "-sSf", *brief, f"{cluster['m1'].url}/health"]).returncode != 0, "the members' clocks have run"
+    # It needs new connections, in both directions, with processes that are three years old.
+    cluster["m3"].restart()
+    check(day)
+    for member in cluster.members.values():
+        member.kill()
+    shift(cluster, day + 2 * 366)
+    cluster.launch()
+    check(day)
+    shift(cluster, 0)
+    check(0)
+
+
+def convert(cluster, scheme, state):
+    """Follows docs/secret.md. After each restart, every member must take a write."""
+    cluster.scheme = scheme
+    cluster.start(3, f"initial-cluster-state={state}", *(["auto-tls=true", "peer-auto-tls=true"] if scheme == "https" else []))
+    secret = new_secret(cluster, "secret")
+
+    def ctl(member, *words):
+        secure = ["--secret-file=secret", "--insecure-skip-tls-verify"] if member.url.startswith("https") else []
+        return until(f"{words} at {member.name}", lambda: cluster.run(["etcdctl", "--endpoints", member.url, *secure, *words]).stdout)
+
+    def ids():
+        return {line.split(", ")[2]: line.split(", ")[0] for line in ctl(cluster["m1"], "member", "list").splitlines()}
+
+    def restart(member):
+        member.restart()
+        for one in cluster.members.values():
+            ctl(one, "put", "key", "kept")
+
+    before = ids()
+    for member in cluster.members.values():
+        give(member, secret)
+        member.set("peer-auto-tls=true")
+        restart(member)
+    for member in cluster.members.values():
+        if scheme == "http":
+            ctl(member, "member", "update", before[member.name], "--peer-urls", member.peer_url.replace("http:", "https:"))
+        member.url = member.url.replace("http:", "https:")
+        member.flags = {name: value.replace("http:", "https:") for name, value in member.flags.items() if "auto-tls" not in name}
+        restart(member)
+    cluster.connection = ["--secret-file=secret"]
+    await_health(cluster)
+    assert ids() == before and not any(answers(connect(cluster, name, port)) for name in cluster.members for port in (2379, 2380))
+
+
+def killed_midway(cluster):
+    """Kills members after each of the entries, while clients without a password keep trying."""
+    statuses, done, chance = set(), threading.Event(), random.Random(1)
+
+    def knock(host):
+        while not done.wait(0.005):
+            with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(http.client.HTTPConnection(host, 2379, timeout=5)) as door:
+                door.request("POST", "/v3/kv/range", '{"key": "YQ==", "serializable": true}')
+                statuses.add(door.getresponse().status)
+
+    members = cluster.plan(3)
+    for member in members:
+        member.variables = {"ETCD_ROOT_PASSWORD": PASSWORD, "ETCD_ROOT_PASWORD": PASSWORD}
+        threading.Thread(target=knock, args=[member.host], daemon=True).start()
+    cluster.connection = ["--user", f"root:{PASSWORD}"]
+    for line in ["published local member", "added a user", "created a role", "granted a role", "enabled authentication"]:
+        for victims in [members, chance.sample(members, 2)]:
+            for member in members:
+                member.kill()
+                shutil.rmtree(member.data, ignore_errors=True)
+                member.log.write_text("")
+            for member in members:
+                member.start()
+            assert any(line in members[0].log.read_text() or time.sleep(0.01) for _ in range(100 * PATIENCE)), line
+            for member in victims:
+                member.kill()
+            cluster.launch(*(member.name for member in victims))
+            await_health(cluster)
+            assert all("sesame" not in member.log.read_text() for member in members)
+    done.set()
+    assert statuses == {400}, statuses
+
+
+def another_password(cluster):
+    """The member is alive, but neither ready nor open."""
+    cluster.start(1)
+    cluster.ctl("user", "add", "root:theirs")
+    member = cluster["m1"]
+    member.kill()
+    member.variables = {"ETCD_ROOT_PASSWORD": PASSWORD}
+    member.set(f"listen-metrics-urls=http://{member.host}:2381")
+    member.start()
+    until("it says why", lambda: "exists with another password" in member.log.read_text())
+    assert "not enabled yet" in cluster.must(["curl", "-s", f"http://{member.host}:2381/readyz"])
+    cluster.must(["curl", "-sf", f"http://{member.host}:2381/livez"])
+    assert not cluster.try_ctl("--command-timeout=1s", "get", "key")
+
+
+SCENARIOS = {one.__name__: one for one in [vectors, one_flag, founding, go_and_kubernetes, rotation, years, killed_midway, another_password]} | {
+    f"from_{scheme}_{state}": lambda cluster, scheme=scheme, state=state: convert(cluster, scheme, state)
+    for scheme in ["http", "https"] for state in ["new", "auto"]}
+
+if __name__ == "__main__":
+    names = os.environ.get("QUORATE_SCENARIOS", "").split() or SCENARIOS
+    for number, scenario in enumerate(names, 1):
+        with contextlib.closing(Cluster(sys.argv[1], Path(sys.argv[2], scenario), number)) as site:
+            SCENARIOS[scenario](site)
+        print(f"{time.strftime('%T')} {scenario}: ok", flush=True)
+    print(f"{len(names)} scenarios")
