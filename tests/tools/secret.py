@@ -145,13 +145,16 @@ def vectors(cluster):
 
 def one_flag(cluster):
     """The default URLs become https, also for a member that has run without the secret."""
-    new_secret(cluster, "secret")
+    secret = new_secret(cluster, "secret")
     for flags, line in [([], "put key kept"), (["--quorate-secret-file=secret"], "--secret-file=secret get key"),
                         (["--quorate-secret-file=secret", "--name=fresh"], "--secret-file=secret endpoint health --cluster")]:
         member = Exact(cluster.program, flags, cluster.log, directory=cluster.directory)
         assert member.is_ready(PATIENCE)
         cluster.must(["etcdctl", *line.split()])
         member.kill()
+    for variables in [{"ETCD_QUORATE_SECRET_FILE": ""}, {"ETCD_QUORATE_SECRET": secret}]:
+        member = Exact(cluster.program, [], cluster.log, variables, cluster.directory)
+        assert not member.is_ready(PATIENCE) and member.exit_code() == 1
 
 
 def founding(cluster):
@@ -167,6 +170,10 @@ def founding(cluster):
     issue(cluster, "app")
     assert answers(connect(cluster, "m1", 2379, "app/tls"))
     assert not any(answers(connect(cluster, "m1", port, pair)) for port, pair in [(2380, "app/tls"), (2380, None), (2379, None)])
+    issue(cluster, "brief", "--user", "alice", "--days", "3")
+    with contextlib.closing(connect(cluster, "m2", 2379, "brief/tls")) as client:
+        assert answers(client) and "the user alice at m2 expires within" in findings(cluster)["certificate-expiry"]
+    assert "for the other port" not in cluster["m2"].log.read_text()
 
     cluster["m3"].kill()
     write(peers, "\n".join(cluster[name].peer_url for name in ["m1", "m2", "m4"]))
@@ -275,7 +282,7 @@ def years(cluster):
     for day in range(0, 3 * 366 + 20, 20):
         shift(cluster, day)
         check(day)
-    assert cluster.run([*shifted, "curl", "-sSf", *brief, f"{cluster['m1'].url}/health"]).returncode != 0, "the members' clocks have run"
+    assert "expired certificate" in cluster.run([*shifted, "etcdctl", *brief, "--endpoints", cluster["m1"].url, "get", "day"]).stderr
     # It needs new connections, in both directions, with processes that are three years old.
     cluster["m3"].restart()
     check(day)
@@ -319,6 +326,7 @@ def convert(cluster, scheme, state):
         restart(member)
     cluster.connection = ["--secret-file=secret"]
     await_health(cluster)
+    assert ("has an http peer URL" in cluster["m1"].log.read_text()) == (scheme == "http")
     assert ids() == before and not any(answers(connect(cluster, name, port)) for name in cluster.members for port in (2379, 2380))
 
 

@@ -88,6 +88,17 @@ struct PrefaceReporter {
     first_read: Option<oneshot::Sender<Result<(), String>>>,
 }
 
+impl PrefaceReporter {
+    /// A server that refuses the certificate closes the connection at once. A write that fails before the first read
+    /// counts as `done`, so that the read gets to the server's reason.
+    fn defer_error<T>(&self, written: Poll<io::Result<T>>, done: impl FnOnce() -> T) -> Poll<io::Result<T>> {
+        match written {
+            Poll::Ready(Err(_)) if self.first_read.is_some() => Poll::Ready(Ok(done())),
+            written => written,
+        }
+    }
+}
+
 impl AsyncRead for PrefaceReporter {
     fn poll_read(
         mut self: Pin<&mut Self>,
@@ -119,7 +130,8 @@ fn check_preface(first_bytes: &[u8]) -> Result<(), String> {
 
 impl AsyncWrite for PrefaceReporter {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, bytes)
+        let written = Pin::new(&mut self.stream).poll_write(cx, bytes);
+        self.defer_error(written, || bytes.len())
     }
 
     /// Forwarded so that a frame's header and payload go out in one write.
@@ -128,7 +140,8 @@ impl AsyncWrite for PrefaceReporter {
         cx: &mut Context<'_>,
         parts: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, parts)
+        let written = Pin::new(&mut self.stream).poll_write_vectored(cx, parts);
+        self.defer_error(written, || parts.iter().map(|part| part.len()).sum())
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -136,7 +149,8 @@ impl AsyncWrite for PrefaceReporter {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        let flushed = Pin::new(&mut self.stream).poll_flush(cx);
+        self.defer_error(flushed, || ())
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

@@ -4,12 +4,14 @@
 //! never change. No error, log line or `Debug` output contains a secret.
 
 mod authority;
+mod clients;
 mod identity;
 mod keyring;
 mod pass;
 mod text;
 
 pub use authority::{Authority, Issued, Port, Request, Usage, check_host, fingerprint_in};
+pub use clients::Clients;
 pub(crate) use identity::Edition;
 pub use identity::Identity;
 pub use keyring::{Entry, Keyring, Secrets};

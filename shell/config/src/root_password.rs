@@ -23,7 +23,14 @@ pub enum RootPassword {
 impl RootPassword {
     /// The file wins if both variables are set. An empty variable counts as unset.
     pub(super) fn from_variables(variables: &Variables) -> Option<RootPassword> {
-        let find = |name: &str| variables.iter().find(|(key, value)| key == name && !value.is_empty());
+        let find = |name: &str| {
+            let found = variables.iter().find(|(key, _)| key == name)?;
+            if found.1.is_empty() {
+                log::warn!("{name} is empty, and sets no password");
+                return None;
+            }
+            Some(found)
+        };
         let file = find(ROOT_PASSWORD_FILE).map(|(_, path)| RootPassword::FileVariable(path.into()));
         file.or_else(|| find(ROOT_PASSWORD).map(|(_, text)| RootPassword::Variable(text.clone())))
     }

@@ -33,6 +33,11 @@ pub fn configure(
     given: Flags,
     variables: &environment::Variables,
 ) -> Result<Result<Config, Invalid>, environment::Shadowed> {
+    for name in secret::PROTECTING_FLAGS.map(table::variable_of) {
+        if variables.iter().any(|(key, value)| *key == name && value.is_empty()) {
+            return Ok(Err(Invalid::Flag(format!("{name} is empty; give a path, or unset it"))));
+        }
+    }
     let mut outcome = match file_path(&given, variables) {
         Some(path) => from_file(&path, &given, variables),
         None => from_command_line(given, variables)?,
@@ -84,8 +89,7 @@ fn file_path(given: &Flags, variables: &environment::Variables) -> Option<String
 fn from_file(path: &str, given: &Flags, variables: &environment::Variables) -> Result<Config, Invalid> {
     let mut flags = file::parse(&read(path).map_err(Invalid::Flag)?)?;
     for name in secret::PROTECTING_FLAGS {
-        let has_variable =
-            variables.iter().any(|(key, value)| *key == table::variable_of(name) && !value.is_empty());
+        let has_variable = variables.iter().any(|(key, _)| *key == table::variable_of(name));
         if (given.is_given(name) || has_variable) && !flags.is_given(name) {
             return Err(Invalid::Flag(format!(
                 "--{name} has no effect beside a configuration file; set {name} in {path}"

@@ -85,10 +85,12 @@ fn write_text(stream: &mut impl io::Write, text: &str) {
 }
 
 fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Config, ExitCode> {
-    // Arguments and the variables of flags are logged.
-    let is_logged = |key: &String| flags::table::flags().any(|row| row.variable() == *key);
+    // Arguments and the variables of flags are logged. A variable with a guessed name would leave the member open.
+    let is_setting = |key: &String| {
+        key.starts_with("ETCD_QUORATE_") || flags::table::flags().any(|row| row.variable() == *key)
+    };
     let refuse = |text: &String| tls::secret::refuse_as_argument(text).err();
-    let in_variable = || variables.iter().find_map(|(key, value)| refuse(value).filter(|_| is_logged(key)));
+    let in_variable = || variables.iter().find_map(|(key, value)| refuse(value).filter(|_| is_setting(key)));
     if let Some(error) = arguments.iter().find_map(refuse).or_else(in_variable) {
         log::warn!(error; "failed to verify flags");
         return Err(ExitCode::from(EXIT_FAILURE));

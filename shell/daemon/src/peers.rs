@@ -38,6 +38,8 @@ pub struct Peers {
     deferred: Vec<Event>,
     /// The local member's ID.
     own: u64,
+    /// True if a secret guards the peer port.
+    is_guarded: bool,
     /// The peers and their URLs, as the transport knows them.
     known: BTreeMap<u64, Vec<String>>,
 }
@@ -142,6 +144,7 @@ impl Peers {
             polling,
             deferred: Vec::new(),
             own: settings.member_id,
+            is_guarded: config.security.members.settings.verifying_identity().is_some(),
             known: BTreeMap::new(),
             heartbeats: Heartbeats::new(config.timing.heartbeat),
         };
@@ -253,7 +256,11 @@ impl Peers {
                 Some(before) if before != member.peer_urls => {
                     self.transport.update_peer(member.id, member.peer_urls.clone());
                 }
-                Some(_) => {}
+                Some(_) => continue,
+            }
+            // A conversion passes through this state.
+            for url in member.peer_urls.iter().filter(|url| self.is_guarded && url.starts_with("http:")) {
+                log::warn!(url, see = "docs/secret.md"; "a member has an http peer URL; that host gets all data without the secret");
             }
         }
     }

@@ -37,7 +37,18 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
         // The peers' CA signs only members, so their source addresses prove nothing more.
         side.settings.check_origin = false;
     }
+    refuse_plain_members(config)?;
     Ok(Some(keyring))
+}
+
+/// A member with data ignores the list, and may be in the middle of a conversion.
+fn refuse_plain_members(config: &Config) -> Result<(), Error> {
+    let applies =
+        config.security.members.settings.verifying_identity().is_some() && !is_initialized(&config.member);
+    match config.cluster.initial.split(',').find(|entry| applies && entry.contains("=http://")) {
+        Some(entry) => Err(Error::PlainMember(entry.to_owned())),
+        None => Ok(()),
+    }
 }
 
 /// Returns the hosts under which others may reach this member.

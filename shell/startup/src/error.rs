@@ -41,6 +41,10 @@ pub enum Error {
     Tls(String),
     #[error("{0}")]
     RootPassword(String),
+    #[error(
+        "--quorate-secret-file cannot protect the peer URL {0} of --initial-cluster; use https:// for every member"
+    )]
+    PlainMember(String),
 
     #[error(transparent)]
     Directory(#[from] DirError),

@@ -50,11 +50,15 @@ fn a_setting_that_would_not_protect_stops_the_start() {
         ("--quorate-secret-file absent", "no such file or directory; copy"),
         ("--quorate-secret-file=", "is empty"),
         (&format!("--quorate-secret-file {secret}"), "the secret itself"),
-        ("--quorate-secret-file long", "a password cannot stand in"),
+        ("--quorate-secret-file long", "is no secret"),
         ("--quorate-secret-file secret --listen-peer-urls http://127.0.0.1:0", "use https://"),
         ("--quorate-secret-file secret --trusted-ca-file ca", "its own CA"),
         ("--quorate-secret-file secret --config-file yaml", "no effect beside"),
         ("--quorate-secret-file secret --quorate-secret-hosts a:1", "neither a DNS name"),
+        (
+            "--quorate-secret-file secret --initial-cluster m1=unix://localhost:21,m2=http://127.0.0.1:1",
+            "for every member",
+        ),
         ("--quorate-secret-hosts a", "needs --quorate-secret-file"),
         ("--quorate-root-password-file empty", "the file is empty"),
         ("--quorate-root-password-file long", "too long"),
@@ -67,7 +71,7 @@ fn a_setting_that_would_not_protect_stops_the_start() {
 #[test]
 fn a_client_needs_a_certificate_or_a_password() {
     let mut site = site_with_secret();
-    fs::write(site.dir().join("password"), "\u{feff}a:$é@\r\n\r\n").unwrap();
+    fs::write(site.dir().join("password"), "\u{feff}a:$é!\r\n\r\n").unwrap();
     tool(&site, "issue --secret-file secret --user alice --output app", 0, "the user alice");
     let flags = "--quorate-secret-file secret --quorate-root-password-file password --bcrypt-cost 4";
     site.member(1).client_urls = vec!["unixs://localhost:11".to_owned()];
@@ -77,7 +81,7 @@ fn a_client_needs_a_certificate_or_a_password() {
     site.until(&line("put key kept --secret-file secret"), 0, "OK");
     site.expect(&alice, 1, "permission denied");
     site.expect(&line("get key --cacert app/ca.crt"), 1, "user name is empty");
-    site.expect(&line("get key --cacert app/ca.crt --user root:a:$é@"), 0, "kept");
+    site.expect(&line("get key --cacert app/ca.crt --user root:a:$é!"), 0, "kept");
     site.expect(&line("auth disable --secret-file secret"), 0, "Disabled");
 
     site.kill(&[1]);

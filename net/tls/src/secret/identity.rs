@@ -18,7 +18,9 @@ use std::sync::{
 };
 
 /// Monitors commonly warn when a certificate has fewer than 30 days left.
-const VALID_DAYS: u16 = 90;
+const MEMBER_DAYS: u16 = 90;
+/// A tool may keep one connection for years, and members would report its certificate as expiring.
+const TOOL_DAYS: u16 = 36_500;
 const DAY_SECONDS: u64 = 86_400;
 
 #[derive(Debug)]
@@ -63,7 +65,8 @@ impl Identity {
 
     pub(crate) fn issue(&self, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
         let Timestamp(unix_seconds) = UnixTime::now().into();
-        let request = Request { usage: &self.usage, unix_seconds, days: VALID_DAYS };
+        let days = if matches!(self.usage, Usage::Member { .. }) { MEMBER_DAYS } else { TOOL_DAYS };
+        let request = Request { usage: &self.usage, unix_seconds, days };
         let issued = self.keyring.secrets().signer().authority(self.port).issue(request)?;
         let key = provider.key_provider.load_private_key(PrivateKeyDer::Pkcs8(issued.key.into()));
         Ok(CertifiedKey::new(vec![issued.certificate.into()], key.map_err(|error| error.to_string())?))

@@ -2,6 +2,7 @@
 
 use super::{
     authority::{Authority, Port},
+    clients::Clients,
     text::{self, REMEDY, Secret},
 };
 use std::{
@@ -38,15 +39,20 @@ pub struct Entry {
     pub fingerprint: String,
     client: Authority,
     peer: Authority,
-    /// Each client connection with a certificate of this secret holds a clone.
-    pub(super) users: Arc<()>,
+    pub clients: Clients,
 }
 
 impl Entry {
     fn derive(secret: Secret) -> Result<Arc<Entry>, String> {
         let (client, peer) =
             (Authority::derive(&secret, Port::Client)?, Authority::derive(&secret, Port::Peer)?);
-        Ok(Arc::new(Entry { fingerprint: secret.fingerprint(), secret, client, peer, users: Arc::default() }))
+        Ok(Arc::new(Entry {
+            fingerprint: secret.fingerprint(),
+            secret,
+            client,
+            peer,
+            clients: Clients::default(),
+        }))
     }
 
     pub fn authority(&self, port: Port) -> &Authority {
@@ -54,11 +60,6 @@ impl Entry {
             Port::Client => &self.client,
             Port::Peer => &self.peer,
         }
-    }
-
-    /// Counts the open connections of clients that have shown a certificate of this secret.
-    pub fn client_connections(&self) -> usize {
-        Arc::strong_count(&self.users) - 1
     }
 }
 

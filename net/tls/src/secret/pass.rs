@@ -2,6 +2,7 @@
 
 use super::{
     authority::{Port, fingerprint_in},
+    clients::Counted,
     identity::Identity,
 };
 use crate::x509::Certificate;
@@ -31,7 +32,7 @@ pub struct Pass {
     generation: u64,
     /// The fingerprint of the other side's secret, or `None` if it has shown no certificate.
     fingerprint: Option<String>,
-    _counted: Option<Arc<()>>,
+    _counted: Option<Counted>,
     withdrawn_at: Option<Instant>,
 }
 
@@ -44,11 +45,12 @@ impl Pass {
 
     /// Notes the certificate that the handshake has verified.
     pub fn certify(&mut self, leaf: &[u8]) {
-        let issuer = Certificate::parse(leaf).map(|leaf| leaf.issuer.common_name).unwrap_or_default();
-        let fingerprint = fingerprint_in(&issuer).map_or("", |(_, fingerprint)| fingerprint);
-        if self.identity.port == Port::Client {
-            self._counted =
-                self.identity.keyring.secrets().find(fingerprint).map(|entry| entry.users.clone());
+        let Ok(leaf) = Certificate::parse(leaf) else { return };
+        let fingerprint = fingerprint_in(&leaf.issuer.common_name).map_or("", |(_, fingerprint)| fingerprint);
+        if let (Port::Client, Some(entry)) =
+            (self.identity.port, self.identity.keyring.secrets().find(fingerprint))
+        {
+            self._counted = Some(entry.clients.count((leaf.not_after.0, leaf.subject.common_name)));
         }
         self.fingerprint = Some(fingerprint.to_owned());
     }

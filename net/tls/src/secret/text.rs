@@ -61,7 +61,7 @@ impl Secret {
         const MISTYPED: &str = "is mistyped, as its checksum shows";
         let Some(digits) = line.strip_prefix(PREFIX) else {
             return Err(format!(
-                "does not begin with {PREFIX:?}, and a password cannot stand in for a secret"
+                "does not begin with {PREFIX:?}, so it is no secret (a password, a comment or base64 will not do)"
             ));
         };
         if digits.contains(PREFIX) {

@@ -110,7 +110,7 @@ fn a_connection_outlasts_its_secret_only_by_the_grace_period() {
     let client = careless(settings(&clients, Port::Client, CLIENT));
     let (mut pass, start) = (acceptor.settings().pass().unwrap(), Instant::now());
     pass.certify(&between(&client, &acceptor).unwrap().unwrap());
-    assert_eq!(keyring.secrets().signer().client_connections(), 1);
+    assert_eq!(keyring.secrets().signer().clients.connections(), 1);
     for (text, seconds, standing, opens) in [
         ("half a fi", 0, Standing::Current, true),
         (&format!("{new}\n{old}"), 10, Standing::Outdated, true),

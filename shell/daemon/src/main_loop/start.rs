@@ -67,8 +67,7 @@ pub(super) fn start(
     let dropped_members = DroppedMembers::find(&opened);
 
     let (sender, results) = mpsc::channel();
-    let waker = rpc.waker()?;
-    let to_main = ResultSender::new(sender, waker);
+    let to_main = ResultSender::new(sender, rpc.waker()?);
     let readers = Readers::start(&to_main)?;
     let (tokens, secret_settings) = tokens(&config).map_err(StartError::Tokens)?;
     let secrets = Secrets::start(&secret_settings, &to_main)?;
@@ -76,12 +75,8 @@ pub(super) fn start(
     let gateway = gateway.transpose()?;
     let traces = Tracer::start(&config, &budget, &to_main)?;
     let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
-    let backend = Backend {
-        committer: opened.committer,
-        disk: disk.clone(),
-        layout: settings::layout(&config),
-        options: settings::bolt_options(&config),
-    };
+    let (layout, options) = (settings::layout(&config), settings::bolt_options(&config));
+    let backend = Backend { committer: opened.committer, disk: disk.clone(), layout, options };
     let stages = Stages::start(disk, log_writer, backend, &to_main)?;
 
     let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);

@@ -26,6 +26,7 @@ use tls::{ExpiryMonitor, secret::Keyring};
 const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
 /// A removed secret is noticed this soon, even without a new connection.
 const SECRET_INTERVAL: Duration = Duration::from_secs(1);
+const DAY_SECONDS: i64 = 86_400;
 
 #[derive(Debug)]
 struct Scrape {
@@ -53,8 +54,10 @@ impl Scraper {
             .spawn(move || {
                 link::lower_thread_priority();
                 let mut check_certificates = || {
-                    advice::certificates(&mut certificates, (clock.unix_ms() / 1000) as i64, &metrics);
-                    keyring.iter().for_each(|keyring| follow_secrets(keyring, &metrics));
+                    let now = (clock.unix_ms() / 1000) as i64;
+                    metrics.certificate_days_left.clear();
+                    advice::certificates(&mut certificates, now, &metrics);
+                    keyring.iter().for_each(|keyring| follow_secrets(keyring, now, &metrics));
                 };
                 let interval = if keyring.is_some() { SECRET_INTERVAL } else { CERTIFICATE_INTERVAL };
                 check_certificates();
@@ -95,13 +98,17 @@ impl Scraper {
     }
 }
 
-fn follow_secrets(keyring: &Keyring, metrics: &Metrics) {
+fn follow_secrets(keyring: &Keyring, unix_seconds: i64, metrics: &Metrics) {
     metrics.secret_file_unusable.with([]).set((!keyring.refresh()).into());
     metrics.secret_signs.clear();
     metrics.secret_client_connections.clear();
     for (place, entry) in keyring.secrets().trusted().enumerate() {
         metrics.secret_signs.with([&entry.fingerprint]).set((place == 0).into());
-        metrics.secret_client_connections.with([&entry.fingerprint]).set(entry.client_connections() as i64);
+        metrics.secret_client_connections.with([&entry.fingerprint]).set(entry.clients.connections() as i64);
+    }
+    if let Some((end, user)) = keyring.secrets().trusted().filter_map(|it| it.clients.first_expiry()).min() {
+        let days = (end - unix_seconds).div_euclid(DAY_SECONDS);
+        metrics.certificate_days_left.with([&format!("client:{user}")]).set(days);
     }
 }
 

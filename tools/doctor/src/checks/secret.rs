@@ -50,7 +50,7 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
     let holders: Vec<Holder> = survey.members.iter().filter_map(Holder::of).collect();
     let Some(first) = holders.first() else { return };
     let unseen: Vec<&Member> = survey.members.iter().filter(|member| !is_held_by(member)).collect();
-    for member in &unseen {
+    for member in unseen.iter().filter(|member| member.metrics().is_some()) {
         report.skip("secret", Some(member), "it reports no secret");
     }
     let each: Vec<String> =

@@ -30,8 +30,15 @@ pub fn expiry(subject: &str, days: i64) -> Option<Finding> {
 
 fn renewal(files: &str) -> Step {
     Step::note(format!(
-        "Overwrite {files} with a renewed certificate. New connections use it without a restart (docs/tls.md)."
+        "Overwrite {files} with a renewed certificate. New connections use it without a restart (docs/tls.md, docs/secret.md)."
     ))
+}
+
+fn client_expiry(member: &Member, user: &str, days: i64) -> Option<Finding> {
+    let client =
+        if user.is_empty() { "a client".into() } else { format!("the user {}", terminal::name(user)) };
+    let advice = Step::note("Run `quorate secret issue` for it again, and restart it (docs/secret.md).");
+    Some(expiry(&format!("the certificate of {client} at {}", member.label()), days)?.fix([advice]))
 }
 
 pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
@@ -41,6 +48,10 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             member.metrics().into_iter().flat_map(|it| it.samples("quorate_certificate_days_left")).collect();
         let mut findings = Vec::new();
         for file in &files {
+            if let Some(user) = file.label("file").strip_prefix("client:") {
+                findings.extend(client_expiry(member, user, file.value as i64));
+                continue;
+            }
             let path = terminal::name(file.label("file"));
             findings.extend(
                 expiry(&format!("{name}'s certificate {path}"), file.value as i64)

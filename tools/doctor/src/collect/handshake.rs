@@ -19,7 +19,10 @@ use rustls::{
     client::ResolvesClientCert,
     sign::CertifiedKey,
 };
-use tls::{Connector, ExpiryMonitor, Settings};
+use tls::{
+    Connector, ExpiryMonitor, Settings,
+    secret::{Identity, Port, Usage},
+};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::survey::{
@@ -68,8 +71,12 @@ pub async fn all(member: &Member, config: &Config, call: CallOptions) -> Vec<Han
         security => security == Security::Required,
     };
     let one = async |(url, is_peer): (&String, bool)| {
-        let attempt =
-            shake(Endpoint::parse(url), Settings { insecure_skip_verify: true, ..settings(config) });
+        let mut settings = Settings { insecure_skip_verify: true, ..settings(config) };
+        if let Some(identity) = settings.identity.as_mut().filter(|_| is_peer) {
+            // A client's certificate would make the member log a rejection.
+            *identity = Identity::new(identity.keyring.clone(), Port::Peer, Usage::Client { user: None });
+        }
+        let attempt = shake(Endpoint::parse(url), settings);
         let outcome = match call.deadline {
             Some(deadline) => tokio::time::timeout_at(deadline, attempt).await.ok(),
             None => Some(attempt.await),

@@ -1,0 +1,48 @@
+//! The certificates with which clients are connected. They do not renew themselves, so the member watches their dates.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+/// The Unix time at which a certificate expires, and its user.
+type Key = (i64, String);
+
+/// Counts the open connections of each certificate.
+#[derive(Clone, Debug, Default)]
+pub struct Clients(Arc<Mutex<BTreeMap<Key, usize>>>);
+
+/// Counts one connection until it is dropped.
+#[derive(Debug)]
+pub(super) struct Counted(Clients, Key);
+
+impl Clients {
+    pub fn connections(&self) -> usize {
+        self.lock().values().sum()
+    }
+
+    /// Returns the Unix time and the user of the certificate that expires first.
+    pub fn first_expiry(&self) -> Option<(i64, String)> {
+        self.lock().keys().next().cloned()
+    }
+
+    pub(super) fn count(&self, key: Key) -> Counted {
+        *self.lock().entry(key.clone()).or_default() += 1;
+        Counted(self.clone(), key)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, usize>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for Counted {
+    fn drop(&mut self) {
+        let Counted(clients, key) = self;
+        let mut counts = clients.lock();
+        match counts.get_mut(key) {
+            Some(count @ 2..) => *count -= 1,
+            _ => _ = counts.remove(key),
+        }
+    }
+}
