@@ -34,7 +34,14 @@ fn renewal(files: &str) -> Step {
     ))
 }
 
-fn client_expiry(member: &Member, user: &str, days: i64) -> Option<Finding> {
+/// `file` is the label of the member's metric: a path, or `client:` and a user.
+fn reported_expiry(member: &Member, file: &str, days: i64) -> Option<Finding> {
+    let Some(user) = file.strip_prefix("client:") else {
+        let path = terminal::name(file);
+        return Some(
+            expiry(&format!("{}'s certificate {path}", member.label()), days)?.fix([renewal(&path)]),
+        );
+    };
     let client =
         if user.is_empty() { "a client".into() } else { format!("the user {}", terminal::name(user)) };
     let advice = Step::note("Run `quorate secret issue` for it again, and restart it (docs/secret.md).");
@@ -46,18 +53,10 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
         let name = member.label();
         let files: Vec<_> =
             member.metrics().into_iter().flat_map(|it| it.samples("quorate_certificate_days_left")).collect();
-        let mut findings = Vec::new();
-        for file in &files {
-            if let Some(user) = file.label("file").strip_prefix("client:") {
-                findings.extend(client_expiry(member, user, file.value as i64));
-                continue;
-            }
-            let path = terminal::name(file.label("file"));
-            findings.extend(
-                expiry(&format!("{name}'s certificate {path}"), file.value as i64)
-                    .map(|it| it.fix([renewal(&path)])),
-            );
-        }
+        let mut findings: Vec<_> = files
+            .iter()
+            .filter_map(|it| reported_expiry(member, it.label("file"), it.value as i64))
+            .collect();
         for handshake in &member.handshakes {
             let subject = if member.id == 0 {
                 format!("the certificate at {name}")
