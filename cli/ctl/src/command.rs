@@ -24,6 +24,7 @@ mod move_leader;
 mod put;
 mod quorum;
 mod recover;
+mod release;
 mod replace;
 mod role;
 mod snapshot;
@@ -114,6 +115,7 @@ async fn dispatch(mut run: Invocation, argv: &[Arg]) -> Outcome {
         Action::MemberList => member::list(run).await,
         Action::MemberReplace => replace::run(run).await,
         Action::MemberPromote => member::promote(run).await,
+        Action::MemberRelease => release::run(run).await,
         Action::MemberStoppable => stoppable::run(run).await,
         Action::ClusterKeep => keep::run(run).await,
         Action::ClusterRecover => recover::run(run).await,

@@ -96,6 +96,8 @@ struct Context<'a> {
     seen: &'a Observations,
     out: &'a mut Outputs,
     now_ms: u64,
+    /// True once the local member has been told to stop.
+    is_stopping: bool,
 }
 
 impl Context<'_> {
@@ -144,7 +146,15 @@ impl Caretaker {
         self.seen.tick(member, connected, now_ms);
         self.tick_stop_guard(member, now_ms);
         self.follow_leadership(member, now_ms);
-        let mut cx = Context { config: &self.config, member, seen: &self.seen, out: &mut self.out, now_ms };
+        let is_stopping = self.stop_guard.is_some();
+        let mut cx = Context {
+            config: &self.config,
+            member,
+            seen: &self.seen,
+            out: &mut self.out,
+            now_ms,
+            is_stopping,
+        };
         if let Some(leader) = &mut self.leader {
             leader.tick(&mut cx);
         }
@@ -176,6 +186,13 @@ impl Caretaker {
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
         self.lookout.on_addresses(addresses);
+    }
+
+    /// Changes the number of voters that this member wants.
+    pub fn set_size(&mut self, size: usize) {
+        if let Some(auto) = &mut self.config.auto {
+            auto.size = size;
+        }
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
@@ -211,6 +228,11 @@ impl Caretaker {
         wait_ms == 0 || self.stop_guard.get_or_insert_with(|| StopGuard::new(wait_ms, now_ms)).is_released()
     }
 
+    /// Lets the local member stop, whether or not that is safe. Returns false if it has not been told to stop.
+    pub fn release_stop(&mut self) -> bool {
+        self.stop_guard.as_mut().map(|guard| guard.release("an operator has released it")).is_some()
+    }
+
     fn tick_stop_guard(&mut self, member: &mut Member, now_ms: u64) {
         let Some(guard) = &mut self.stop_guard else { return };
         if let Some(verdict) = self.out.own_verdict.take() {
@@ -222,6 +244,7 @@ impl Caretaker {
             seen: &self.seen,
             out: &mut self.out,
             now_ms,
+            is_stopping: true,
         }) {
             self.ask_leader(Requester::StopGuard, None, StopAction::Reserve, member, now_ms);
         }

@@ -122,6 +122,13 @@ impl Newcomer {
         self.may_found = false;
     }
 
+    /// Changes the number of voters that this host wants. As after a restart, it must then become ready again.
+    pub fn set_size(&mut self, size: usize) {
+        if size != self.auto.size {
+            (self.auto.size, self.listed, self.round) = (size, Vec::new(), None);
+        }
+    }
+
     pub fn on_addresses(&mut self, addresses: Addresses) {
         (self.lookup.latest, self.lookup.in_flight) = (Some(addresses), false);
     }

@@ -105,6 +105,8 @@ pub enum PeerEvent {
         urls: Vec<String>,
     },
     Addresses(auto::Addresses),
+    /// The number in `--quorate-cluster-size-file`.
+    ClusterSize(usize),
     /// An HTTP request on the peer port that is not part of raft.
     Request {
         id: RequestId,

@@ -5,14 +5,17 @@ use super::{
     invalid::refuse,
     *,
 };
+use std::{fs, io, path::Path};
 
+const SIZE_FILE_BYTES_MAX: u64 = 64;
 /// The flags that say where the other hosts are.
 const SOURCES: [&str; 5] =
     ["initial-cluster", "discovery-srv", "quorate-peers-dns", "quorate-peers-file", "quorate-peers-command"];
 /// The flags that have no effect without `auto`.
-const AUTO_ONLY: [&str; 6] = [
+const AUTO_ONLY: [&str; 7] = [
     "quorate-founding",
     "quorate-cluster-size",
+    "quorate-cluster-size-file",
     "quorate-replace-after",
     "quorate-peers-dns",
     "quorate-peers-file",
@@ -26,6 +29,8 @@ const ADVERTISED: [(&str, &str); 2] =
 pub struct Auto {
     /// The number of voters that the cluster should have.
     pub size: usize,
+    /// The file from which `size` was read.
+    pub size_file: Option<PathBuf>,
     /// How long a member must be unreachable before it is replaced; `None` for never.
     pub replace_after: Option<Duration>,
     /// False if a host without data only joins a running cluster.
@@ -79,7 +84,7 @@ pub(super) fn apply_defaults(
         flags.put(table::find(advertise), Value::Urls(urls.into_iter().collect()));
     }
     if !flags.is_given("name") || flags.text("name").is_empty() {
-        let name = std::fs::read_to_string("/proc/sys/kernel/hostname")
+        let name = fs::read_to_string("/proc/sys/kernel/hostname")
             .or_else(|error| refuse(format!("cannot read the host name ({error}); set --name")))?;
         // The default data directory keeps its name, so that a renamed host still finds its data.
         if flags.text("data-dir").is_empty() {
@@ -109,9 +114,22 @@ impl Auto {
             };
         }
         let source = source(flags)?;
-        let size = match &source {
+        let size_file = flags
+            .is_given("quorate-cluster-size-file")
+            .then(|| PathBuf::from(flags.text("quorate-cluster-size-file")));
+        let size = match (&size_file, &source) {
+            (Some(_), _) if flags.is_given("quorate-cluster-size") => {
+                return refuse("give either --quorate-cluster-size or --quorate-cluster-size-file");
+            }
+            (Some(path), _) => read_cluster_size(path).or_else(|error| {
+                refuse(format!(
+                    "--quorate-cluster-size-file {}: {}",
+                    path.display(),
+                    notation::os_error(&error)
+                ))
+            })?,
             _ if flags.is_given("quorate-cluster-size") => flags.uint("quorate-cluster-size") as usize,
-            PeerSource::List(members) => members.0.len(),
+            (_, PeerSource::List(members)) => members.0.len(),
             _ => {
                 return refuse(
                     "--quorate-cluster-size is required unless --initial-cluster lists the members",
@@ -139,8 +157,26 @@ impl Auto {
             ));
         }
         let may_found = flags.bool("quorate-founding");
-        Ok(Some(Auto { size, replace_after: (after.0 != 0).then(|| after.to_std()), may_found, source }))
+        Ok(Some(Auto {
+            size,
+            size_file,
+            replace_after: (after.0 != 0).then(|| after.to_std()),
+            may_found,
+            source,
+        }))
     }
+}
+
+/// Reads the file of `--quorate-cluster-size-file`.
+pub fn read_cluster_size(path: &Path) -> io::Result<usize> {
+    let invalid = || io::Error::other("expected a file with one number, which is at least 1");
+    let metadata = fs::metadata(path)?;
+    // A pipe could block for ever.
+    if !metadata.is_file() || metadata.len() > SIZE_FILE_BYTES_MAX {
+        return Err(invalid());
+    }
+    let size = String::from_utf8_lossy(&fs::read(path)?).trim_start_matches('\u{feff}').trim().parse();
+    size.ok().filter(|size| *size > 0).ok_or_else(invalid)
 }
 
 fn source(flags: &Flags) -> Result<PeerSource, Invalid> {
@@ -194,6 +230,9 @@ mod tests {
             ("--quorate-peers-dns etcd:2380", "", "expected http://NAME:PORT"),
             ("--initial-cluster a=http://a:1,b=http://a:1", "", "duplicate url"),
             ("--discovery-endpoints a", "--discovery-token t", "cannot be used"),
+            (LIST, "--quorate-cluster-size 3 --quorate-cluster-size-file f", "give either"),
+            (LIST, "--quorate-cluster-size-file missing", "missing: no such file"),
+            (LIST, "--quorate-cluster-size-file /dev/zero", "one number"),
             (LIST, "--quorate-cluster-size 0", "must be at least 1"),
             (LIST, "--quorate-replace-after -1s", "must be 0 or at least 1ms"),
             (LIST, "--quorate-stop-reservation 0", "must be at least 1ms"),

@@ -25,7 +25,7 @@ pub mod version;
 
 pub use advertise::detect_default_host;
 pub use audit::Audit;
-pub use auto::{Auto, PeerSource, bracketed};
+pub use auto::{Auto, PeerSource, bracketed, read_cluster_size};
 pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
 pub use invalid::Invalid;

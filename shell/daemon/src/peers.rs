@@ -11,7 +11,11 @@ use notation::hex;
 use peer::{Dialer, Event, Image, Listener, Mode, Request, RequestId, Socket, Transport};
 use proto::raftpb::{Message, MessageType};
 use server::PeerEvent;
-use startup::{Remote, discovery::source::Lookups, settings};
+use startup::{
+    Remote,
+    discovery::source::{Found, Lookups},
+    settings,
+};
 use state::Membership;
 use std::{
     collections::BTreeMap,
@@ -31,7 +35,7 @@ pub struct Peers {
     inbox: mpsc::Receiver<Vec<Event>>,
     /// `None` without `auto`.
     lookups: Option<Lookups>,
-    addresses: mpsc::Receiver<auto::Addresses>,
+    found: mpsc::Receiver<Found>,
     /// True during [`Peers::poll`], whose events need not wake the main loop.
     polling: Arc<AtomicBool>,
     /// Events that [`Peers::messages`] has set aside.
@@ -118,9 +122,8 @@ impl Peers {
         let (sink, inbox) = mpsc::channel();
         let transport_config = transport_config(config, settings.member_id, settings.cluster_id, dialer);
         let (waker, polling) = (rpc.waker()?, Arc::new(AtomicBool::new(false)));
-        let (found, addresses) = mpsc::channel();
-        let start_lookups =
-            |auto: &Auto| Lookups::start(auto.source.clone(), to_main_loop(found, waker.clone()));
+        let (finder, found) = mpsc::channel();
+        let start_lookups = |auto: &Auto| Lookups::start(auto, to_main_loop(finder, waker.clone()));
         let lookups = config.cluster.auto().map(start_lookups).transpose()?;
         let (main_loop_polls, send_and_wake) = (polling.clone(), to_main_loop(sink.clone(), waker));
         let events = Box::new(move |events| match main_loop_polls.load(SeqCst) {
@@ -140,7 +143,7 @@ impl Peers {
             transport,
             inbox,
             lookups,
-            addresses,
+            found,
             polling,
             deferred: Vec::new(),
             own: settings.member_id,
@@ -172,7 +175,10 @@ impl Peers {
         // Keep the allocation for the next turn.
         self.deferred = events;
         if self.lookups.is_some() {
-            translated.extend(self.addresses.try_recv().map(PeerEvent::Addresses));
+            translated.extend(self.found.try_iter().map(|found| match found {
+                Found::Addresses(addresses) => PeerEvent::Addresses(addresses),
+                Found::Size(size) => PeerEvent::ClusterSize(size),
+            }));
         }
         translated
     }

@@ -7,6 +7,7 @@ mod host_list;
 mod list_error;
 mod records;
 mod service;
+mod size_file;
 pub mod source;
 
 pub use records::{SERVICES, SrvError};

@@ -192,7 +192,11 @@ const LAYERS: &[Layer] = &[
             "messages", "notation",
         ],
     ),
-    layer("backup", "tools/backup", &["follow", "ctl", "tls", "cobra", "terminal", "proto", "notation"]),
+    layer(
+        "backup",
+        "tools/backup",
+        &["follow", "ctl", "utl", "client", "tls", "cobra", "terminal", "proto", "notation"],
+    ),
     layer("trial", "tools/trial", &["follow", "ctl", "cobra"]),
     layer(
         "salvage",

@@ -9,6 +9,7 @@ mod metrics_page;
 mod new_base;
 mod options;
 mod restore;
+mod seed;
 mod ship;
 mod table;
 mod verify;
@@ -36,6 +37,7 @@ pub fn run(run: Invocation, _argv: &[Arg]) -> Outcome {
     follow::run_blocking(GRACE, move |interrupt| match action {
         Action::Run => ship::run(&run, &interrupt),
         Action::Restore => restore::run(&run.flags, &interrupt),
+        Action::Seed => seed::run(&run.flags, &interrupt),
         Action::List => list::run(&run.flags),
         Action::Verify => verify::run(&run.flags, &interrupt),
         Action::Expire => expire::run(&run.flags, &interrupt),

@@ -47,6 +47,33 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
+fn only_the_last_host_seeds_and_never_beside_a_member() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    let mut member = start(dir, "data");
+    expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
+    let mut run = quorate(dir, "backup run --data-dir data --to store");
+    let mut writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
+    let is_listed = || quorate(dir, "backup list --from store").run().stdout.contains("restorable");
+    wait::until(|| is_listed().then_some(()).ok_or("no chain")).expect("a chain");
+    writer.signal(Signal::SIGTERM).expect("it runs");
+    assert!(writer.wait().expect("it exits").success());
+
+    let line = "backup seed --from store --data-dir seeded --name b --peer-url unix://localhost:2 --hosts";
+    let seed = |hosts: &str| quorate(dir, &format!("{line} {hosts}"));
+    expect(seed("a=unix://localhost:1"), 128, "must list \"b\" once");
+    expect(seed("b=unix://localhost:9,c=unix://localhost:8"), 0, "only \"c\" restores");
+    expect(seed("a=unix://localhost:1,b=unix://localhost:9"), 0, "\"a\" has data");
+    assert!(!dir.join("seeded").exists());
+    member.kill();
+    fs::create_dir_all(dir.join("seeded/member.restoring/snap/db")).expect("the remains of a crash");
+    expect(seed("b=unix://localhost:9"), 0, "Restored revision 2,");
+    expect(seed("b=unix://localhost:9"), 0, "this host has data");
+    let _member = start(dir, "seeded");
+    expect(named("etcdctl", dir, "get greeting -w fields"), 0, "\"Revision\" : 1000000002");
+}
+
+#[test]
 fn a_wrong_delete_is_undone() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();

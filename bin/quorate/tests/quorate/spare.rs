@@ -39,3 +39,18 @@ fn a_spare_has_started_and_is_live_but_not_ready() {
     assert!(!site.dir().join("localhost:12").exists(), "the client port is open");
     assert_eq!(site.endpoint(31).metrics().unwrap().value(waiting), Some(0.0));
 }
+
+#[test]
+fn a_spare_joins_when_the_size_file_changes() {
+    let file = tempfile::NamedTempFile::new().expect("a file");
+    let write = |text: &str| std::fs::write(&file, text).expect("written");
+    write("1");
+    let flags = format!("--initial-cluster-state auto --quorate-cluster-size-file {}", file.path().display());
+    let mut site = Site::electing(1, &flags);
+    let mut spare = site.describe(2, &flags);
+    spare.start().and_then(|()| spare.wait_for_log("as a spare")).expect("it waits");
+    write("0");
+    site.member(1).wait_for_log("cannot read the cluster size").expect("a warning");
+    write("\u{feff}2\r\n");
+    spare.wait_healthy().expect("it joins");
+}

@@ -60,6 +60,20 @@ fn a_signalled_member_reserves_its_stop_without_credentials() {
 }
 
 #[test]
+fn only_a_member_that_waits_to_stop_is_released() {
+    let mut site = Site::new(2, "--quorate-stop-wait 1h");
+    let line = "member release --endpoints unix://localhost:12 --command-timeout 1m";
+    let release = |site: &Site| crate::command("quorate", site.dir(), line).run();
+    site.until("put a b @2", 0, "OK");
+    crate::tools::expect(release(&site), 1, "m2 has not been told to stop");
+    assert_eq!(status(&site, 12, "POST /quorate/release?member=m1"), 400);
+    site.member(2).signal(kit::Signal::SIGTERM).expect("it runs");
+    site.member(2).wait_for_log("not safe to stop yet").expect("it waits");
+    crate::tools::expect(release(&site), 0, "m2 stops now");
+    site.member(2).wait_for_exit().expect("it stops");
+}
+
+#[test]
 fn requests_are_validated_and_authorized() {
     let site = Site::electing(1, "--bcrypt-cost 4 --listen-metrics-urls unix://localhost:19");
     for (port, request, expected) in [
@@ -80,6 +94,7 @@ fn requests_are_validated_and_authorized() {
         site.expect(line, 0, "");
     }
     assert_eq!(status(&site, 11, "POST /quorate/stoppable"), 401);
+    assert_eq!(status(&site, 11, "POST /quorate/release"), 401);
     assert_eq!(status(&site, 11, "GET /quorate/members"), 401);
     site.expect("member stoppable m1 --user guest:secret @1", 1, "permission denied");
     site.expect("member stoppable m1 --auth-jwt-token wrong @1", 1, "invalid auth token");

@@ -27,6 +27,7 @@ pub enum Action {
     MemberList,
     MemberPromote,
     MemberReplace,
+    MemberRelease,
     MemberStoppable,
     ClusterKeep,
     ClusterRecover,

@@ -195,6 +195,10 @@ impl Leader {
         self.disks.record(&inspection.disk_waits_ms(cx), cx.now_ms, cx.election_ms());
         let findings = inspection.findings(is_settled, &self.disks, cx);
         if let Some(auto) = &cx.config.auto {
+            if let Some(heir) = findings.heir() {
+                cx.member.transfer_leader(heir);
+                return None;
+            }
             let repair = findings.next_repair(auto, self.overdue_learner(auto, cx));
             let reduction = self.surplus.next_step(&findings, auto, cx.now_ms);
             self.obstacle = repair.as_ref().err().cloned();
@@ -243,6 +247,10 @@ impl Inspection {
                 false => {
                     self.round.member(settings.cluster_id, member.id).is_some_and(|report| report.is_starting)
                 }
+            },
+            is_stopping: match member.id == settings.member_id {
+                true => cx.is_stopping,
+                false => self.report(member.id, cx).is_some_and(|report| report.is_stopping),
             },
             is_foreign: matches!(self.round.answers.get(&member.peer_urls), Some(Answer::Foreign)),
             size: match member.id == settings.member_id {

@@ -27,6 +27,8 @@ pub(super) struct Finding<'a> {
     pub is_current: bool,
     /// True if the member has yet to publish its attributes, which would erase a reservation.
     pub is_starting: bool,
+    /// True if the member has been told to stop, and waits until that is safe.
+    pub is_stopping: bool,
     /// True if the member runs, but makes no reports: it is Go etcd or an older Quorate.
     pub is_foreign: bool,
     /// The member's `--quorate-cluster-size`, if it has answered and runs under `auto`.

@@ -2,9 +2,14 @@
 //!
 //! The member asks for an ordinary reservation, which a leader of an earlier build gives too. It stops without one if its
 //! staying would help nobody: it has no vote, the cluster has no leader, or every running voter has been told to stop.
+//! A Go leader gives no reservations, so under one the member stops if all other voters answer and stay.
 
 use super::{Context, policy::UNREACHABLE_TIMEOUTS};
-use crate::{protocol::Verdict, round::Round};
+use crate::{
+    protocol::Verdict,
+    quorum,
+    round::{Answer, Round},
+};
 use state::member::Member;
 
 /// The member stops after this many election timeouts without a leader. An election takes up to two.
@@ -49,10 +54,13 @@ impl StopGuard {
             self.led_ms = cx.now_ms;
         }
         let local = cx.member.state().members().get(cx.member.settings().member_id);
+        let round = self.round.take_if(|round| round.is_complete());
         if local.is_none_or(|local| local.is_learner) {
             self.release("this member has no vote");
-        } else if self.round.take_if(|round| round.is_complete()).is_some_and(|round| all_stop(&round, cx)) {
+        } else if round.as_ref().is_some_and(|round| all_stop(round, cx)) {
             self.release("no other voter stays running");
+        } else if round.is_some_and(|round| all_stay_under_go(&round, cx)) {
+            self.release("the leader is Go etcd, and all other voters run");
         } else if cx.now_ms >= self.led_ms + LEADERLESS_TIMEOUTS * cx.election_ms() {
             self.release("the cluster has no leader");
         } else if cx.now_ms >= self.deadline_ms {
@@ -81,7 +89,7 @@ impl StopGuard {
         }
     }
 
-    fn release(&mut self, reason: &str) {
+    pub fn release(&mut self, reason: &str) {
         log::info!(reason; "this member may stop");
         self.is_released = true;
     }
@@ -99,4 +107,18 @@ fn running_peers<'a>(cx: &'a Context<'_>) -> impl Iterator<Item = &'a Member> {
 fn all_stop(round: &Round, cx: &Context<'_>) -> bool {
     let report = |voter: &Member| round.member(cx.member.settings().cluster_id, voter.id);
     running_peers(cx).all(|voter| report(voter).is_some_and(|report| report.is_stopping))
+}
+
+/// True if the leader makes no reports, and the other voters are a quorum, have all answered, and do not stop.
+fn all_stay_under_go(round: &Round, cx: &Context<'_>) -> bool {
+    let (members, settings) = (cx.member.state().members(), cx.member.settings());
+    let is_foreign = |voter: &Member| matches!(round.answers.get(&voter.peer_urls), Some(Answer::Foreign));
+    let stays = |voter: &Member| {
+        let report = round.member(settings.cluster_id, voter.id);
+        is_foreign(voter) || report.is_some_and(|report| !report.is_stopping && !report.is_starting)
+    };
+    let voters = members.voters().count();
+    members.get(cx.member.consensus().status().leader).is_some_and(is_foreign)
+        && voters > quorum(voters)
+        && members.voters().filter(|voter| voter.id != settings.member_id).all(stays)
 }

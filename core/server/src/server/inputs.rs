@@ -153,6 +153,7 @@ impl Server {
             PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
             PeerEvent::Stranger { id, urls } => self.upkeep.on_stranger(id, urls, self.now_ms),
             PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),
+            PeerEvent::ClusterSize(size) => self.caretaker.set_size(size),
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
             PeerEvent::Response { token, result } => match self.requests.complete(token, result) {
                 Some(Completed::Versions(versions)) => self.member.versions_known(versions),

@@ -33,6 +33,7 @@ pub static ROUTES: &[Route] = &[
     route("GET", messages::usage::PATH, CLIENT, Role::Root, load::usage).uncached(),
     route("POST", messages::keep::PATH, CLIENT, Role::Root, operator::keep),
     route("POST", messages::stoppable::PATH, CLIENT, Role::Root, operator::stoppable),
+    route("POST", messages::release::PATH, CLIENT, Role::Root, operator::release),
     route("GET", messages::process::PATH, PEER, Role::Anyone, peer::process).also_under_repair().uncached(),
     route("GET", messages::process::SIGHTING_PATH, PEER, Role::Anyone, peer::sighting).also_under_repair(),
     route("POST", upkeep::repair::PATH, PEER, Role::Anyone, peer::repair).also_under_repair(),

@@ -10,10 +10,13 @@ use crate::{
     start_error::StartError,
     tokens::tokens,
 };
-use auto::{Action, Addresses, Beginning, Newcomer, WaitKind};
+use auto::{Action, Beginning, Newcomer, WaitKind};
 use config::{Auto, Config};
 use peer::{Dialer, Event, Listener, Mode, Socket, Transport};
-use startup::{Remote, Start, discovery::source::Lookups};
+use startup::{
+    Remote, Start,
+    discovery::source::{Found, Lookups},
+};
 use std::{
     sync::{Arc, mpsc},
     time::Duration,
@@ -27,7 +30,7 @@ const STARTUP_MS: u64 = 20_000;
 
 enum Input {
     Peer(Vec<Event>),
-    Addresses(Addresses),
+    Source(Found),
 }
 
 /// Blocks until the host can start as a member. Returns `None` at once if it has data or does not run under `auto`.
@@ -86,7 +89,7 @@ fn run(
     // A failure means that the newcomer has ended.
     let send = move |input| _ = (sender.send(input), waker.wake());
     let from_source = send.clone();
-    let lookups = Lookups::start(auto.source.clone(), move |found| from_source(Input::Addresses(found)))?;
+    let lookups = Lookups::start(auto, move |found| from_source(Input::Source(found)))?;
     let transport = Transport::start(
         peer::Config { mode: Mode::Newcomer, ..peers::transport_config(config, 0, 0, dialer.clone()) },
         std::mem::take(listeners),
@@ -131,7 +134,8 @@ fn run(
 
 fn on_input(input: Input, newcomer: &mut Newcomer, transport: &Transport) {
     match input {
-        Input::Addresses(addresses) => newcomer.on_addresses(addresses),
+        Input::Source(Found::Size(size)) => newcomer.set_size(size),
+        Input::Source(Found::Addresses(addresses)) => newcomer.on_addresses(addresses),
         Input::Peer(events) => events.into_iter().for_each(|event| on_event(event, newcomer, transport)),
     }
 }

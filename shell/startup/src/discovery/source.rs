@@ -1,10 +1,10 @@
-//! Looks up the hosts' peer URLs on the thread `peer-source`, because DNS, files and commands can block.
+//! Looks up the hosts' peer URLs and the cluster's size on the thread `peer-source`, because DNS, files and commands can block.
 
-use super::{command, host_list, list_error::ListError};
+use super::{command, host_list, list_error::ListError, size_file::SizeFile};
 use crate::discovery;
 use auto::{Addresses, Urls};
 use client::srv;
-use config::{PeerSource, bracketed};
+use config::{Auto, PeerSource, bracketed};
 use initial_cluster::InitialMembers;
 use notation::Url;
 use std::{
@@ -13,7 +13,10 @@ use std::{
     io::{self, Read},
     net::{SocketAddr, ToSocketAddrs},
     path::{Path, PathBuf},
-    sync::{Arc, mpsc},
+    sync::{
+        Arc,
+        mpsc::{self, RecvTimeoutError},
+    },
     thread,
     time::Duration,
 };
@@ -22,6 +25,13 @@ use std::{
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Limit on the bytes of a file or of a command's output: about a thousand lines.
 const LIST_BYTES_MAX: usize = 64 << 10;
+/// The pause between two readings of the size file.
+const SIZE_INTERVAL: Duration = Duration::from_secs(1);
+
+pub enum Found {
+    Addresses(Addresses),
+    Size(usize),
+}
 
 /// A handle to the lookup thread, which ends after the handle is dropped.
 pub struct Lookups {
@@ -29,14 +39,19 @@ pub struct Lookups {
 }
 
 impl Lookups {
-    /// Starts the thread. It calls `deliver` with the result of each lookup.
-    pub fn start(
-        source: PeerSource,
-        mut deliver: impl FnMut(Addresses) + Send + 'static,
-    ) -> io::Result<Lookups> {
+    /// Starts the thread. It calls `deliver` with the result of each lookup, and with each new size.
+    pub fn start(auto: &Auto, mut deliver: impl FnMut(Found) + Send + 'static) -> io::Result<Lookups> {
         let (requests, inbox) = mpsc::sync_channel(1);
-        let serve = move || {
-            inbox.iter().for_each(|()| deliver(look_up(&source).map_err(|error| Arc::new(error) as _)))
+        let (source, mut size_file) = (auto.source.clone(), SizeFile::of(auto));
+        let serve = move || loop {
+            if let Some(size) = size_file.as_mut().and_then(SizeFile::read_change) {
+                deliver(Found::Size(size));
+            }
+            match inbox.recv_timeout(SIZE_INTERVAL) {
+                Ok(()) => deliver(Found::Addresses(look_up(&source).map_err(|error| Arc::new(error) as _))),
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => return,
+            }
         };
         thread::Builder::new()
             .name("peer-source".into())

@@ -47,7 +47,7 @@ pub(super) struct Host {
     /// The member whose data is on the disk; zeroes if there is none.
     pub identity: Identity,
     pub lacks_auto: bool,
-    /// The `--quorate-cluster-size` of the last start.
+    /// The `--quorate-cluster-size` of the last start, or of the size file.
     pub size: usize,
     /// When the last program ended.
     pub stopped: Micros,
@@ -183,6 +183,7 @@ impl AutoWorld {
         match due {
             Due::Turn(at) => self.env.due_at(self.env.now + ELECTION / 10, slot, Due::Turn(at)),
             Due::Peer(PeerEvent::Addresses(addresses)) => newcomer.on_addresses(addresses),
+            Due::Peer(PeerEvent::ClusterSize(size)) => newcomer.set_size(size),
             Due::Peer(PeerEvent::Response { token, result }) => newcomer.on_response(token, result),
             Due::Peer(PeerEvent::Request { id, request }) => {
                 self.env.respond(slot, id, newcomer.on_request(&request));

@@ -76,7 +76,7 @@ impl AutoWorld {
     }
 
     /// Signals the members on `slots`, and stops each as soon as it agrees. Returns the ones that still run after `time`.
-    fn signal(&mut self, slots: &[usize], time: Micros) -> Vec<usize> {
+    pub(super) fn signal(&mut self, slots: &[usize], time: Micros) -> Vec<usize> {
         let (mut waiting, end) = (slots.to_vec(), self.env.now + time);
         while !waiting.is_empty() && self.env.now < end {
             waiting.retain(|slot| {

@@ -1,8 +1,14 @@
-//! Plays the operator who changes `--quorate-cluster-size`. Each host gets the new size at its next start.
+//! Plays the operator who changes `--quorate-cluster-size`. Each host gets the new size at its next start, or from its file.
 
-use super::{AutoWorld, Count, ELECTION, Event, Fault, hosts::Presence, recovery::Recovery, safety::ensure};
-use crate::{schedule::MS, simulation::Simulation};
+use super::{
+    AutoWorld, Count, ELECTION, Event, Fault,
+    hosts::{Presence, STOP_WAIT},
+    recovery::Recovery,
+    safety::ensure,
+};
+use crate::{process::Due, schedule::MS, simulation::Simulation};
 use auto::StepKind;
+use server::PeerEvent;
 
 impl AutoWorld {
     /// True if the cluster is whole and has finished its last change of size.
@@ -67,6 +73,42 @@ impl AutoWorld {
         self.roll_out_size(5)?;
         self.voters()[..2].iter().for_each(|slot| self.withdraw(*slot, Presence::Destroyed));
         [3, 1, 3].into_iter().try_for_each(|size| self.roll_out_size(size))
+    }
+
+    /// Lets a running host read the new size.
+    fn update_size_file(&mut self, slot: usize) {
+        self.hosts[slot].size = self.plan.size;
+        self.env.due_at(self.env.now, slot, Due::Peer(PeerEvent::ClusterSize(self.plan.size)));
+    }
+
+    /// Grows and shrinks without a restart. The hosts that are too many are signalled together, and may include the leader.
+    pub(super) fn scale_pods(&mut self) -> Result<(), String> {
+        self.plan.replace_after = 4 * ELECTION;
+        self.assemble(3, 0)?;
+        for size in [5, 3, 1, 3] {
+            let mut staying = self.voters();
+            let first = self.env.draw.below(staying.len() as u64) as usize;
+            staying.rotate_left(first);
+            let deleted = staying.split_off(size.min(staying.len()));
+            self.resize(size);
+            let mut waiting = deleted.clone();
+            for slot in &staying {
+                waiting = self.signal(&waiting, ELECTION);
+                self.update_size_file(*slot);
+            }
+            waiting = self.signal(&waiting, STOP_WAIT - 10 * ELECTION);
+            // A removed member ends its process, so it does not agree to stop.
+            ensure(!self.voters().iter().any(|slot| waiting.contains(slot)), || {
+                format!("{waiting:?} still wait")
+            })?;
+            deleted.iter().for_each(|slot| self.withdraw(*slot, Presence::Destroyed));
+            self.await_whole()?;
+            let voters = self.voters();
+            ensure(staying.iter().all(|slot| voters.contains(slot)), || {
+                "a pod that stays was removed".into()
+            })?;
+        }
+        Ok(())
     }
 
     /// Gives all hosts but one a size that is too small. Whichever of them leads, no voter is removed.

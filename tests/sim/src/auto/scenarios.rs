@@ -41,6 +41,8 @@ listed! {
         Conversion,
         Restore,
         Resize,
+        /// A StatefulSet is scaled. Its pods read the size while they run, except those that were deleted.
+        Scale,
         MistypedSize,
         ShortRestart,
         /// A host that may leave runs on for long, and no other voter may stop meanwhile.
@@ -84,6 +86,7 @@ impl AutoWorld {
             Scenario::Conversion => self.convert_static_cluster(),
             Scenario::Restore => self.restore_on_one_host(),
             Scenario::Resize => self.grow_and_shrink(),
+            Scenario::Scale => self.scale_pods(),
             Scenario::MistypedSize => self.mistype_size(),
             Scenario::ShortRestart => self.short_restart(),
             Scenario::HeldAfterRelease => self.held_after_release(),

@@ -14,7 +14,7 @@ use terminal::argument;
 
 use crate::{
     candidate::age,
-    catalog::{Chain, is_only_newest},
+    catalog::{Chain, Target, is_only_newest},
     error::Error,
     flags::{CHAIN, FROM},
     label::Label,
@@ -28,6 +28,15 @@ const REVISION_MARGIN: i64 = 1_000_000_000;
 /// The keys of only this many candidates are counted, since each takes a restore.
 const CANDIDATES_COUNTED: usize = 4;
 
+pub struct Restored {
+    pub snapshot: Scratch,
+    pub report: String,
+    /// The name and a peer URL of each.
+    voters: Vec<(String, String)>,
+    /// The amount that raises the revision above all that clients have seen.
+    pub bump: i64,
+}
+
 pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let (target, output) = (target(flags)?, flags.string("output"));
     let path = Path::new(output);
@@ -39,8 +48,19 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     }
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let failed = |error| Failure::new(exit::ERROR, format!("cannot write {output:?}: {}", os_error(&error)));
-    let scratch = Scratch::new(dir).map_err(Error::from)?;
+    let Restored { snapshot, report, voters, bump } = restore(flags, target, (dir, output), interrupt)?;
+    snapshot.publish(path).map_err(failed)?;
+    write_out((report + &next_steps(output, &voters, bump, Timestamp::now().as_second())).as_bytes())
+}
 
+/// Makes a snapshot without a name in `dir`. The report says that it went to `output`.
+pub fn restore(
+    flags: &Flags,
+    target: Target,
+    (dir, output): (&Path, &str),
+    interrupt: &Interrupt,
+) -> Result<Restored, Failure> {
+    let scratch = Scratch::new(dir).map_err(Error::from)?;
     let source = Source::open(flags.string(FROM.name), flags)?;
     let chains = Chain::load_all(&source.archive)?;
     let (selector, checks_hash) = (flags.string(CHAIN.name), !flags.bool("skip-hash-check"));
@@ -77,19 +97,13 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let voters = state
         .members()
         .voters()
-        .filter_map(|member| Some((member.name_or_id(), member.peer_urls.first()?.clone())));
+        .filter_map(|member| Some((member.name_or_id(), member.peer_urls.first()?.clone())))
+        .collect();
     let ahead = chains.iter().map(|chain| chain.revision() - replica.revision()).fold(0, i64::max);
-    report += &next_steps(
-        output,
-        &voters.collect::<Vec<_>>(),
-        ahead.saturating_add(REVISION_MARGIN),
-        Timestamp::now().as_second(),
-    );
     let snapshot =
         replica.into_labeled_snapshot(Label::new(chain, &chains, is_choice).encode()).map_err(Error::from)?;
     interrupt.check().map_err(Error::from)?;
-    snapshot.publish(path).map_err(failed)?;
-    write_out(report.as_bytes())
+    Ok(Restored { snapshot, report, voters, bump: ahead.saturating_add(REVISION_MARGIN) })
 }
 
 /// `voters` has the name and a peer URL of each.

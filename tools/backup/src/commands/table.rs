@@ -12,6 +12,7 @@ use crate::flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
 pub enum Action {
     Run,
     Restore,
+    Seed,
     List,
     Verify,
     Expire,
@@ -30,6 +31,8 @@ const KEEP_FOR: Flag =
     Flag::string("keep-for", "7d", "keep the chains that hold any of this time; \"forever\" deletes nothing");
 const KEEP_CHAINS: Flag =
     Flag::new("keep-chains", Kind::Uint, "2", "keep at least this many chains of a history, however old");
+const SKIP_HASH_CHECK: Flag =
+    Flag::bool("skip-hash-check", "do not compare with the hashes and revisions that the cluster had");
 
 const RUN: Command = Command {
     long: "Ships a snapshot of the local member, and then every committed entry, at most 10 s behind.\n\
@@ -79,12 +82,39 @@ const RESTORE: Command = Command {
             IDENTITY,
             INSTANCE,
             CHAIN,
-            Flag::bool(
-                "skip-hash-check",
-                "do not compare with the hashes and revisions that the cluster had",
-            ),
+            SKIP_HASH_CHECK,
         ],
         Action::Restore,
+    )
+};
+
+const SEED: Command = Command {
+    long: "Run this before the member, on every host under auto. The last of --hosts waits until all others run without data,\n\
+           and then restores the backup into its data directory. If any host has data, nothing is restored.\n",
+    ..leaf(
+        "seed --from URL --data-dir DIR --name NAME --peer-url URL --hosts NAME=URL,... [options]",
+        "Restores a cluster under auto if all its hosts are empty",
+        &[
+            FROM.required(),
+            Flag::string("data-dir", "", "this host's data directory, which also holds its log").required(),
+            Flag::string("name", "", "this host's name").required(),
+            Flag::string("peer-url", "", "this host's advertised peer URL").required(),
+            Flag::new(
+                "hosts",
+                Kind::Strings,
+                "",
+                "all hosts, each with the http URL of its --listen-metrics-urls",
+            )
+            .required(),
+            TO_TIME,
+            TO_REVISION,
+            IDENTITY,
+            INSTANCE,
+            CHAIN,
+            SKIP_HASH_CHECK,
+            WORK_DIR,
+        ],
+        Action::Seed,
     )
 };
 
@@ -142,6 +172,7 @@ pub static COMMAND: Command = Command {
     children: &[
         RUN,
         RESTORE,
+        SEED,
         leaf(
             "list --from URL [options]",
             "Shows which times can be restored",

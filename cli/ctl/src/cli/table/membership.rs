@@ -68,6 +68,12 @@ const STOPPABLE: Command = Command {
     )
 };
 
+const RELEASE: Command = Command {
+    long: "Ends the wait of --quorate-stop-wait for the member at the only endpoint, as a second signal does.\n\
+           The cluster may lose its quorum. A member that has not been told to stop is left alone.\n",
+    ..leaf("release", "Lets a member stop that waits until that is safe", &[], Action::MemberRelease)
+};
+
 const STOPPABLE_FLAGS: [Flag; 4] = [
     Flag::bool("cancel", "end the member's reservation; with --leaving, only a reservation of that kind"),
     Flag::bool("dry-run", "only ask; reserve nothing"),
@@ -133,13 +139,13 @@ pub const CLUSTER: Command = Command {
 
 /// The commands that Go's etcdctl lacks, as `quorate` offers them.
 pub mod quorate {
-    use super::{Command, REPLACE, STOPPABLE};
+    use super::{Command, RELEASE, REPLACE, STOPPABLE};
 
     pub static MEMBER: Command = Command {
         usage: "member <subcommand>",
         short: "Replaces a lost member, or asks whether a member is safe to stop",
         long: "Commands for members. To list, add, promote, update or remove members, use `etcdctl member`.",
-        children: &[REPLACE, STOPPABLE],
+        children: &[RELEASE, REPLACE, STOPPABLE],
         ..Command::NONE
     };
 

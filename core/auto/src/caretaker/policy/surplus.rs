@@ -1,12 +1,14 @@
 //! Removes the members that a cluster does not need: voters beyond its size, and a learner without a place.
 //!
 //! The size is the largest that a running voter has. So a cluster shrinks only once all of them have the smaller size,
-//! and neither a mistake on one host nor a change of leader removes a voter.
+//! and neither a mistake on one host nor a change of leader removes a voter. A voter that waits to stop does not count:
+//! a deleted pod gets no new settings.
 
 use super::{Finding, Findings};
 use crate::{
     Auto,
     caretaker::step::{Step, StepKind},
+    quorum,
 };
 
 /// A learner is dismissed after this many election timeouts without a place. `quorate member replace` makes one sooner.
@@ -44,7 +46,20 @@ impl Surplus {
 
 impl Findings<'_> {
     pub fn size(&self, auto: &Auto) -> usize {
-        self.voters().filter_map(|found| found.size).fold(auto.size, usize::max)
+        self.staying_sizes().fold(auto.size, usize::max)
+    }
+
+    fn staying_sizes(&self) -> impl Iterator<Item = usize> {
+        self.voters().filter(|found| !found.is_stopping).filter_map(|found| found.size)
+    }
+
+    /// The voter that should lead, if the leader waits to stop while the cluster shrinks. A leader never removes itself.
+    pub fn heir(&self) -> Option<u64> {
+        let is_due = self.voters().any(|found| found.member.id == self.leader_id && found.is_stopping)
+            && self.staying_sizes().max()? < self.voters().count();
+        let is_fit =
+            |found: &&Finding<'_>| found.is_dependable() && !found.is_stopping && found.size.is_some();
+        self.voters().find(is_fit).filter(|_| is_due).map(|found| found.member.id)
     }
 
     fn has_surplus(&self, auto: &Auto) -> bool {
@@ -59,6 +74,7 @@ impl Findings<'_> {
     }
 
     /// The voter whose name is last, as `m10` is after `m9`, but never the leader. `None` unless all voters are sound.
+    /// If a voter waits to stop, it is the one to go. It stops first, which spares its clients, unless the quorum needs it.
     fn last_running_voter(&self) -> Option<&Finding<'_>> {
         let is_sound = |found: &Finding<'_>| {
             found.is_current
@@ -67,7 +83,10 @@ impl Findings<'_> {
                 && !found.is_starting
                 && found.size.is_some()
         };
-        let others = self.voters().filter(|found| found.member.id != self.leader_id);
+        let voters = self.voters().count();
+        let all_stay = !self.voters().any(|found| found.is_stopping);
+        let may_go = |found: &Finding<'_>| all_stay || found.is_stopping && voters == quorum(voters);
+        let others = self.voters().filter(|found| found.member.id != self.leader_id && may_go(found));
         let last =
             others.max_by_key(|found| (found.member.attributes.name.len(), &found.member.attributes.name));
         last.filter(|_| self.voters().all(is_sound))

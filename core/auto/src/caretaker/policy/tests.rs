@@ -38,6 +38,7 @@ pub fn inspect<R>(cluster: &str, applicant: u64, decide: impl FnOnce(Findings<'_
         member,
         is_current: kind.is_uppercase(),
         is_starting: kind == 'l',
+        is_stopping: false,
         is_foreign: kind == 'G',
         size: match kind {
             'B' => Some(5),

@@ -10,6 +10,7 @@ use member::restart::recover;
 use messages::{
     keep::Kept,
     log::Survivor,
+    release::Released,
     stoppable::{Answer, StopAction},
 };
 use notation::path::query_values;
@@ -65,6 +66,17 @@ pub(super) fn stoppable(server: &mut Server, request: &RouteRequest<'_>) -> Rout
     };
     server.ask_stoppable(request.token, name.as_deref(), action);
     RouteReply::AfterVerdict(action)
+}
+
+pub(super) fn release(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
+    let name = server.member.settings().name.clone();
+    RouteReply::Now(if !request.http.query.is_empty() {
+        text_error(400, "this request has no parameters")
+    } else if server.caretaker.release_stop() {
+        json(&Released { name })
+    } else {
+        text_error(412, &format!("{name} has not been told to stop"))
+    })
 }
 
 /// Builds the response to a client whose request has waited for the leader's verdict on `action`.
