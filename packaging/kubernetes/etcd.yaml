@@ -1,89 +1,177 @@
 # Three members that assemble and repair their cluster. Set the image, and apply this file in any namespace. Clients
 # connect to http://etcd:2379. Traffic is not encrypted; only the NetworkPolicy protects the ports.
+# render.sh makes this file from the Helm chart.
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: etcd
+  labels:
+    app.kubernetes.io/component: etcd
+    app.kubernetes.io/instance: etcd
+    app.kubernetes.io/name: etcd
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+  policyTypes: [Ingress]
+  ingress:
+    # Without the secret, any pod that reaches the peer port can become a member.
+    - ports: [{port: 2380}]
+      from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd
+    - ports: [{port: 2379}]
+      from:
+        - podSelector: {}
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd
+        - podSelector:
+            matchLabels: {job-name: etcd-founding}
+    # The metrics of the member and of its backup.
+    - ports: [{port: 2381}, {port: 2382}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: etcd
+  labels:
+    app.kubernetes.io/component: etcd
+    app.kubernetes.io/instance: etcd
+    app.kubernetes.io/name: etcd
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: etcd
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: etcd-settings
+  labels:
+    app.kubernetes.io/component: etcd
+    app.kubernetes.io/instance: etcd
+    app.kubernetes.io/name: etcd
+data:
+  size: "3"
+  # A pod reads this at its start. Once the cluster runs, "false" keeps empty pods from founding another.
+  ETCD_QUORATE_FOUNDING: "true"
+---
 apiVersion: v1
 kind: Service
 metadata:
   name: etcd-peers
+  labels:
+    app.kubernetes.io/component: etcd
+    app.kubernetes.io/instance: etcd
+    app.kubernetes.io/name: etcd
 spec:
   clusterIP: None
   # Pods must find each other before any of them is ready.
   publishNotReadyAddresses: true
-  selector: {app.kubernetes.io/name: etcd}
+  selector:
+    app.kubernetes.io/name: etcd
   ports:
-    - {name: peer, port: 2380}
+    - {name: client, port: 2379, targetPort: client}
+    - {name: peer, port: 2380, targetPort: peer}
 ---
 apiVersion: v1
 kind: Service
 metadata:
   name: etcd
+  labels:
+    app.kubernetes.io/component: etcd
+    app.kubernetes.io/instance: etcd
+    app.kubernetes.io/name: etcd
 spec:
-  selector: {app.kubernetes.io/name: etcd}
+  type: ClusterIP
+  selector:
+    app.kubernetes.io/name: etcd
   ports:
-    - {name: client, port: 2379}
+    - {name: client, port: 2379, targetPort: client}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: etcd
+  labels:
+    app.kubernetes.io/component: etcd
+    app.kubernetes.io/instance: etcd
+    app.kubernetes.io/name: etcd
 spec:
-  # Keep this equal to --quorate-cluster-size. A spare pod never becomes ready, and would block rolling updates.
+  # Keep this equal to the ConfigMap's size. A spare pod never becomes ready, and would block rolling updates.
   replicas: 3
   serviceName: etcd-peers
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
-  updateStrategy:
-    type: RollingUpdate
-    # With the feature gate MaxUnavailableStatefulSet, a rollout deletes no healthy pod while another is down.
-    rollingUpdate: {maxUnavailable: 1}
+  updateStrategy: {type: RollingUpdate}
   selector:
-    matchLabels: {app.kubernetes.io/name: etcd}
+    matchLabels:
+      app.kubernetes.io/name: etcd
   template:
     metadata:
-      labels: {app.kubernetes.io/name: etcd}
+      labels:
+        app.kubernetes.io/component: etcd
+        app.kubernetes.io/instance: etcd
+        app.kubernetes.io/name: etcd
+      annotations:
+        kubectl.kubernetes.io/default-container: etcd
     spec:
-      # The service would add variables such as ETCD_PORT, which look like settings.
+      # A Service named etcd would add variables such as ETCD_PORT, which look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
-      # This covers --quorate-stop-wait, and a minute for the shutdown.
-      terminationGracePeriodSeconds: 604860
       securityContext:
-        runAsNonRoot: true
-        runAsUser: 65532
-        runAsGroup: 65532
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+        runAsGroup: 65532
+        runAsNonRoot: true
+        runAsUser: 65532
+        seccompProfile:
+          type: RuntimeDefault
+      # This covers ETCD_QUORATE_STOP_WAIT, and a minute for the shutdown.
+      terminationGracePeriodSeconds: 604860
       topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/name: etcd
           maxSkew: 1
+          topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {app.kubernetes.io/name: etcd}
       containers:
         - name: etcd
           image: registry.example.com/quorate:latest
-          command:
-            - /usr/local/bin/etcd
-            - --initial-cluster-state=auto
-            - --quorate-cluster-size=3
-            # A deleted pod keeps serving while the quorum needs it. Kubernetes cannot take a deletion back, so the wait
-            # must outlast the repair of another pod. `kubectl delete pod --grace-period=1` ends it.
-            - --quorate-stop-wait=168h
-            # When the database nears its quota, history older than this is compacted.
-            - --quorate-reclaim=5m
-            - --quorate-peers-dns=http://etcd-peers.$(NAMESPACE).svc:2380
-            - --initial-cluster-token=etcd.$(NAMESPACE)
-            - --data-dir=/var/lib/etcd/data
-            - --listen-peer-urls=http://0.0.0.0:2380
-            - --listen-client-urls=http://0.0.0.0:2379
-            - --listen-metrics-urls=http://0.0.0.0:2381
-            - --initial-advertise-peer-urls=http://$(POD).etcd-peers.$(NAMESPACE).svc:2380
-            - --advertise-client-urls=http://$(POD).etcd-peers.$(NAMESPACE).svc:2379
+          terminationMessagePolicy: FallbackToLogsOnError
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+              - ALL
+            readOnlyRootFilesystem: true
+          command: [/usr/local/bin/etcd]
+          envFrom:
+            - configMapRef: {name: etcd-settings}
           env:
-            - name: POD
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: NAMESPACE
-              valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
+            - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
+            - {name: NAMESPACE, valueFrom: {fieldRef: {fieldPath: metadata.namespace}}}
+            - {name: ETCD_ADVERTISE_CLIENT_URLS, value: "http://$(POD).etcd-peers.$(NAMESPACE).svc:2379"}
+            - {name: ETCD_DATA_DIR, value: "/var/lib/etcd/data"}
+            - {name: ETCD_INITIAL_ADVERTISE_PEER_URLS, value: "http://$(POD).etcd-peers.$(NAMESPACE).svc:2380"}
+            - {name: ETCD_INITIAL_CLUSTER_STATE, value: "auto"}
+            - {name: ETCD_INITIAL_CLUSTER_TOKEN, value: "etcd.$(NAMESPACE)"}
+            - {name: ETCD_LISTEN_CLIENT_URLS, value: "http://0.0.0.0:2379"}
+            - {name: ETCD_LISTEN_METRICS_URLS, value: "http://0.0.0.0:2381"}
+            - {name: ETCD_LISTEN_PEER_URLS, value: "http://0.0.0.0:2380"}
+            - {name: ETCD_LOG_LEVEL, value: "info"}
+            - {name: ETCD_NAME, value: "$(POD)"}
+            - {name: ETCD_QUORATE_CLUSTER_SIZE_FILE, value: "/etc/quorate/size"}
+            - {name: ETCD_QUORATE_PEERS_DNS, value: "http://etcd-peers.$(NAMESPACE).svc:2380"}
+            - {name: ETCD_QUORATE_REPLACE_AFTER, value: "30s"}
+            - {name: ETCD_QUORATE_STOP_WAIT, value: "168h"}
+            - name: ETCD_QUORATE_RECLAIM
+              value: 5m
           ports:
             - {name: client, containerPort: 2379}
             - {name: peer, containerPort: 2380}
@@ -91,53 +179,32 @@ spec:
           # A learner is not ready, so a rolling update waits until the new pod votes.
           readinessProbe:
             httpGet: {path: /readyz, port: metrics}
-            periodSeconds: 5
+            failureThreshold: 8
+            periodSeconds: 2
             timeoutSeconds: 5
           # The peer port is the only one that is open from the start, also while a large database is loaded.
           livenessProbe:
             tcpSocket: {port: peer}
-            periodSeconds: 10
             failureThreshold: 6
+            periodSeconds: 10
           resources:
-            requests: {cpu: 100m, memory: 512Mi}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+            requests:
+              cpu: 100m
+              memory: 512Mi
           volumeMounts:
             - {name: data, mountPath: /var/lib/etcd}
+            - {name: settings, mountPath: /etc/quorate, readOnly: true}
+            - {name: scratch, mountPath: /tmp}
+      volumes:
+        - name: settings
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap: {name: etcd-settings, items: [{key: size, path: size}]}
+        - {name: scratch, emptyDir: {}}
   volumeClaimTemplates:
     - metadata:
         name: data
       spec:
-        accessModes: [ReadWriteOnce]
-        resources:
-          requests: {storage: 8Gi}
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: etcd
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: {app.kubernetes.io/name: etcd}
----
-apiVersion: networking.k8s.io/v1
-kind: NetworkPolicy
-metadata:
-  name: etcd
-spec:
-  podSelector:
-    matchLabels: {app.kubernetes.io/name: etcd}
-  ingress:
-    # Any pod that reaches the peer port can become a member.
-    - ports: [{port: 2380}]
-      from:
-        - podSelector:
-            matchLabels: {app.kubernetes.io/name: etcd}
-    # Clients must be in this namespace.
-    - ports: [{port: 2379}]
-      from: [{podSelector: {}}]
-    # The metrics of the member and of its backup.
-    - ports: [{port: 2381}, {port: 2382}]
+        accessModes: ["ReadWriteOnce"]
+        resources: {requests: {storage: "8Gi"}}

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Tests the packages as an operator uses them: the image alone, the package and the image as systemd units, the
-# runbook for a cluster of three containers, the units for an Auto Scaling group, and the StatefulSet's commands. It runs
+# runbook for a cluster of three containers, and the units for an Auto Scaling group. It runs
 # in a throwaway machine (machine.sh), needs root, and installs missing Debian packages. Exit code 3: skipped.
 #
 #   run.sh [DIRECTORY]        the output of packaging/build.sh; without it, the packages are built first
@@ -322,62 +322,6 @@ CONF
     is "$(property etcd-aws Result)" success "the end of etcd-aws.service"
 }
 
-# Runs the StatefulSet's command, probes and stop signal with the image, under the pod's user and restrictions. dnsmasq
-# stands in for the headless service.
-the_pods_assemble() {
-    local n manifest service=etcd-peers.test.svc
-    manifest=$(inside cat /usr/share/quorate/kubernetes/etcd.yaml)
-    for n in 1 2 3; do echo "10.1.0.$n etcd-$n.$service $service"; done | write /srv/pods
-    inside systemd-run --quiet --unit=pod-names dnsmasq --keep-in-foreground --no-hosts --no-resolv --bind-interfaces \
-        --listen-address=10.1.0.254 --local=/svc/ --addn-hosts=/srv/pods
-    pod() {
-        local command
-        mapfile -t command < <(sed -n -e "s/\$(POD)/etcd-$1/; s/\$(NAMESPACE)/test/" -e 's|^ *- \([-/].*\)|\1|p' <<<"$manifest")
-        inside install -d -m 2770 -g 65532 "/srv/pod-$1"
-        podman run --detach --name "etcd-$1" --hostname "etcd-$1" --network "ns:/run/netns/host-$1" --dns 10.1.0.254 \
-            --user 65532:65532 --cap-drop ALL --read-only --read-only-tmpfs=false --http-proxy=false \
-            --env ETCD_QUORATE_REPLACE_AFTER=3s --volume "/srv/pod-$1:/var/lib/etcd" "$image" "${command[@]}"
-    }
-    is_live() { inside bash -c ": </dev/tcp/10.1.0.$1/2380"; }
-    is_ready() { inside curl --silent --fail --noproxy '*' --max-time 5 "http://10.1.0.$1:2381/readyz"; }
-    has_exited() { [ "$(podman inspect --format '{{.State.Status}}' "etcd-$1")" = exited ]; }
-    is_waiting() { podman logs "etcd-$1" 2>&1 | grep 'not safe to stop yet'; }
-    pod 1
-    eventually is_live 1
-    ! is_ready 1 || fail "a waiting newcomer is ready"
-    for n in 2 3; do pod $n; done
-    for n in 1 2 3; do eventually is_ready $n; done
-    podman exec etcd-1 etcdctl put stays here
-    backup_container backup-patch.yaml --network ns:/run/netns/host-1 --user 65532:65532 --volume /srv/pod-1:/var/lib/etcd:ro
-    eventually restores_to /srv/backup-patch-store stays
-    podman rm --force backup-patch
-
-    say "a rolling update, in which the second pod loses its volume"
-    for n in 3 2 1; do
-        podman kill --signal TERM etcd-$n
-        eventually has_exited $n
-        podman rm etcd-$n
-        [ $n != 2 ] || inside rm -r /srv/pod-$n
-        pod $n
-        eventually is_ready $n
-    done
-    is "$(podman exec etcd-2 etcdctl member list | grep -c ', started, etcd-., .*, false$')" 3 "started voters"
-    is "$(podman exec etcd-2 etcdctl get --print-value-only stays)" here "what was stored before the update"
-
-    say "with authentication, a pod serves on while another is down, and stops with the last one"
-    podman exec etcd-1 etcdctl user add root:secret
-    podman exec etcd-1 etcdctl auth enable
-    podman rm --force --time 0 etcd-1
-    podman kill --signal TERM etcd-3
-    eventually is_waiting 3
-    eventually is_ready 3
-    # Deleting the manifest deletes the pods' names too.
-    inside systemctl stop pod-names
-    podman kill --signal TERM etcd-2
-    for n in 2 3; do eventually has_exited $n; done
-    podman rm etcd-2 etcd-3
-}
-
 # restores_to STORE VALUE: the latest state of the backup has this value.
 restores_to() {
     inside rm -f /srv/restored.db
@@ -424,42 +368,6 @@ the_backup_unit_waits_for_its_mount() {
     is "$(inside ls /srv/late)" "" "the directory below the mount"
 }
 
-# backup_container MANIFEST OPTION...: runs the manifest's command under its restrictions, with a directory as the store.
-backup_container() {
-    local command added name=${1%.yaml}
-    mapfile -t added < <(inside sed -n 's/.* add: \[\(.*\)\].*/--cap-add=\1/p' "/usr/share/quorate/kubernetes/$1")
-    mapfile -t command < <(inside cat "/usr/share/quorate/kubernetes/$1" |
-        sed -n -e "s|s3://.*|/store|; s|PUBLIC_KEY|$public_key|" -e 's/^ *- \([-/].*\|backup\|run\|verify\)$/\1/p')
-    inside install -d -m 777 "/srv/$name-store" "/srv/$name-work"
-    podman run --detach --name "$name" --cap-drop ALL "${added[@]}" --read-only --read-only-tmpfs=false --http-proxy=false \
-        --volume "/srv/$name-store:/store" --volume "/srv/$name-work:/var/tmp" "${@:2}" "$image" "${command[@]}"
-}
-
-the_kubeadm_backup_ships() {
-    local tls=(--cert-file /srv/tls/member.pem --key-file /srv/tls/member.key --trusted-ca-file /srv/tls/ca.pem --client-cert-auth)
-    inside install -D /srv/tls/ca.pem /srv/pki/ca.crt
-    inside install /srv/tls/member.pem /srv/pki/healthcheck-client.crt
-    inside install /srv/tls/member.key /srv/pki/healthcheck-client.key
-    inside install -d -m 700 -o etcd -g etcd /srv/kubeadm
-    inside systemd-run --quiet --unit=kubeadm --service-type=notify etcd --name of-kubeadm --data-dir /srv/kubeadm "${tls[@]}" \
-        --listen-client-urls https://127.0.0.1:2379 --advertise-client-urls https://127.0.0.1:2379
-    backup_container kubeadm-backup.yaml --network host --volume /srv/kubeadm:/var/lib/etcd:ro --volume /srv/pki:/pki:ro
-    eventually restores_to /srv/kubeadm-backup-store of-kubeadm
-    eventually has_object hash /srv/kubeadm-backup-store
-    inside curl -fsS --noproxy "*" -o /dev/null http://127.0.0.2:2382/metrics
-    podman rm --force kubeadm-backup
-    inside systemctl stop kubeadm
-}
-
-the_cron_job_records_a_success() {
-    inside cp -r /srv/kubeadm-backup-store /srv/backup-verify-store
-    inside chown -R 65532 /srv/backup-verify-store
-    inside install -D -m 440 -g 65532 /srv/backup.key /srv/key/backup.key
-    backup_container backup-verify.yaml --network none --user 65532:65532 --volume /srv/key:/key:ro
-    eventually has_object verified /srv/backup-verify-store
-    podman rm --force backup-verify
-}
-
 step the_image_runs
 step the_sbom_is_included
 step quorate_is_installed
@@ -488,13 +396,10 @@ step a_removed_member_stays_stopped etcd.service
 step a_removed_member_stays_stopped etcd-container.service
 three_hosts
 certificates
-step the_kubeadm_backup_ships
-step the_cron_job_records_a_success
 step the_run_book automatic --auto-tls --peer-auto-tls
 step the_run_book given --cert-file /tls/member.pem --key-file /tls/member.key --trusted-ca-file /tls/ca.pem \
     --peer-cert-file /tls/member.pem --peer-key-file /tls/member.key --peer-trusted-ca-file /tls/ca.pem \
     --client-cert-auth --peer-client-cert-auth
 step "$here/aws.sh" "$packages/bin"
 step the_aws_units_assemble
-step the_pods_assemble
 say "all passed"

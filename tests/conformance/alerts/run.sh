@@ -1,12 +1,12 @@
 #!/bin/bash
-# Tests the rules in docs/monitoring with Prometheus' promtool. Every rule must be tested both firing and not firing.
+# Tests the rules in packaging/helm/alerts with Prometheus' promtool. Every rule must be tested both firing and not firing.
 # It also evaluates some queries of the dashboard.
 # If promtool is missing, Debian's package is unpacked into DIRECTORY: installing it would start a Prometheus server.
 #
 #   run.sh DIRECTORY
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
-rules=("$here"/../../../docs/monitoring/{,backup-}alerts.yaml)
+rules=("$here"/../../../packaging/helm/alerts/{,backup-}alerts.yaml)
 mkdir -p "$1"
 cd "$1"
 

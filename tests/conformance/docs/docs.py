@@ -91,7 +91,7 @@ def check_page(path, programs, directory):
 
 def check_metrics(programs, directory):
     names = set()
-    for path in (ROOT / "docs/monitoring").iterdir():
+    for path in [*(ROOT / "docs/monitoring").iterdir(), *(ROOT / "packaging/helm/alerts").iterdir()]:
         names |= set(re.findall(r"\b(?:etcd|grpc|process|quorate)_[a-z_]+\b", path.read_text()))
     code = run(SCRAPE, programs, directory)
     if code != 0:

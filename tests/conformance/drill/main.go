@@ -1,5 +1,5 @@
-// Command drill is the client of `cluster failover` and of a secret's rotation.
-// It starts 100 puts and 100 gets a second through clientv3, whether or
+// Command drill is the client of `cluster failover`, of a secret's rotation and of tests/kubernetes.
+// By default it starts 100 puts and 100 gets a second through clientv3, whether or
 // not earlier calls have ended, until its standard input closes.
 //
 // It prints "ready" once it is connected. At the end it prints four numbers: the failed calls, the slowest call in
@@ -26,7 +26,6 @@ import (
 )
 
 const (
-	interval = 10 * time.Millisecond
 	deadline = 5 * time.Second
 	// Limits the calls before and after the measurement.
 	patience = time.Minute
@@ -38,6 +37,8 @@ var (
 	endpoints = flag.String("endpoints", "", "client URLs, separated by commas")
 	round     = flag.String("round", "", "a name that no earlier round on this cluster had")
 	files     = flag.String("tls", "", "a directory with ca.crt, tls.crt and tls.key")
+	login     = flag.String("user", "", "USER:PASSWORD")
+	interval  = flag.Duration("interval", 10*time.Millisecond, "the time between two puts")
 )
 
 type tally struct {
@@ -108,7 +109,7 @@ func (t *tally) load(client *clientv3.Client) {
 	}()
 	var calls sync.WaitGroup
 	defer calls.Wait()
-	ticks := time.Tick(interval)
+	ticks := time.Tick(*interval)
 	for n := 0; ; n++ {
 		select {
 		case <-closed:
@@ -117,7 +118,7 @@ func (t *tally) load(client *clientv3.Client) {
 			calls.Go(func() { t.put(client, fmt.Sprint(prefix, *round, "/", n)) })
 			// The client alternates between its endpoints. The pause makes puts and gets reach both.
 			calls.Go(func() {
-				time.Sleep(rand.N(2 * interval))
+				time.Sleep(rand.N(2 * *interval))
 				t.get(client)
 			})
 		}
@@ -158,7 +159,9 @@ func security() *tls.Config {
 
 func main() {
 	flag.Parse()
-	client := must(clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ","), TLS: security(), Logger: zap.NewNop()}))
+	user, password, _ := strings.Cut(*login, ":")
+	client := must(clientv3.New(clientv3.Config{Endpoints: strings.Split(*endpoints, ","), TLS: security(),
+		Username: user, Password: password, Logger: zap.NewNop()}))
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
 	first := prefix + *round

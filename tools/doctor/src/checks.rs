@@ -1,4 +1,4 @@
-//! Turns a survey into findings. The thresholds follow `docs/monitoring/alerts.yaml` where it has one.
+//! Turns a survey into findings. The thresholds follow `packaging/helm/alerts/alerts.yaml` where it has one.
 
 mod age;
 mod data;

@@ -1,0 +1,167 @@
+{{- $s := include "quorate.settings" . | fromJson }}
+{{- $v := .Values }}
+{{- $c := dict "s" $s "v" $v.AsMap }}
+{{- $restoring := merge (dict "reads" $v.restore.enabled) $c }}
+{{- $peers := printf "%s.%s" $s.headless $s.domain }}
+{{- $mount := $v.persistence.mountPath }}
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $s.name }}
+  labels: {{- toYaml $s.labels | nindent 4 }}
+spec:
+  # Keep this equal to the ConfigMap's size. A spare pod never becomes ready, and would block rolling updates.
+  replicas: {{ empty $v.recover.pod | ternary $v.replicaCount 0 }}
+  serviceName: {{ $s.headless }}
+  # The first pod cannot become ready without the others.
+  podManagementPolicy: Parallel
+  updateStrategy: {type: RollingUpdate}
+  selector:
+    matchLabels: {{- toYaml $s.selector | nindent 6 }}
+  template:
+    metadata:
+      labels: {{- merge dict $s.selector (tpl (toYaml $v.podLabels) . | fromYaml) $s.labels | toYaml | nindent 8 }}
+      annotations: {{- merge (tpl (toYaml $v.podAnnotations) . | fromYaml) (dict "kubectl.kubernetes.io/default-container" "etcd") | toYaml | nindent 8 }}
+    spec:
+      {{- include "quorate.pod" $c | nindent 6 }}
+      # This covers ETCD_QUORATE_STOP_WAIT, and a minute for the shutdown.
+      terminationGracePeriodSeconds: 604860
+      {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $s.selector) }}
+      {{- if $v.affinity }}
+      affinity: {{- tpl (toYaml $v.affinity) . | nindent 8 }}
+      {{- else if eq $v.podAntiAffinityPreset "hard" }}
+      affinity: {podAntiAffinity: {requiredDuringSchedulingIgnoredDuringExecution: [{{ toJson $apart }}]}}
+      {{- else if $v.podAntiAffinityPreset }}
+      affinity: {podAntiAffinity: {preferredDuringSchedulingIgnoredDuringExecution: [{weight: 100, podAffinityTerm: {{ toJson $apart }}}]}}
+      {{- end }}
+      {{- with $v.topologySpreadConstraints }}
+      topologySpreadConstraints: {{- tpl (toYaml .) $ | nindent 8 }}
+      {{- end }}
+      {{- if or $v.volumePermissions.enabled $v.restore.enabled }}
+      initContainers:
+        {{- if $v.volumePermissions.enabled }}
+        {{- $image := $v.volumePermissions.image }}
+        - name: volume-permissions
+          image: {{ list (($v.global).imageRegistry | default $image.registry) $image.repository | compact | join "/" }}:{{ $image.tag }}
+          command: [chown, -R, "{{ $v.containerSecurityContext.runAsUser | default $v.podSecurityContext.runAsUser | int }}:{{ int $v.podSecurityContext.fsGroup }}", {{ $mount }}]
+          securityContext: {runAsUser: 0, runAsNonRoot: false}
+          volumeMounts: [{name: data, mountPath: {{ $mount }}}]
+        {{- end }}
+        {{- if $v.restore.enabled }}
+        # The last pod restores, because a rollout begins with it, and waits until it is ready.
+        - name: restore
+          {{- include "quorate.container" $c | nindent 10 }}
+          command:
+            - quorate
+            - backup
+            - seed
+            - {{ print "--from=" ($v.restore.url | default $v.backup.url) | quote }}
+            - --data-dir={{ $mount }}/data
+            - --name=$(POD)
+            - --peer-url={{ $s.peerScheme }}://$(POD).{{ $peers }}:2380
+            {{- range until (int $v.replicaCount) }}
+            - --hosts={{ $s.name }}-{{ . }}=http://{{ $s.name }}-{{ . }}.{{ $peers }}:2381
+            {{- end }}
+            {{- if $v.backup.identitySecret }}
+            - --identity=/key/backup.key
+            {{- end }}
+          args: {{ toJson $v.restore.extraArgs }}
+          env: {{- include "quorate.identity" $c | nindent 12 }}
+          resources: {{ toJson $v.resources }}
+          {{- include "quorate.storeAccess" $restoring | nindent 10 }}
+            - {name: data, mountPath: {{ $mount }}}
+        {{- end }}
+      {{- end }}
+      containers:
+        - name: etcd
+          {{- include "quorate.container" $c | nindent 10 }}
+          command: [/usr/local/bin/etcd]
+          envFrom:
+            - configMapRef: {name: {{ $s.name }}-settings}
+            {{- if and $s.isConnected (kindIs "invalid" $v.founding) (not $v.restore.enabled) }}
+            - configMapRef: {name: {{ $s.name }}-founding, optional: true}
+            {{- end }}
+          env:
+            {{- include "quorate.identity" $c | nindent 12 }}
+            {{- $variables := include "quorate.variables" $c | fromYaml }}
+            {{- range $v.extraEnvVars }}{{ $_ := unset $variables .name }}{{ end }}
+            {{- range $name, $value := $variables }}
+            {{- if $value }}
+            - {name: {{ $name }}, value: {{ quote $value }}}
+            {{- end }}
+            {{- end }}
+            {{- with $v.extraEnvVars }}{{ tpl (toYaml .) $ | nindent 12 }}{{ end }}
+          ports:
+            - {name: client, containerPort: 2379}
+            - {name: peer, containerPort: 2380}
+            - {name: metrics, containerPort: 2381}
+          {{- if $v.readinessProbe.enabled }}
+          # A learner is not ready, so a rolling update waits until the new pod votes.
+          readinessProbe:
+            httpGet: {path: /readyz, port: metrics}
+            {{- omit $v.readinessProbe "enabled" | toYaml | nindent 12 }}
+          {{- end }}
+          {{- if $v.livenessProbe.enabled }}
+          # The peer port is the only one that is open from the start, also while a large database is loaded.
+          livenessProbe:
+            tcpSocket: {port: peer}
+            {{- omit $v.livenessProbe "enabled" | toYaml | nindent 12 }}
+          {{- end }}
+          {{- if semverCompare ">=1.30.0-0" .Capabilities.KubeVersion.Version }}
+          # The Service sends new connections for a moment after the pod's deletion.
+          lifecycle: {preStop: {sleep: {seconds: 3}}}
+          {{- end }}
+          resources: {{- toYaml $v.resources | nindent 12 }}
+          volumeMounts:
+            - {name: data, mountPath: {{ $mount }}}
+            - {name: settings, mountPath: /etc/quorate, readOnly: true}
+            - {name: scratch, mountPath: /tmp}
+        {{- if $v.backup.url }}
+        - name: backup
+          {{- include "quorate.container" $c | nindent 10 }}
+          command:
+            - quorate
+            - backup
+            - run
+            - {{ print "--to=" $v.backup.url | quote }}
+            - --data-dir={{ $mount }}/data
+            - --endpoints={{ $s.scheme }}://{{ empty $v.auth.client.existingSecret | ternary "127.0.0.1" (print "$(POD)." $peers) }}:2379
+            - --listen-metrics=:2382
+            # A container that exits would make the pod unready, and take the member from its clients.
+            - --keep-trying
+            {{- with $v.backup.recipient }}
+            - --recipient={{ . }}
+            {{- end }}
+          args: {{ toJson $v.backup.extraArgs }}
+          env: {{- include "quorate.login" $c | nindent 12 }}
+          ports: [{name: backup-metrics, containerPort: 2382}]
+          resources: {{ toJson $v.backup.resources }}
+          {{- include "quorate.storeAccess" $c | nindent 10 }}
+            - {name: data, mountPath: {{ $mount }}, readOnly: true}
+            - {name: settings, mountPath: /etc/quorate, readOnly: true}
+        {{- end }}
+      volumes:
+        {{- include "quorate.settingsVolume" $c | nindent 8 }}
+        - {name: scratch, emptyDir: {}}
+        {{- if or $v.backup.url $v.restore.enabled }}{{ include "quorate.storeVolumes" $restoring | nindent 8 }}{{ end }}
+  {{- if not $v.persistence.enabled }}
+        - {name: data, emptyDir: {}}
+  {{- else }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+        {{- range $key, $value := pick $v.persistence "annotations" "labels" }}
+        {{- if $value }}
+        {{ $key }}: {{ toJson $value }}
+        {{- end }}
+        {{- end }}
+      spec:
+        accessModes: {{ toJson $v.persistence.accessModes }}
+        resources: {requests: {storage: {{ quote $v.persistence.size }}}}
+        {{- with $s.storageClass }}
+        storageClassName: {{ trimPrefix "-" . | quote }}
+        {{- end }}
+        {{- with $v.persistence.selector }}
+        selector: {{ toJson . }}
+        {{- end }}
+  {{- end }}

@@ -1,0 +1,30 @@
+{{- $s := include "quorate.settings" . | fromJson }}
+{{- $v := .Values }}
+{{- $c := dict "s" $s "v" $v.AsMap "reads" true }}
+{{- if and $v.backup.url $v.backup.verify.enabled }}
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: {{ $s.name }}-verify
+  labels: {{- toYaml $s.labels | nindent 4 }}
+spec:
+  schedule: {{ quote $v.backup.verify.schedule }}
+  concurrencyPolicy: Replace
+  jobTemplate:
+    spec:
+      backoffLimit: 2
+      template:
+        spec:
+          {{- include "quorate.pod" $c | nindent 10 }}
+          restartPolicy: Never
+          containers:
+            - name: verify
+              {{- include "quorate.container" $c | nindent 14 }}
+              command: [quorate, backup, verify, {{ print "--from=" $v.backup.url | quote }}, --max-age=10m
+                {{- if $v.backup.identitySecret }}, --identity=/key/backup.key{{ end }}]
+              args: {{ toJson $v.backup.verify.extraArgs }}
+              # It needs memory for the keys, as a member does.
+              resources: {{ toJson $v.resources }}
+              {{- include "quorate.storeAccess" $c | nindent 14 }}
+          volumes: {{- include "quorate.storeVolumes" $c | nindent 12 }}
+{{- end }}

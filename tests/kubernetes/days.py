@@ -1,0 +1,151 @@
+"""The procedures of docs/kubernetes.md for a cluster that the chart has installed."""
+
+import json
+import re
+import subprocess
+import time
+
+from kit import until
+from release import CHART, IMAGE, PATIENCE, Release, expect, fetch, flags, run
+
+HEALING_SECONDS_MAX = 60
+BACKUP_LAG_SECONDS = 10
+
+
+def run_notes(notes: str) -> str:
+    """Runs the commands of the notes. The doctor may warn of this machine's slow disk, so its exit code does not count."""
+    output = run("sh", "-e", text="\n".join(line for line in notes.splitlines() if line.startswith("  ")), check=False)
+    expect("started, my-etcd-2, https://", output)
+    return output
+
+
+def life(r: Release) -> None:
+    with r.never_open():
+        r.say(run_notes(r.install()))
+        console(r)
+        r.ctl("put", "stays", "here")
+        with r.load("rolling upgrade"):
+            r.upgrade("autoCompactionRetention=1h")
+        r.refuses("cannot change the password", "auth.rbac.rootPassword=other")
+        r.refuses("persistence.size=8Gi", "persistence.size=9Gi")
+        r.refuses("a pod is ready", "recover.pod=my-etcd-0", "recover.lost={my-etcd-1,my-etcd-2}")
+        with r.load("lost volume", is_planned=False):
+            begun = time.monotonic()
+            r.lose_volumes(1)
+            until("the new member", lambda: fetch(r.url(1, 2381) + "/readyz") == "ok\n")
+            assert time.monotonic() - begun < HEALING_SECONDS_MAX
+        r.await_voters(3)
+        with r.load("all pods deleted", is_planned=False):
+            r.kubectl("delete", "pods", "--all")
+            r.await_rollout()
+        release_a_pod(r)
+        r.helm("uninstall")
+        r.install()
+        expect("here", r.ctl("get", "stays"))
+
+
+def console(r: Release) -> None:
+    kubectl = ["timeout", "60", "kubectl", "--namespace", r.namespace]
+    command = [*kubectl, "exec", "my-etcd-0", "--", "quorate", "console", "--listen=127.0.0.1:8080", *r.login]
+    with (subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True) as server,
+          subprocess.Popen([*kubectl, "port-forward", "my-etcd-0", "8080", "12379:2379"], stdout=subprocess.DEVNULL) as forward):
+        url = next(found[0] for line in server.stdout if (found := re.search(r"http://127.0.0.1:8080\S+", line)))
+        until("the console", lambda: "my-etcd-2" in fetch(url), 50)
+        expect("my-etcd-2", run("etcdctl", "--endpoints=127.0.0.1:12379", *r.login, "member", "list"))
+        server.terminate()
+        forward.terminate()
+
+
+def release_a_pod(r: Release) -> None:
+    expect("has not been told to stop", r.tool(0, "member", "release"))
+    expect("is safe to stop", r.tool(2, "member", "stoppable", "--wait=1m"))
+    before = r.pod_ids(0)
+    r.kubectl("delete", "pod", "my-etcd-0", "--wait=false")
+    r.await_log(0, "not safe to stop yet")
+    r.say(r.tool(0, "member", "release"))
+    until("the pod's end", lambda: r.pod_ids(0) != before)
+    r.await_rollout()
+
+
+def resize(r: Release) -> None:
+    with r.never_open():
+        r.install()
+        first = r.pod_ids(0)
+        # The last member that goes is removed while it serves, which ends its open calls.
+        for step, count in [("3 to 5", 5), ("5 to 3", 3), ("3 to 1", 1), ("1 to 3, on old volumes", 3)]:
+            with r.load(step, is_planned=count != 1):
+                r.upgrade(f"replicaCount={count}")
+                r.await_voters(count)
+        assert r.pod_ids(0) == first
+
+
+def disasters(r: Release) -> None:
+    store, key = r.claim("store") / "etcd", r.dir / "backup.key"
+    recipient = run("quorate", "backup", "keygen", "--output", key).strip()
+    r.kubectl("create", "secret", "generic", "key", f"--from-file={key}")
+    with r.never_open():
+        r.install("backup.url=/backup/etcd", "backup.existingClaim=store", f"backup.recipient={recipient}", "backup.identitySecret=key")
+        until("a hash", lambda: list(store.glob("*/hash-*")))
+        r.kubectl("create", "job", "verify", "--from=cronjob/my-etcd-verify")
+        until("the verification", lambda: list(store.glob("*/verified-*")))
+        total_loss(r)
+        # The value `restore.enabled` is still set, and this is the pod that restores.
+        with r.load("lost volume after a restore", is_planned=False):
+            r.lose_volumes(2)
+            r.await_log(2, "this host has no data")
+            r.await_rollout()
+        lost_majority(r)
+
+
+def total_loss(r: Release) -> None:
+    for _ in range(2 * BACKUP_LAG_SECONDS):
+        last = time.time()
+        r.ctl("put", "time", str(last))
+        time.sleep(1)
+    r.lose_volumes(0, 1, 2)
+    r.await_log(0, "--quorate-founding")
+    r.upgrade("restore.enabled=true")
+    r.await_voters(3)
+    found = json.loads(r.ctl("get", "time", "--write-out=json"))
+    lacking = last - float(r.ctl("get", "time", "--print-value-only"))
+    r.say(f"total loss: the restored cluster lacks {lacking:.1f} s")
+    assert lacking <= BACKUP_LAG_SECONDS and found["header"]["revision"] > 10**9
+
+
+def lost_majority(r: Release) -> None:
+    r.ctl("put", "stays", "here")
+    r.lose_volumes(1, 2)
+    r.await_log(1, "has data but no quorum")
+    until("no ready pod", lambda: not r.get("statefulsets/my-etcd", "apis/apps/v1")["status"].get("readyReplicas"))
+    expect("my-etcd-0 has the most up-to-date log", r.kubectl(
+        "exec", "my-etcd-0", "--", "quorate", "cluster", "recover", "--dry-run", "--force", "--endpoints=http://my-etcd-0.my-etcd-headless:2381"))
+    r.upgrade("recover.pod=my-etcd-0", "recover.lost={my-etcd-1,my-etcd-2}", "--wait=legacy", "--wait-for-jobs")
+    r.upgrade("recover.pod=")
+    r.await_voters(3)
+    expect("here", r.ctl("get", "stays"))
+
+
+def tls(r: Release) -> None:
+    """Client TLS from the secret, and then from another CA. The backup must reach the member under both."""
+    store, secret, r.tls = r.claim("store"), r.dir / "secret", r.dir / "client"
+    # The first attempt fails, so only the upgrade founds the cluster.
+    expect("INSTALLATION FAILED", r.helm("install", CHART, "--timeout=5s", *flags(IMAGE, "nodeSelector.no=where"), check=False))
+    notes = r.helm("upgrade", CHART, "--no-hooks", *flags(IMAGE, "auth.client.secureTransport=true", "backup.url=/backup/a", "backup.existingClaim=store"))
+    r.kubectl("delete", "pods", "--all")
+    r.upgrade()
+    assert "data" not in r.get("configmaps/my-etcd-founding")
+    run_notes(notes)
+    secret.write_text(r.secret("quorate-secret"))
+    run("quorate", "secret", "issue", "--secret-file", secret, "--user=root", "--output", r.tls)
+    r.ctl("put", "stays", "here")
+    until("a backup", lambda: list(store.glob("a/*/hash-*")))
+
+    domain = f"{r.namespace}.svc.cluster.local"
+    run("openssl", "req", "-x509", "-newkey=rsa:2048", "-nodes", "-subj=/CN=root", "-keyout", r.tls / "tls.key", "-out", r.tls / "tls.crt",
+        "-addext", f"subjectAltName=DNS:my-etcd.{domain},DNS:*.my-etcd-headless.{domain}")
+    run("cp", r.tls / "tls.crt", r.tls / "ca.crt")
+    r.kubectl("create", "secret", "generic", "own", f"--from-file={r.tls}")
+    r.upgrade("auth.client.existingSecret=own", "auth.client.enableAuthentication=true", "backup.url=/backup/b")
+    run_notes(run("helm", "get", "notes", "my", "--namespace", r.namespace))
+    expect("here", r.ctl("get", "stays"))
+    until("a backup", lambda: list(store.glob("b/*/hash-*")), PATIENCE)

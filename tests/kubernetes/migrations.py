@@ -1,0 +1,89 @@
+"""From Go etcd in Bitnami's layout to Quorate, and back."""
+
+from pathlib import Path
+
+from kit import until
+from release import CHART, TAG, Release, expect, fetch, flags
+
+OUR_IMAGE = ["image.registry=localhost", "image.repository=quorate", f"image.tag={TAG}"]
+VERSIONS = {8: "3.5", 12: "3.6"}
+NO_HOOK = "removeMemberOnContainerTermination=false"
+PASSWORD = "auth.rbac.rootPassword=theirs"
+MILVUS, APISIX = (f"--values=tests/kubernetes/parents/{name}.yaml" for name in ["milvus", "apisix"])
+
+
+def their_chart(layout: int) -> str:
+    return f"{layout}.tgz" if Path(f"{layout}.tgz").exists() else "tests/kubernetes/bitnami"
+
+
+def install(r: Release, layout: int, *values: str) -> None:
+    r.enforce("baseline")
+    r.helm("install", their_chart(layout), *flags(
+        f"layout={layout}", "image.registry=localhost", "image.repository=go", f"image.tag={VERSIONS[layout]}", "replicaCount=3",
+        "global.security.allowInsecureImages=true", "readinessProbe.initialDelaySeconds=1", "resourcesPreset=none", *values))
+    r.await_rollout()
+
+
+def migrate(r: Release, *values: str) -> None:
+    r.helm("upgrade", CHART, *flags(*values, *OUR_IMAGE))
+    r.await_rollout()
+
+
+def there_and_back(r: Release, layout: int, *values: str) -> None:
+    r.ctl("put", "stays", "here")
+    with r.load("to our chart"):
+        migrate(r, *values)
+    expect("quorate_", fetch(r.url(0, 2381) + "/metrics"))
+    expect(f'"etcdcluster":"{VERSIONS[layout]}', fetch(r.url(0, 2379) + "/version"))
+    with r.load("back to Go"):
+        r.helm("rollback", "1")
+        r.await_rollout()
+    expect("go_goroutines", fetch(r.url(0, 2379) + "/metrics"))
+    with r.load("our image in their chart"):
+        r.helm("upgrade", their_chart(layout), "--reuse-values", f"--values=packaging/bitnami/chart-{layout}.yaml", *flags(*OUR_IMAGE))
+        r.await_rollout()
+    with r.load("lost volume in their chart", is_planned=False):
+        r.lose_volumes(0)
+        r.await_log(0, "this host has no data")
+        r.await_rollout()
+    expect("here", r.ctl("get", "stays"))
+
+
+def chart_8(r: Release) -> None:
+    install(r, 8, MILVUS)
+    expect(NO_HOOK, r.helm("upgrade", CHART, *flags(MILVUS, *OUR_IMAGE), check=False))
+    # Only Bitnami's own image could add a removed member again, so this starts anew.
+    r.helm("uninstall")
+    r.kubectl("delete", "pods,pvc", "--all")
+    install(r, 8, MILVUS, NO_HOOK, "--server-side=false")
+    there_and_back(r, 8, MILVUS)
+
+
+def chart_12(r: Release) -> None:
+    install(r, 12, PASSWORD)
+    r.ctl("user", "add", "root:theirs")
+    r.ctl("auth", "enable")
+    r.login = ["--user=root:theirs"]
+    for value, part in [("replicaCount=5", "keep replicaCount=3"), ("auth.peer.secureTransport=true", "from false to prepare")]:
+        expect(part, r.helm("upgrade", CHART, *flags(value, *OUR_IMAGE), check=False))
+    with r.never_open():
+        there_and_back(r, 12)
+
+
+def finish(r: Release) -> None:
+    """An open cluster stays open without its values, and then gets all that a new one has."""
+    install(r, 12, APISIX)
+    r.ctl("put", "stays", "here")
+    migrate(r, "volumePermissions.enabled=true", "volumePermissions.image.repository=localhost/pause", "--set-string=volumePermissions.image.tag=1")
+    expect("Authentication Status: false", r.ctl("auth", "status"))
+    r.refuses("from false to prepare", "auth.peer.secureTransport=true")
+    with r.load("prepare the peers"):
+        r.upgrade("auth.peer.secureTransport=prepare", "clusterVersion=latest")
+    with r.load("secure the peers"):
+        r.upgrade("auth.peer.secureTransport=true")
+    until("https peers", lambda: r.ctl("member", "list").count("https://") == 3)
+    expect('"etcdcluster":"3.7', fetch(r.url(0, 2379) + "/version"))
+    r.upgrade("auth.rbac.create=true")
+    r.login = [f"--user=root:{r.secret('etcd-root-password')}"]
+    expect("Authentication Status: true", r.ctl("auth", "status"))
+    expect("here", r.ctl("get", "stays"))

@@ -1,0 +1,185 @@
+"""A release in its own namespace, and the clients that watch it."""
+
+import base64
+import contextlib
+import http.client
+import json
+import subprocess
+import threading
+import time
+import urllib.error
+import urllib.request
+from collections.abc import Iterator
+from pathlib import Path
+
+from kit import Failure, until
+
+CHART = "packaging/helm"
+IMAGE = "image.repository=localhost/quorate"
+WORK = Path("/var/lib/containers")
+PATIENCE = 300
+
+
+def run(*command: str | Path, text: str | None = None, check: bool = True) -> str:
+    """Returns the output. Without `check`, it includes the errors."""
+    done = subprocess.run(command, input=text or "", capture_output=True, text=True, timeout=2 * PATIENCE, check=False)
+    if check and done.returncode != 0:
+        raise Failure(f"{' '.join(map(str, command))}: {done.stdout}{done.stderr}")
+    return done.stdout if check else done.stdout + done.stderr
+
+
+TAG = run("packaging/image/tag.sh", "etcd").strip()
+
+
+def expect(part: str, text: str) -> None:
+    if part not in text:
+        raise Failure(f"no {part!r} in: {text}")
+
+
+def fetch(url: str, body: bytes | None = None) -> str:
+    """Returns the body of any response, or nothing."""
+    try:
+        with urllib.request.urlopen(url, body, timeout=5) as response:
+            return response.read().decode()
+    except urllib.error.HTTPError as error:
+        return error.read().decode()
+    except (OSError, http.client.HTTPException):
+        return ""
+
+
+def flags(*values: str) -> list[str]:
+    return [value if value.startswith("-") else f"--set={value}" for value in values]
+
+
+def with_image(manifest: str) -> str:
+    return Path(manifest).read_text().replace("registry.example.com/quorate:latest", f"localhost/quorate:{TAG}")
+
+
+class Release:
+    def __init__(self, namespace: str) -> None:
+        self.namespace, self.name = namespace, "my-etcd"
+        # The flags that etcdctl and the load need.
+        self.login: list[str] = []
+        self.tls: Path | None = None
+        self.dir = WORK / "drills" / namespace
+        self.dir.mkdir(parents=True)
+        self.kubectl("create", "namespace", namespace)
+        self.enforce("restricted")
+
+    def say(self, text: str) -> None:
+        print(f"{time.strftime('%T')} {self.namespace}: {text}")
+
+    def enforce(self, level: str) -> None:
+        self.kubectl("label", "--overwrite", "namespace", self.namespace, f"pod-security.kubernetes.io/enforce={level}")
+
+    def kubectl(self, *words: str, text: str | None = None, check: bool = True) -> str:
+        return run("kubectl", "--namespace", self.namespace, *words, text=text, check=check)
+
+    def helm(self, verb: str, *words: str, check: bool = True) -> str:
+        return run("helm", verb, "my", "--namespace", self.namespace, *words, check=check)
+
+    def get(self, path: str, group: str = "api/v1") -> dict:
+        return json.loads(fetch(f"http://127.0.0.1:8001/{group}/namespaces/{self.namespace}/{path}") or "{}")
+
+    def secret(self, key: str) -> str:
+        return base64.b64decode(self.get(f"secrets/{self.name}")["data"][key]).decode()
+
+    def install(self, *values: str) -> str:
+        notes = self.helm("install", CHART, *flags(IMAGE, *values))
+        if "password=" in notes:
+            self.login = [f"--user=root:{self.secret('etcd-root-password')}"]
+        self.await_rollout()
+        return notes
+
+    def upgrade(self, *values: str) -> None:
+        self.helm("upgrade", CHART, "--reset-then-reuse-values", *flags(*values))
+        self.await_rollout()
+
+    def refuses(self, part: str, *values: str) -> None:
+        expect(part, self.helm("upgrade", CHART, "--reset-then-reuse-values", "--dry-run=server", *flags(*values), check=False))
+
+    def await_rollout(self) -> None:
+        def is_over() -> bool:
+            found = self.get(f"statefulsets/{self.name}", "apis/apps/v1")
+            status = found.get("status", {})
+            return (bool(found) and status.get("observedGeneration") == found["metadata"]["generation"]
+                    and status["currentRevision"] == status["updateRevision"]
+                    and all(status.get(key, 0) == found["spec"]["replicas"] for key in ["replicas", "readyReplicas", "updatedReplicas"]))
+        until("the rollout", is_over, PATIENCE)
+
+    def url(self, pod: int, port: int) -> str:
+        return f"http://{self.name}-{pod}.{self.name}-headless.{self.namespace}.svc.cluster.local:{port}"
+
+    def endpoint(self) -> str:
+        return f"--endpoints={'https' if self.tls else 'http'}://{self.name}.{self.namespace}.svc.cluster.local:2379"
+
+    def ctl(self, *words: str) -> str:
+        files = [f"--cacert={self.tls}/ca.crt", f"--cert={self.tls}/tls.crt", f"--key={self.tls}/tls.key"] if self.tls else []
+        return run("etcdctl", self.endpoint(), *self.login, *files, "--dial-timeout=30s", "--command-timeout=30s", *words)
+
+    def tool(self, pod: int, *words: str) -> str:
+        return self.kubectl("exec", f"{self.name}-{pod}", "--", "quorate", *words, *self.login, check=False)
+
+    def await_log(self, pod: int, part: str) -> None:
+        until(part, lambda: part in fetch(f"http://127.0.0.1:8001/api/v1/namespaces/{self.namespace}/pods/{self.name}-{pod}/log?container=etcd"))
+
+    def await_voters(self, count: int) -> None:
+        def are_listed() -> bool:
+            time.sleep(1)
+            members = json.loads(self.ctl("member", "list", "--write-out=json"))["members"]
+            return sorted((one.get("name", ""), "isLearner" in one) for one in members) == [(f"{self.name}-{n}", False) for n in range(count)]
+        until(f"{count} voters", are_listed, PATIENCE)
+
+    def pod_ids(self, *pods: int) -> list[str]:
+        return [self.get(f"pods/{self.name}-{n}").get("metadata", {}).get("uid", "") for n in pods]
+
+    def lose_volumes(self, *pods: int) -> None:
+        """Deletes the claims and kills the pods, so that no member can wait or say goodbye."""
+        before = self.pod_ids(*pods)
+        self.kubectl("delete", "pvc", "--wait=false", *[f"data-{self.name}-{n}" for n in pods])
+        self.kubectl("delete", "pod", "--grace-period=1", *[f"{self.name}-{n}" for n in pods])
+        until("new pods", lambda: not set(self.pod_ids(*pods)) & {*before, ""})
+
+    def claim(self, name: str) -> Path:
+        """Creates a claim, and returns its directory."""
+        spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
+        self.kubectl("create", "--filename=-",
+                     text=json.dumps({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}))
+        return WORK / "volumes" / until("a volume", lambda: self.get(f"persistentvolumeclaims/{name}")["spec"].get("volumeName"))
+
+    @contextlib.contextmanager
+    def load(self, step: str, is_planned: bool = True) -> Iterator[None]:
+        """Go's client makes 40 calls a second through the Service. No write may be lost, and no call may fail in a planned step."""
+        command = ["drill", self.endpoint(), *self.login, f"--round={step}", "--interval=50ms", f"--tls={self.tls or ''}"]
+        with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
+            try:
+                expect("ready", client.stdout.readline())
+                begun = time.monotonic()
+                yield
+                took = time.monotonic() - begun
+                failed, slowest, lost, twice = map(int, client.communicate(timeout=PATIENCE)[0].split())
+            finally:
+                client.kill()
+        result = f"{step}: {took:.0f} s, {failed} failed calls, the slowest {slowest} ms, {lost} writes lost, {twice} repeated"
+        if lost or twice or (failed and is_planned):
+            raise Failure(result)
+        self.say(result)
+
+    @contextlib.contextmanager
+    def never_open(self) -> Iterator[None]:
+        """Asks every pod for a key without the password, ready or not."""
+        ended, answers = threading.Event(), set()
+
+        def ask(pod: int) -> None:
+            while not ended.wait(0.1):
+                answers.add(fetch(self.url(pod, 2379) + "/v3/kv/range", b'{"key": "YQ==", "serializable": true}'))
+        for pod in range(5):
+            threading.Thread(target=ask, args=[pod], daemon=True).start()
+        try:
+            yield
+        finally:
+            ended.set()
+        text = "".join(answers.copy())
+        expect("user name is empty", text)
+        if "header" in text:
+            raise Failure(f"a member was open: {text}")
