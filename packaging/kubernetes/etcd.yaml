@@ -107,7 +107,8 @@ spec:
   serviceName: etcd-peers
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  # Without a partition, a pod that is deleted during a stuck rollout may come back with the old template.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   selector:
     matchLabels:
       app.kubernetes.io/name: etcd

@@ -118,7 +118,8 @@ def lost_majority(r: Release) -> None:
     r.await_log(1, "has data but no quorum")
     until("no ready pod", lambda: not r.get("statefulsets/my-etcd", "apis/apps/v1")["status"].get("readyReplicas"))
     expect("my-etcd-0 has the most up-to-date log", r.kubectl(
-        "exec", "my-etcd-0", "--", "quorate", "cluster", "recover", "--dry-run", "--force", "--endpoints=http://my-etcd-0.my-etcd-headless:2381"))
+        "exec", "my-etcd-0", "--", "quorate", "cluster", "recover", "--dry-run", "--lost=my-etcd-1,my-etcd-2", "--force",
+        "--endpoints=http://my-etcd-0.my-etcd-headless:2381"))
     r.upgrade("recover.pod=my-etcd-0", "recover.lost={my-etcd-1,my-etcd-2}", "--wait=legacy", "--wait-for-jobs")
     r.upgrade("recover.pod=")
     r.await_voters(3)

@@ -31,7 +31,9 @@ def migrate(r: Release, *values: str) -> None:
 
 def there_and_back(r: Release, layout: int, *values: str) -> None:
     r.ctl("put", "stays", "here")
-    with r.load("to our chart"):
+    # Go etcd 3.5 can cut an open call as it stops. No Quorate member stops in those steps.
+    go_drains = layout != 8
+    with r.load("to our chart", is_planned=go_drains):
         migrate(r, *values)
     expect("quorate_", fetch(r.url(0, 2381) + "/metrics"))
     expect(f'"etcdcluster":"{VERSIONS[layout]}', fetch(r.url(0, 2379) + "/version"))
@@ -39,7 +41,7 @@ def there_and_back(r: Release, layout: int, *values: str) -> None:
         r.helm("rollback", "1")
         r.await_rollout()
     expect("go_goroutines", fetch(r.url(0, 2379) + "/metrics"))
-    with r.load("our image in their chart"):
+    with r.load("our image in their chart", is_planned=go_drains):
         r.helm("upgrade", their_chart(layout), "--reuse-values", f"--values=packaging/bitnami/chart-{layout}.yaml", *flags(*OUR_IMAGE))
         r.await_rollout()
     with r.load("lost volume in their chart", is_planned=False):

@@ -15,7 +15,8 @@ spec:
   serviceName: {{ $s.headless }}
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
-  updateStrategy: {type: RollingUpdate}
+  # Without a partition, a pod that is deleted during a stuck rollout may come back with the old template.
+  updateStrategy: {type: RollingUpdate, rollingUpdate: {partition: 0}}
   selector:
     matchLabels: {{- toYaml $s.selector | nindent 6 }}
   template:
