@@ -19,7 +19,7 @@ shared=$dir/containers
 HANDWRITTEN=10e377d3
 
 inside() {
-    tests/packaging/machine.sh run "$dir" env -i --chdir /var/lib/containers/source HOME=/root PYTHONDONTWRITEBYTECODE=1 \
+    tests/packaging/machine.sh run "$dir" env -i --chdir /var/lib/containers/source HOME=/run PYTHONDONTWRITEBYTECODE=1 \
         PATH=/var/lib/containers/bin:/usr/sbin:/usr/bin KUBECONFIG=/etc/kubernetes/super-admin.conf "$@"
 }
 down() { [ ! -e "$dir/unshare" ] || tests/packaging/machine.sh stop "$dir"; }
