@@ -27,6 +27,7 @@ down() { [ ! -e "$dir/unshare" ] || tests/packaging/machine.sh stop "$dir"; }
 # add_program FILE PATH: copies a program and its libraries into the next image.
 add_program() {
     install -D --strip "$1" "$dir/tree/$2"
+    # ldd fails for a static program, which needs no library.
     { ldd "$1" 2>/dev/null || true; } | sed -n 's|^[^/]*\(/[^ ]*\).*|\1|p' | xargs -r cp --parents -t "$dir/tree"
 }
 add_shell() {
