@@ -66,6 +66,16 @@ fn only_the_last_host_seeds_and_never_beside_a_member() {
     expect(seed("a=unix://localhost:1,b=unix://localhost:9"), 0, "\"a\" has data");
     assert!(!dir.join("seeded").exists());
     member.kill();
+    let log = fs::File::create(dir.join("seed.log")).expect("a file");
+    let mut waiting =
+        seed("a=unix://localhost:1,b=unix://localhost:9").spawn(Stdio::null(), log).expect("it starts");
+    let is_waiting = || fs::read_to_string(dir.join("seed.log")).expect("a file").contains("Waiting until");
+    wait::until(|| is_waiting().then_some(()).ok_or("no word of the silent host")).expect("it waits");
+    assert!(waiting.exited().is_none() && !dir.join("seeded").exists());
+    waiting.kill();
+    fs::create_dir_all(dir.join("seeded/member")).expect("a folder");
+    expect(seed("b=unix://localhost:9"), 0, "without a log");
+    fs::remove_dir(dir.join("seeded/member")).expect("it is untouched");
     fs::create_dir_all(dir.join("seeded/member.restoring/snap/db")).expect("the remains of a crash");
     expect(seed("b=unix://localhost:9"), 0, "Restored revision 2,");
     expect(seed("b=unix://localhost:9"), 0, "this host has data");

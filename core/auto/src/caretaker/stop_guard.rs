@@ -2,11 +2,12 @@
 //!
 //! The member asks for an ordinary reservation, which a leader of an earlier build gives too. It stops without one if its
 //! staying would help nobody: it has no vote, the cluster has no leader, or every running voter has been told to stop.
-//! A Go leader gives no reservations, so under one the member stops if all other voters answer and stay.
+//! A Go leader gives no reservations, so under one the member stops if all other voters answer and stay. Quorate
+//! voters must also have caught up; a Go follower does not tell that on its peer port.
 
 use super::{Context, policy::UNREACHABLE_TIMEOUTS};
 use crate::{
-    protocol::Verdict,
+    protocol::{MemberReport, Verdict},
     quorum,
     round::{Answer, Round},
 };
@@ -23,6 +24,8 @@ pub(super) struct StopGuard {
     /// The round that asks the other voters whether they stop too.
     round: Option<Round>,
     next_round_ms: u64,
+    /// The local applied index at the start of the round before the last one, and of the last one.
+    applied: [Option<u64>; 2],
     is_asking: bool,
     /// The last refusal that was logged.
     refusal: String,
@@ -59,7 +62,10 @@ impl StopGuard {
             self.release("this member has no vote");
         } else if round.as_ref().is_some_and(|round| all_stop(round, cx)) {
             self.release("no other voter stays running");
-        } else if round.is_some_and(|round| all_stay_under_go(&round, cx)) {
+        } else if round
+            .zip(self.applied[0])
+            .is_some_and(|(round, index)| all_stay_under_go(&round, index, cx))
+        {
             self.release("the leader is Go etcd, and all other voters run");
         } else if cx.now_ms >= self.led_ms + LEADERLESS_TIMEOUTS * cx.election_ms() {
             self.release("the cluster has no leader");
@@ -71,6 +77,7 @@ impl StopGuard {
             let hosts: Vec<_> = running_peers(cx).map(|voter| voter.peer_urls.clone()).collect();
             self.round = Some(cx.out.requests.start_round(hosts.iter().collect(), &query, timeout_ms));
             self.next_round_ms = cx.now_ms + timeout_ms;
+            self.applied = [self.applied[1], Some(cx.member.applied_index())];
             return !std::mem::replace(&mut self.is_asking, true);
         }
         false
@@ -110,15 +117,40 @@ fn all_stop(round: &Round, cx: &Context<'_>) -> bool {
 }
 
 /// True if the leader makes no reports, and the other voters are a quorum, have all answered, and do not stop.
-fn all_stay_under_go(round: &Round, cx: &Context<'_>) -> bool {
+fn all_stay_under_go(round: &Round, index: u64, cx: &Context<'_>) -> bool {
+    let leader = cx.member.consensus().status().leader;
     let (members, settings) = (cx.member.state().members(), cx.member.settings());
     let is_foreign = |voter: &Member| matches!(round.answers.get(&voter.peer_urls), Some(Answer::Foreign));
     let stays = |voter: &Member| {
         let report = round.member(settings.cluster_id, voter.id);
-        is_foreign(voter) || report.is_some_and(|report| !report.is_stopping && !report.is_starting)
+        is_foreign(voter) || report.is_some_and(|report| keeps_following(report, leader, index))
     };
     let voters = members.voters().count();
-    members.get(cx.member.consensus().status().leader).is_some_and(is_foreign)
+    members.get(leader).is_some_and(is_foreign)
         && voters > quorum(voters)
         && members.voters().filter(|voter| voter.id != settings.member_id).all(stays)
+}
+
+/// True if the voter stays, hears that leader, and has applied the entry at `index`.
+fn keeps_following(report: &MemberReport, leader: u64, index: u64) -> bool {
+    !report.is_stopping && !report.is_starting && report.leader == leader && report.applied_index >= index
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_answer_alone_does_not_make_a_voter_count() {
+        let sound = || MemberReport { leader: 1, applied_index: 9, ..MemberReport::default() };
+        assert!(keeps_following(&sound(), 1, 9));
+        for report in [
+            MemberReport { applied_index: 8, ..sound() },
+            MemberReport { leader: 0, ..sound() },
+            MemberReport { is_starting: true, ..sound() },
+            MemberReport { is_stopping: true, ..sound() },
+        ] {
+            assert!(!keeps_following(&report, 1, 9), "{report:?}");
+        }
+    }
 }

@@ -98,3 +98,12 @@ fn a_host_that_may_not_found_says_what_to_do() {
     assert!(reason.contains("mount its volume") && reason.contains("restore a backup"), "{reason}");
     assert!(trial.newcomer.listed.is_empty() && trial.newcomer.ticket.plans.is_empty());
 }
+
+#[test]
+fn a_founding_follows_the_latest_size() {
+    let mut trial = Trial::new();
+    trial.newcomer.set_size(3);
+    assert!(trial.run(&[OWN], (404, "")).unwrap().contains("needs 3 hosts"));
+    trial.newcomer.set_size(1);
+    assert_eq!(trial.run(&[OWN], (404, "")), None);
+}

@@ -37,8 +37,11 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let skip = |reason: String| write_line(&format!("Nothing is restored here: {reason}."));
     let failed = |cause| Failure::new(exit::ERROR, format!("cannot restore to {output:?}: {cause}"));
     let data_dir = Path::new(output);
-    if data_dir.join("member").try_exists().map_err(|error| failed(os_error(&error).to_string()))? {
+    let has = |path| data_dir.join(path).try_exists().map_err(|error| failed(os_error(&error).to_string()));
+    if has("member/wal")? {
         return skip("this host has data".into());
+    } else if has("member")? {
+        return skip(format!("{output:?} has a folder \"member\" without a log; to restore, move it away"));
     }
     if last.name != name {
         return skip(format!("only {:?} restores", last.name));
