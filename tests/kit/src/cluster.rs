@@ -95,9 +95,16 @@ impl Cluster {
     /// Starts members that have no data, and waits until all are healthy. With [`Timing::Patient`], the first member
     /// campaigns at once; that needs a fixed `--initial-cluster`.
     pub fn found(&mut self) -> Result<()> {
-        self.start_all()?;
         if self.members.len() > 1 && self.members.iter().all(|member| member.timing == Timing::Patient) {
+            for member in &mut self.members {
+                // An advanced timeout could end before the kit's message arrives. Later starts keep the advance.
+                member.flags.insert(0, "--initial-election-tick-advance=false".into());
+                member.start()?;
+                member.flags.remove(0);
+            }
             election::start_first(&mut self.members)?;
+        } else {
+            self.start_all()?;
         }
         self.wait_healthy()
     }
