@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Writes docs/conformance.md from the results that run.sh and suites/run.sh have left in target/conformance.
+"""Writes docs/conformance.md and remarks.md from the results that run.sh and suites/run.sh have left in target/conformance.
 
-    report.py [OUTPUT]
+    report.py [PAGE REMARKS]
 
 It runs no test, and exits with 0 whatever the results are. It reads these tab-separated files:
 
@@ -44,9 +44,7 @@ every round counts. "Skipped" is the suite's own decision, and "left out" is our
 
 {suites}
 
-### Tests that failed, were retried, skipped or left out
-
-{tests}
+[A separate list](../tests/conformance/remarks.md) names each test that failed, was retried, skipped or left out, with the reason.
 
 ## Comparisons and clients
 
@@ -66,6 +64,13 @@ tests/conformance/run.sh files requests tools clients pages once
 tests/conformance/run.sh common e2e:0/1 common-proxy e2e-proxy robustness
 tests/conformance/report.py
 ```
+"""
+
+REMARKS = """# Tests of etcd that failed, were retried, skipped or left out
+
+`report.py` generates this list together with [Conformance](../../docs/conformance.md); do not edit it.
+
+{tests}
 """
 
 
@@ -180,21 +185,22 @@ def step_rows():
         yield [name, description, counterpart, highlight(outcome.result), step_summary(name, outcome.detail), outcome.commit]
 
 
-def main(output=ROOT / "docs/conformance.md"):
+def main(output=ROOT / "docs/conformance.md", remarks=HERE / "remarks.md"):
     suites = [suite_rows(suite) for suite in SUITES]
     steps = list(step_rows())
     totals = collections.Counter(row[3] for row in steps)
     page = PAGE.format(
         suites=table(["suite", "tests of etcd", *VERDICTS, "skipped subtests", "commit"], [summary for summary, _ in suites]),
-        tests=table(["suite", "test", "result", "reason"], [row for _, rows in suites for row in rows]),
         totals=", ".join(f"{count} {result}" for result, count in totals.most_common()),
         steps=table(["step", "subject", "counterpart", "result", "summary", "commit"], steps),
     )
     pathlib.Path(output).write_text(page)
-    print(f"wrote {output}")
+    tests = table(["suite", "test", "result", "reason"], [row for _, rows in suites for row in rows])
+    pathlib.Path(remarks).write_text(REMARKS.format(tests=tests))
+    print(f"wrote {output} and {remarks}")
 
 
 if __name__ == "__main__":
-    if len(sys.argv) > 2 or sys.argv[-1].startswith("-"):
+    if len(sys.argv) not in (1, 3) or sys.argv[-1].startswith("-"):
         sys.exit(__doc__)
     main(*sys.argv[1:])
