@@ -1,11 +1,11 @@
 #!/usr/bin/env python3
-"""Runs the examples in docs/, and checks the links, commands, messages and metrics that the pages name.
+"""Runs the examples in docs/ and rehearsals/, and checks the links, commands, messages and metrics that the pages name.
 
     docs.py PROGRAMS DIRECTORY [PAGE...]
 
 PROGRAMS holds etcd, etcdctl, etcdutl and quorate. The `sh` blocks of a page run in one shell, in a fresh folder of DIRECTORY that
 holds only the sample configuration file. Each page has its own network and process namespace, which needs root.
-docs/README.md has the rules for blocks. Exit code 3: skipped.
+README.md beside this file has the rules for blocks. Exit code 3: skipped.
 """
 
 import concurrent.futures
@@ -17,6 +17,9 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
+FOLDERS = (ROOT / "docs", ROOT / "tests/conformance/docs/rehearsals")
+# The pages outside docs/ and the root whose links are checked.
+OTHER_PAGES = ("packaging/*.md", "bench/*.md", "core/*/*.md", "tools/*/*.md", "tests/conformance/*.md", "tests/conformance/docs/*.md")
 PAGE_SECONDS_MAX = 180
 # Pages spend most of their time waiting for elections and timeouts.
 PAGES_AT_ONCE = 3
@@ -41,6 +44,10 @@ until curl -s http://127.0.0.1:2379/metrics >metrics && grep -q round_trip metri
 quorate backup run --data-dir 1.etcd --to backups --listen-metrics 127.0.0.1:2382 2>backup.log &
 until curl -s http://127.0.0.1:2382/metrics >>metrics; do sleep 1; done
 """
+
+
+def label(page):
+    return f"{page.parent.name}/{page.name}"
 
 
 def blocks(page):
@@ -78,14 +85,14 @@ def check_page(path, programs, directory):
         at = int(done.read_text()) + 1 if done.exists() else 0
         out = directory / f"out.{at}"
         printed = out.read_text() if out.exists() else (directory / "shell.log").read_text()
-        return [f"{path.name}: exit code {code} in\n{steps[at][0]}which printed\n{printed[-2000:]}"]
+        return [f"{label(path)}: exit code {code} in\n{steps[at][0]}which printed\n{printed[-2000:]}"]
     failures = []
     for n, (text, expected) in enumerate(steps):
         printed = (directory / f"out.{n}").read_text()
         if expected is not None:
             pattern = ".*".join(re.escape(part) for part in expected.strip().split("…"))
             if not re.fullmatch(pattern, printed.strip(), re.S):
-                failures.append(f"{path.name}: expected\n{expected}of\n{text}which printed\n{printed}")
+                failures.append(f"{label(path)}: expected\n{expected}of\n{text}which printed\n{printed}")
     return failures
 
 
@@ -110,11 +117,11 @@ def check_links(path):
         name, _, anchor = link.partition("#")
         target = path.parent / name if name else path
         if not target.exists():
-            yield f"{path.name}: the link {link} leads to no file"
+            yield f"{label(path)}: the link {link} leads to no file"
         elif anchor:
             headings = re.findall(r"^#+ (.*)", prose(target), re.M)
             if anchor not in (re.sub(r"[^\w -]", "", heading).lower().replace(" ", "-") for heading in headings):
-                yield f"{path.name}: the link {link} leads to no heading"
+                yield f"{label(path)}: the link {link} leads to no heading"
 
 
 def help_texts(programs, *command):
@@ -150,7 +157,7 @@ def check_commands(path, helps):
             continue
         flags = re.findall(r"--[a-z][a-z0-9-]*\w(?![\w-])", span)
         if text is None or not all(re.search(flag + r"(?![\w-])", text) for flag in flags):
-            yield f"{path.name}: no help text has `{span}`"
+            yield f"{label(path)}: no help text has `{span}`"
 
 
 def check_messages():
@@ -175,7 +182,7 @@ def check_prose(pages, programs):
     earlier = re.findall(r"^etcd\t(\S+)", (ROOT / "contract/flags-earlier.tsv").read_text(), re.M)
     helps["etcd"] += "".join(f" --{name}" for name in earlier)
     helps["quorate"] += helps["etcd"]
-    for path in [*pages, *ROOT.glob("*.md"), ROOT / "packaging/README.md"]:
+    for path in [*pages, *ROOT.glob("*.md"), *(path for pattern in OTHER_PAGES for path in ROOT.glob(pattern))]:
         yield from check_links(path)
     # These two pages quote the flags of other programs.
     for path in [*pages, ROOT / "SECURITY.md"]:
@@ -189,9 +196,12 @@ def main():
         print("SKIPPED: it needs root, unshare, ip, curl, openssl, age and zstd")
         return 3
     programs, directory = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2]).resolve()
-    pages = [ROOT / "docs" / name for name in sys.argv[3:]] or sorted((ROOT / "docs").glob("*.md"))
+    names = set(sys.argv[3:])
+    pages = [page for folder in FOLDERS for page in sorted(folder.glob("*.md")) if not names or page.name in names]
+    if unknown := names - {page.name for page in pages}:
+        sys.exit(f"no such page: {', '.join(sorted(unknown))}")
     with concurrent.futures.ThreadPoolExecutor(PAGES_AT_ONCE) as pool:
-        runs = {page.name: pool.submit(check_page, page, programs, directory / page.stem) for page in pages}
+        runs = {label(page): pool.submit(check_page, page, programs, directory / page.parent.name / page.stem) for page in pages}
         runs["metrics"] = pool.submit(check_metrics, programs, directory / "metrics")
         failures = list(check_prose(pages, programs))
         for name, future in runs.items():
