@@ -4,6 +4,7 @@ import json
 import re
 import subprocess
 import time
+from pathlib import Path
 
 from kit import until
 from release import CHART, IMAGE, PATIENCE, Release, expect, fetch, flags, run
@@ -77,6 +78,43 @@ def resize(r: Release) -> None:
                 r.upgrade(f"replicaCount={count}")
                 r.await_voters(count)
         assert r.pod_ids(0) == first
+
+
+def subchart(r: Release) -> None:
+    """The packed chart inside another one, and the habits that break other charts' clusters."""
+    parent, password = r.dir / "parent", "a_@%$(POD) 'b'"
+    (parent / "charts").mkdir(parents=True)
+    if Path("quorate.tgz").exists():
+        run("cp", "quorate.tgz", parent / "charts")
+    else:
+        run("helm", "package", CHART, "--destination", parent / "charts")
+    dependency = {"name": "quorate", "alias": "etcd", "version": "*", "condition": "etcd.enabled"}
+    (parent / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}))
+    (parent / "values.yaml").write_text(json.dumps({"global": {"theirs": 1}, "etcd": {
+        "enabled": True, "image": {"repository": "localhost/quorate"}, "auth": {"rbac": {"rootPassword": password}, "token": {"type": "jwt"}},
+        "extraEnvVars": [{"name": "ETCD_EXPERIMENTAL_BACKEND_BBOLT_FREELIST_TYPE", "value": "map"}]}}))
+    r.login = [f"--user=root:{password}"]
+
+    def deploy(count: int) -> None:
+        r.helm("upgrade", str(parent), "--install", "--force-conflicts", f"--set=etcd.replicaCount={count}")
+        r.await_rollout()
+        r.await_voters(count)
+
+    def scale(*counts: int) -> None:
+        for count in counts:
+            r.kubectl("scale", "statefulset/my-etcd", f"--replicas={count}")
+            r.await_rollout()
+        expect("here", r.ctl("get", "stays"))
+
+    deploy(1)
+    r.ctl("put", "stays", "here")
+    scale(0, 1)
+    before = r.pod_ids(0), r.get("secrets/my-etcd-jwt-token")["data"]
+    deploy(3)
+    assert (r.pod_ids(0), r.get("secrets/my-etcd-jwt-token")["data"]) == before
+    members = r.ctl("member", "list")
+    scale(2, 3, 0, 3)
+    assert r.ctl("member", "list") == members
 
 
 def disasters(r: Release) -> None:

@@ -18,6 +18,8 @@ DRILLS = {
     "life": days.life,
     "bitnami-8": migrations.chart_8,
     "finish": migrations.finish,
+    "subchart": days.subchart,
+    "single": migrations.single,
     "tls": days.tls,
     "manifest": manifests.stateful_set,
     "values": values.check,

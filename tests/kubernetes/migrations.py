@@ -72,6 +72,16 @@ def chart_12(r: Release) -> None:
         there_and_back(r, 12)
 
 
+def single(r: Release) -> None:
+    """Bitnami's default is one replica, whose settings differ."""
+    install(r, 12, APISIX, "replicaCount=1")
+    r.ctl("put", "stays", "here")
+    migrate(r, APISIX, "replicaCount=1")
+    r.upgrade("replicaCount=3")
+    r.await_voters(3)
+    expect("here", r.ctl("get", "stays"))
+
+
 def finish(r: Release) -> None:
     """An open cluster stays open without its values, and then gets all that a new one has."""
     install(r, 12, APISIX)

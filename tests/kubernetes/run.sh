@@ -57,6 +57,7 @@ copy_source() {
     cp -r --parents -t "$shared/source" packaging tests/kubernetes tests/kit/python
     git show "$HANDWRITTEN:packaging/kubernetes/etcd.yaml" >"$shared/source/installed.yaml"
     rm -f "$shared"/source/*.tgz
+    [ -z "${QUORATE_PACKAGES:-}" ] || cp "$QUORATE_PACKAGES"/quorate-*.tgz "$shared/source/quorate.tgz"
     [ -z "${QUORATE_BITNAMI:-}" ] || cp "$QUORATE_BITNAMI"/{8,12}.tgz "$shared/source"
 }
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # Builds the commit HEAD with packaging/build.sh in two directories, and compares the program, the Debian package, the
-# image and the SBOM byte for byte. The builds differ in path, time, time zone, locale and umask. They share the
+# image, the chart and the SBOM byte for byte. The builds differ in path, time, time zone, locale and umask. They share the
 # toolchain and the downloaded crates. After a failure both stay in target/reproducible. Exit code 3: skipped.
 #
 #   reproducible.sh            with the optimization of a release
@@ -27,7 +27,7 @@ build() (
     git init --quiet "$1"
     git -C "$1" fetch --quiet --depth 1 "$PWD" "$commit"
     git -C "$1" checkout --quiet --detach FETCH_HEAD
-    env "${@:3}" RUSTC_WRAPPER= CARGO_TARGET_DIR="$1/target" "$1/packaging/build.sh"
+    env "${@:3}" RUSTC_WRAPPER= CARGO_TARGET_DIR="$1/target" "$1/packaging/build.sh" --native
 )
 build "$first" 022 TZ=UTC LC_ALL=C
 build "$second" 077 TZ=Pacific/Kiritimati LC_ALL=C.UTF-8
@@ -38,6 +38,6 @@ diff --recursive --brief --no-dereference {"$first","$second"}/target/packages |
 if grep -qF "${CARGO_HOME:-$HOME/.cargo}/registry" "$first/target/packages/bin/quorate"; then
     fail "the program contains the path of Cargo's home"
 fi
-(cd "$first/target/packages" && sha256sum bin/quorate ./*.*)
+cat "$first/target/packages/SHA256SUMS"
 rm -rf "$dir"
 echo "reproducible: both builds of $commit are identical"

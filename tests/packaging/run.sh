@@ -20,8 +20,10 @@ say() { echo "packaging: $*"; }
 step() { say "== $*"; "$@"; }
 fail() { say "FAILED: $*" >&2; exit 1; }
 
-"$here/require.sh" runc systemd dbus iproute2 openssl dnsmasq-base curl
-[ $# -gt 0 ] || packaging/build.sh "$packages"
+"$here/require.sh" runc systemd dbus iproute2 openssl dnsmasq-base curl docker-compose
+[ $# -gt 0 ] || packaging/build.sh --native "$packages"
+(cd "$packages" && sha256sum --check --quiet SHA256SUMS)
+package=$(echo "$packages"/*_"$(dpkg --print-architecture)".deb)
 
 inside() { "$here/machine.sh" run "$dir/machine" "$@"; }
 podman() { inside podman "$@"; }
@@ -61,7 +63,7 @@ CONF
 podman load --quiet <"$(echo "$packages"/*-image.tar)"
 image=$(podman images --format '{{.Repository}}:{{.Tag}}')
 is "$image" "localhost/quorate:$(packaging/image/tag.sh "$packages/bin/etcd")" "the image's name"
-write /run/quorate.deb <"$(echo "$packages"/*.deb)"
+write /run/quorate.deb <"$package"
 write /run/etcd-server.deb <"$(download etcd-server)"
 write /run/purge.sh <"$here/purge.sh"
 step inside bash /run/purge.sh /run/etcd-server.deb /run/quorate.deb
@@ -100,7 +102,7 @@ quorate_is_installed() {
         # A minimal system may tell dpkg to leave manuals out, so they are read from the package.
         for file in man/man1/$name.1.gz bash-completion/completions/$name zsh/vendor-completions/_$name \
             fish/vendor_completions.d/$name.fish; do
-            dpkg-deb --fsys-tarfile "$packages"/*.deb | tar -xO "./usr/share/$file" | zcat -f | grep $name >/dev/null ||
+            dpkg-deb --fsys-tarfile "$package" | tar -xO "./usr/share/$file" | zcat -f | grep $name >/dev/null ||
                 fail "the package lacks $file"
         done
     done
@@ -151,7 +153,7 @@ CONF
 
 the_sbom_is_included() {
     local sbom=/usr/share/quorate/sbom.cdx.json
-    inside cat $sbom | cmp - "$packages"/*.cdx.json
+    inside cat $sbom | cmp - "$packages/quorate-${image##*-quorate.}.cdx.json"
     inside grep -q pkg:cargo/rustls@ $sbom || fail "the SBOM of the package lacks rustls"
     podman create --name sbom --network none "$image"
     podman cp sbom:$sbom /run/sbom.json
@@ -368,7 +370,44 @@ the_backup_unit_waits_for_its_mount() {
     is "$(inside ls /srv/late)" "" "the directory below the mount"
 }
 
+# Debian's Go etcd fills a volume as Bitnami's image does, and gets it back.
+compose_keeps_the_old_volume() {
+    local volume release
+    compose() { inside env DOCKER_HOST=unix:///run/podman/podman.sock QUORATE_IMAGE="$image" docker-compose -p old -f /run/compose.yaml -f /run/host.yaml "$@"; }
+    start_go() {
+        inside systemd-run --quiet --collect --unit=go --property "BindPaths=$volume:/mnt" \
+            setpriv --reuid=1001 /srv/go/usr/bin/etcd --data-dir /mnt/data
+        eventually ask endpoint health
+    }
+    inside dpkg --extract /run/etcd-server.deb /srv/go
+    release=$(inside /srv/go/usr/bin/etcd --version | sed -n 's/^etcd Version: \(3\.[0-9]*\).*/\1/p')
+    sed "s/\"3.5\"/\"$release\"/" packaging/bitnami/compose.yaml | write /run/compose.yaml
+    write /run/host.yaml <<<'services: {etcd: {network_mode: host}}'
+    podman volume create old_etcd_data
+    volume=$(podman volume inspect --format '{{.Mountpoint}}' old_etcd_data)
+    inside chown 1001 "$volume"
+    start_go
+    ask put from go
+    inside systemctl stop go
+
+    inside systemctl start podman.socket
+    compose up --detach
+    eventually podman healthcheck run old_etcd_1
+    is "$(ask get --print-value-only from)" go "the old volume's key"
+    ask put from quorate
+    compose down
+    start_go
+    is "$(ask get --print-value-only from)" quorate "the key after the way back"
+    inside systemctl stop go podman.socket podman.service
+
+    podman run --detach --name unaware --network none --volume old_etcd_data:/bitnami/etcd "$image"
+    has_warned() { podman logs unaware 2>&1 | grep "starting empty.*ETCD_DATA_DIR=/bitnami/etcd/data"; }
+    eventually has_warned
+    podman rm --force --time 0 unaware
+}
+
 step the_image_runs
+step compose_keeps_the_old_volume
 step the_sbom_is_included
 step quorate_is_installed
 write /etc/systemd/system/etcd-container.service <packaging/systemd/etcd-container.service

@@ -31,6 +31,16 @@ upgrade
 upgrade
 [ "$(process)" = 0 ]
 
+echo "upgrade: masked units fail neither an upgrade nor a removal, and stay masked"
+masked=(etcd.service etcd-aws.service quorate-backup.service)
+systemctl mask "${masked[@]}"
+output=$(upgrade 2>&1)
+[[ $output = *"etcd.service is masked"* && $output != *"is not ready"* ]]
+dpkg --remove quorate
+upgrade
+[ "$(systemctl show --value --property LoadState "${masked[@]}" | grep -cx masked)" = 3 ]
+systemctl unmask "${masked[@]}"
+
 echo "upgrade: a running member is restarted, unless the policy forbids it"
 systemctl enable --now etcd.service
 restarts
