@@ -6,6 +6,7 @@
 #
 #   SCRIPT-SERVER      runs `SCRIPT.py SERVER DIRECTORY` with the server ours or go. The scripts:
 #     views            uses every view, on three members with TLS and users; a failure leaves a screenshot
+#     demo             plays each action of `quorate demo` as an ordinary user, and ends it in each way; only with ours
 #     million          measures each view on a million keys; this needs QUORATE_PROFILE=release and an idle machine
 #     cost             measures the CPU time that an open console costs the members; this needs the same
 #
@@ -17,9 +18,9 @@ cd "$(dirname "$0")/../.."
 PLAYWRIGHT=1.66.1 AXE=4.14.1
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 oracle=${QUORATE_ORACLE:-$target/oracle} venv=$target/console/playwright-$PLAYWRIGHT axe=$target/console/axe-$AXE
-[ $# != 0 ] || set -- views-{ours,go}
+[ $# != 0 ] || set -- views-{ours,go} demo-ours
 for name; do
-    [[ $name =~ ^(views|million|cost)-(ours|go)$ ]] || { echo "console: no case '$name'" >&2; exit 2; }
+    [[ $name =~ ^(views|million|cost)-(ours|go)$|^demo-ours$ ]] || { echo "console: no case '$name'" >&2; exit 2; }
 done
 
 skip() {

@@ -226,13 +226,14 @@ const LAYERS: &[Layer] = &[
             "proto", "notation",
         ],
     ),
+    layer("demo", "tools/demo", &["console", "ctl", "client", "cobra", "terminal", "proto", "notation"]),
     layer("secret", "tools/secret", &["tls", "cobra", "terminal", "notation"]),
     layer(
         "toolbox",
         "tools/toolbox",
         &[
-            "console", "doctor", "top", "keys", "backup", "trial", "salvage", "secret", "daemon", "config",
-            "proxy", "ctl", "utl", "cobra", "state",
+            "demo", "console", "doctor", "top", "keys", "backup", "trial", "salvage", "secret", "daemon",
+            "config", "proxy", "ctl", "utl", "cobra", "state",
         ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),

@@ -3,7 +3,7 @@
 use std::{net::SocketAddr, rc::Rc};
 
 use backup::{Source, flags::INSTANCE};
-use client::Login;
+use client::{Config, Login};
 use cobra::{
     complain,
     exit::{self, Failure, Outcome, write_line},
@@ -17,10 +17,13 @@ use doctor::ACCEPT;
 use follow::flags::{WORK_DIR, work_dir};
 use notation::os_error;
 use terminal::{line, name};
-use tokio::{net::TcpListener, task::LocalSet};
+use tokio::{
+    net::TcpListener,
+    task::{LocalSet, spawn_local},
+};
 
 use crate::{
-    state::{Console, Settings, Store},
+    state::{Console, Settings, Store, board::Board},
     web::{self, Guard},
 };
 
@@ -54,11 +57,8 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(LocalSet::new().run_until(async {
         let session = Session::open(&mut run)?;
-        let (address, settings) = (address(&run.flags)?, settings(&session, &run.flags)?);
-        let unbound =
-            |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
-        let listener = TcpListener::bind(address).await.map_err(unbound)?;
-        let guard = Guard::new(listener.local_addr().map_err(unbound)?);
+        let (address, settings) = (address(&run.flags)?, settings(session.config, &run.flags)?);
+        let (listener, guard) = listen(address).await?;
         if !address.ip().is_loopback() {
             complain!("Warning: other hosts may reach {address}. Only the secret in the URL keeps them out, and nothing is encrypted.");
         }
@@ -67,6 +67,44 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         write_line(&guard.url())?;
         web::serve(listener, Rc::new(guard), Console::start(settings)).await
     }))
+}
+
+/// Serves a console that may write, as a task of the caller's [`LocalSet`], and returns its URL. It reads no variables.
+///
+/// # Errors
+/// There is no free port, or a directory is unusable.
+pub async fn start_for_demo(
+    config: Config,
+    backup: &str,
+    work_dir: &str,
+    board: Rc<Board>,
+) -> Result<String, Failure> {
+    let mut flags = Flags::new(ctl::GLOBAL.iter().chain(COMMAND.flags));
+    let endpoints = config.endpoints.join(",");
+    for (name, value) in [
+        ("endpoints", endpoints.as_str()),
+        (LABEL.name, "demo"),
+        (WRITE.name, "true"),
+        (BACKUP.name, backup),
+        (WORK_DIR.name, work_dir),
+    ] {
+        flags.set(flags.lookup(name).expect("the console has this flag"), value).map_err(bad_args)?;
+    }
+    // The demo tells its user to export this variable, and etcdctl refuses the flag beside it.
+    let shell = Shell::new(&flags, ["ETCDCTL_ENDPOINTS".to_owned()].into());
+    let settings = Settings { board: Some(board), shell, ..settings(config, &flags)? };
+    let (listener, guard) = listen(address(&flags)?).await?;
+    let url = guard.url();
+    spawn_local(web::serve(listener, Rc::new(guard), Console::start(settings)));
+    Ok(url)
+}
+
+async fn listen(address: SocketAddr) -> Result<(TcpListener, Guard), Failure> {
+    let unbound =
+        |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
+    let listener = TcpListener::bind(address).await.map_err(unbound)?;
+    let guard = Guard::new(listener.local_addr().map_err(unbound)?);
+    Ok((listener, guard))
 }
 
 fn bad_args(message: impl std::fmt::Display) -> Failure {
@@ -84,7 +122,7 @@ fn address(flags: &Flags) -> Result<SocketAddr, Failure> {
     }
 }
 
-fn settings(session: &Session, flags: &Flags) -> Result<Settings, Failure> {
+fn settings(mut config: Config, flags: &Flags) -> Result<Settings, Failure> {
     let timeout = flags.duration("command-timeout").to_std();
     if let Some(name) = ["write-out", "hex"].into_iter().find(|name| flags.changed(name)) {
         return Err(bad_args(format!("the console has no use for --{name}")));
@@ -93,7 +131,6 @@ fn settings(session: &Session, flags: &Flags) -> Result<Settings, Failure> {
     } else if flags.bool(INSTANCE.name) && !flags.changed(BACKUP.name) {
         return Err(bad_args("--instance-credentials needs --backup"));
     }
-    let mut config = session.config.clone();
     // The pages explain every failure.
     if !flags.bool("debug") {
         config.logger = ctl::SILENT_LOGGER;
@@ -117,5 +154,6 @@ fn settings(session: &Session, flags: &Flags) -> Result<Settings, Failure> {
         shell: Shell::of_caller(flags),
         work_dir: work_dir(flags)?,
         store: source.map(|source| Store::new(source, url, flags.bool(INSTANCE.name))),
+        board: None,
     })
 }

@@ -14,4 +14,5 @@ mod state;
 mod views;
 mod web;
 
-pub use command::{COMMAND, run};
+pub use command::{COMMAND, run, start_for_demo};
+pub use state::board::{Board, Report};

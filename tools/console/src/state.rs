@@ -1,5 +1,6 @@
 //! Everything that outlives a request. It lives on one thread; only blocking work gets another.
 
+pub mod board;
 mod drafts;
 pub mod feed;
 pub mod meter;

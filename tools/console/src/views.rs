@@ -5,6 +5,7 @@
 
 pub mod backups;
 mod code;
+pub mod demo;
 pub mod edit;
 pub mod frame;
 pub mod keys;

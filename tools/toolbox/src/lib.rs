@@ -7,6 +7,7 @@
 
 mod overview;
 mod route;
+mod signpost;
 mod table;
 mod tool;
 
@@ -26,6 +27,9 @@ pub fn main() -> ExitCode {
         cobra::finish(complete(&tools, &argv));
         return ExitCode::SUCCESS;
     }
+    if args.is_empty() {
+        signpost::announce_member();
+    }
     let is_known = |word: &[u8]| tool::find(&tools, word).is_some() || overview::has_command(word);
     let tool = match route::route(args, is_known) {
         Route::Member => return daemon::main(),
@@ -33,6 +37,7 @@ pub fn main() -> ExitCode {
         Route::Command(at) => {
             // Only the command knows which of the flags before its name take a value, so the name goes first.
             argv[1..=at + 1].rotate_right(1);
+            cobra::finish(signpost::check(&argv[1..]));
             tool::find(&tools, &argv[1])
         }
     };

@@ -38,8 +38,7 @@ Use \"quorate member-flags\" for a list of a member's flags.
 A tool that connects to a cluster takes etcdctl's flags and ETCDCTL_* variables.
 To read and write keys, and for etcd's other commands, use etcdctl and etcdutl.";
 
-const EXAMPLES: &str =
-    "  quorate --name a --data-dir /var/lib/etcd\n  quorate member stoppable --endpoints 10.0.0.1:2379";
+const EXAMPLES: &str = "  quorate demo\n  quorate --name a --data-dir /var/lib/etcd\n  quorate member stoppable --endpoints 10.0.0.1:2379";
 
 const fn without_arguments(usage: &'static str, short: &'static str, action: Action) -> Command<Action> {
     let positional = Positional::Exactly(0);

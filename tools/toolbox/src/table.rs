@@ -27,6 +27,7 @@ pub fn tools() -> Vec<Tool> {
         Tool::standalone(&secret::COMMAND, secret::run),
         Tool::client(&doctor::COMMAND, doctor::run),
         Tool::client(&console::COMMAND, console::run),
+        Tool::standalone(&demo::COMMAND, demo::run),
     ];
     tools.extend(proxy::PROGRAM.root.children.iter().map(|proxy| Tool::standalone(proxy, |_, _| serve())));
     tools

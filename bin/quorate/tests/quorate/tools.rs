@@ -66,6 +66,20 @@ fn a_mistyped_tool_is_an_error_with_a_suggestion() {
 }
 
 #[test]
+fn a_command_with_another_name_points_there() {
+    for (line, advice) in [
+        ("get key --prefix", "etcdctl get"),
+        ("--endpoints a put key value", "etcdctl put"),
+        ("status", "quorate doctor"),
+        ("ui", "quorate console"),
+        ("-w table member --debug list", "etcdctl member list"),
+    ] {
+        expect(run("quorate", line), 1, &format!("use \"{advice}\""));
+    }
+    assert!(!run("quorate", "").stderr.contains("quorate demo"), "a pipe is no terminal");
+}
+
+#[test]
 fn flags_alone_go_to_the_member() {
     for line in ["", "--name member", "-name verify --debug", "--discovery-srv-name cluster"] {
         expect(run("quorate", line), 1, "failed to verify flags");

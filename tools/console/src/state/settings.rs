@@ -1,11 +1,11 @@
 //! The settings from the command line.
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, rc::Rc, time::Duration};
 
 use client::Config;
 use ctl::Shell;
 
-use super::store::Store;
+use super::{board::Board, store::Store};
 
 pub struct Settings {
     /// Names the cluster and the user. It is escaped for a terminal.
@@ -19,4 +19,6 @@ pub struct Settings {
     pub shell: Shell,
     pub work_dir: PathBuf,
     pub store: Option<Store>,
+    /// Only `quorate demo` has one.
+    pub board: Option<Rc<Board>>,
 }

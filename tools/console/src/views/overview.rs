@@ -9,7 +9,7 @@ use notation::si_size;
 use terminal::{counted, grouped, line, name};
 
 use super::{
-    Part, Reply,
+    Part, Reply, demo,
     frame::{self, Tab},
     widgets::{Tone, badge, clock, command, fact, notice, number, region},
 };
@@ -25,7 +25,11 @@ use crate::{
 const TEXT_CHARS_MAX: usize = 2000;
 
 pub fn page(console: &Console) -> Reply {
-    frame::page(console, Tab::Overview, "Overview", region(&Link::to("overview.part"), content(console)))
+    let content = html! {
+        @if let Some(board) = &console.settings.board { (demo::section(board)) }
+        (region(&Link::to("overview.part"), content(console)))
+    };
+    frame::page(console, Tab::Overview, "Overview", content)
 }
 
 pub fn part(console: &Console, params: &Params) -> Part {

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::{
     link::{Link, Params},
     state::Console,
-    views::{Reply, backups, edit, frame, keys, leases, overview, undo, usage, users},
+    views::{Reply, backups, demo, edit, frame, keys, leases, overview, undo, usage, users},
 };
 
 pub async fn get(console: &Rc<Console>, path: &str, params: Params) -> Reply {
@@ -39,6 +39,9 @@ pub async fn get(console: &Rc<Console>, path: &str, params: Params) -> Reply {
 }
 
 async fn part(console: &Rc<Console>, name: &str, params: &Params) -> Reply {
+    if let ("demo", Some(board)) = (name, &console.settings.board) {
+        return Reply::Part(demo::part(board));
+    }
     Reply::Part(match name {
         "status" => frame::status(console),
         "overview" => overview::part(console, params),
@@ -62,6 +65,9 @@ async fn part(console: &Rc<Console>, name: &str, params: &Params) -> Reply {
 }
 
 pub async fn post(console: &Rc<Console>, path: &str, form: Params) -> Reply {
+    if let ("demo", Some(board)) = (path, &console.settings.board) {
+        return demo::act(board, &form);
+    }
     console.drafts.keep(&form);
     match path {
         "check" => {

@@ -1,0 +1,92 @@
+//! Runs this program as children that end with the demo.
+//!
+//! All children are in the process group of a guard: a shell that kills its group when its pipe from the demo closes. That
+//! covers `kill -9`. A parent-death signal would not, since a member loses it when it restarts itself for a repair.
+
+use std::{
+    env,
+    fs::{self, File},
+    os::unix::process::CommandExt,
+    path::{Path, PathBuf},
+    process::{self, Command, Stdio},
+};
+
+use rustix::process::{Pid, Signal, kill_process};
+
+use crate::error::{Error, Result, cannot};
+
+/// The kernel sends SIGHUP to an orphaned group in which a process is paused.
+const GUARD: &str = "trap '' HUP INT TERM; read line; kill -9 0";
+
+pub struct Children {
+    program: PathBuf,
+    dir: PathBuf,
+    guard: process::Child,
+}
+
+/// Dropping it kills the process.
+pub struct Child {
+    process: process::Child,
+    name: String,
+    log: PathBuf,
+}
+
+impl Children {
+    /// The children run in `dir`, and write their logs there.
+    pub fn new(dir: &Path) -> Result<Children> {
+        let program = env::current_exe().map_err(cannot("find this program"))?;
+        let mut guard = Command::new("/bin/sh");
+        guard.args(["-c", GUARD]).env_clear().process_group(0);
+        guard.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
+        Ok(Children { program, dir: dir.to_owned(), guard: guard.spawn().map_err(cannot("start /bin/sh"))? })
+    }
+
+    /// Runs `quorate` with the words of `line`.
+    pub fn start(&self, name: &str, line: &str) -> Result<Child> {
+        let log = self.dir.join(format!("{name}.log"));
+        let open =
+            || File::options().create(true).append(true).open(&log).map_err(cannot(format!("write {log:?}")));
+        let mut command = Command::new(&self.program);
+        command.arg0("quorate").args(line.split_whitespace()).env_clear().current_dir(&self.dir);
+        command.process_group(self.guard.id().cast_signed());
+        command.stdin(Stdio::null()).stdout(open()?).stderr(open()?);
+        let process = command.spawn().map_err(cannot(format!("start {:?}", self.program)))?;
+        Ok(Child { process, name: name.to_owned(), log })
+    }
+}
+
+impl Drop for Children {
+    fn drop(&mut self) {
+        // Waiting closes the pipe.
+        let _ended = self.guard.wait();
+    }
+}
+
+impl Child {
+    /// Returns `None` while the process runs.
+    pub fn has_succeeded(&mut self) -> Option<bool> {
+        self.process.try_wait().map_or(Some(false), |status| status.map(|status| status.success()))
+    }
+
+    pub fn check_runs(&mut self) -> Result<()> {
+        if self.has_succeeded().is_none() { Ok(()) } else { Err(self.exit_error()) }
+    }
+
+    pub fn exit_error(&self) -> Error {
+        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let last_line = log.lines().last().unwrap_or("nothing; the disk may be full").to_owned();
+        Error::Exited { name: self.name.clone(), last_line }
+    }
+
+    pub fn signal(&mut self, signal: Signal) -> Result<()> {
+        // The ID of an ended process may belong to another one by now.
+        self.check_runs()?;
+        kill_process(Pid::from_child(&self.process), signal).map_err(cannot(format!("signal {}", self.name)))
+    }
+}
+
+impl Drop for Child {
+    fn drop(&mut self) {
+        let _ended = self.process.kill().and_then(|()| self.process.wait());
+    }
+}

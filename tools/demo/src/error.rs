@@ -1,0 +1,34 @@
+//! The errors of the demo.
+
+use std::io;
+
+use cobra::exit::{self, Failure};
+use notation::os_error;
+
+pub type Result<T> = std::result::Result<T, Error>;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("cannot {what}: {}", os_error(.source))]
+    Os { what: String, source: io::Error },
+    #[error(transparent)]
+    Call(#[from] client::Error),
+    #[error("{name} has exited, and its log ends with: {last_line}")]
+    Exited { name: String, last_line: String },
+    #[error("gave up waiting until {0}")]
+    Timeout(&'static str),
+    #[error("{member} lacks {missing} of {expected} keys in {prefix}")]
+    Lost { member: String, prefix: String, missing: usize, expected: usize },
+    #[error("no write was acknowledged")]
+    NoWrites,
+}
+
+pub fn cannot<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> Error {
+    |source| Error::Os { what: what.into(), source: source.into() }
+}
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Failure {
+        Failure::new(exit::ERROR, terminal::line(error.to_string()))
+    }
+}
