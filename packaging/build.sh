@@ -32,7 +32,9 @@ version=$(cargo pkgid --locked --package quorate)
 version=${version##*[#@]}
 # The commit's date replaces the current time: in archives, in the SBOM, and in the __DATE__ that mimalloc compiles in.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
+# Members compare it before one repairs a differing hash, which another build could cause too.
+QUORATE_GIT_SHA=${QUORATE_GIT_SHA:-$(git describe --always --dirty --exclude '*' --abbrev=12)}
+export QUORATE_GIT_SHA SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
 umask 022
 rm -rf "$out"
 mkdir -p "$out/tree" "$target"

@@ -1,4 +1,4 @@
-//! `quorate backup`: ships a member's log to a store, and restores any moment of it. `docs/backup.md` has the format.
+//! `quorate backup`: ships a member's log to a store, and restores any moment of it. `README.md` has the format.
 //!
 //! A *chain* is a folder with one base snapshot and log objects. Each log object names its predecessor's digest, and a
 //! path from the first to a last one is a *line*. Objects never change, and no two have the same name, so writers need

@@ -17,6 +17,8 @@ use crate::{
 
 /// A fault lasts this long, so that the console shows it.
 const LINGER: Duration = Duration::from_secs(6);
+/// After five seconds the peers would close their streams, which is another fault: it can lose a forwarded write.
+const PAUSE: Duration = Duration::from_secs(4);
 /// The client writes for this long before the fault, and after the recovery.
 const MARGIN: Duration = Duration::from_millis(500);
 
@@ -151,7 +153,7 @@ impl Play<'_> {
 
     async fn kill(&mut self) -> Result<()> {
         let old = self.hosts.leader().await?;
-        self.hosts.kill(old);
+        self.hosts.kill(old).await;
         self.tell(format!("Killed the leader {} with SIGKILL.", self.hosts.name(old)));
         let new = self.hosts.leader().await?;
         self.tell(format!("{} leads now.", self.hosts.name(new)));
@@ -164,8 +166,8 @@ impl Play<'_> {
     async fn pause(&mut self) -> Result<()> {
         let n = self.hosts.follower().await?;
         self.hosts.signal(n, Signal::STOP)?;
-        self.tell(format!("Paused {} with SIGSTOP, for {} s.", self.hosts.name(n), LINGER.as_secs()));
-        sleep(LINGER).await;
+        self.tell(format!("Paused {} with SIGSTOP, for {} s.", self.hosts.name(n), PAUSE.as_secs()));
+        sleep(PAUSE).await;
         self.hosts.signal(n, Signal::CONT)?;
         self.hosts.heal().await?;
         self.tell(format!("Resumed {}, and it has caught up.", self.hosts.name(n)));
@@ -192,7 +194,7 @@ impl Play<'_> {
     async fn lose(&mut self) -> Result<()> {
         let n = self.hosts.follower().await?;
         let lost = self.hosts.name(n);
-        self.hosts.destroy(n)?;
+        self.hosts.destroy(n).await?;
         let (new, begun) = (self.hosts.name(n), Instant::now());
         self.tell(format!(
             "Killed {lost} and deleted its disk. The empty host {new} starts with the same settings."

@@ -9,9 +9,11 @@ use std::{
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{self, Command, Stdio},
+    time::Duration,
 };
 
 use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::sleep;
 
 use crate::error::{Error, Result, cannot};
 
@@ -76,6 +78,13 @@ impl Child {
         let log = fs::read_to_string(&self.log).unwrap_or_default();
         let last_line = log.lines().last().unwrap_or("nothing; the disk may be full").to_owned();
         Error::Exited { name: self.name.clone(), last_line }
+    }
+
+    /// A process ends only after its last sync. Unlike a drop, this does not hold up the measured calls meanwhile.
+    pub async fn kill(mut self) {
+        while self.signal(Signal::KILL).is_ok() {
+            sleep(Duration::from_millis(5)).await;
+        }
     }
 
     pub fn signal(&mut self, signal: Signal) -> Result<()> {

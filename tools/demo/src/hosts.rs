@@ -14,7 +14,10 @@ use std::{
 
 use rustix::process::Signal;
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::{
+    task::spawn_blocking,
+    time::{Instant, sleep},
+};
 
 use crate::{
     children::{Child, Children},
@@ -173,8 +176,10 @@ impl Hosts {
         if has_succeeded { Ok(()) } else { Err(tool.exit_error()) }
     }
 
-    pub fn kill(&mut self, n: usize) {
-        self.hosts[n].member = None;
+    pub async fn kill(&mut self, n: usize) {
+        if let Some(member) = self.hosts[n].member.take() {
+            member.kill().await;
+        }
     }
 
     pub fn signal(&mut self, n: usize, signal: Signal) -> Result<()> {
@@ -182,14 +187,16 @@ impl Hosts {
     }
 
     /// Destroys a host. [`Hosts::heal`] starts a new one on its ports, so the user's endpoints stay valid.
-    pub fn destroy(&mut self, n: usize) -> Result<()> {
+    pub async fn destroy(&mut self, n: usize) -> Result<()> {
         let host = &mut self.hosts[n];
-        host.member = None;
-        host.writer = None;
+        for child in [host.member.take(), host.writer.take()].into_iter().flatten() {
+            child.kill().await;
+        }
         let data = self.dir.path().join(&host.name);
         self.named += 1;
         host.name = format!("m{}", self.named);
-        fs::remove_dir_all(&data).map_err(cannot(format!("remove {data:?}")))
+        let remove = move || fs::remove_dir_all(&data).map_err(cannot(format!("remove {data:?}")));
+        spawn_blocking(remove).await.map_err(cannot("remove a host"))?
     }
 
     /// Overwrites some bytes in each page of a member's database. A single page could be free, or be rewritten from memory.
