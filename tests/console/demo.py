@@ -15,6 +15,7 @@ import sys
 import tempfile
 import threading
 import time
+import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -25,6 +26,8 @@ from kit import PATIENCE, until
 from playwright.sync_api import expect
 
 NOBODY = 65534
+# gRPC's FailedPrecondition.
+REFUSED_BY_LEARNER = 9
 # Two clients meet a stall at different moments, on a machine that the browser keeps busy.
 TOLERANCE_MS = 1500
 
@@ -79,7 +82,7 @@ class Demo(Terminal):
 
 @contextlib.contextmanager
 def own_client(demo, folder):
-    """Writes to the members in turn, and passes over one that refuses the connection. Yields the calls: key, milliseconds, success."""
+    """Writes to the members in turn, and passes over a closed port and a learner, as clientv3 does. Yields the calls: key, milliseconds, success."""
     calls, ended = [], threading.Event()
 
     def put(number):
@@ -87,6 +90,9 @@ def own_client(demo, folder):
         for n in range(number, number + 3):
             try:
                 has_succeeded = "header" in demo.call(n % 3, "kv/put", key=key, value="v")
+            except urllib.error.HTTPError as error:
+                if json.load(error)["code"] == REFUSED_BY_LEARNER:
+                    continue
             except OSError as error:
                 if isinstance(getattr(error, "reason", None), ConnectionRefusedError):
                     continue
