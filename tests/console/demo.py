@@ -30,6 +30,8 @@ NOBODY = 65534
 REFUSED_BY_LEARNER = 9
 # Two clients meet a stall at different moments, on a machine that the browser keeps busy.
 TOLERANCE_MS = 1500
+# The calls that a member gets in that time, and that fail if it dies.
+OPEN_CALLS_MAX = 25
 
 
 class Terminal:
@@ -82,7 +84,7 @@ class Demo(Terminal):
 
 @contextlib.contextmanager
 def own_client(demo, folder):
-    """Writes to the members in turn, and passes over a closed port and a learner, as clientv3 does. Yields the calls: key, milliseconds, success."""
+    """Writes to the members in turn, and passes over a closed port and a learner, as clientv3 does. Yields the calls: key, milliseconds, success, member."""
     calls, ended = [], threading.Event()
 
     def put(number):
@@ -97,7 +99,7 @@ def own_client(demo, folder):
                 if isinstance(getattr(error, "reason", None), ConnectionRefusedError):
                     continue
             break
-        calls.append((key, (time.monotonic() - begun) * 1000, has_succeeded))
+        calls.append((key, (time.monotonic() - begun) * 1000, has_succeeded, n % 3))
 
     def write():
         with ThreadPoolExecutor(200) as pool:
@@ -130,8 +132,10 @@ def played(demo, tab, label, name):
         require_equal(int(max(stored).rpartition("/")[2]) + 1, acknowledged + failed)
         require(len(stored) >= acknowledged > 0, "the demo has counted a write that is not there")
         require({call[0] for call in calls if call[2]} <= set(demo.keys(f"/own/{name}", n)), "a write is lost")
-    require(abs(slowest - own_slowest) < TOLERANCE_MS, "the slowest calls differ")
-    require(abs(failed - own_failed) <= len(calls) / 10, "the failed calls differ")
+    # Only this test's client connects for each call, and so waits at a restarted member that listens before it serves.
+    met_by_both = own_slowest if name.endswith("pause") else min(max(call[1] for call in calls if call[3] == n) for n in range(3))
+    require(met_by_both - TOLERANCE_MS < slowest < own_slowest + TOLERANCE_MS, "the slowest calls differ")
+    require(abs(failed - own_failed) <= OPEN_CALLS_MAX, "the failed calls differ")
 
 
 def actions(demo, tab, directory):
