@@ -192,6 +192,18 @@ def ends(demo, end, keeps_files=False):
     require_equal(demo.dir.exists(), keeps_files)
 
 
+def troubles(home):
+    demo = Demo(home)
+    for command in ("user add root:x", "auth enable"):
+        subprocess.run(["etcdctl", f"--endpoints={demo.endpoints[0]}", *command.split()], check=True, capture_output=True, timeout=PATIENCE)
+    demo.type("kill\nquit\n")
+    demo.read("cannot log in.*auth disable")
+    demo.process.wait(PATIENCE)
+    script = 'mount -t tmpfs -o size=32k none "$0" && TMPDIR=$0 quorate demo'
+    done = subprocess.run(["unshare", "--mount", "sh", "-c", script, home], check=False, capture_output=True, text=True, timeout=PATIENCE)
+    require(done.returncode == 1 and "the disk is full" in done.stderr, done)
+
+
 def main():
     directory = Path(sys.argv[2])
     with tempfile.TemporaryDirectory(suffix=" ") as name:
@@ -214,7 +226,9 @@ def main():
         ends(Demo(home), lambda demo: demo.type("\x03"))
         ends(Demo(home), lambda demo: os.close(demo.master))
         ends(Demo(home), lambda demo: demo.type("quit\n"))
-    print("5 actions, 4 ends")
+        ends(Demo(home), lambda demo: demo.type("\x04"))
+        troubles(home)
+    print("5 actions, 5 ends, 2 troubles")
 
 
 main()

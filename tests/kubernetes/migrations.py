@@ -8,6 +8,8 @@ from release import CHART, TAG, Release, expect, fetch, flags
 OUR_IMAGE = ["image.registry=localhost", "image.repository=quorate", f"image.tag={TAG}"]
 VERSIONS = {8: "3.5", 12: "3.6"}
 NO_HOOK = "removeMemberOnContainerTermination=false"
+# A Go leader drops the writes that reach it while it hands over, and Go 3.5 cuts open calls. Only Go members stop in those steps.
+GO_FAILED_MAX = 5
 PASSWORD = "auth.rbac.rootPassword=theirs"
 MILVUS, APISIX = (f"--values=tests/kubernetes/parents/{name}.yaml" for name in ["milvus", "apisix"])
 
@@ -31,9 +33,7 @@ def migrate(r: Release, *values: str) -> None:
 
 def there_and_back(r: Release, layout: int, *values: str) -> None:
     r.ctl("put", "stays", "here")
-    # Go etcd 3.5 can cut an open call as it stops. No Quorate member stops in those steps.
-    go_drains = layout != 8
-    with r.load("to our chart", is_planned=go_drains):
+    with r.load("to our chart", failed_max=GO_FAILED_MAX):
         migrate(r, *values)
     expect("quorate_", fetch(r.url(0, 2381) + "/metrics"))
     expect(f'"etcdcluster":"{VERSIONS[layout]}', fetch(r.url(0, 2379) + "/version"))
@@ -41,7 +41,7 @@ def there_and_back(r: Release, layout: int, *values: str) -> None:
         r.helm("rollback", "1")
         r.await_rollout()
     expect("go_goroutines", fetch(r.url(0, 2379) + "/metrics"))
-    with r.load("our image in their chart", is_planned=go_drains):
+    with r.load("our image in their chart", failed_max=GO_FAILED_MAX):
         r.helm("upgrade", their_chart(layout), "--reuse-values", f"--values=packaging/bitnami/chart-{layout}.yaml", *flags(*OUR_IMAGE))
         r.await_rollout()
     with r.load("lost volume in their chart", is_planned=False):

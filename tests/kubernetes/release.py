@@ -148,7 +148,7 @@ class Release:
         return WORK / "volumes" / until("a volume", lambda: self.get(f"persistentvolumeclaims/{name}")["spec"].get("volumeName"))
 
     @contextlib.contextmanager
-    def load(self, step: str, is_planned: bool = True) -> Iterator[None]:
+    def load(self, step: str, is_planned: bool = True, failed_max: int = 0) -> Iterator[None]:
         """Go's client makes 40 calls a second through the Service. No write may be lost, and no call may fail in a planned step."""
         command = ["drill", self.endpoint(), *self.login, f"--round={step}", "--interval=50ms", f"--tls={self.tls or ''}"]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
@@ -161,7 +161,7 @@ class Release:
             finally:
                 client.kill()
         result = f"{step}: {took:.0f} s, {failed} failed calls, the slowest {slowest} ms, {lost} writes lost, {twice} repeated"
-        if lost or twice or (failed and is_planned):
+        if lost or twice or (failed > failed_max and is_planned):
             raise Failure(result)
         self.say(result)
 

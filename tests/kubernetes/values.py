@@ -15,6 +15,7 @@ WRONG = [
     "autoCompactionMode=hourly", "autoCompactionRetention=1d", "disasterRecovery=true", "removeMemberOnContainerTermination=true",
     "backup.url=/elsewhere", "backup.url=/backup/a", "backup.recipient=PUBLIC_KEY", "recover.pod=other-0", "service.port=70000",
     "extraEnvVars[0].name=A,extraEnvVars[0].value=1", "volumePermissions.enabled=true", "metrics.prometheusRule.enabled=true",
+    "image.tag=3.5.21-debian-12-r5", "recover.pod=my-etcd-0,recover.lost={my-etcd-0}",
 ]
 
 

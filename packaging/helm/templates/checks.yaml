@@ -8,6 +8,10 @@
 {{- $rules := dict
   "image.repository must say where you have pushed Quorate's image"
     (regexMatch "^$|(bitnami[a-z]*|milvusdb)/etcd$" $v.image.repository)
+  "image.tag is one of Bitnami's: empty it, or give the tag of Quorate's image"
+    (regexMatch "-debian-[0-9]+-r[0-9]+$" (toString $v.image.tag))
+  "recover.lost must not list the survivor in recover.pod"
+    (has $v.recover.pod $v.recover.lost)
   "fullnameOverride must shorten the name to 45 characters"
     (and (not $s.isMigration) (or (not $s.live) $v.backup.url) (gt (len $s.name) 45))
   "without a cluster, a password cannot be generated and kept: set auth.rbac.existingSecret, or auth.rbac.create=false"

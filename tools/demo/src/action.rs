@@ -55,13 +55,13 @@ pub static ACTIONS: [Action; 5] = [
         fault: Fault::Damage,
         word: "damage",
         label: "Damage a disk",
-        watch: "Watch the member stop serving, and return with a good copy from a peer.",
+        watch: "Watch the member stop serving, and return with a good copy from a peer. A call that it holds as it stops can fail.",
     },
     Action {
         fault: Fault::Lose,
         word: "lose",
         label: "Lose a host",
-        watch: "Watch the list of members: an empty host joins, and takes the lost one's place.",
+        watch: "Watch the list of members: an empty host joins, and takes the lost one's place. A call that the lost one holds can fail.",
     },
     Action {
         fault: Fault::Delete,

@@ -12,13 +12,18 @@ use std::{
     time::Duration,
 };
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::{
+    fs::statvfs,
+    process::{Pid, Signal, kill_process},
+};
 use tokio::time::sleep;
 
 use crate::error::{Error, Result, cannot};
 
 /// The kernel sends SIGHUP to an orphaned group in which a process is paused.
 const GUARD: &str = "trap '' HUP INT TERM; read line; kill -9 0";
+/// With less room, the disk counts as full. A log may then lack its last line.
+const FREE_BYTES_MIN: u64 = 1 << 20;
 
 pub struct Children {
     program: PathBuf,
@@ -75,8 +80,11 @@ impl Child {
     }
 
     pub fn exit_error(&self) -> Error {
+        if statvfs(&self.log).is_ok_and(|disk| disk.f_bavail * disk.f_frsize < FREE_BYTES_MIN) {
+            return Error::DiskFull(self.name.clone());
+        }
         let log = fs::read_to_string(&self.log).unwrap_or_default();
-        let last_line = log.lines().last().unwrap_or("nothing; the disk may be full").to_owned();
+        let last_line = log.lines().last().unwrap_or("nothing").to_owned();
         Error::Exited { name: self.name.clone(), last_line }
     }
 

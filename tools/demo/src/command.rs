@@ -2,7 +2,7 @@
 
 use std::{
     future::pending,
-    io::{self, BufRead},
+    io::{self, BufRead, IsTerminal},
     rc::Rc,
     thread,
     time::Duration,
@@ -120,4 +120,8 @@ fn read_words(words: &mpsc::Sender<String>) {
     let mut lines = io::stdin().lock().split(b'\n').map_while(Result::ok);
     let _ended =
         lines.try_for_each(|line| words.blocking_send(String::from_utf8_lossy(&line).trim().to_lowercase()));
+    // Ctrl-D ends the demo. The end of a file does not, so that the console can be used alone.
+    if io::stdin().is_terminal() {
+        let _ended = words.blocking_send(QUIT.to_owned());
+    }
 }

@@ -19,6 +19,10 @@ pub enum Error {
     Timeout(&'static str),
     #[error("{member} lacks {missing} of {expected} keys in {prefix}")]
     Lost { member: String, prefix: String, missing: usize, expected: usize },
+    #[error("the demo cannot log in; run \"etcdctl --user root auth disable\"")]
+    Authentication,
+    #[error("{0} has exited, and the disk is full; free some space, or choose another disk with TMPDIR")]
+    DiskFull(String),
     #[error("no write was acknowledged")]
     NoWrites,
 }

@@ -120,8 +120,11 @@ impl Hosts {
             }
         }
         for n in 0..SIZE {
-            let serves = async |hosts: &Hosts| hosts.connect(n).await.ok()?.check_serves().await.ok();
-            self.wait_until("all members serve", serves).await?;
+            let serves = async |hosts: &Hosts| match hosts.connect(n).await.ok()?.check_serves().await {
+                Err(Error::Call(error)) if error.lacks_user() => Some(Err(Error::Authentication)),
+                served => served.ok().map(Ok),
+            };
+            self.wait_until("all members serve", serves).await??;
         }
         for Host { name, client_url, writer, .. } in &mut self.hosts {
             if is_down(writer) {

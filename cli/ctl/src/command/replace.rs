@@ -59,6 +59,12 @@ fn check_quota(successor: &pb::StatusResponse, voter: &pb::StatusResponse) -> Re
         .map_err(|cause| format!("the new member gets no vote: {cause}, and run this command again"))
 }
 
+/// True if the successor would be the only member with an `http` peer URL.
+fn alone_lacks_tls(urls: &[String], members: &[pb::Member]) -> bool {
+    let mut others = members.iter().flat_map(|member| &member.peer_ur_ls).filter(|url| !urls.contains(url));
+    urls.iter().any(|url| url.starts_with("http://")) && others.all(|url| url.starts_with("https://"))
+}
+
 struct Replacement {
     session: Session,
     client: Client,
@@ -77,6 +83,12 @@ impl Replacement {
         };
         let steps = planner.steps(running).map_err(refused)?;
         write_line(&planner.describe(&steps))?;
+        if alone_lacks_tls(&self.options.urls, &members) {
+            complain!(
+                "Warning: the other members use https://, but the host at this http:// URL gets all data without a \
+                 certificate. If that is a mistake, interrupt this command and remove the new learner."
+            );
+        }
         if !resumed {
             self.mark().await;
         }
@@ -271,5 +283,18 @@ mod tests {
         }
         let full = pb::StatusResponse { errors: vec!["alarm:NOSPACE".into()], ..status(0) };
         assert_eq!(check_quota(&status(90), &full), Ok(()));
+    }
+
+    #[test]
+    fn a_plain_successor_among_tls_members_is_noticed() {
+        for (new, other, is_noticed) in [
+            ("http://a:1", "https://b:1", true),
+            ("http://a:1", "http://b:1", false),
+            ("https://a:1", "https://b:1", false),
+        ] {
+            let members =
+                [new, other].map(|url| pb::Member { peer_ur_ls: vec![url.into()], ..Default::default() });
+            assert_eq!(alone_lacks_tls(&[new.into()], &members), is_noticed, "{new} beside {other}");
+        }
     }
 }
