@@ -76,10 +76,13 @@ fn a_lost_quorum_names_the_silent_voters_until_there_is_a_leader() {
     kill(&mut second);
     kill(&mut third);
     survivor.await_log("no leader: 1 of 3 voters answers (quorum1 ", 1);
-    let page = survivor.metrics();
-    assert!(
-        page.mentions("quorate_no_leader_info{reason=\"1 of 3") && page.mentions("quorum2 silent since ")
-    );
+    // The log line can come before the metric.
+    eventually(|| {
+        let page = survivor.metrics();
+        let is_named =
+            page.mentions("quorate_no_leader_info{reason=\"1 of 3") && page.mentions("quorum2 silent since ");
+        is_named.then_some(()).ok_or_else(|| "the metric names no silent voter".to_owned())
+    });
     restart(&mut second, &[]);
     eventually(|| {
         survivor

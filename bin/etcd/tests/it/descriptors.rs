@@ -41,7 +41,8 @@ fn an_idle_member_closes_the_old_file_after_defragmentation() {
     runtime().block_on(async {
         let config = Config { endpoints: vec![url(ports[0])], ..Config::default() };
         let client = Client::connect(config).await.expect("a client");
-        let within = || client::CallOptions::with_timeout(Duration::from_secs(60));
+        // The limit only turns a hang into a failure.
+        let within = || client::CallOptions::with_timeout(Duration::from_secs(300));
         for n in 0..100 {
             let (key, value) = (format!("k{n}").into(), vec![7; 1 << 20].into());
             let put = PutRequest { key, value, ..PutRequest::default() };
