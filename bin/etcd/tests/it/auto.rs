@@ -80,7 +80,9 @@ fn await_metric(nodes: [&Node; 2], series: &str) {
 
 #[test]
 fn a_host_that_lost_its_disk_replaces_its_member_over_tls() {
-    let [a, b, mut c] = found("https", &["--quorate-peers-command=cat hosts", "--peer-auto-tls"]);
+    // A request has one election timeout, and an unoptimized handshake with P-521 keys is slow.
+    let [a, b, mut c] =
+        found("https", &["--quorate-peers-command=cat hosts", "--peer-auto-tls", "--election-timeout=2000"]);
     let before = await_voter(&c);
     restart_empty(&mut c);
     assert_ne!(await_voter(&c), before);
