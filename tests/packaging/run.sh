@@ -407,7 +407,6 @@ compose_keeps_the_old_volume() {
 }
 
 step the_image_runs
-step compose_keeps_the_old_volume
 step the_sbom_is_included
 step quorate_is_installed
 write /etc/systemd/system/etcd-container.service <packaging/systemd/etcd-container.service
@@ -431,6 +430,7 @@ step the_verify_unit_records_a_success
 step the_backup_unit_waits_for_its_mount
 step names_are_found
 step the_journal_is_written_to
+step compose_keeps_the_old_volume
 step a_removed_member_stays_stopped etcd.service
 step a_removed_member_stays_stopped etcd-container.service
 three_hosts
