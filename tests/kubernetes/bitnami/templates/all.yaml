@@ -4,7 +4,7 @@
 {{- $selector := dict "app.kubernetes.io/name" "etcd" "app.kubernetes.io/instance" .Release.Name }}
 {{- $domain := printf "%s-headless.%s.svc.cluster.local" $name .Release.Namespace }}
 {{- $members := list }}
-{{- range until 3 }}{{ $members = append $members (printf "%s-%d=http://%s-%d.%s:2380" $name . $name . $domain) }}{{ end }}
+{{- range until (int $v.replicaCount) }}{{ $members = append $members (printf "%s-%d=http://%s-%d.%s:2380" $name . $name . $domain) }}{{ end }}
 {{- $check := dict "exec" (dict "command" (list "/opt/bitnami/scripts/etcd/healthcheck.sh")) "periodSeconds" 3 "timeoutSeconds" 5 }}
 {{- if $is12 }}
 {{- $_ := set $selector "app.kubernetes.io/component" "etcd" }}
@@ -50,7 +50,7 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata: {name: {{ $name }}}
 spec:
-  replicas: 3
+  replicas: {{ $v.replicaCount }}
   serviceName: {{ $name }}-headless
   podManagementPolicy: Parallel
   selector: {matchLabels: {{ toJson $selector }}}
