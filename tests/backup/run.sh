@@ -44,8 +44,9 @@ run_case() {
     [[ $1 = trial-* ]] || command=(kit up --members 3 --program "$server" --port 2379 --dir "$dir/members" --flag --bcrypt-cost=4
         -- python3 tests/backup/drill.py "${1%-*}" "$server" "$oracle/etcdutl" "$dir")
     rm -rf "$dir" && mkdir -p "$dir"
+    # faketime names its files in /dev/shm by its process ID, which repeats in each namespace.
     if PATH=$bin:$PATH:$stores/bin PYTHONPATH=tests/kit/python timeout -k 10 1200 unshare --net --pid --fork --kill-child \
-        --mount-proc bash -ec 'ip link set lo up; "$@"' - "${command[@]}" >"$dir/log" 2>&1; then
+        --mount-proc bash -ec 'ip link set lo up; mount -t tmpfs none /dev/shm; "$@"' - "${command[@]}" >"$dir/log" 2>&1; then
         printf 'ok      %-16s %4d s  %s\n' "$1" $((SECONDS - begun)) "$(tail -n 1 "$dir/log")"
     else
         tail -n 30 "$dir/log"

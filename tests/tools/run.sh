@@ -46,8 +46,9 @@ run_case() {
     local dir=$target/tools/$1 server=$oracle/etcd begun=$SECONDS
     [[ $1 = *-go ]] || server=$bin/etcd
     rm -rf "$dir" && mkdir -p "$dir"
+    # faketime names its files in /dev/shm by its process ID, which repeats in each namespace.
     if QUORATE_ORACLE=$oracle PATH=$bin:$PATH:$kubernetes/bin PYTHONPATH=tests/kit/python:tests/conformance/kubernetes timeout -k 10 1200 \
-        unshare --net --pid --fork --kill-child --mount-proc bash -ec 'ip link set lo up; "$@"' - \
+        unshare --net --pid --fork --kill-child --mount-proc bash -ec 'ip link set lo up; mount -t tmpfs none /dev/shm; "$@"' - \
         /usr/bin/python3 "tests/tools/${1%-*}.py" "$server" "$dir" >"$dir/log" 2>&1; then
         printf 'ok      %-14s %4d s  %s\n' "$1" $((SECONDS - begun)) "$(tail -n 1 "$dir/log")"
     else
