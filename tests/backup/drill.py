@@ -291,7 +291,7 @@ def main():
     load.start()
     takeover = suffer(writers, history)
     points = history.points.copy()
-    check(min(writers.metric(n, "last_verified_age_seconds") for n in range(3)) < 600, "no chain was verified")
+    until("a chain is verified", lambda: any(writers.metric(n, "last_verified_age_seconds") < 600 for n in range(3)))
     if kind == "directory":
         open_without_quorate()
     else:

@@ -70,6 +70,39 @@ fn a_log_that_was_purged_while_the_store_was_away_is_a_reported_gap() {
 }
 
 #[test]
+fn after_an_outage_a_replaced_host_leaves_the_chain_to_those_that_can_continue_it() {
+    for head_start in [0, 5, 15] {
+        let mut world = World::settled();
+        world.lose_power();
+        world.run(70, 1);
+        world.shared().cluster.replace(0);
+        world.start(0);
+        world.run(head_start, 1);
+        world.start(1);
+        world.run(60, 1);
+        assert_eq!((world.chains().len(), spans(&world).len(), world.metric(0, "gaps_total")), (1, 1, 0.0));
+        world.assert_latest();
+    }
+}
+
+#[test]
+fn a_host_that_is_replaced_while_the_store_is_away_leaves_no_gap() {
+    // The hosts notice the store's return in different orders.
+    for away in (60..72).step_by(2) {
+        let mut world = World::settled();
+        world.store.content().failing_percent = 100;
+        world.writers[0] = None;
+        world.run(5, 1);
+        world.shared().cluster.replace(0);
+        world.start(0);
+        world.run(away, 1);
+        world.store.content().failing_percent = 0;
+        world.run(60, 1);
+        assert_eq!((world.chains().len(), spans(&world).len()), (1, 1), "after {away} s");
+    }
+}
+
+#[test]
 fn two_histories_with_one_revision_are_listed_and_can_be_chosen() {
     let mut world = World::settled();
     world.shared().cluster.restore(false);
@@ -146,7 +179,7 @@ fn a_new_chain_is_the_latest_even_if_its_clock_is_behind() {
     (0..5).for_each(|_| world.shared().cluster.write(20));
     world.shared().cluster.purge(0, 1);
     world.start(0);
-    world.run(30, 1);
+    world.run(60, 1);
     world.run(10, 0);
     let mut latest = world.restore(Target::Latest, "").unwrap();
     assert_eq!(

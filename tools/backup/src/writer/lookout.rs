@@ -23,7 +23,7 @@ use super::{chores::Finding, context::Context, descent, reports::Activity};
 use crate::{
     catalog::{Chain, HOLE, Line},
     error::Error,
-    format::name::{ChainName, Note, Object},
+    format::name::{ChainName, Digest, Note, Object},
     moment::show,
 };
 use rival::Rival;
@@ -31,6 +31,8 @@ use watched::Watched;
 
 /// A host whose log lacks the end of a line leaves it to the others for this long. A new base would leave a gap.
 const TAKEOVER: SignedDuration = SignedDuration::from_secs(50);
+/// It also waits for this many surveys. After an outage of the store or of all hosts, the others have had no time yet.
+const TAKEOVER_SURVEYS: u32 = 3;
 /// Only this many of the newest chains are watched. The members of a cluster that start at once begin one each.
 const CHAINS_WATCHED: usize = 8;
 /// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
@@ -86,6 +88,8 @@ pub struct Lookout {
     deferring_to: Option<u64>,
     /// The chain that has got this host's notes, and the newest one at that time.
     noted: Option<(ChainName, ChainName)>,
+    /// The tip that this host cannot continue, and the surveys that have found so.
+    left: Option<(Digest, u32)>,
 }
 
 enum Kin {
@@ -310,7 +314,8 @@ impl Lookout {
                 "skewed clock: the backup ends in this machine's future"
             );
         }
-        let is_recent = probe.time.duration_since(last.until).abs() < TAKEOVER;
+        let surveys = self.left.filter(|(left, _)| *left == tip.digest).map_or(0, |(_, surveys)| surveys);
+        let is_early = surveys < TAKEOVER_SURVEYS || probe.time.duration_since(last.until).abs() < TAKEOVER;
         let anchor = line.anchors().next();
         let reason = match anchor.map(|anchor| (anchor, anchor.stretch().last)) {
             _ if tip.chain.key != cx.archive.keys.id() => "the keys have changed".to_owned(),
@@ -321,7 +326,8 @@ impl Lookout {
                         Resumption { line: chain.line(anchor), tail, member_id: probe.member_id };
                     return Ok(Advice::Resume(Box::new(resumption)));
                 }
-                Err(follow::Error::Lost(Lost::Skipped(_) | Lost::Purged(_))) if is_recent => {
+                Err(follow::Error::Lost(Lost::Skipped(_) | Lost::Purged(_))) if is_early => {
+                    self.left = Some((tip.digest, surveys + 1));
                     return Ok(Advice::Wait);
                 }
                 Err(follow::Error::Lost(lost)) => lost.to_string(),
