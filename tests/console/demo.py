@@ -148,6 +148,8 @@ def actions(demo, tab, directory):
     with played(demo, tab, "Pause a member", "2-pause"):
         expect(tab.button("Lose a host")).to_be_disabled()
         until("a paused process", lambda: "T" in states())
+        # A second tab may still offer the button. If this action ran, the next would not be the third, and the members would differ.
+        require(tab.page.evaluate("fetch('demo', {method: 'POST', body: new URLSearchParams({position: 3})}).then(reply => reply.ok)"), "no reply")
     with played(demo, tab, "Damage a disk", "3-damage"):
         tab.sees("repaired itself")
     require_equal([b"garbage!" in file.read_bytes() for file in demo.dir.glob("m*/member/snap/damaged/db")], [True])
@@ -196,9 +198,10 @@ def troubles(home):
     demo = Demo(home)
     for command in ("user add root:x", "auth enable"):
         subprocess.run(["etcdctl", f"--endpoints={demo.endpoints[0]}", *command.split()], check=True, capture_output=True, timeout=PATIENCE)
-    demo.type("kill\nquit\n")
+    demo.type("kill\n")
     demo.read("cannot log in.*auth disable")
-    demo.process.wait(PATIENCE)
+    demo.type("quit\n")
+    require_equal(demo.process.wait(PATIENCE), 1)
     script = 'mount -t tmpfs -o size=32k none "$0" && TMPDIR=$0 quorate demo'
     done = subprocess.run(["unshare", "--mount", "sh", "-c", script, home], check=False, capture_output=True, text=True, timeout=PATIENCE)
     require(done.returncode == 1 and "the disk is full" in done.stderr, done)

@@ -76,8 +76,8 @@ fn print(text: &str) {
     let _closed = write_line(&line(text));
 }
 
-/// Plays the demo's action with this `number`, counted from 1.
-pub async fn play(action: &Action, number: u64, hosts: &mut Hosts, board: &Board) {
+/// Plays the demo's action with this `number`, counted from 1. Returns false if it went wrong.
+pub async fn play(action: &Action, number: u64, hosts: &mut Hosts, board: &Board) -> bool {
     board.report.replace(Report { title: action.label, watch: action.watch, ..Report::default() });
     print(&format!("{}. {}", action.label, action.watch));
     let verdict = Play { hosts, board }.measure(action, &format!("/demo/{number}-{}/", action.word)).await;
@@ -86,7 +86,9 @@ pub async fn play(action: &Action, number: u64, hosts: &mut Hosts, board: &Board
         Err(error) => format!("This went wrong: {error}"),
     });
     print("");
+    let is_well = verdict.is_ok();
     board.finish(verdict.map_err(|error| error.to_string()));
+    is_well
 }
 
 struct Play<'a> {

@@ -75,8 +75,12 @@ impl Child {
         self.process.try_wait().map_or(Some(false), |status| status.map(|status| status.success()))
     }
 
+    pub fn runs(&mut self) -> bool {
+        self.has_succeeded().is_none()
+    }
+
     pub fn check_runs(&mut self) -> Result<()> {
-        if self.has_succeeded().is_none() { Ok(()) } else { Err(self.exit_error()) }
+        if self.runs() { Ok(()) } else { Err(self.exit_error()) }
     }
 
     pub fn exit_error(&self) -> Error {
@@ -90,7 +94,7 @@ impl Child {
 
     /// A process ends only after its last sync. Unlike a drop, this does not hold up the measured calls meanwhile.
     pub async fn kill(mut self) {
-        while self.signal(Signal::KILL).is_ok() {
+        while self.runs() && self.process.kill().is_ok() {
             sleep(Duration::from_millis(5)).await;
         }
     }

@@ -25,7 +25,7 @@ use tokio::{
 
 use crate::{
     action::{ACTIONS, play},
-    error::cannot,
+    error::{Error, cannot},
     hosts::{BACKUP, Hosts},
     remote::{self, Remote},
     traffic,
@@ -46,7 +46,7 @@ pub static COMMAND: Command<()> = Command {
 const QUIT: &str = "quit";
 
 /// # Errors
-/// The cluster or the console does not start.
+/// The cluster or the console does not start, or the user quits after an action that went wrong.
 pub fn run(_run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(LocalSet::new().run_until(async {
         let listen = |kind| signal(kind).map_err(cannot("handle signals"));
@@ -83,14 +83,15 @@ async fn serve() -> Outcome {
     ))?;
     let (sender, mut words) = mpsc::channel(1);
     thread::Builder::new().spawn(move || read_words(&sender)).map_err(cannot("start a thread"))?;
+    let mut is_well = true;
     for number in 1.. {
         let position = tokio::select! {
             position = board.next() => position,
             () = obey(&mut words, &board) => break,
         };
-        play(&ACTIONS[position], number, &mut hosts, &board).await;
+        is_well &= play(&ACTIONS[position], number, &mut hosts, &board).await;
     }
-    Ok(())
+    if is_well { Ok(()) } else { Err(Error::ActionFailed.into()) }
 }
 
 fn menu() -> String {

@@ -25,6 +25,8 @@ pub enum Error {
     DiskFull(String),
     #[error("no write was acknowledged")]
     NoWrites,
+    #[error("an action went wrong; see its report above")]
+    ActionFailed,
 }
 
 pub fn cannot<E: Into<io::Error>>(what: impl Into<String>) -> impl FnOnce(E) -> Error {

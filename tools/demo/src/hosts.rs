@@ -106,8 +106,7 @@ impl Hosts {
 
     /// Starts the processes that do not run, as a service manager would, and waits until all members vote and serve.
     pub async fn heal(&mut self) -> Result<()> {
-        let is_down =
-            |child: &mut Option<Child>| child.as_mut().is_none_or(|child| child.check_runs().is_err());
+        let is_down = |child: &mut Option<Child>| !child.as_mut().is_some_and(Child::runs);
         let token = self.dir.path().file_name().unwrap_or_default().display();
         for Host { name, client_url, peer_url, member, .. } in &mut self.hosts {
             if is_down(member) {
