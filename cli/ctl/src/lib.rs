@@ -23,7 +23,7 @@ mod session;
 mod shell;
 
 pub use advertised::check_advertised;
-pub use cli::table::{GLOBAL, membership::quorate};
+pub use cli::table::{GLOBAL, PROGRAM, membership::quorate};
 pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
 pub use session::Session;
@@ -31,5 +31,5 @@ pub use shell::Shell;
 
 /// Runs the command given on the command line, and exits the process if it fails.
 pub fn main() {
-    cobra::main(&cli::table::PROGRAM, command::run);
+    cobra::main(&PROGRAM, command::run);
 }

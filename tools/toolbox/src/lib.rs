@@ -37,7 +37,7 @@ pub fn main() -> ExitCode {
         Route::Command(at) => {
             // Only the command knows which of the flags before its name take a value, so the name goes first.
             argv[1..=at + 1].rotate_right(1);
-            cobra::finish(signpost::check(&argv[1..]));
+            cobra::finish(signpost::check(&argv[1..], is_known(&argv[1])));
             tool::find(&tools, &argv[1])
         }
     };

@@ -6,33 +6,10 @@ use cobra::{
     complain,
     exit::{self, Failure, Outcome},
     parse::Arg,
+    spec::Command,
 };
 
 use crate::route::first_word;
-
-/// The commands that only `etcdctl` has.
-const OF_ETCDCTL: [&str; 20] = [
-    "alarm",
-    "auth",
-    "compaction",
-    "defrag",
-    "del",
-    "endpoint",
-    "get",
-    "lease",
-    "lock",
-    "member add",
-    "member list",
-    "member promote",
-    "member remove",
-    "member update",
-    "put",
-    "role",
-    "snapshot",
-    "txn",
-    "user",
-    "watch",
-];
 
 /// Says what `quorate` without arguments does. A log that a program reads gets no such line.
 pub fn announce_member() {
@@ -43,18 +20,26 @@ pub fn announce_member() {
     }
 }
 
-/// Fails if the command has another name. `args` begin with the command.
-pub fn check(args: &[Arg]) -> Outcome {
+/// Fails if the command has another name. `args` begin with the command, and `is_known` says whether `quorate` has that word.
+pub fn check(args: &[Arg], mut is_known: bool) -> Outcome {
     let mut command = String::from_utf8_lossy(&args[0]).into_owned();
+    let mut of_etcdctl = child(ctl::PROGRAM.root, &args[0]);
     if let ("member", Some(at)) = (command.as_str(), first_word(&args[1..])) {
-        command = format!("member {}", String::from_utf8_lossy(&args[1 + at]));
+        let word = &args[1 + at];
+        command = format!("member {}", String::from_utf8_lossy(word));
+        of_etcdctl = of_etcdctl.and_then(|member| child(member, word));
+        is_known = child(&ctl::quorate::MEMBER, word).is_some();
     }
     let advice = match command.as_str() {
         "get" => r#""etcdctl get", or "quorate ls" and "quorate show""#.to_owned(),
         "status" | "health" => format!(r#""quorate doctor", or "etcdctl endpoint {command}""#),
         "ui" | "web" | "dashboard" => r#""quorate console""#.to_owned(),
-        command if OF_ETCDCTL.contains(&command) => format!(r#""etcdctl {command}""#),
+        command if of_etcdctl.is_some() && !is_known => format!(r#""etcdctl {command}""#),
         _ => return Ok(()),
     };
     Err(Failure::new(exit::ERROR, format!(r#"unknown command "{command}" for "quorate"; use {advice}"#)))
+}
+
+fn child<A>(parent: &Command<A>, name: &[u8]) -> Option<&'static Command<A>> {
+    parent.children.iter().find(|child| child.name().as_bytes() == name)
 }

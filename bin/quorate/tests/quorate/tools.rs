@@ -70,6 +70,7 @@ fn a_command_with_another_name_points_there() {
     for (line, advice) in [
         ("get key --prefix", "etcdctl get"),
         ("--endpoints a put key value", "etcdctl put"),
+        ("move-leader 1", "etcdctl move-leader"),
         ("status", "quorate doctor"),
         ("ui", "quorate console"),
         ("-w table member --debug list", "etcdctl member list"),
