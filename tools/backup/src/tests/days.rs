@@ -74,13 +74,16 @@ fn after_an_outage_a_replaced_host_leaves_the_chain_to_those_that_can_continue_i
     for head_start in [0, 5, 15] {
         let mut world = World::settled();
         world.lose_power();
-        world.run(70, 1);
+        world.run(35, 1);
+        let meanwhile = world.shared().cluster.replica().revision();
+        world.run(35, 1);
         world.shared().cluster.replace(0);
         world.start(0);
         world.run(head_start, 1);
         world.start(1);
         world.run(60, 1);
-        assert_eq!((world.chains().len(), spans(&world).len(), world.metric(0, "gaps_total")), (1, 1, 0.0));
+        assert_eq!((world.chains().len(), world.metric(0, "gaps_total")), (1, 0.0));
+        assert_eq!(world.restore(Target::Revision(meanwhile), "").unwrap().replica.revision(), meanwhile);
         world.assert_latest();
     }
 }
