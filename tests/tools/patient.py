@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from kit import Failure, until
 from kit.cluster import Cluster
 
-PASSWORD = "secret"
+PASSWORD = "never-printed"
 # The conditions that do not hold in the staged troubles. All others do.
 ALTERNATIVES = ("If its data is lost", "If they run", "To see")
 

@@ -44,8 +44,8 @@ def fill(cluster: Patient, size: int, key: Callable[[int], str]) -> None:
     for count in range(1000):
         if not cluster.try_ctl("put", key(count), text=VALUE):
             return
-        # A snapshot waits until the file has the value.
-        if (count + 8) * len(VALUE) > size and size < QUOTA:
+        # A snapshot waits until the file has the value. Free pages can make the file much larger than the values.
+        if 2 * count * len(VALUE) > size and size < QUOTA:
             cluster.ctl("snapshot", "save", "filled.db")
             if (cluster.directory / "filled.db").stat().st_size >= size:
                 return
