@@ -131,9 +131,9 @@ client() {
     under_kit "$name" "$limit" "$bin/etcd" -- "$@"
 }
 
-# install COMMAND PACKAGE: installs the Debian package if the command is missing. Fails without root or apt.
+# install COMMAND PACKAGE: installs the Debian package if the command, or the file of this absolute path, is missing. Fails without root or apt.
 install() {
-    if have "$1"; then return; fi
+    if have "$1" || [[ $1 = /* && -f $1 ]]; then return; fi
     have apt-get && [ "$(id -u)" = 0 ] || return 1
     { apt-get -q install -y "$2" || { apt-get -q update && apt-get -q install -y "$2"; }; } >"$logs/$2.log" 2>&1
 }
@@ -277,7 +277,8 @@ clients() {
     fi
 
     # Clients in other languages.
-    if wanted rust-client && install protoc protobuf-compiler; then
+    if wanted rust-client && install protoc protobuf-compiler \
+        && install /usr/include/google/protobuf/descriptor.proto libprotobuf-dev; then
         local built=$logs/rust-client-target
         rust=(--manifest-path "$here/rust-client/Cargo.toml")
         step rust-client-build 600 env CARGO_TARGET_DIR="$built" \
