@@ -163,9 +163,14 @@ def actions(demo, tab, directory):
     audit(tab, "3 of 3 members answer")
     tab.page.screenshot(path=directory / "demo.png")
 
-    restore = ["quorate", "backup", "restore", f"--from={demo.dir}/backup", f"--output={directory}/restored.db"]
-    subprocess.run(restore, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE)
-    require(b"/demo/4-lose/" in (directory / "restored.db").read_bytes(), "the backup has not followed")
+    def has_followed():
+        output = directory / "restored.db"
+        output.unlink(missing_ok=True)
+        restore = ["quorate", "backup", "restore", f"--from={demo.dir}/backup", f"--output={output}"]
+        subprocess.run(restore, check=True, stdout=subprocess.DEVNULL, timeout=PATIENCE)
+        return b"/demo/4-lose/" in output.read_bytes()
+    # If the lost host was the writer, another takes over within a minute.
+    until("the backup has followed", has_followed, seconds=60)
 
     demo.type("nonsense\ndelete\n")
     demo.read("Type one of these words")
