@@ -58,3 +58,19 @@ impl Board {
         self.current.set(None);
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_action_is_refused_until_the_first_has_ended() {
+        let board = Board::new(vec!["kill", "pause"]);
+        assert!(!board.ask(2));
+        assert!(board.ask(0));
+        assert!(!board.ask(1));
+        assert_eq!(board.current.get(), Some(0));
+        board.finish(Err("failed".into()));
+        assert!(board.ask(1));
+    }
+}
