@@ -159,7 +159,7 @@ fn first_word(args: &[Arg], flags: &Flags) -> Option<usize> {
 
 /// Returns the child named `word`, or unless `strict` is set, the only child whose name starts with it.
 fn child_named<A>(command: &'static Command<A>, word: &[u8], strict: bool) -> Option<&'static Command<A>> {
-    if let Some(exact) = command.children.iter().find(|child| child.name().as_bytes() == word) {
+    if let Some(exact) = command.child(word) {
         return Some(exact);
     }
     let mut matches =

@@ -79,6 +79,12 @@ impl<A> Command<A> {
         self.usage.split(' ').next().unwrap_or("")
     }
 
+    /// The subcommand with exactly this name.
+    #[must_use]
+    pub fn child(&self, name: &[u8]) -> Option<&'static Command<A>> {
+        self.children.iter().find(|child| child.name().as_bytes() == name)
+    }
+
     /// The subcommands that are not hidden, sorted by name.
     #[must_use]
     pub fn sorted_children(&self) -> Vec<&'static Command<A>> {

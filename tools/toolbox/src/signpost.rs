@@ -6,7 +6,6 @@ use cobra::{
     complain,
     exit::{self, Failure, Outcome},
     parse::Arg,
-    spec::Command,
 };
 
 use crate::route::first_word;
@@ -23,12 +22,12 @@ pub fn announce_member() {
 /// Fails if the command has another name. `args` begin with the command, and `is_known` says whether `quorate` has that word.
 pub fn check(args: &[Arg], mut is_known: bool) -> Outcome {
     let mut command = String::from_utf8_lossy(&args[0]).into_owned();
-    let mut of_etcdctl = child(ctl::PROGRAM.root, &args[0]);
+    let mut of_etcdctl = ctl::PROGRAM.root.child(&args[0]);
     if let ("member", Some(at)) = (command.as_str(), first_word(&args[1..])) {
         let word = &args[1 + at];
         command = format!("member {}", String::from_utf8_lossy(word));
-        of_etcdctl = of_etcdctl.and_then(|member| child(member, word));
-        is_known = child(&ctl::quorate::MEMBER, word).is_some();
+        of_etcdctl = of_etcdctl.and_then(|member| member.child(word));
+        is_known = ctl::quorate::MEMBER.child(word).is_some();
     }
     let advice = match command.as_str() {
         "get" => r#""etcdctl get", or "quorate ls" and "quorate show""#.to_owned(),
@@ -38,8 +37,4 @@ pub fn check(args: &[Arg], mut is_known: bool) -> Outcome {
         _ => return Ok(()),
     };
     Err(Failure::new(exit::ERROR, format!(r#"unknown command "{command}" for "quorate"; use {advice}"#)))
-}
-
-fn child<A>(parent: &Command<A>, name: &[u8]) -> Option<&'static Command<A>> {
-    parent.children.iter().find(|child| child.name().as_bytes() == name)
 }
