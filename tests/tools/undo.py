@@ -60,7 +60,16 @@ def undo(api: ApiServer, expected: dict, *flags: str) -> None:
     require(listed(api) == expected, "kubectl lists other ConfigMaps than before")
     # This list comes from the API server's cache, which only its watch can have filled.
     until("the cache has the ConfigMaps", lambda: len(json.loads(api.kubectl("get", "--raw", f"{URL}?resourceVersion=0"))["items"]) == COUNT)
+    check_reconnect(api)
     require("nothing to write" in quorate("undo", PREFIX, *flags), "a second run would write")
+
+
+def check_reconnect(api: ApiServer) -> None:
+    """A watcher that has lost its connection after one of the restored objects gets the later ones."""
+    seen, *later = [item["metadata"] for item in json.loads(api.kubectl("get", "--raw", URL))["items"][-10:]]
+    events = api.kubectl("get", "--raw", f"{URL}?watch=1&timeoutSeconds=5&resourceVersion={seen['resourceVersion']}")
+    names = [json.loads(line)["object"]["metadata"].get("name") for line in events.splitlines()]
+    require(names == [it["name"] for it in later], f"after {seen['name']}, a watcher gets {names}")
 
 
 def from_history(api: ApiServer) -> None:

@@ -138,12 +138,12 @@ impl Report {
         for skipped in &applied.skipped_keys {
             text += &format!("  {}: {}\n", name(&skipped.key), skipped.reason.text());
         }
-        text + &draw_rest(applied.skipped, applied.skipped_keys.len())
-            + &draw_way_back(&applied.revisions, undo, shell)
+        text + &draw_rest(applied.skipped, applied.skipped_keys.len()) + &draw_way_back(applied, undo, shell)
     }
 }
 
-fn draw_way_back(runs: &[(i64, i64)], undo: Undo<'_>, shell: &Shell) -> String {
+fn draw_way_back(applied: &Applied, undo: Undo<'_>, shell: &Shell) -> String {
+    let runs = &applied.revisions[..];
     let command = |&(first, last): &(i64, i64)| {
         let mut flags =
             if first == last { format!("--revision {first}") } else { format!("--revision {first}-{last}") };
@@ -155,7 +155,8 @@ fn draw_way_back(runs: &[(i64, i64)], undo: Undo<'_>, shell: &Shell) -> String {
     match runs {
         [] => String::new(),
         [run] => format!("To take this undo back: {}\n", command(run)),
-        [(first, _), .., (_, last)] if runs.len() > RUNS_MAX => {
+        // The command for one run would keep a key that a later run has written again.
+        [(first, _), .., (_, last)] if runs.len() > RUNS_MAX || applied.written_twice > 0 => {
             format!(
                 "To take this undo back, with what others wrote there meanwhile: {}\n",
                 command(&(*first, *last))

@@ -1,4 +1,7 @@
 //! Writes a plan, in transactions that compare the mod revision of each of their keys.
+//!
+//! Kubernetes assumes that a revision changes one object. A watcher that reconnects goes on after the revision of the last
+//! object that it has seen, and never sees the others of that transaction. So each object gets a revision of its own.
 
 use std::{ops::ControlFlow, time::Duration};
 
@@ -9,9 +12,9 @@ use terminal::Raw;
 
 use super::{
     comparison::{Action, Comparison, is_equivalent},
-    order::{Held, arrange},
+    order::{Held, Turn, arrange},
     plan::Plan,
-    request::Undo,
+    request::{Past, Undo},
     rows,
     write::Write,
 };
@@ -41,6 +44,8 @@ pub struct Applied {
     pub skipped_keys: Vec<Skipped>,
     /// The first and the last revision of each run of writes that no other client has interrupted.
     pub revisions: Vec<(i64, i64)>,
+    /// Objects of Kubernetes that shared a transaction with their owner, and were then written again alone.
+    pub written_twice: u64,
     /// The error that ended the run early.
     #[serde(skip)]
     pub error: Option<Error>,
@@ -135,44 +140,60 @@ impl Writer<'_> {
                     let Write { key, mod_revision, .. } = Write::new(&mismatch);
                     held.push(Held { key, mod_revision, object });
                 }
-                _ => self.queue(vec![Write::new(&mismatch)]).await?,
+                (Action::Delete, Some(_)) => self.write(vec![Write::new(&mismatch)]).await?,
+                (_, None) => self.queue(Write::new(&mismatch)).await?,
             }
         }
+        self.flush().await?;
         for (at, wave) in arrange(held).chunk_by(|a, b| a.0.wave == b.0.wave).enumerate() {
             if at > 0 {
-                self.flush().await?;
                 tokio::time::sleep(WAVE_PAUSE).await;
             }
             for family in wave.chunk_by(|a, b| a.0.family == b.0.family).flat_map(|it| it.chunks(BATCH_KEYS))
             {
                 show(&self.applied)?;
-                let mut writes = Vec::new();
-                for (_, Held { key, mod_revision, .. }) in family {
-                    let lost = || Error::NotFound { key: Raw(key.clone()), revision: undo.past.revision() };
-                    let past = rows::get(self.cluster, key, undo.past).await?.ok_or_else(lost)?;
-                    writes.push(Write { key: key.clone(), mod_revision: *mod_revision, past: Some(past) });
-                }
-                self.queue(writes).await?;
+                self.write_family(family, undo.past).await?;
             }
         }
-        self.flush().await
-    }
-
-    /// Adds writes that should share a transaction.
-    async fn queue(&mut self, writes: Vec<Write>) -> Result<(), Error> {
-        let bytes: usize = writes.iter().map(Write::bytes).sum();
-        if self.batch.len() + writes.len() > self.keys_max || self.batch_bytes + bytes > self.bytes_max {
-            self.flush().await?;
-        }
-        self.batch_bytes += bytes;
-        self.batch.extend(writes);
         Ok(())
     }
 
-    /// Writes or skips each key, in their order. A refused transaction is halved, until it passes or has only one key.
+    /// Writes the objects together. All but the first are then written again, one by one, unless they have changed.
+    async fn write_family(&mut self, family: &[(Turn, Held)], state: Past<'_>) -> Result<(), Error> {
+        let mut writes = Vec::new();
+        for (_, Held { key, mod_revision, .. }) in family {
+            let lost = || Error::NotFound { key: Raw(key.clone()), revision: state.revision() };
+            let past = Some(rows::get(self.cluster, key, state).await?.ok_or_else(lost)?);
+            writes.push(Write { key: key.clone(), mod_revision: *mod_revision, past, is_repeat: false });
+        }
+        self.write(writes.clone()).await?;
+        for write in writes.into_iter().skip(1) {
+            let (present, _) = self.cluster.get(&write.key, 0).await?;
+            if let Some(row) = present.filter(|row| is_equivalent(Some(row), write.past.as_ref())) {
+                self.write(vec![Write { mod_revision: row.mod_revision, is_repeat: true, ..write }]).await?;
+            }
+        }
+        Ok(())
+    }
+
+    async fn queue(&mut self, write: Write) -> Result<(), Error> {
+        if self.batch.len() >= self.keys_max || self.batch_bytes + write.bytes() > self.bytes_max {
+            self.flush().await?;
+        }
+        self.batch_bytes += write.bytes();
+        self.batch.push(write);
+        Ok(())
+    }
+
     async fn flush(&mut self) -> Result<(), Error> {
-        let mut pending = vec![std::mem::take(&mut self.batch)];
+        let batch = std::mem::take(&mut self.batch);
         self.batch_bytes = 0;
+        self.write(batch).await
+    }
+
+    /// Writes or skips each key, in their order. A refused transaction is halved, until it passes or has only one key.
+    async fn write(&mut self, batch: Vec<Write>) -> Result<(), Error> {
+        let mut pending = vec![batch];
         let mut attempts = 0;
         while let Some(mut batch) = pending.pop() {
             if batch.is_empty() {
@@ -225,7 +246,12 @@ impl Writer<'_> {
                 Some((_, last)) if *last + 1 == revision => *last = revision,
                 _ => self.applied.revisions.push((revision, revision)),
             }
-            self.applied.written += batch.drain(..).count() as u64;
+            for write in batch.drain(..) {
+                match write.is_repeat {
+                    true => self.applied.written_twice += 1,
+                    false => self.applied.written += 1,
+                }
+            }
             return Ok(());
         }
         let success = batch.iter().map(Write::read).collect();
@@ -240,6 +266,8 @@ impl Writer<'_> {
             let row = found.kvs.first();
             if row.map_or(0, |row| row.mod_revision) == write.mod_revision {
                 batch.push(write);
+            } else if write.is_repeat {
+                // The other write has given the object a revision of its own.
             } else if is_equivalent(row, write.past.as_ref()) {
                 self.applied.already_written += 1;
             } else {

@@ -8,12 +8,15 @@ use proto::{
 use super::comparison::Mismatch;
 use crate::edit::guard;
 
+#[derive(Clone)]
 pub struct Write {
     pub key: Vec<u8>,
     /// The mod revision that the key must still have; 0 if it must not exist.
     pub mod_revision: i64,
     /// `None` deletes the key.
     pub past: Option<KeyValue>,
+    /// True if the key already has this state, and only needs a new revision.
+    pub is_repeat: bool,
 }
 
 impl Write {
@@ -28,6 +31,7 @@ impl Write {
             key: mismatch.row().key.to_vec(),
             mod_revision: mismatch.present.as_ref().map_or(0, |row| row.mod_revision),
             past: mismatch.past.as_ref().map(copy),
+            is_repeat: false,
         }
     }
 

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 
@@ -118,6 +118,29 @@ fn a_namespace_comes_back_from_before_its_deletion_began() {
             && !applied.contains("lost that key"),
         "{applied}"
     );
+}
+
+#[test]
+fn each_object_of_kubernetes_ends_with_a_revision_of_its_own() {
+    let fixture = Fixture::new("");
+    for (name, owner) in [("map-a", "-"), ("map-b", "-"), ("set-a", "web"), ("set-b", "web"), ("web", "-")] {
+        let metadata = json!({"uid": name, "ownerReferences": [{"uid": owner}]});
+        let object = json!({"apiVersion": "v1", "kind": "Thing", "metadata": metadata});
+        fixture.put(format!("/registry/{name}"), object.to_string());
+    }
+    let before = fixture.ctl("get --prefix /");
+    fixture.ctl("del --prefix /");
+    let applied = fixture.expect("undo --revision 7 --apply", 0, "Wrote 5 keys");
+    assert_eq!(fixture.ctl("get --prefix /"), before);
+    let read = || serde_json::from_str::<Value>(&fixture.ctl("get --prefix / -w json")).unwrap();
+    let column = |field: &str| -> Value {
+        read()["kvs"].as_array().unwrap().iter().map(|it| it[field].clone()).collect()
+    };
+    assert_eq!(column("create_revision"), json!([8, 9, 10, 10, 10]));
+    assert_eq!(column("mod_revision"), json!([8, 9, 11, 12, 10]));
+    follow(&fixture, &applied);
+    assert_eq!(fixture.ctl("get --prefix /"), "");
+    assert_eq!(read()["header"]["revision"], 12 + 5);
 }
 
 #[test]
