@@ -33,6 +33,8 @@ const ATTEMPTS_MAX: u32 = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The time in which Kubernetes' controllers notice one wave of objects.
 const WAVE_PAUSE: Duration = Duration::from_secs(1);
+const SHARED_REVISION: &str = "Some objects may share a revision, so that a controller misses them. \
+                               Finish the undo, and then restart Kubernetes' controllers.";
 
 #[derive(Debug, Default, Serialize)]
 pub struct Applied {
@@ -46,6 +48,8 @@ pub struct Applied {
     pub revisions: Vec<(i64, i64)>,
     /// Objects of Kubernetes that shared a transaction with their owner, and were then written again alone.
     pub written_twice: u64,
+    /// Set if the run has ended early in a way that another run may not mend.
+    pub warning: Option<&'static str>,
     /// The error that ended the run early.
     #[serde(skip)]
     pub error: Option<Error>,
@@ -152,7 +156,13 @@ impl Writer<'_> {
             for family in wave.chunk_by(|a, b| a.0.family == b.0.family).flat_map(|it| it.chunks(BATCH_KEYS))
             {
                 show(&self.applied)?;
-                self.write_family(family, undo.past).await?;
+                let written = self.applied.written;
+                if let Err(error) = self.write_family(family, undo.past).await {
+                    // After other errors, the failed transaction may have been applied.
+                    let is_untouched = error.is_denied() && self.applied.written == written;
+                    self.applied.warning = (family.len() > 1 && !is_untouched).then_some(SHARED_REVISION);
+                    return Err(error);
+                }
             }
         }
         Ok(())

@@ -120,13 +120,37 @@ fn a_namespace_comes_back_from_before_its_deletion_began() {
     );
 }
 
+fn put_owned(fixture: &Fixture, name: &str, owner: &str) {
+    let metadata = json!({"uid": name, "ownerReferences": [{"uid": owner}]});
+    let object = json!({"apiVersion": "v1", "kind": "Thing", "metadata": metadata});
+    fixture.put(format!("/registry/{name}"), object.to_string());
+}
+
+#[test]
+fn an_undo_that_stops_among_the_dependents_of_an_owner_warns() {
+    let fixture = Fixture::new("--max-txn-ops=2");
+    for (name, owner) in [("a", "-"), ("b", "a"), ("c", "a"), ("d", "a")] {
+        put_owned(&fixture, name, owner);
+    }
+    fixture.ctl("del --prefix /");
+    for line in
+        ["user add root:p", "user grant-role root root", "user add u:p", "role add r", "user grant-role u r"]
+    {
+        fixture.ctl(line);
+    }
+    fixture.ctl("role grant-permission r --prefix read /");
+    fixture.ctl("auth enable");
+    let undo = "undo /registry/ --to-revision 5 --apply --user u:p";
+    assert!(!fixture.expect(undo, 1, "Wrote 0 keys").contains("share a revision"));
+    fixture.ctl("role grant-permission r write /registry/a /registry/c --user root:p");
+    fixture.expect(undo, 1, "Wrote 2 keys.\nWarning: Some objects may share a revision");
+}
+
 #[test]
 fn each_object_of_kubernetes_ends_with_a_revision_of_its_own() {
     let fixture = Fixture::new("");
     for (name, owner) in [("map-a", "-"), ("map-b", "-"), ("set-a", "web"), ("set-b", "web"), ("web", "-")] {
-        let metadata = json!({"uid": name, "ownerReferences": [{"uid": owner}]});
-        let object = json!({"apiVersion": "v1", "kind": "Thing", "metadata": metadata});
-        fixture.put(format!("/registry/{name}"), object.to_string());
+        put_owned(&fixture, name, owner);
     }
     let before = fixture.ctl("get --prefix /");
     fixture.ctl("del --prefix /");
