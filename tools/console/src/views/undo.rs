@@ -284,7 +284,7 @@ fn outcome(console: &Console, applied: &Applied) -> Markup {
     };
     html! {
         (notice(tone, &format!("Wrote {}.", counted(applied.written, "key")), rest))
-        @if let Some(warning) = applied.warning { (notice(Tone::Warning, "Warning:", html! { (warning) })) }
+        @if let Some(warning) = &applied.warning { (notice(Tone::Warning, "Warning:", html! { (warning.message) })) }
         ul.steps {
             @for skipped in &applied.skipped_keys {
                 li {

@@ -129,7 +129,7 @@ impl Report {
     pub fn draw_applied(&self, undo: Undo<'_>, shell: &Shell) -> String {
         let Some(applied) = &self.applied else { return String::new() };
         let mut text = format!("Wrote {}.\n", counted(applied.written, "key"));
-        text.extend(applied.warning.map(|warning| format!("Warning: {warning}\n")));
+        text.extend(applied.warning.iter().map(|warning| format!("Warning: {}\n", warning.message)));
         if applied.already_written > 0 {
             text += &format!("Found {} already written.\n", counted(applied.already_written, "key"));
         }

@@ -16,6 +16,7 @@ use super::{
     plan::Plan,
     request::{Past, Undo},
     rows,
+    warnings::Warning,
     write::Write,
 };
 use crate::{
@@ -33,8 +34,6 @@ const ATTEMPTS_MAX: u32 = 10;
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
 /// The time in which Kubernetes' controllers notice one wave of objects.
 const WAVE_PAUSE: Duration = Duration::from_secs(1);
-const SHARED_REVISION: &str = "Some objects may share a revision, so that a controller misses them. \
-                               Finish the undo, and then restart Kubernetes' controllers.";
 
 #[derive(Debug, Default, Serialize)]
 pub struct Applied {
@@ -49,7 +48,7 @@ pub struct Applied {
     /// Objects of Kubernetes that shared a transaction with their owner, and were then written again alone.
     pub written_twice: u64,
     /// Set if the run has ended early in a way that another run may not mend.
-    pub warning: Option<&'static str>,
+    pub warning: Option<Warning>,
     /// The error that ended the run early.
     #[serde(skip)]
     pub error: Option<Error>,
@@ -160,7 +159,7 @@ impl Writer<'_> {
                 if let Err(error) = self.write_family(family, undo.past).await {
                     // After other errors, the failed transaction may have been applied.
                     let is_untouched = error.is_denied() && self.applied.written == written;
-                    self.applied.warning = (family.len() > 1 && !is_untouched).then_some(SHARED_REVISION);
+                    self.applied.warning = (family.len() > 1 && !is_untouched).then(Warning::shared_revision);
                     return Err(error);
                 }
             }

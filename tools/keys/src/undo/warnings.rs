@@ -24,10 +24,18 @@ const CIPHERS_MAX: usize = 16;
 
 #[derive(Clone, Debug, Serialize)]
 pub struct Warning {
-    /// `sibling`, `owner` or `encryption-key`.
+    /// `sibling`, `owner`, `encryption-key` or `shared-revision`.
     pub id: &'static str,
     /// Escaped for a terminal.
     pub message: String,
+}
+
+impl Warning {
+    pub(super) fn shared_revision() -> Warning {
+        let message = "Some objects may share a revision, so that a controller misses them. \
+                       Finish the undo, and then restart Kubernetes' controllers.";
+        Warning { id: "shared-revision", message: message.to_owned() }
+    }
 }
 
 #[derive(Default)]

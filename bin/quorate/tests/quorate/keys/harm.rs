@@ -144,6 +144,8 @@ fn an_undo_that_stops_among_the_dependents_of_an_owner_warns() {
     assert!(!fixture.expect(undo, 1, "Wrote 0 keys").contains("share a revision"));
     fixture.ctl("role grant-permission r write /registry/a /registry/c --user root:p");
     fixture.expect(undo, 1, "Wrote 2 keys.\nWarning: Some objects may share a revision");
+    fixture.ctl("del --prefix / --user root:p");
+    fixture.expect(&format!("{undo} -w json"), 1, r#""warning":{"id":"shared-revision","#);
 }
 
 #[test]
