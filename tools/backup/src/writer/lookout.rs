@@ -34,6 +34,7 @@ const TAKEOVER: SignedDuration = SignedDuration::from_secs(50);
 /// It also waits for this many surveys. After an outage of the store or of all hosts, the others have had no time yet.
 const TAKEOVER_SURVEYS: u32 = 3;
 /// Only this many of the newest chains are watched. The members of a cluster that start at once begin one each.
+/// Unfinished chains do not count: a writer that keeps dying leaves one each time, and they would hide the chain to continue.
 const CHAINS_WATCHED: usize = 8;
 /// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
 const TRUST: Duration = Duration::from_secs(600);
@@ -174,17 +175,21 @@ impl Lookout {
         let all = cx.archive.chains()?;
         cx.check_key(&all)?;
         let oldest = self.chains.keys().next().or(all.last()).copied().filter(|_| !self.is_thorough);
-        let is_watched = |(age, name): &(usize, ChainName)| {
-            *age < CHAINS_WATCHED && Some(*name) >= oldest || Some(*name) == own
-        };
-        let names: Vec<ChainName> =
-            all.into_iter().rev().enumerate().filter(is_watched).map(|(_, name)| name).collect();
-        self.chains.retain(|name, _| names.contains(name));
+        self.chains.retain(|name, _| all.contains(name));
         let furthest = self.furthest();
-        for name in names {
+        let mut finished = 0;
+        for name in all.into_iter().rev() {
+            let is_watched = finished < CHAINS_WATCHED && Some(name) >= oldest || Some(name) == own;
+            if !is_watched {
+                self.chains.remove(&name);
+                continue;
+            }
             match self.chains.get_mut(&name) {
                 Some(watched) => watched.refresh(cx, [own, furthest].contains(&Some(name)))?,
                 None => _ = self.chains.insert(name, Watched::load(cx, name)?),
+            }
+            if !self.chains[&name].chain.is_unfinished() {
+                finished += 1;
             }
         }
         Ok(())
