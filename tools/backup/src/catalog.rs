@@ -18,6 +18,10 @@ use crate::{
     format::name::{ChainName, Digest, End, Kind, Note, Object},
 };
 
+/// The chain that a cluster writes is among this many of the newest finished ones, since hosts that start at once begin one each.
+/// Any number of unfinished ones may be newer: a writer that dies during a new base leaves one each time.
+/// This only saves listings. Nothing that leads to a deletion may rest on it.
+pub const CHAINS_RECENT: usize = 8;
 /// A listing of a chain's end begins this early, to find the objects of a writer whose clock is behind.
 const LOOK_BACK: SignedDuration = SignedDuration::from_mins(2);
 

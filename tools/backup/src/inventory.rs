@@ -4,14 +4,11 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, Chain, Era, Flaw, Line, Span, histories},
+    catalog::{self, CHAINS_RECENT, Chain, Era, Flaw, HOLE, Line, Span, histories},
     error::Error,
     moment::show,
     retention::last_chains,
 };
-
-/// The present chain is among this many newest ones, since hosts that start at once begin one each.
-const CHAINS_GLANCED: usize = 8;
 
 #[derive(Clone, Debug, Default)]
 pub struct Inventory {
@@ -48,7 +45,6 @@ pub struct ChainSummary {
 pub struct Freshness {
     /// The newest moment that can be restored.
     pub newest: Option<Timestamp>,
-    pub verified: Option<Timestamp>,
     /// True if the store has a chain of another cluster.
     pub has_others: bool,
 }
@@ -58,26 +54,33 @@ impl Freshness {
     pub(crate) fn read(archive: &Archive, cluster_id: u64, now: Timestamp) -> Result<Freshness, Error> {
         let (own, others): (Vec<_>, Vec<_>) =
             archive.chains()?.into_iter().partition(|name| name.cluster_id == cluster_id);
-        let mut freshness = Freshness { has_others: !others.is_empty(), ..Freshness::default() };
-        for name in own.iter().rev().take(CHAINS_GLANCED) {
-            let mut chain = Chain::empty(*name);
-            chain.list_end(archive, now)?;
-            if chain.unsound().is_some() {
-                continue;
+        let end = |chain: &Chain| chain.logs().map(|log| log.stretch().until).max();
+        let (mut newest, mut recent) = (None, Vec::new());
+        for mut chain in own.into_iter().rev().map(Chain::empty) {
+            if recent.len() == CHAINS_RECENT || newest.is_some_and(|time| now.duration_since(time) <= HOLE) {
+                break;
             }
-            freshness.verified = freshness.verified.max(chain.verified());
-            if chain.logs().next().is_some() {
-                chain.list_base(archive)?;
-                freshness.newest = freshness.newest.max(chain.base().ok().map(|_| chain.until()));
-            }
-        }
-        for name in own.iter().rev() {
-            if freshness.newest.is_none() {
-                let line = Chain::load(archive, *name)?.best_line().filter(|line| !line.is_unsound);
-                freshness.newest = line.map(|line| line.last().until);
+            chain.list_base(archive)?;
+            if chain.base().is_ok() {
+                chain.list_end(archive, now)?;
+                if chain.unsound().is_none() {
+                    newest = newest.max(end(&chain));
+                    recent.push(chain);
+                }
             }
         }
-        Ok(freshness)
+        if newest.is_none() {
+            // No chain is being written. The one that began last need not be the one that has ended last.
+            for mut chain in recent {
+                if let Some(time) = newest {
+                    chain.list_end(archive, time)?;
+                    newest = newest.max(end(&chain));
+                } else {
+                    newest = Chain::load(archive, chain.name)?.best_line().map(|line| line.last().until);
+                }
+            }
+        }
+        Ok(Freshness { newest, has_others: !others.is_empty() })
     }
 }
 
@@ -110,7 +113,6 @@ impl Inventory {
         let own = || self.chains.iter().filter(|chain| chain.cluster_id == cluster_id);
         Freshness {
             newest: own().filter_map(|chain| Some(chain.span?.until)).max(),
-            verified: own().filter_map(|chain| chain.span.and(chain.verified)).max(),
             has_others: own().count() < self.chains.len() + self.other_chains,
         }
     }

@@ -6,31 +6,29 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    catalog::{Chain, Era},
+    catalog::{Chain, Era, eras},
     format::name::ChainName,
 };
-
-/// Only this many of the newest chains can be written to.
-const CHAINS_COUNTED: usize = 8;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Label {
     /// The chain that was restored.
     source: String,
-    /// The number of log objects that each of the newest chains had then.
+    /// The number of log objects that each chain had then. Any of them may still be written.
     logs: BTreeMap<String, usize>,
+    /// The newest chain of each era. A label without this field has only the eight newest chains in `logs`.
+    eras: Option<Vec<String>>,
     /// False if the operator may not have known of the store's other histories.
     pub is_choice: bool,
 }
 
 impl Label {
-    /// `chains` has the oldest first.
     pub fn new(source: ChainName, chains: &[Chain], is_choice: bool) -> Label {
-        let newest = chains.iter().rev().take(CHAINS_COUNTED);
         Label {
             source: source.to_string(),
             is_choice,
-            logs: newest.map(|chain| (chain.name.to_string(), chain.logs().count())).collect(),
+            logs: chains.iter().map(|chain| (chain.name.to_string(), chain.logs().count())).collect(),
+            eras: Some(eras(chains).iter().map(|era| era.newest().name.to_string()).collect()),
         }
     }
 
@@ -46,20 +44,22 @@ impl Label {
         ChainName::parse(&self.source)
     }
 
+    /// Chains that stand for the eras which the store had.
     pub fn newest_chains(&self) -> impl Iterator<Item = ChainName> {
-        self.logs.keys().filter_map(|name| ChainName::parse(name))
+        let names = self.eras.clone().unwrap_or_else(|| self.logs.keys().cloned().collect());
+        names.into_iter().filter_map(|name| ChainName::parse(&name))
     }
 
-    /// The log objects that an era has gained since the restore. They measure its running time without any clock.
+    /// The log objects that an era has gained since the restore. They measure its running time, since clocks may be wrong.
     pub fn logs_since(&self, era: &Era<'_>) -> usize {
-        let gained = |chain: &&Chain| {
-            let name = chain.name.to_string();
-            let is_counted = self.logs.keys().next().is_none_or(|oldest| name >= *oldest);
-            if is_counted {
-                chain.logs().count().saturating_sub(self.logs.get(&name).copied().unwrap_or(0))
-            } else {
-                0
+        let oldest = self.logs.keys().next().and_then(|name| ChainName::parse(name));
+        let gained = |chain: &&Chain| match (self.logs.get(&chain.name.to_string()), oldest) {
+            (Some(count), _) => chain.logs().count().saturating_sub(*count),
+            // A chain that the label has left out had at least the objects from before the listed ones began.
+            (None, Some(oldest)) if self.eras.is_none() && chain.name < oldest => {
+                chain.logs().filter(|log| log.stretch().until > oldest.started).count()
             }
+            (None, _) => chain.logs().count(),
         };
         era.chains.iter().map(gained).sum()
     }

@@ -8,5 +8,6 @@ mod histories;
 mod memory;
 mod proofs;
 mod seeds;
+mod unfinished;
 mod world;
 mod years;

@@ -106,33 +106,6 @@ fn a_host_that_is_replaced_while_the_store_is_away_leaves_no_gap() {
 }
 
 #[test]
-fn a_writer_that_dies_during_each_new_base_leaves_no_gap() {
-    for successor in [0, 1] {
-        let mut world = World::settled();
-        world.lose_power();
-        world.base_interval = SignedDuration::from_secs(20);
-        for death in 1..=12 {
-            world.start(0);
-            let has_begun = (0..1000).any(|_| {
-                world.step(1);
-                world.chains().len() > death
-            });
-            assert!(has_begun);
-            world.lose_power();
-            world.run(2, 1);
-        }
-        let unfinished = world.chains().iter().filter(|chain| chain.is_unfinished()).count();
-        assert_eq!(unfinished, 12);
-        let meanwhile = world.shared().cluster.replica().revision();
-        world.run(5, 1);
-        world.start(successor);
-        world.run(60, 1);
-        assert_eq!(world.restore(Target::Revision(meanwhile), "").unwrap().replica.revision(), meanwhile);
-        world.assert_latest();
-    }
-}
-
-#[test]
 fn two_histories_with_one_revision_are_listed_and_can_be_chosen() {
     let mut world = World::settled();
     world.shared().cluster.restore(false);

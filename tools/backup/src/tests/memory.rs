@@ -20,6 +20,8 @@ pub struct Content {
     /// The most bytes that it holds.
     pub capacity: Option<usize>,
     pub denies_overwrites: bool,
+    /// The listings of a chain's objects.
+    pub listings: usize,
     /// The names that listings have returned.
     pub names_listed: usize,
     rng: Rng,
@@ -38,6 +40,7 @@ impl Memory {
             failing_percent: 0,
             capacity: None,
             denies_overwrites: false,
+            listings: 0,
             names_listed: 0,
             rng: Rng::new(seed),
         })))
@@ -93,6 +96,7 @@ impl Store for Memory {
             within == folder && before.is_none_or(|end| name.as_str() < end)
         });
         let names: Vec<_> = found.map(|((_, name), stored)| (name.clone(), stored.len() as u64)).collect();
+        content.listings += 1;
         content.names_listed += names.len();
         Ok(names)
     }

@@ -1,7 +1,7 @@
 //! A writer beside each member, one store and one clock. Jobs run on the test's thread, at seeded moments.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Arc, Mutex, MutexGuard},
     time::Duration,
 };
@@ -136,7 +136,10 @@ pub struct World {
     pub key_file: Option<String>,
     pub base_interval: SignedDuration,
     pub retention: Option<Retention>,
+    pub is_write_only: bool,
     pub lens: Lens,
+    /// The writers die and start again whenever a chain has got its first object with this prefix.
+    pub fatal_object: Option<&'static str>,
 }
 
 impl World {
@@ -160,7 +163,9 @@ impl World {
             key_file: None,
             base_interval: SignedDuration::from_hours(24),
             retention: None,
+            is_write_only: false,
             lens: Box::new(|store| Box::new(store)),
+            fatal_object: None,
         }
     }
 
@@ -201,7 +206,7 @@ impl World {
             switch_logs_max: SWITCH_LOGS_MAX,
             may_drop_key: false,
             verifies: false,
-            is_write_only: false,
+            is_write_only: self.is_write_only,
         };
         let (log, archive) = (
             self.shared().cluster.nodes[n].log.clone(),
@@ -244,9 +249,25 @@ impl World {
         drop(shared);
         self.writers.iter_mut().flatten().for_each(|(writer, _)| writer.step());
         let jobs = std::mem::take(&mut self.shared().jobs);
+        if jobs.is_empty() {
+            return;
+        }
+        let before = self.fatal_chains();
         for job in jobs {
             if self.rng.percent(70) { job() } else { self.shared().jobs.push(job) }
         }
+        if !self.fatal_chains().is_subset(&before) {
+            let running: Vec<usize> = (0..MEMBERS).filter(|n| self.writers[*n].is_some()).collect();
+            self.lose_power();
+            running.into_iter().for_each(|n| self.start(n));
+        }
+    }
+
+    fn fatal_chains(&self) -> BTreeSet<String> {
+        let Some(prefix) = self.fatal_object else { return BTreeSet::new() };
+        let content = self.store.content();
+        let fatal = content.objects.keys().filter(|(_, name)| name.starts_with(prefix));
+        fatal.map(|(chain, _)| chain.clone()).collect()
     }
 
     /// The value of a metric of writer `n`, which is 0 if it does not run.

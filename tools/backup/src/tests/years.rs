@@ -72,7 +72,7 @@ impl Years {
 
     fn strike(&mut self) -> Verdict {
         let (at, n) = (usize::from(self.rng.percent(25)), self.rng.below(MEMBERS as u64) as usize);
-        let (event, coin, site) = (self.rng.below(16), self.rng.percent(50), &mut self.sites[at]);
+        let (event, coin, site) = (self.rng.below(17), self.rng.percent(50), &mut self.sites[at]);
         self.story.push(format!("{}: event {event} at site {at}, member {n}, {coin}", site.now()));
         match event {
             0 => site.lose_power(),
@@ -107,6 +107,14 @@ impl Years {
                 self.ledger.on_wipe();
             }
             14 => self.fill(200)?,
+            15 => {
+                site.fatal_object = Some(if coin { "log-" } else { "base-" });
+                self.run(130)?;
+                self.restore()?;
+                // The next event finds the unfinished chains in front of the live one.
+                self.sites[at].fatal_object = None;
+                self.strike()?;
+            }
             _ => {
                 site.store.content().failing_percent = if coin { 100 } else { 30 };
                 self.run(150)?;

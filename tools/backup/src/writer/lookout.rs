@@ -21,7 +21,7 @@ pub use watched::STALE;
 
 use super::{chores::Finding, context::Context, descent, reports::Activity};
 use crate::{
-    catalog::{Chain, HOLE, Line},
+    catalog::{CHAINS_RECENT, Chain, HOLE, Line},
     error::Error,
     format::name::{ChainName, Digest, Note, Object},
     moment::show,
@@ -33,9 +33,6 @@ use watched::Watched;
 const TAKEOVER: SignedDuration = SignedDuration::from_secs(50);
 /// It also waits for this many surveys. After an outage of the store or of all hosts, the others have had no time yet.
 const TAKEOVER_SURVEYS: u32 = 3;
-/// Only this many of the newest chains are watched. The members of a cluster that start at once begin one each.
-/// Unfinished chains do not count: a writer that keeps dying leaves one each time, and they would hide the chain to continue.
-const CHAINS_WATCHED: usize = 8;
 /// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
 const TRUST: Duration = Duration::from_secs(600);
 
@@ -76,6 +73,8 @@ pub struct Resumption {
 #[derive(Default)]
 pub struct Lookout {
     chains: BTreeMap<ChainName, Watched>,
+    /// Counts the surveys. Of the abandoned chains behind the newest ones, each survey lists one.
+    turn: usize,
     /// The writers of each chain that are known to follow this history, and until when.
     trusted: HashMap<(ChainName, u64), Duration>,
     /// False while only the newest chain is watched, which is enough to stand by.
@@ -175,24 +174,30 @@ impl Lookout {
         let all = cx.archive.chains()?;
         cx.check_key(&all)?;
         let oldest = self.chains.keys().next().or(all.last()).copied().filter(|_| !self.is_thorough);
-        self.chains.retain(|name, _| all.contains(name));
-        let furthest = self.furthest();
-        let mut finished = 0;
-        for name in all.into_iter().rev() {
-            let is_watched = finished < CHAINS_WATCHED && Some(name) >= oldest || Some(name) == own;
+        self.chains.retain(|name, _| all.binary_search(name).is_ok());
+        let (furthest, now) = (self.furthest(), cx.host.uptime());
+        let (mut finished, mut abandoned) = (0, Vec::new());
+        for (newer, name) in all.into_iter().rev().enumerate() {
+            let is_watched = finished < CHAINS_RECENT && Some(name) >= oldest || Some(name) == own;
             if !is_watched {
                 self.chains.remove(&name);
                 continue;
             }
+            let is_urgent = [own, furthest].contains(&Some(name));
             match self.chains.get_mut(&name) {
-                Some(watched) => watched.refresh(cx, [own, furthest].contains(&Some(name)))?,
+                Some(watched) if newer >= CHAINS_RECENT && !is_urgent && watched.seems_abandoned(now) => {
+                    abandoned.push(name)
+                }
+                Some(watched) => watched.refresh(cx, is_urgent)?,
                 None => _ = self.chains.insert(name, Watched::load(cx, name)?),
             }
             if !self.chains[&name].chain.is_unfinished() {
                 finished += 1;
             }
         }
-        Ok(())
+        self.turn += 1;
+        let due = self.turn.checked_rem(abandoned.len()).and_then(|at| self.chains.get_mut(&abandoned[at]));
+        due.map_or(Ok(()), |watched| watched.reload(cx).map(drop))
     }
 
     fn furthest(&self) -> Option<ChainName> {

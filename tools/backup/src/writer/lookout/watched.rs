@@ -68,6 +68,11 @@ impl Watched {
         Ok(())
     }
 
+    /// True if the chain is unfinished, and all its lines are stale. Its writer may still come back.
+    pub fn seems_abandoned(&self, now: Duration) -> bool {
+        self.chain.is_unfinished() && self.tips.values().all(|tip| now >= tip.stale)
+    }
+
     /// Lists all objects anew. Returns true if that shows a new tip.
     pub fn reload(&mut self, cx: &Context) -> Result<bool, Error> {
         self.chain = Chain::load(&cx.archive, self.chain.name)?;
