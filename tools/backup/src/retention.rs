@@ -92,13 +92,14 @@ pub fn delete(archive: &Archive, chains: &mut Vec<Chain>, name: ChainName) -> Re
 /// The notes that restore each relation which only the doomed chain has proved, and the chains that get them.
 fn inheritance(chains: &[Chain], doomed: ChainName) -> Vec<(ChainName, Note)> {
     let (before, after) = (eras(chains), eras(chains.iter().filter(|chain| chain.name != doomed)));
-    let former = |era: &Era<'_>| {
-        before.iter().find(|former| former.holds(era.newest().name)).expect("each chain has an era")
-    };
+    let split = before.iter().find(|era| era.holds(doomed)).expect("each chain has an era");
+    // Only the doomed chain's era changes.
+    let after: Vec<_> =
+        after.iter().map(|era| (era, split.holds(era.newest().name).then_some(split))).collect();
     let mut notes = Vec::new();
-    for (at, heir) in after.iter().enumerate() {
-        for older in &after[..at] {
-            let relation = former(heir).relation(former(older));
+    for (at, (heir, heir_was)) in after.iter().enumerate() {
+        for (older, older_was) in after[..at].iter().filter(|(_, was)| heir_was.or(*was).is_some()) {
+            let relation = heir_was.unwrap_or(heir).relation(older_was.unwrap_or(older));
             if heir.relation(older) < relation {
                 notes.extend(older.note_for(relation).map(|note| (heir.newest().name, note)));
             }

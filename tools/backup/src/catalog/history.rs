@@ -77,9 +77,12 @@ impl<'a> Era<'a> {
         }
     }
 
-    fn absorb(&mut self, other: Era<'a>) {
+    /// Leaves the chains unsorted. The smaller era is the one that is copied, since an era may have thousands of chains.
+    fn absorb(&mut self, mut other: Era<'a>) {
+        if self.chains.len() < other.chains.len() {
+            std::mem::swap(self, &mut other);
+        }
         self.chains.extend(other.chains);
-        self.chains.sort_by_key(|chain| chain.name);
         self.end =
             End { time: self.end.time.max(other.end.time), index: self.end.index.max(other.end.index) };
         self.tokens.extend(other.tokens);
@@ -111,6 +114,7 @@ pub fn eras<'a>(chains: impl IntoIterator<Item = &'a Chain>) -> Vec<Era<'a>> {
         joined.into_iter().for_each(|other| era.absorb(other));
         eras.push(era);
     }
+    eras.iter_mut().for_each(|era| era.chains.sort_by_key(|chain| chain.name));
     eras.sort_by_key(|era| era.end);
     eras
 }
