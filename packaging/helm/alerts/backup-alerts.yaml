@@ -38,3 +38,9 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The backup has a gap, which {{ $labels.instance }} could not close.
+      # A writer that dies during each new base keeps the backup current, while its unfinished chains fill the store.
+      - alert: EtcdBackupRestarts
+        expr: changes(process_start_time_seconds{job="etcd-backup"}[1h]) > 4
+        labels: {severity: warning}
+        annotations:
+          summary: The backup on {{ $labels.instance }} keeps restarting.

@@ -448,3 +448,17 @@ tests:
             exp_annotations: {summary: "The backup's retention has failed on a."}
       - {eval_time: 71m, alertname: EtcdBackupGap, exp_alerts: []}
       - {eval_time: 131m, alertname: EtcdBackupFails, exp_alerts: []}
+
+  - name: a writer restarts five times, and another once
+    interval: 1m
+    input_series:
+      - {series: 'process_start_time_seconds{job="etcd-backup", instance="a"}', values: 0x9 590+60x4 830x70}
+      - {series: 'process_start_time_seconds{job="etcd-backup", instance="b"}', values: 0x9 590x75}
+    alert_rule_test:
+      - {eval_time: 13m, alertname: EtcdBackupRestarts, exp_alerts: []}
+      - eval_time: 15m
+        alertname: EtcdBackupRestarts
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd-backup, instance: a}
+            exp_annotations: {summary: "The backup on a keeps restarting."}
+      - {eval_time: 80m, alertname: EtcdBackupRestarts, exp_alerts: []}

@@ -149,23 +149,19 @@ fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
             && line.last().last.index > end.index
             && !matches!(has_entry(archive, line, end), Ok(Some(false)))
     };
-    for line in lines {
-        let is_newer = match line.flaw {
-            None => continue,
-            // The previous chain goes on while a base is written, but its last object may be a moment older.
-            Some(Flaw::NoPart { was_whole: false, .. }) => {
-                line.last().until.duration_since(newest.reach().0) > HOLE
-            }
-            Some(_) => line.reach() > newest.reach() || is_further(line),
-        };
-        if let Some(flaw) = line.flaw.filter(|_| is_newer) {
-            return Err(Error::Missing(format!(
-                "{}. The backup reaches {}, but can be restored only up to --to-time {}",
-                line.describe(flaw),
-                show(line.last().until),
-                show(until)
-            )));
-        }
+    let is_newer = |(line, flaw): &(&Line, Flaw)| match flaw {
+        // The previous chain goes on while a base is written, but its last object may be a moment older.
+        Flaw::NoPart { was_whole: false, .. } => line.last().until.duration_since(newest.reach().0) > HOLE,
+        _ => line.reach() > newest.reach() || is_further(line),
+    };
+    let mut newer = lines.iter().filter_map(|line| Some((line, line.flaw?))).filter(is_newer);
+    if let Some((line, flaw)) = newer.next() {
+        return Err(Error::Missing(format!(
+            "{}. The backup reaches {}, but can be restored only up to --to-time {}",
+            line.describe(flaw),
+            show(newer.map(|(line, _)| line.last().until).fold(line.last().until, Ord::max)),
+            show(until)
+        )));
     }
     let sound = || lines.iter().filter(|line| line.flaw.is_none());
     if let Some(other) = sound().find(|line| is_further(line)) {

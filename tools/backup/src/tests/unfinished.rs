@@ -8,6 +8,7 @@ use crate::{
     format::name::Note,
     inventory::Freshness,
     label::Label,
+    moment::show,
     retention::Retention,
 };
 
@@ -177,4 +178,20 @@ fn they_expire_and_never_count_as_kept_chains() {
     }
     assert_eq!((world.chains().len(), unfinished(&world)), (1, 0));
     world.assert_latest();
+}
+
+#[test]
+fn a_restore_tells_how_far_they_go_beyond_the_last_whole_chain() {
+    let mut world = World::settled();
+    world.lose_power();
+    let restored = world.restore(Target::Latest, "").unwrap();
+    world.adopt(&restored);
+    world.run(30, 1);
+    litter(&mut world, 3);
+    let (reach, whole) = (show(world.chains()[3].until()), show(restored.time));
+    let text = world.refusal(Target::Latest);
+    assert!(
+        text.ends_with(&format!("reaches {reach}, but can be restored only up to --to-time {whole}")),
+        "{text}"
+    );
 }
