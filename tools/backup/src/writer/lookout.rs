@@ -73,7 +73,7 @@ pub struct Resumption {
 #[derive(Default)]
 pub struct Lookout {
     chains: BTreeMap<ChainName, Watched>,
-    /// Counts the surveys. Of the abandoned chains behind the newest ones, each survey lists one.
+    /// Counts the surveys, which list the older abandoned chains in turn.
     turn: usize,
     /// The writers of each chain that are known to follow this history, and until when.
     trusted: HashMap<(ChainName, u64), Duration>,
