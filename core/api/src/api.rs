@@ -2,7 +2,7 @@
 //! service that handles it.
 
 use crate::{
-    ClientCalls, Config, Probe, Promotions, ProposalCounts,
+    ClientCalls, Config, MemoryWaits, Probe, Promotions, ProposalCounts,
     activity::Activity,
     auth::{
         access,
@@ -18,7 +18,7 @@ use crate::{
     waits::Requester,
 };
 use call::{
-    Budget, CallId, Event, HttpRequest, Metadata, Origin, Status,
+    Budget, CallId, Event, HttpRequest, Metadata, Origin, Status, Work,
     peer::{ReceivedResponse, RequestError, RequestId},
 };
 use member::{Member, reader::ReadDone};
@@ -30,6 +30,9 @@ use std::sync::Arc;
 /// values for a waiting call.
 pub const SERVER_TOKENS: std::ops::Range<u64> = 1 << 63..(1 << 63) + 8;
 
+/// The events of a turn may take the watchers' room divided by this, because they exist in up to four copies on their way.
+const EVENT_COPIES: usize = 4;
+
 /// The client API of one member, with all its open calls.
 #[derive(Debug)]
 pub struct Api {
@@ -37,6 +40,7 @@ pub struct Api {
     shared: Shared,
     activity: Activity,
     walks: Walks,
+    memory_waits: MemoryWaits,
 }
 
 impl Api {
@@ -50,7 +54,17 @@ impl Api {
             shared: Shared::new(config, budget, hash),
             activity,
             walks: Walks::default(),
+            memory_waits: MemoryWaits::default(),
         }
+    }
+
+    /// Tells the parts that produce responses how much memory they have. Call it before the inputs of every turn.
+    #[inline]
+    pub fn before_turn(&mut self, member: &mut Member) {
+        let Shared { budget, slow_clients, .. } = &mut self.shared;
+        slow_clients.is_memory_short = budget.is_short();
+        member.state_mut().set_memory_short(slow_clients.is_memory_short);
+        member.hub_mut().set_room(budget.room(Work::Watchers).div_ceil(EVENT_COPIES));
     }
 
     /// Handles an event of a gRPC call. A plain HTTP request is returned to the caller.
@@ -159,7 +173,15 @@ impl Api {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.activity.tick(cx.now_ms);
         self.services.tick(&mut self.shared.env(cx));
-        let waits = &self.shared.waits;
+        let Shared { waits, budget, slow_clients, .. } = &self.shared;
+        self.memory_waits.sample(cx.now_ms, |work| match work {
+            Work::SlowClients => slow_clients.has_waiting(),
+            Work::Watchers => budget.room(work) == 0 && cx.member.hub().lacks_room(),
+            Work::Lists => {
+                let lacks_room = budget.room(work) == 0 && self.services.has_long_responses();
+                lacks_room || self.services.ranges.has_waiting_scans()
+            }
+        });
         cx.member.forget(
             |token| !SERVER_TOKENS.contains(&token) && !waits.contains(token),
             |id| !waits.needs_proposal(id),
@@ -208,7 +230,25 @@ impl Api {
 
     /// True if another turn would make progress without new input.
     pub fn has_work(&self) -> bool {
-        self.shared.waits.has_readable() || self.services.ranges.has_work() || self.services.auth.has_work()
+        let Shared { waits, budget, .. } = &self.shared;
+        waits.has_readable()
+            || self.services.ranges.has_work(budget)
+            || self.services.auth.has_work()
+            || self.services.has_long_responses() && budget.room(Work::Lists) > 0
+    }
+
+    /// True if work would go on once responses have left, which no input announces.
+    #[inline]
+    pub fn needs_memory(&self, member: &Member) -> bool {
+        member.hub().lacks_room() || self.services.has_long_responses()
+    }
+
+    pub fn budget(&self) -> &Budget {
+        &self.shared.budget
+    }
+
+    pub fn memory_waits(&self) -> &MemoryWaits {
+        &self.memory_waits
     }
 
     /// True if a graceful shutdown has no calls left to wait for. Idle watch and keep-alive streams do not count.

@@ -1,25 +1,22 @@
 //! Queues of calls from which a canceled call is removed in logarithmic time. A call is in a queue at most once.
 
-use crate::backlog::Backlogs;
+use crate::{backlog::Backlogs, env::Env};
 use call::{
-    CallId,
+    CallId, Work,
     fair_queue::{FairQueue, Place},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
-/// A queue with one item per call, in which the connections take turns. It also tracks the items' sizes.
+/// A queue with one item per call, in which the connections take turns.
 #[derive(Debug)]
 pub struct CallQueue<T> {
-    /// Each item with its call and its bytes.
-    items: FairQueue<(CallId, usize, T)>,
+    items: FairQueue<(CallId, T)>,
     places: BTreeMap<CallId, Place>,
-    by_size: BTreeSet<(usize, CallId)>,
-    bytes: usize,
 }
 
 impl<T> Default for CallQueue<T> {
     fn default() -> CallQueue<T> {
-        CallQueue { items: FairQueue::default(), places: BTreeMap::new(), by_size: BTreeSet::new(), bytes: 0 }
+        CallQueue { items: FairQueue::default(), places: BTreeMap::new() }
     }
 }
 
@@ -32,43 +29,51 @@ impl<T> CallQueue<T> {
         self.places.is_empty()
     }
 
-    /// The total size of the items.
-    pub fn bytes(&self) -> usize {
-        self.bytes
+    /// True if a call is queued whose connection is not set aside.
+    pub fn has_turns(&self) -> bool {
+        self.items.has_turns()
     }
 
-    /// The size and the call of the largest item.
-    pub fn largest(&self) -> Option<(usize, CallId)> {
-        self.by_size.last().copied()
+    pub fn contains(&self, id: CallId) -> bool {
+        self.places.contains_key(&id)
     }
 
-    pub fn push(&mut self, id: CallId, bytes: usize, item: T) {
-        let place = self.items.push(id.connection, (id, bytes, item));
+    pub fn push(&mut self, id: CallId, item: T) {
+        let place = self.items.push(id.connection, (id, item));
         assert!(self.places.insert(id, place).is_none(), "{id:?} is queued twice");
-        self.by_size.insert((bytes, id));
-        self.bytes += bytes;
     }
 
     pub fn pop(&mut self) -> Option<(CallId, T)> {
-        self.items.pop().map(|entry| (entry.0, self.forget(entry)))
+        self.pop_unless(|_| false)
+    }
+
+    /// See [`FairQueue::pop_unless`].
+    pub fn pop_unless(&mut self, must_wait: impl FnMut(u64) -> bool) -> Option<(CallId, T)> {
+        self.items.pop_unless(must_wait).inspect(|(id, _)| _ = self.places.remove(id))
+    }
+
+    /// Takes the next call that may add to its long response: memory has room, and its client need not wait.
+    #[inline]
+    pub fn pop_with_memory(&mut self, env: &mut Env<'_>) -> Option<(CallId, T)> {
+        if !self.has_turns() || env.budget.room(Work::Lists) <= env.outbox.bytes() {
+            return None;
+        }
+        self.pop_unless(|connection| env.slow_clients.must_wait(connection, env.now_ms))
+    }
+
+    pub fn resume(&mut self, connection: u64) {
+        self.items.resume(connection);
     }
 
     pub fn remove(&mut self, id: CallId) -> Option<T> {
-        self.items.remove(*self.places.get(&id)?).map(|entry| self.forget(entry))
-    }
-
-    fn forget(&mut self, (id, bytes, item): (CallId, usize, T)) -> T {
-        self.places.remove(&id);
-        self.by_size.remove(&(bytes, id));
-        self.bytes -= bytes;
-        item
+        self.items.remove(self.places.remove(&id)?).map(|(_, item)| item)
     }
 }
 
 /// Streaming responses that take turns. A response whose client must read first is set aside until it has.
 #[derive(Debug)]
 pub struct StreamQueue<T> {
-    ready: CallQueue<T>,
+    pub ready: CallQueue<T>,
     paused: BTreeMap<CallId, T>,
 }
 
@@ -79,17 +84,13 @@ impl<T> Default for StreamQueue<T> {
 }
 
 impl<T> StreamQueue<T> {
-    pub fn ready_count(&self) -> usize {
-        self.ready.len()
-    }
-
     pub fn is_empty(&self) -> bool {
         self.ready.is_empty() && self.paused.is_empty()
     }
 
     pub fn push(&mut self, id: CallId, item: T, backlogs: &Backlogs) {
         if backlogs.has_room(id) {
-            self.ready.push(id, 0, item);
+            self.ready.push(id, item);
         } else {
             self.paused.insert(id, item);
         }
@@ -98,16 +99,14 @@ impl<T> StreamQueue<T> {
     /// Call this when the stream's backlog has room again.
     pub fn on_room(&mut self, id: CallId) {
         if let Some(item) = self.paused.remove(&id) {
-            self.ready.push(id, 0, item);
+            self.ready.push(id, item);
         }
     }
 
-    pub fn pop_ready(&mut self) -> Option<(CallId, T)> {
-        self.ready.pop()
-    }
-
-    pub fn pop_any(&mut self) -> Option<(CallId, T)> {
-        self.ready.pop().or_else(|| self.paused.pop_first())
+    /// Empties the queue, and returns its calls.
+    pub fn take_calls(&mut self) -> impl Iterator<Item = CallId> + use<T> {
+        let StreamQueue { ready, paused } = std::mem::take(self);
+        ready.places.into_keys().chain(paused.into_keys())
     }
 
     pub fn remove(&mut self, id: CallId) -> Option<T> {
@@ -130,16 +129,12 @@ mod tests {
                 Some(_) => assert_eq!(queue.pop(), Some(model.remove(0))),
                 None => {
                     assert_eq!(queue.remove(id), None);
-                    let bytes = draw.below(10) as usize;
-                    queue.push(id, bytes, bytes);
-                    model.push((id, bytes));
+                    let item = draw.below(10) as usize;
+                    queue.push(id, item);
+                    model.push((id, item));
                 }
             }
-            assert_eq!(
-                (queue.len(), queue.bytes()),
-                (model.len(), model.iter().map(|(_, bytes)| bytes).sum())
-            );
-            assert_eq!(queue.largest(), model.iter().map(|(id, bytes)| (*bytes, *id)).max());
+            assert_eq!((queue.len(), queue.has_turns()), (model.len(), !model.is_empty()));
         }
     }
 }

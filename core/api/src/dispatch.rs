@@ -25,7 +25,7 @@ use crate::{
     watch::Watches,
 };
 use bytes::Bytes;
-use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, http::not_found, peer::RequestId};
+use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, Work, http::not_found, peer::RequestId};
 use proto::method::{Kind, Rpc};
 
 #[derive(Debug, Default)]
@@ -78,11 +78,30 @@ impl Services {
                     self.concurrency.on_room(id, &mut self.watches, env);
                 }
             }
+            Event::Unread { id, amount } => {
+                self.ranges.resume_postponed(id.connection);
+                if env.slow_clients.on_unread(id.connection, amount, env.now_ms) {
+                    self.resume_connection(id.connection, env);
+                }
+            }
             Event::Closed { id } => self.cancel(id, env),
             Event::Http { id, origin, request, .. } => return Some((id, origin, request)),
             Event::HttpBody { .. } | Event::Woken => {}
         }
         None
+    }
+
+    /// Lets the calls of a connection go on, whose wait as a slow client has ended.
+    fn resume_connection(&mut self, connection: u64, env: &mut Env<'_>) {
+        self.watches.resume_connection(connection, env);
+        self.ranges.resume_connection(connection);
+        self.maintenance.resume_connection(connection);
+    }
+
+    /// True if a long response would go on as soon as memory has room for it.
+    #[inline]
+    pub fn has_long_responses(&self) -> bool {
+        self.ranges.has_long_responses() || self.maintenance.has_long_responses()
     }
 
     /// Runs the checks that all methods share, in etcd's order, and resolves the caller.
@@ -237,6 +256,9 @@ impl Services {
         env.tokens.tick(env.now_ms);
         self.start_deferred_calls(env);
         self.fail_expired(env);
+        for connection in env.slow_clients.take_turns(env.budget.room(Work::SlowClients), env.now_ms) {
+            self.resume_connection(connection, env);
+        }
         self.ranges.tick(env);
         self.maintenance.tick(env);
         self.watches.tick(env);

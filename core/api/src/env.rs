@@ -12,6 +12,7 @@ use crate::{
     headers,
     request::Call,
     slow::CallTimer,
+    slow_clients::SlowClients,
     status,
     waits::{Deadline, Requester, Ticket, Wait, WaitFor, Waits},
 };
@@ -44,6 +45,7 @@ pub struct Shared {
     pub connected: Connected,
     pub waits: Waits,
     pub backlogs: Backlogs,
+    pub slow_clients: SlowClients,
     pub tokens: Tokens,
     pub timer: CallTimer,
 }
@@ -54,6 +56,7 @@ impl Shared {
             connected: Connected::default(),
             waits: Waits::new(hash),
             backlogs: Backlogs::new(config.backlog_bytes_max, hash),
+            slow_clients: SlowClients::default(),
             tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms, &budget),
             timer: CallTimer::new(&config),
             config,
@@ -62,7 +65,7 @@ impl Shared {
     }
 
     pub fn env<'a>(&'a mut self, cx: &'a mut Context<'_>) -> Env<'a> {
-        let Shared { config, budget, connected, waits, backlogs, tokens, timer } = self;
+        let Shared { config, budget, connected, waits, backlogs, slow_clients, tokens, timer } = self;
         let Context { member, out, outbox, now_ms } = cx;
         Env {
             member,
@@ -74,6 +77,7 @@ impl Shared {
             connected,
             waits,
             backlogs,
+            slow_clients,
             tokens,
             timer,
         }
@@ -91,6 +95,7 @@ pub struct Env<'a> {
     pub connected: &'a Connected,
     pub waits: &'a mut Waits,
     pub backlogs: &'a mut Backlogs,
+    pub slow_clients: &'a mut SlowClients,
     pub tokens: &'a mut Tokens,
     pub timer: &'a mut CallTimer,
 }

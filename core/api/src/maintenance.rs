@@ -93,6 +93,15 @@ impl Maintenance {
 
     pub fn on_job_finished(&mut self, ticket: Ticket, env: &mut Env<'_>) {
         self.hashes.on_job_finished(ticket, env);
+        self.backups.on_job_finished(ticket);
+    }
+
+    pub fn resume_connection(&mut self, connection: u64) {
+        self.backups.resume_connection(connection);
+    }
+
+    pub fn has_long_responses(&self) -> bool {
+        self.backups.has_work()
     }
 
     pub fn on_read(

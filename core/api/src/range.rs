@@ -6,8 +6,13 @@
 
 mod chunked;
 mod fetches;
+mod scans;
 
-use self::{chunked::ChunkedResponses, fetches::Fetches};
+use self::{
+    chunked::ChunkedResponses,
+    fetches::Fetches,
+    scans::{Scan, Scans, Task},
+};
 use crate::{
     auth::{access, credentials::Credentials},
     call_queue::{CallQueue, StreamQueue},
@@ -19,7 +24,7 @@ use crate::{
     status,
     waits::{Deadline, Ticket, Wait, WaitFor},
 };
-use call::{CallId, Charge, Status};
+use call::{Budget, CallId, Purpose, Status};
 use member::reader::{Interest, ReadDone, ReadJob, Wanted};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
@@ -36,26 +41,19 @@ pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 /// The largest message that Go's gRPC sends.
 const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
 
-/// Maximum number of scan steps per turn. Each step walks one slice of the key index. The limit applies once to all
-/// unary calls together, and once to all streams together.
+/// Maximum number of scan steps per turn. Each step walks one slice of the key index.
 const SLICES_PER_TURN: usize = 4;
 
-/// A unary read that scans the index over several turns.
-#[derive(Debug)]
-struct Scan {
-    id: CallId,
-    task: Box<RangeTask>,
-    timing: CallTiming,
-    /// The share of the memory budget that covers the keys found so far.
-    charge: Charge,
-}
+/// Maximum number of postponed reads that one turn starts. Each may walk a slice of the index.
+const POSTPONED_PER_TURN: usize = 32;
 
 /// The reads in progress. Each collection is bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Ranges {
-    /// The scans take turns in this order.
-    scans: CallQueue<Scan>,
-    /// The open RangeStream calls. A stream is taken out while a reader thread builds its next message.
+    /// The reads that have not begun, because their client must first read earlier responses.
+    postponed: CallQueue<(ReadStep, CallTiming)>,
+    scans: Scans,
+    /// The RangeStream calls that are between two messages.
     streams: StreamQueue<Box<RangeStream>>,
     fetches: Fetches,
     chunked: ChunkedResponses,
@@ -110,6 +108,9 @@ impl Ranges {
     /// Checks the caller's permissions and starts the read on the current state.
     #[inline]
     pub fn read(&mut self, id: CallId, step: ReadStep, env: &mut Env<'_>) {
+        if env.slow_clients.must_postpone_reads(id.connection, env.now_ms) {
+            return self.postponed.push(id, (step, env.timer.current));
+        }
         let allowed = match step {
             ReadStep::Range(request, credentials) => self.read_range(id, request, &credentials, env),
             ReadStep::Stream(request, credentials) => self.open_stream(id, request, &credentials, env),
@@ -199,62 +200,94 @@ impl Ranges {
         }
     }
 
-    pub fn start_scan(&mut self, id: CallId, task: Box<RangeTask>, env: &Env<'_>) {
-        let charge = env.budget.charge(task.bytes());
-        self.scans.push(id, charge.bytes(), Scan { id, task, timing: env.timer.current, charge });
+    pub fn start_scan(&mut self, id: CallId, task: Box<RangeTask>, env: &mut Env<'_>) {
+        let charge = env.budget.charge_for(Purpose::Scans, 0);
+        self.queue_scan(id, Scan { task: Task::Unary(task), timing: env.timer.current, charge }, env);
     }
 
     /// Does one turn's share of the pending work.
     pub fn advance(&mut self, env: &mut Env<'_>) {
-        self.advance_scans(env);
-        for _ in 0..SLICES_PER_TURN.min(self.streams.ready_count()) {
-            self.advance_stream(env);
+        if self.is_idle() {
+            return;
         }
-        self.fetches.start(self.scans.bytes(), env);
+        let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         self.chunked.advance(env);
+        if let Some((id, stream)) = self.streams.ready.pop_with_memory(env) {
+            let charge = env.budget.charge_for(Purpose::Scans, 0);
+            self.queue_scan(
+                id,
+                Scan { task: Task::Stream(stream), timing: CallTiming::default(), charge },
+                env,
+            );
+        }
+        self.scans.admit(env.budget);
+        for _ in 0..SLICES_PER_TURN.min(self.scans.running_count()) {
+            if env.outbox.bytes() < bytes_max
+                && let Some((id, scan)) = self.scans.pop()
+            {
+                self.step_scan(id, scan, env);
+            }
+        }
+        self.fetches.start(env);
+        self.start_postponed(env);
     }
 
-    fn advance_scans(&mut self, env: &mut Env<'_>) {
+    fn start_postponed(&mut self, env: &mut Env<'_>) {
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
-        for _ in 0..SLICES_PER_TURN.min(self.scans.len()) {
+        for _ in 0..POSTPONED_PER_TURN {
+            let must_wait = |connection| env.slow_clients.must_postpone_reads(connection, env.now_ms);
+            let Some((id, (step, timing))) = self.postponed.pop_unless(must_wait) else { break };
+            env.timer.current = timing;
+            self.read(id, step, env);
             if env.outbox.bytes() >= bytes_max {
                 break;
             }
-            let Some((id, mut scan)) = self.scans.pop() else { break };
-            env.timer.current = scan.timing;
-            let task = &mut scan.task;
-            match env.member.state_mut().step_range(task) {
-                Ok(RangeStep::Again) => self.requeue(scan, env),
-                Ok(RangeStep::Reply(reply)) => {
-                    env.reply_kv(id, &reply);
-                    env.timer.record_read(task.take_request(), &reply, None, true, env.member, env.now_ms);
-                }
-                Ok(RangeStep::Fetch(fetch)) => {
-                    self.fetch(id, FetchStep::Response(task.take_request()), fetch, env)
-                }
-                Err(failure) => self.fail(id, failure, env),
-            }
         }
     }
 
-    /// Puts an unfinished scan back into the queue, and charges its growth to the memory budget. If the budget is too
-    /// small, fails scans, largest first, until the growth fits or `scan` itself has failed.
-    fn requeue(&mut self, mut scan: Scan, env: &mut Env<'_>) {
-        let bytes = scan.task.bytes();
-        while !scan.charge.try_set(bytes) {
-            let larger = self.scans.largest().filter(|(size, _)| *size > bytes);
-            match larger.and_then(|(size, id)| Some((self.scans.remove(id)?, size))) {
-                Some((other, size)) => evict(other, size, env),
-                None => return evict(scan, bytes, env),
-            }
+    fn step_scan(&mut self, id: CallId, scan: Scan, env: &mut Env<'_>) {
+        env.timer.current = scan.timing;
+        let unfinished = match scan.task {
+            Task::Unary(task) => self.step_unary(id, task, env),
+            Task::Stream(stream) => self.step_stream(id, stream, env),
+        };
+        if let Some(task) = unfinished {
+            self.queue_scan(id, Scan { task, ..scan }, env);
         }
-        self.scans.push(scan.id, bytes, scan);
     }
 
-    fn advance_stream(&mut self, env: &mut Env<'_>) {
-        let Some((id, mut stream)) = self.streams.pop_ready() else { return };
+    /// Queues an unfinished scan, or fails it if its keys alone exceed the memory budget.
+    fn queue_scan(&mut self, id: CallId, scan: Scan, env: &mut Env<'_>) {
+        let (bytes, bytes_max) = (scan.task.bytes(), env.budget.limit());
+        if bytes <= bytes_max {
+            return self.scans.push(id, scan, env.member.state_mut(), env.budget);
+        }
+        let in_stream = matches!(scan.task, Task::Stream(_));
+        scan.task.end(env.member.state_mut());
+        env.timer.count_failed_read(env.member, env.now_ms);
+        env.fail(id, &status::response_exceeds_memory(bytes, bytes_max, in_stream));
+    }
+
+    /// Returns the task if it has more keys to walk.
+    fn step_unary(&mut self, id: CallId, mut task: Box<RangeTask>, env: &mut Env<'_>) -> Option<Task> {
+        match env.member.state_mut().step_range(&mut task) {
+            Ok(RangeStep::Again) => return Some(Task::Unary(task)),
+            Ok(RangeStep::Reply(reply)) => {
+                env.reply_kv(id, &reply);
+                env.timer.record_read(task.take_request(), &reply, None, true, env.member, env.now_ms);
+            }
+            Ok(RangeStep::Fetch(fetch)) => {
+                self.fetch(id, FetchStep::Response(task.take_request()), fetch, env)
+            }
+            Err(failure) => self.fail(id, failure, env),
+        }
+        None
+    }
+
+    /// Returns the task if its next message has more keys to walk.
+    fn step_stream(&mut self, id: CallId, mut stream: Box<RangeStream>, env: &mut Env<'_>) -> Option<Task> {
         match env.member.state_mut().step_stream(&mut stream) {
-            Ok(StreamStep::Again) => self.streams.push(id, stream, env.backlogs),
+            Ok(StreamStep::Again) => return Some(Task::Stream(stream)),
             Ok(StreamStep::Chunk { reply, last }) => self.send_stream_message(id, stream, &reply, last, env),
             Ok(StreamStep::Fetch { fetch, last }) => {
                 self.fetch(id, FetchStep::StreamMessage { stream, is_last: last }, fetch, env)
@@ -262,6 +295,7 @@ impl Ranges {
             Ok(StreamStep::TooManyToSort) => env.fail(id, &status::of_invalid(Invalid::StreamSortOrder)),
             Err(failure) => self.fail(id, failure, env),
         }
+        None
     }
 
     /// Only the last message of a stream has a header and a count.
@@ -295,11 +329,11 @@ impl Ranges {
             return;
         }
         self.fetches.push(id, step, fetch, env);
-        self.fetches.start(self.scans.bytes(), env);
     }
 
     pub fn on_job_finished(&mut self, ticket: Ticket) {
         self.fetches.on_job_finished(ticket);
+        self.chunked.on_job_finished(ticket);
     }
 
     pub fn on_fetched(&mut self, id: CallId, step: FetchStep, done: ReadDone, env: &mut Env<'_>) {
@@ -331,7 +365,11 @@ impl Ranges {
             (Fetched::Unfinished(fetch), step) => self.fetch(id, step, fetch, env),
             (Fetched::TooLarge { bytes }, step) => {
                 let in_stream = matches!(step, FetchStep::StreamMessage { .. });
-                env.fail(id, &status::response_too_large(bytes, unchunked_bytes_max(env), in_stream));
+                let status = match bytes > MESSAGE_BYTES_MAX {
+                    true => status::response_too_large(bytes, MESSAGE_BYTES_MAX, in_stream),
+                    false => status::response_exceeds_memory(bytes, unchunked_bytes_max(env), in_stream),
+                };
+                env.fail(id, &status);
             }
             (fetched, step) => unreachable!("{step:?} does not expect {fetched:?}"),
         }
@@ -342,6 +380,17 @@ impl Ranges {
         self.chunked.on_room(id);
     }
 
+    pub fn resume_postponed(&mut self, connection: u64) {
+        self.postponed.resume(connection);
+    }
+
+    pub fn resume_connection(&mut self, connection: u64) {
+        self.postponed.resume(connection);
+        self.streams.ready.resume(connection);
+        self.fetches.resume_connection(connection);
+        self.chunked.resume_connection(connection);
+    }
+
     pub fn tick(&mut self, env: &mut Env<'_>) {
         self.chunked.release_old_views(env);
     }
@@ -350,8 +399,9 @@ impl Ranges {
     /// the call's `RangeStream` while a reader thread builds a message.
     pub fn cancel(&mut self, id: CallId, wait: Option<Wait>, env: &mut Env<'_>) {
         let state = env.member.state_mut();
-        if let Some(mut scan) = self.scans.remove(id) {
-            state.end_range(&mut scan.task);
+        self.postponed.remove(id);
+        if let Some(scan) = self.scans.remove(id) {
+            scan.task.end(state);
         }
         if let Some(mut stream) = self.streams.remove(id) {
             state.end_stream(&mut stream);
@@ -369,7 +419,7 @@ impl Ranges {
     /// Fails all scans and streams after a snapshot has replaced the state. Their pinned revisions need no release,
     /// because the pins belonged to the old state.
     pub fn on_state_replaced(&mut self, env: &mut Env<'_>) {
-        while let Some(id) = self.scans.pop().map(|(id, _)| id).or_else(|| Some(self.streams.pop_any()?.0)) {
+        for id in self.scans.take_calls().chain(self.streams.take_calls()) {
             env.fail(id, &status::leader_changed());
         }
     }
@@ -386,20 +436,29 @@ impl Ranges {
         self.fault.take()
     }
 
-    pub fn has_work(&self) -> bool {
-        !self.scans.is_empty() || self.streams.ready_count() > 0 || self.chunked.has_work()
+    /// True if a read would go on whatever the room for responses.
+    #[inline]
+    pub fn has_work(&self, budget: &Budget) -> bool {
+        self.scans.has_work(budget) || self.postponed.has_turns()
+    }
+
+    /// True if a read would go on if there is room for long responses.
+    #[inline]
+    pub fn has_long_responses(&self) -> bool {
+        self.streams.ready.has_turns() || self.fetches.has_work() || self.chunked.has_work()
+    }
+
+    pub fn has_waiting_scans(&self) -> bool {
+        self.scans.has_waiting()
     }
 
     pub fn is_idle(&self) -> bool {
-        self.scans.is_empty() && self.streams.is_empty() && self.fetches.is_empty() && self.chunked.is_empty()
+        self.postponed.is_empty()
+            && self.scans.is_empty()
+            && self.streams.is_empty()
+            && self.fetches.is_empty()
+            && self.chunked.is_empty()
     }
-}
-
-fn evict(mut scan: Scan, bytes: usize, env: &mut Env<'_>) {
-    env.timer.current = scan.timing;
-    env.timer.count_failed_read(env.member, env.now_ms);
-    env.member.state_mut().end_range(&mut scan.task);
-    env.fail(scan.id, &status::response_too_large(bytes, env.budget.remaining(), false));
 }
 
 fn start_fetch(id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) -> Ticket {
@@ -437,17 +496,17 @@ mod tests {
         let read_tx = committer.expect("a new file").reader();
         let mut state = state::State::open(read_tx, state::Options::default()).expect("an empty state");
         let (mut ranges, mut backlogs) = (Ranges::default(), Backlogs::new(1000, KeyedHash::default()));
-        assert!(!ranges.has_work());
+        assert!(!ranges.has_long_responses());
         let id = CallId { connection: 1, stream: 1 };
         let stream = state.begin_stream(pb::RangeRequest::default(), 1024).expect("a stream");
         backlogs.open(id);
         ranges.streams.push(id, Box::new(stream), &backlogs);
-        assert!(ranges.has_work(), "nothing else would wake the loop for the next message");
-        let (_, stream) = ranges.streams.pop_ready().expect("it has room");
+        assert!(ranges.has_long_responses(), "nothing else would wake the loop for the next message");
+        let (_, stream) = ranges.streams.ready.pop().expect("it has room");
         backlogs.add(id, 500);
         ranges.streams.push(id, stream, &backlogs);
-        assert!(!ranges.has_work() && !ranges.is_idle(), "its client must read first");
+        assert!(!ranges.has_long_responses() && !ranges.is_idle(), "its client must read first");
         ranges.on_room(id);
-        assert!(ranges.has_work());
+        assert!(ranges.has_long_responses());
     }
 }

@@ -68,6 +68,15 @@ pub fn response_too_large(bytes: usize, bytes_max: usize, in_stream: bool) -> St
     )
 }
 
+/// [`response_too_large`] for a response that Go would send, with the remedies.
+pub fn response_exceeds_memory(bytes: usize, bytes_max: usize, in_stream: bool) -> Status {
+    let mut status = response_too_large(bytes, bytes_max, in_stream);
+    status
+        .message
+        .push_str("; read a smaller range, or raise the member's memory or --quorate-client-memory-bytes");
+    status
+}
+
 pub fn proposal_dropped() -> Status {
     new(UNKNOWN, "raft proposal dropped")
 }

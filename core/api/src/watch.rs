@@ -47,6 +47,8 @@ pub struct Watches {
     next_stream: StreamId,
     /// The streams on which a watcher has asked for progress notifications, by their `next_progress_ms`.
     progress_timers: BTreeSet<(u64, StreamId)>,
+    /// The streams that are blocked until their connection, a slow client, has its turn.
+    waiting: BTreeSet<CallId>,
     /// The sum of the streams' `pending_events`.
     pending_events: usize,
     /// The random number generator that varies the streams' progress periods.
@@ -88,6 +90,7 @@ impl Watches {
     pub fn close(&mut self, id: CallId, env: &mut Env<'_>) {
         if let Some(stream) = self.by_call.remove(&id) {
             env.member.hub_mut().close(stream);
+            self.waiting.remove(&id);
             if let Some(closed) = self.streams.remove(&stream) {
                 self.progress_timers.remove(&(closed.next_progress_ms, stream));
                 self.pending_events -= closed.pending_events;
@@ -194,13 +197,29 @@ impl Watches {
         env.outbox.send_message(stream.call, &response);
     }
 
-    /// Unblocks a stream whose client has caught up.
+    /// Unblocks a stream whose client has caught up, unless that client must wait for memory.
     pub fn on_room(&mut self, id: CallId, env: &mut Env<'_>) {
         let Some(stream_id) = self.by_call.get(&id) else { return };
         let Some(stream) = self.streams.get_mut(stream_id) else { return };
         self.pending_events -= std::mem::take(&mut stream.pending_events);
-        if std::mem::take(&mut stream.is_blocked) {
+        if !stream.is_blocked {
+            return;
+        }
+        if env.slow_clients.must_wait(id.connection, env.now_ms) {
+            self.waiting.insert(id);
+        } else {
+            stream.is_blocked = false;
             env.member.hub_mut().set_blocked(*stream_id, false);
+        }
+    }
+
+    pub fn resume_connection(&mut self, connection: u64, env: &mut Env<'_>) {
+        let calls: Vec<CallId> = self.waiting.range(CallId::all_of(connection)).copied().collect();
+        for id in calls {
+            self.waiting.remove(&id);
+            if env.backlogs.has_room(id) {
+                self.on_room(id, env);
+            }
         }
     }
 
@@ -244,12 +263,16 @@ impl Watches {
                 env.member.times_mut().watched(events.len());
                 let bytes = send_events(env.outbox, call, header, watch_id, &events, limit);
                 let has_room = env.backlogs.add(call, bytes);
-                if has_room {
-                    return;
+                let must_wait = env.slow_clients.must_wait(call.connection, env.now_ms);
+                if must_wait {
+                    self.waiting.insert(call);
                 }
-                stream_state.pending_events += events.len();
-                self.pending_events += events.len();
-                if !stream_state.is_blocked && env.backlogs.is_over_limit(call) {
+                if !has_room {
+                    stream_state.pending_events += events.len();
+                    self.pending_events += events.len();
+                }
+                let is_over_limit = !has_room && env.backlogs.is_over_limit(call);
+                if (must_wait || is_over_limit) && !stream_state.is_blocked {
                     stream_state.is_blocked = true;
                     env.member.hub_mut().set_blocked(stream, true);
                 }
@@ -290,7 +313,6 @@ impl Watches {
     /// Sends the deliveries that the hub has queued.
     pub fn deliver(&mut self, env: &mut Env<'_>) {
         let fragment_bytes = env.member.settings().request_bytes_max + FRAGMENT_OVERHEAD_BYTES;
-        env.member.hub_mut().set_paused(env.budget.is_overdrawn());
         for delivery in env.member.hub_mut().take() {
             self.send_one(delivery, fragment_bytes, env);
         }

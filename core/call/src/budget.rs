@@ -1,79 +1,158 @@
-//! The memory budget for clients (`--quorate-client-memory-bytes`): incomplete requests, responses being built, unread
-//! output, and history read for watchers.
+//! The memory budget for clients (`--quorate-client-memory-bytes`), and the order in which work waits when it runs short.
 //!
-//! The budget only counts bytes; it neither frees memory nor blocks. A [`Charge`] counts bytes against the budget until
-//! it is dropped. A caller whose charge is refused fails the request or retries later. Short responses and watch events
-//! may exceed the limit by an allowance, the *overdraft*. Beyond that, watch delivery pauses, and the connection
-//! workers evict clients that do not read.
+//! The budget only counts bytes; it neither frees memory nor blocks. A [`Charge`] counts bytes until it is dropped.
+//!
+//! Each quarter of the budget that unsent responses fill makes one more kind of [`Work`] wait. Work waits only for
+//! responses, because those leave without its help: their clients read them, or are evicted. So no wait is a deadlock.
 
 use std::sync::{
     Arc,
     atomic::{AtomicUsize, Ordering::Relaxed},
 };
 
-/// The minimum overdraft in bytes: enough for the watch events of two turns of the main loop, however small the budget.
-const OVERDRAFT_BYTES_MIN: usize = 32 << 20;
+/// A quarter has at least this many bytes, one chunk of a response, so that the smallest budget still serves.
+const QUARTER_BYTES_MIN: usize = 256 << 10;
+
+/// Responses of this many bytes are never an excess, however small the budget: a few dozen of the largest events.
+const TOLERATED_BYTES_MIN: usize = 64 << 20;
+
+/// The most bytes of [`Purpose::Responses`] that one connection holds: a stream's backlog and a large value.
+pub const CONNECTION_BYTES: usize = 2 << 20;
+
+/// The purpose of charged memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// Requests that are incomplete or queued, and the records of open calls.
+    Requests,
+    /// The keys that long reads have found, before their responses begin.
+    Scans,
+    /// The keys of lists that are being sent.
+    Lists,
+    /// Encoded responses, in a queue between threads or in a connection.
+    Responses,
+    /// The part of a connection's responses beyond [`CONNECTION_BYTES`]. It comes from a message that cannot be divided,
+    /// such as the events of a large deletion.
+    Overhang,
+}
+
+impl Purpose {
+    pub const ALL: [Purpose; 5] =
+        [Purpose::Requests, Purpose::Scans, Purpose::Lists, Purpose::Responses, Purpose::Overhang];
+
+    pub fn label(self) -> &'static str {
+        match self {
+            Purpose::Requests => "requests",
+            Purpose::Scans => "scans",
+            Purpose::Lists => "lists",
+            Purpose::Responses => "responses",
+            Purpose::Overhang => "overhang",
+        }
+    }
+}
+
+/// The work that can wait for memory, in the order in which it does. Writes and short responses never wait.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Work {
+    /// Events and long responses for clients that have not read what they were sent. They are the cause.
+    SlowClients,
+    /// All events. A watcher loses nothing, since it catches up from history.
+    Watchers,
+    /// All long responses.
+    Lists,
+}
+
+impl Work {
+    pub const ALL: [Work; 3] = [Work::SlowClients, Work::Watchers, Work::Lists];
+
+    pub fn label(self) -> &'static str {
+        match self {
+            Work::SlowClients => "slow-clients",
+            Work::Watchers => "watchers",
+            Work::Lists => "lists",
+        }
+    }
+}
 
 #[derive(Debug)]
 struct Account {
     limit: usize,
-    used: AtomicUsize,
+    used: [AtomicUsize; Purpose::ALL.len()],
 }
 
-/// The process-wide memory budget. Clones share one counter.
+/// The process-wide memory budget. Clones share their counters.
 #[derive(Clone, Debug)]
 pub struct Budget(Arc<Account>);
 
 impl Budget {
     pub fn new(limit: usize) -> Budget {
-        Budget(Arc::new(Account { limit, used: AtomicUsize::new(0) }))
+        Budget(Arc::new(Account { limit, used: Default::default() }))
     }
 
+    #[inline]
     pub fn limit(&self) -> usize {
         self.0.limit
     }
 
     pub fn used(&self) -> usize {
-        self.0.used.load(Relaxed)
+        Purpose::ALL.into_iter().map(|purpose| self.used_for(purpose)).sum()
     }
 
-    /// Bytes still available; 0 if usage exceeds the limit.
+    #[inline]
+    pub fn used_for(&self, purpose: Purpose) -> usize {
+        self.0.used[purpose as usize].load(Relaxed)
+    }
+
+    /// The bytes of responses that `work` may still produce. At 0 it waits; otherwise its last piece may be larger.
+    #[inline]
+    pub fn room(&self, work: Work) -> usize {
+        let quarter = (self.limit() / 4).max(QUARTER_BYTES_MIN);
+        // One huge message to a slow client must not stop the prompt ones for as long as it takes.
+        let overlooked = if work == Work::SlowClients { 0 } else { self.limit() };
+        let overhang = self.used_for(Purpose::Overhang).saturating_sub(overlooked);
+        (quarter * (work as usize + 1)).saturating_sub(self.used_for(Purpose::Responses) + overhang)
+    }
+
+    /// True if the first kind of [`Work`] has to wait.
+    #[inline]
+    pub fn is_short(&self) -> bool {
+        self.room(Work::SlowClients) == 0
+    }
+
+    /// The bytes that requests may still take. A request that does not fit is refused, so half of the budget is always theirs.
     pub fn remaining(&self) -> usize {
-        self.0.limit.saturating_sub(self.used())
+        let requests = self.used_for(Purpose::Requests);
+        let others = self.used().saturating_sub(requests);
+        (self.limit() - others.min(self.limit() / 2)).saturating_sub(requests)
     }
 
-    /// True if less than half of the budget remains. Large responses then wait, and stalled clients are evicted.
-    pub fn is_low(&self) -> bool {
-        self.remaining() < self.limit() / 2
+    /// The most bytes of responses that are tolerated. Only responses that never wait get there.
+    #[inline]
+    pub fn response_bytes_max(&self) -> usize {
+        self.limit().saturating_mul(2).max(TOLERATED_BYTES_MIN)
     }
 
-    /// The overdraft: the bytes by which usage may exceed the limit. It leaves room for short responses and watch
-    /// events, which are charged unconditionally.
-    fn overdraft(&self) -> usize {
-        self.limit().max(OVERDRAFT_BYTES_MIN)
-    }
-
-    /// True if usage exceeds the limit plus the overdraft. Watch events then wait, and clients that do not read time
-    /// out sooner.
-    pub fn is_overdrawn(&self) -> bool {
-        self.used().saturating_sub(self.limit()) > self.overdraft()
-    }
-
-    /// Bytes by which usage exceeds `limit + 2 * overdraft`. This much must be freed immediately.
+    /// The bytes of responses beyond [`Budget::response_bytes_max`], which must be freed at once.
+    #[inline]
     pub fn excess(&self) -> usize {
-        self.used().saturating_sub(self.limit()).saturating_sub(self.overdraft().saturating_mul(2))
+        (self.used_for(Purpose::Responses) + self.used_for(Purpose::Overhang))
+            .saturating_sub(self.response_bytes_max())
     }
 
     /// Charges memory that is already allocated, even beyond the limit.
-    pub fn charge(&self, bytes: usize) -> Charge {
-        self.0.used.fetch_add(bytes, Relaxed);
-        Charge { budget: self.clone(), bytes }
+    pub fn charge_for(&self, purpose: Purpose, bytes: usize) -> Charge {
+        let mut charge = Charge { budget: self.clone(), purpose, bytes: 0 };
+        charge.set(bytes);
+        charge
     }
 
-    /// Charges `bytes` only if they fit within the limit.
+    /// [`Budget::charge_for`] a request.
+    pub fn charge(&self, bytes: usize) -> Charge {
+        self.charge_for(Purpose::Requests, bytes)
+    }
+
+    /// Charges a request only if it fits.
     pub fn try_charge(&self, bytes: usize) -> Option<Charge> {
-        let mut charge = self.charge(0);
-        charge.try_set(bytes).then_some(charge)
+        (bytes <= self.remaining()).then(|| self.charge(bytes))
     }
 }
 
@@ -81,6 +160,7 @@ impl Budget {
 #[derive(Debug)]
 pub struct Charge {
     budget: Budget,
+    purpose: Purpose,
     bytes: usize,
 }
 
@@ -90,9 +170,13 @@ impl Charge {
     }
 
     /// Resizes the charge, even beyond the limit.
+    #[inline]
     pub fn set(&mut self, bytes: usize) {
-        let used = &self.budget.0.used;
-        if bytes >= self.bytes {
+        if bytes == self.bytes {
+            return;
+        }
+        let used = &self.budget.0.used[self.purpose as usize];
+        if bytes > self.bytes {
             used.fetch_add(bytes - self.bytes, Relaxed);
         } else {
             used.fetch_sub(self.bytes - bytes, Relaxed);
@@ -100,20 +184,13 @@ impl Charge {
         self.bytes = bytes;
     }
 
-    /// Like [`Charge::set`], but returns false and changes nothing if the increase does not fit.
+    /// Like [`Charge::set`], but returns false and changes nothing if the increase exceeds [`Budget::remaining`].
     pub fn try_set(&mut self, bytes: usize) -> bool {
-        let more = bytes.saturating_sub(self.bytes);
-        if more > 0 {
-            let Account { limit, used } = &*self.budget.0;
-            let fits = |now: usize| now.checked_add(more).filter(|then| then <= limit);
-            if used.fetch_update(Relaxed, Relaxed, fits).is_err() {
-                return false;
-            }
-            self.bytes = bytes;
-        } else {
+        let fits = bytes.saturating_sub(self.bytes) <= self.budget.remaining();
+        if fits {
             self.set(bytes);
         }
-        true
+        fits
     }
 }
 
@@ -142,5 +219,25 @@ mod tests {
         assert!(first.try_set(10), "less is always possible");
         drop((first, third));
         assert_eq!(budget.used(), 0);
+    }
+
+    #[test]
+    fn each_quarter_of_responses_makes_one_more_kind_of_work_wait() {
+        let budget = Budget::new(4 << 20);
+        let _others = [Purpose::Requests, Purpose::Lists].map(|purpose| budget.charge_for(purpose, 4 << 20));
+        for quarters in 0..=3 {
+            let _responses = budget.charge_for(Purpose::Responses, quarters << 20);
+            let waiting: Vec<Work> = Work::ALL.into_iter().filter(|work| budget.room(*work) == 0).collect();
+            assert_eq!(waiting, Work::ALL[..quarters]);
+        }
+    }
+
+    #[test]
+    fn reads_leave_half_of_the_budget_to_requests() {
+        let budget = Budget::new(100);
+        let _responses = budget.charge_for(Purpose::Responses, 30);
+        assert_eq!(budget.remaining(), 70);
+        let _lists = budget.charge_for(Purpose::Lists, 100);
+        assert_eq!(budget.remaining(), 50);
     }
 }

@@ -1,52 +1,88 @@
 //! A queue in which parties take turns, so that one with many items cannot starve another.
 //!
-//! Items leave in *rounds*. A round has at most one item of each party, in the order of their arrival.
+//! The parties stand in a line. The first one gives up its oldest item, and goes to the end. A party that is *set aside*
+//! keeps its items, and has no turns.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// Identifies an item of a [`FairQueue`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Place {
-    round: u64,
-    arrival: u64,
     party: u64,
+    arrival: u64,
 }
 
 #[derive(Debug)]
 pub struct FairQueue<T> {
     items: BTreeMap<Place, T>,
-    /// The party and the round of each item.
-    taken: BTreeSet<(u64, u64)>,
-    /// The round of the item that has left last.
-    round: u64,
-    arrivals: u64,
+    /// The parties that have items and are not set aside, by the number of their turn.
+    line: BTreeMap<u64, u64>,
+    /// The inverse of `line`.
+    turns: BTreeMap<u64, u64>,
+    /// The source of the numbers of arrivals and turns.
+    counter: u64,
 }
 
 impl<T> Default for FairQueue<T> {
     fn default() -> FairQueue<T> {
-        FairQueue { items: BTreeMap::new(), taken: BTreeSet::new(), round: 0, arrivals: 0 }
+        FairQueue { items: BTreeMap::new(), line: BTreeMap::new(), turns: BTreeMap::new(), counter: 0 }
     }
 }
 
 impl<T> FairQueue<T> {
+    /// Also resumes the party.
     pub fn push(&mut self, party: u64, item: T) -> Place {
-        let last = self.taken.range((party, 0)..=(party, u64::MAX)).next_back();
-        let place =
-            Place { round: last.map_or(self.round, |(_, round)| *round) + 1, arrival: self.arrivals, party };
-        self.arrivals += 1;
-        self.taken.insert((party, place.round));
+        self.counter += 1;
+        let place = Place { party, arrival: self.counter };
         self.items.insert(place, item);
+        self.resume(party);
         place
     }
 
+    /// True if a party has items and is not set aside.
+    pub fn has_turns(&self) -> bool {
+        !self.line.is_empty()
+    }
+
     pub fn pop(&mut self) -> Option<T> {
-        let place = *self.items.first_key_value()?.0;
-        self.round = place.round;
-        self.remove(place)
+        self.pop_unless(|_| false)
+    }
+
+    /// Like [`FairQueue::pop`], but sets aside the parties at the front that must wait, until [`FairQueue::resume`].
+    pub fn pop_unless(&mut self, mut must_wait: impl FnMut(u64) -> bool) -> Option<T> {
+        while let Some((_, party)) = self.line.pop_first() {
+            self.turns.remove(&party);
+            if !must_wait(party) {
+                let item = self.items.remove(&self.oldest(party).expect("a party in line has items"));
+                self.resume(party);
+                return item;
+            }
+        }
+        None
+    }
+
+    /// Puts a party at the end of the line, if it has items and is not in line.
+    pub fn resume(&mut self, party: u64) {
+        if !self.turns.contains_key(&party) && self.oldest(party).is_some() {
+            self.counter += 1;
+            self.turns.insert(party, self.counter);
+            self.line.insert(self.counter, party);
+        }
     }
 
     pub fn remove(&mut self, place: Place) -> Option<T> {
-        self.items.remove(&place).inspect(|_| _ = self.taken.remove(&(place.party, place.round)))
+        let item = self.items.remove(&place)?;
+        if self.oldest(place.party).is_none()
+            && let Some(turn) = self.turns.remove(&place.party)
+        {
+            self.line.remove(&turn);
+        }
+        Some(item)
+    }
+
+    fn oldest(&self, party: u64) -> Option<Place> {
+        let (place, _) = self.items.range(Place { party, arrival: 0 }..).next()?;
+        (place.party == party).then_some(*place)
     }
 }
 
@@ -63,7 +99,19 @@ mod tests {
             queue.push(party, item);
         }
         assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<String>(), "bX!cYe");
-        assert!(queue.taken.is_empty());
+        assert!(queue.turns.is_empty());
+    }
+
+    #[test]
+    fn a_party_that_is_set_aside_keeps_its_items_in_order() {
+        let mut queue = FairQueue::default();
+        for (party, item) in [(1, 'a'), (1, 'b'), (2, 'X')] {
+            queue.push(party, item);
+        }
+        assert_eq!(queue.pop_unless(|party| party == 1), Some('X'));
+        assert!(!queue.has_turns() && queue.pop().is_none());
+        [1, 1, 2].into_iter().for_each(|party| queue.resume(party));
+        assert_eq!(std::iter::from_fn(|| queue.pop()).collect::<String>(), "ab");
     }
 
     #[test]

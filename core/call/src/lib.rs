@@ -12,13 +12,13 @@ pub mod http;
 mod outbox;
 pub mod peer;
 
-pub use budget::{Budget, Charge};
+pub use budget::{Budget, CONNECTION_BYTES, Charge, Purpose, Work};
 pub use headers::{Header, Headers};
 pub use http::{HttpRequest, HttpResponse};
 pub use outbox::{Batch, BatchEntry, Outbox, ResponsePart};
 
 use bytes::Bytes;
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, ops::RangeInclusive, sync::Arc, time::Duration};
 
 /// Identifies a call or an HTTP exchange. IDs are not reused, except by successive requests on one HTTP/1.1 connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -37,6 +37,11 @@ impl CallId {
 
     /// The worker number of internal calls, which the API makes to itself. No network connection uses this number.
     pub const INTERNAL_WORKER: u64 = 0xff;
+
+    /// The IDs that the calls of a connection can have.
+    pub fn all_of(connection: u64) -> RangeInclusive<CallId> {
+        CallId { connection, stream: 0 }..=CallId { connection, stream: u32::MAX }
+    }
 
     /// The number of the worker that owns the connection.
     pub fn worker(self) -> usize {
@@ -91,6 +96,17 @@ pub struct Origin {
 /// Bytes of a response that the network sends before it reports them in an [`Event::Sent`].
 pub const SENT_REPORT_BYTES: usize = 64 << 10;
 
+/// The output that waits in a connection for its client.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Unread {
+    #[default]
+    Nothing,
+    /// A full socket or flow control has held output back, and some of it is left.
+    Little,
+    /// Over a megabyte, which is more than the backlog of one stream.
+    Much,
+}
+
 /// Input from the network to the API.
 #[derive(Debug)]
 pub enum Event {
@@ -121,6 +137,12 @@ pub enum Event {
         id: CallId,
         bytes: usize,
     },
+    /// The unread output of the connection `id.connection` has changed. The last report of a connection is
+    /// [`Unread::Nothing`].
+    Unread {
+        id: CallId,
+        amount: Unread,
+    },
     /// The client cancelled the call, disconnected, or sent something invalid. Reported for every call, unary or not,
     /// whose response was unfinished at the time. The API may already have finished the call while handling earlier
     /// events of the same batch.
@@ -144,6 +166,19 @@ pub enum Event {
     },
     /// Another thread woke the main loop.
     Woken,
+}
+
+impl Event {
+    /// The size of the request, or of the part of one, that this event carries.
+    #[inline]
+    pub fn bytes(&self) -> usize {
+        match self {
+            Event::Call { body, .. } | Event::Message { body, .. } => body.len(),
+            Event::Http { request, .. } => request.body.len(),
+            Event::HttpBody { bytes, .. } => bytes.len(),
+            _ => 0,
+        }
+    }
 }
 
 /// A gRPC status that is not OK.

@@ -25,6 +25,8 @@ pub struct Batch {
     entries: Vec<BatchEntry>,
     /// The message bytes of all entries, in order.
     bytes: BytesMut,
+    /// Total size of the entries' HTTP bodies.
+    body_bytes: usize,
 }
 
 /// A response part and the call it belongs to.
@@ -60,6 +62,15 @@ pub enum ResponsePart {
 }
 
 impl ResponsePart {
+    /// The size of the HTTP body, or of the part of one, that this part owns.
+    pub fn body_bytes(&self) -> usize {
+        match self {
+            ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => response.body.len(),
+            ResponsePart::HttpPart(bytes) => bytes.len(),
+            _ => 0,
+        }
+    }
+
     /// Bytes that this part occupies in the batch's buffer.
     fn len(&self) -> usize {
         match self {
@@ -134,7 +145,9 @@ impl Outbox {
     }
 
     pub fn push(&mut self, id: CallId, part: ResponsePart) {
-        self.batch(id).entries.push(BatchEntry { id, part });
+        let batch = self.batch(id);
+        batch.body_bytes += part.body_bytes();
+        batch.entries.push(BatchEntry { id, part });
     }
 
     fn batch(&mut self, id: CallId) -> &mut Batch {
@@ -180,6 +193,11 @@ impl Batch {
         self.bytes.len()
     }
 
+    /// The bytes that the batch holds: its messages, its HTTP bodies and its entries.
+    pub fn memory_bytes(&self) -> usize {
+        self.bytes.len() + self.body_bytes + self.entries.len() * size_of::<BatchEntry>()
+    }
+
     /// Visits every response part in order, with its message (empty if it has none).
     pub fn each(&self, mut each: impl FnMut(CallId, &ResponsePart, &[u8])) {
         let mut at = 0;
@@ -201,6 +219,7 @@ impl Batch {
             self.bytes = BytesMut::new();
         }
         self.bytes.clear();
+        self.body_bytes = 0;
     }
 }
 

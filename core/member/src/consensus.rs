@@ -89,9 +89,10 @@ struct Round {
 pub struct Consensus {
     node: Node,
     proposals: Proposals,
-    /// A limit in bytes that applies separately to each of: the queued proposals, the copies of proposals in flight, a
-    /// leader's uncommitted entries, and a follower's unapplied entries.
+    /// A limit in bytes that applies separately to a leader's uncommitted entries and to a follower's unapplied entries.
     bytes_max: u64,
+    /// A limit in bytes that applies separately to the queued proposals and to the copies of proposals in flight.
+    queued_bytes_max: u64,
     /// The backend is behind: proposals wait until it has caught up.
     held: bool,
     changes: Vec<raftpb::ConfChange>,
@@ -116,6 +117,7 @@ impl Consensus {
             node,
             proposals: Proposals::default(),
             bytes_max: u64::MAX,
+            queued_bytes_max: u64::MAX,
             held: false,
             changes: Vec::new(),
             waiting_reads: Vec::new(),
@@ -129,10 +131,10 @@ impl Consensus {
         }
     }
 
-    /// Limits the bytes of queued proposals and, approximately, of uncommitted entries and of a follower's unapplied
-    /// entries.
-    pub fn limit_bytes(&mut self, bytes_max: u64) {
+    /// See [`crate::Settings::log_bytes_max`] and [`crate::Settings::queued_bytes_max`].
+    pub fn limit_bytes(&mut self, bytes_max: u64, queued_bytes_max: u64) {
         self.bytes_max = bytes_max;
+        self.queued_bytes_max = queued_bytes_max;
     }
 
     /// Enables stall detection: a gap of at least `stall_ms` between two turns counts as a stall.
@@ -190,7 +192,7 @@ impl Consensus {
             raftpb::MessageType::MsgProp if self.may_propose() => step_forwarded(&mut self.node, message),
             raftpb::MessageType::MsgProp => {
                 if !is_misdirected(&self.node, message) {
-                    self.proposals.queue.push_forwarded(message, self.now_ms, self.bytes_max);
+                    self.proposals.queue.push_forwarded(message, self.now_ms, self.queued_bytes_max);
                 }
                 Ok(())
             }
@@ -229,7 +231,7 @@ impl Consensus {
 
     fn queue(&mut self, request_id: u64, data: Bytes, term: Option<u64>) -> bool {
         let proposal = Proposal { request_id, data, term, since_ms: self.now_ms, is_repeat: false };
-        self.proposals.queue.push(proposal, self.bytes_max)
+        self.proposals.queue.push(proposal, self.queued_bytes_max)
     }
 
     /// Records whether a peer honors term tags. Only the proposals to such a leader are tagged and can be made again. The
@@ -340,7 +342,7 @@ impl Consensus {
             return;
         }
         if self.has_proposals() && self.may_propose() {
-            self.proposals.submit(&mut self.node, self.bytes_max, turn);
+            self.proposals.submit(&mut self.node, self.queued_bytes_max, turn);
         }
         // A lost change is not proposed again: the check that it keeps the quorum counted the leader that is now gone.
         for change in std::mem::take(&mut self.changes) {

@@ -9,10 +9,8 @@ use prefetch_index::prefetch_index;
 use rustc_hash::FxHasher;
 use std::{hash::Hasher, ops::Range};
 
-/// Bytes of the ring. Its pages become resident only as they are written.
-const RING_BYTES: usize = 32 << 20;
-/// Number of sets in the hash table.
-const SETS: usize = 1 << 14;
+/// The hash table has a set for this many bytes of the ring, so its slots last for rows of 512 bytes.
+const RING_BYTES_PER_SET: usize = 2 << 10;
 /// Number of slots per set.
 const WAYS: usize = 4;
 /// Bytes of a row to prefetch; the hardware prefetcher handles the rest.
@@ -34,7 +32,7 @@ type Slot = [u64; 2];
 #[derive(Debug)]
 pub(crate) struct RowCache {
     sets: Vec<[Slot; WAYS]>,
-    /// Length-prefixed rows. No row wraps around the end.
+    /// Length-prefixed rows. No row wraps around the end. The pages become resident only as they are written.
     ring: Vec<u8>,
     /// Total bytes ever written to the ring, including the unused ends that were skipped when it wrapped.
     written: u64,
@@ -46,16 +44,14 @@ pub(crate) struct RowCache {
     expected: Vec<u64>,
 }
 
-impl Default for RowCache {
-    fn default() -> RowCache {
-        RowCache::new(SETS, RING_BYTES)
-    }
-}
-
 /// Bytes of a row's length prefix.
 const LENGTH_BYTES: usize = 4;
 
 impl RowCache {
+    pub fn with_bytes(ring_bytes: usize) -> RowCache {
+        RowCache::new((ring_bytes / RING_BYTES_PER_SET).next_power_of_two(), ring_bytes)
+    }
+
     /// Creates an empty cache. `sets` must be a power of two.
     fn new(sets: usize, ring_bytes: usize) -> RowCache {
         RowCache {

@@ -2,9 +2,9 @@
 //!
 //! Apply passes its changes to [`Hub::notify`], which only queues responses ([`Delivery`]), so apply never waits for a
 //! client. A watcher stops getting live changes if its stream is blocked because the client reads too slowly, or if a
-//! turn has queued 1 MB for the stream or 16 MB for all streams. Reader threads then read the missed changes from
-//! history ([`Hub::catch_up`]) in passes of 256 KB or 1,000 revisions, and each pass queues about 2 MB at most. No
-//! event is lost.
+//! turn has queued 1 MB for the stream or 16 MB for all streams, less if memory is short. Reader threads then read the
+//! missed changes from history ([`Hub::catch_up`]) in passes of 256 KB or 1,000 revisions, and each pass queues about
+//! 2 MB at most. No event is lost.
 //!
 //! Invariants: a watcher gets each revision at most once, in order; its events of one revision are in one delivery; a
 //! change is encoded once for all watchers that receive it together; after events or a progress notification with the

@@ -33,6 +33,9 @@ use messages::{members::MemberNote, stoppable::StopAction};
 use state::State;
 use upkeep::Upkeep;
 
+/// Milliseconds between two looks at the memory budget while work waits for it. Other threads release that memory.
+const MEMORY_POLL_MS: u64 = 2;
+
 #[derive(Debug)]
 pub struct Server {
     member: Member,
@@ -102,6 +105,7 @@ impl Server {
         // time before it handles any message that arrived during the stall.
         let peer_events = driver.peer_events();
         self.read_clock(driver);
+        self.api.before_turn(&mut self.member);
 
         driver.client_events(self);
         self.take_job_results(driver)?;
@@ -142,7 +146,8 @@ impl Server {
         if self.api.has_work() || self.has_more_results {
             return self.now_ms;
         }
-        self.member.wake_ms().unwrap_or(u64::MAX).min(self.timers.next_tick_ms())
+        let wake_ms = self.member.wake_ms().unwrap_or(u64::MAX).min(self.timers.next_tick_ms());
+        if self.api.needs_memory(&self.member) { wake_ms.min(self.now_ms + MEMORY_POLL_MS) } else { wake_ms }
     }
 
     /// Tells the member that it is to stop. The driver repeats this before each turn, and calls [`Server::shut_down`] once it

@@ -50,6 +50,8 @@ pub(crate) struct KvStore {
     pub buffer: Buffer,
     pub mvcc: Mvcc,
     pub leases: Leases,
+    /// See [`crate::State::set_memory_short`].
+    pub is_memory_short: bool,
 }
 
 /// Reads a row that must exist, from memory or from the file.

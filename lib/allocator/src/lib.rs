@@ -19,6 +19,9 @@ const FRAMES_MAX: usize = 128;
 /// How often free pages are returned to the system. A shorter interval would cause page faults on a busy member.
 const RELEASE_INTERVAL: Duration = Duration::from_secs(3);
 
+/// mimalloc's `mi_option_purge_delay`, for which its Rust binding has no name.
+const PURGE_DELAY: libmimalloc_sys::mi_option_t = 15;
+
 /// Every block of mimalloc has at least this alignment, in bytes, without its slower aligned allocation.
 const BLOCK_ALIGNMENT: usize = size_of::<usize>();
 
@@ -68,6 +71,13 @@ unsafe impl GlobalAlloc for Allocator {
     }
 }
 
+/// Sets for how long freed pages are kept for reuse, by default a second. Keeping them saves page faults, but under bursts
+/// of large blocks they are as many as the pages in use. Call it before any other thread is started.
+pub fn keep_freed_pages_for(milliseconds: u16) {
+    // SAFETY: the option exists, and mimalloc only stores its value.
+    unsafe { libmimalloc_sys::mi_option_set(PURGE_DELAY, milliseconds.into()) };
+}
+
 /// Starts the thread `release`, which returns free pages to the system. Without this thread, mimalloc returns pages
 /// only while it allocates, so an idle member would keep the memory of its last peak.
 pub fn release_in_background() -> io::Result<()> {
@@ -81,4 +91,14 @@ pub fn release_in_background() -> io::Result<()> {
         }
     };
     thread::Builder::new().name("release".into()).spawn(release).map(drop)
+}
+
+#[cfg(test)]
+mod tests {
+    /// Its neighbours have other defaults, so this fails if a release of mimalloc numbers its options anew.
+    #[test]
+    fn the_option_is_the_purge_delay() {
+        // SAFETY: no test sets an option.
+        assert_eq!(unsafe { libmimalloc_sys::mi_option_get(super::PURGE_DELAY) }, 1000);
+    }
 }

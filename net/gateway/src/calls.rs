@@ -13,7 +13,8 @@ use crate::{
 };
 use bytes::Bytes;
 use call::{
-    Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Origin, ResponsePart, Status, code,
+    Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Origin, Purpose, ResponsePart,
+    Status, Unread, code,
 };
 use rpc::Counts;
 use std::{
@@ -46,8 +47,8 @@ pub struct Turn {
     pub events: Vec<Event>,
     /// HTTP responses for the connection workers.
     pub responses: Vec<(CallId, ResponsePart)>,
-    /// Charges this batch to the memory budget until it is dropped.
-    pub charge: Option<Charge>,
+    /// The charges for the events and for the responses, until this batch is dropped.
+    pub charges: Option<[Charge; 2]>,
 }
 
 impl Turn {
@@ -55,18 +56,10 @@ impl Turn {
         self.events.is_empty() && self.responses.is_empty()
     }
 
-    /// Total size of the batch's messages and bodies.
-    fn bytes(&self) -> usize {
-        let events = self.events.iter().map(|event| match event {
-            Event::Call { body, .. } | Event::Message { body, .. } => body.len(),
-            _ => 0,
-        });
-        let responses = self.responses.iter().map(|(_, part)| match part {
-            ResponsePart::Http(response) | ResponsePart::HttpOpen(response) => response.body.len(),
-            ResponsePart::HttpPart(bytes) => bytes.len(),
-            _ => 0,
-        });
-        events.chain(responses).sum()
+    fn charge(&self, budget: &Budget) -> [Charge; 2] {
+        let events = self.events.iter().map(Event::bytes).sum();
+        let responses = self.responses.iter().map(|(_, part)| part.body_bytes()).sum();
+        [budget.charge(events), budget.charge_for(Purpose::Responses, responses)]
     }
 }
 
@@ -93,6 +86,8 @@ struct Call {
     printer: Option<Printer>,
     /// Output not yet reported as sent: its size as JSON, and its size as protobuf.
     sent: (usize, usize),
+    /// The last amount that the API was told. To the API, each call of the gateway is a connection.
+    unread: Unread,
 }
 
 #[derive(Debug)]
@@ -145,8 +140,8 @@ impl Gateway {
                 self.feed(client, b"", false);
             }
         }
-        let held = Some(self.limits.budget.charge(self.turn.bytes()));
-        Turn { charge: held, ..std::mem::take(&mut self.turn) }
+        let charges = Some(self.turn.charge(&self.limits.budget));
+        Turn { charges, ..std::mem::take(&mut self.turn) }
     }
 
     /// Handles a network event for one of the gateway's clients.
@@ -167,6 +162,7 @@ impl Gateway {
                 }
             },
             Event::Sent { id, bytes } => self.on_sent(id, bytes),
+            Event::Unread { id, amount } => self.on_unread(id, amount),
             Event::Closed { id } => self.on_closed(id),
             _ => {}
         }
@@ -266,6 +262,7 @@ impl Gateway {
             opened: false,
             printer: None,
             sent: (0, 0),
+            unread: Unread::Nothing,
             route,
         };
         self.waiting.insert(id);
@@ -292,6 +289,9 @@ impl Gateway {
         }
         if let Some((method, began)) = call.announced {
             self.counts.handled(method, code, began);
+        }
+        if call.unread != Unread::Nothing {
+            self.turn.events.push(Event::Unread { id, amount: Unread::Nothing });
         }
         Some(call)
     }
@@ -367,6 +367,13 @@ impl Gateway {
         let sent_bytes = if bytes == *text { *messages } else { *messages * bytes / *text };
         (*text, *messages) = (*text - bytes, *messages - sent_bytes);
         self.turn.events.push(Event::Sent { id: *id, bytes: sent_bytes });
+    }
+
+    fn on_unread(&mut self, client: CallId, amount: Unread) {
+        let Some(&id) = self.clients.get(&client) else { return };
+        let Some(call) = self.calls.get_mut(&id) else { return };
+        call.unread = amount;
+        self.turn.events.push(Event::Unread { id, amount });
     }
 
     fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {

@@ -5,7 +5,7 @@
 //! requests and responses between that thread and the worker that owns the client's connection.
 //!
 //! Long responses are translated chunk by chunk, and buffers are charged to the memory budget. The gateway forwards
-//! [`call::Event::Sent`], so a client that does not read delays only its own stream, unless the budget is overdrawn.
+//! [`call::Event::Sent`] and [`call::Event::Unread`], so its slow clients wait as those of gRPC do.
 //! Bidirectional streams work over HTTP/2, WebSocket, and HTTP/1.1 with a chunked body or `Connection: close`.
 //!
 //! Paths, error messages, statuses and lenient parsing match the gateway of etcd 3.7. Start at [`Gateway`].

@@ -6,11 +6,10 @@ use mio::{
     event::Source,
     net::{TcpStream, UnixStream},
 };
-use socket2::SockRef;
 use std::{
     io::{self, Read, Write},
     net::Shutdown,
-    time::{Duration, Instant},
+    time::Instant,
 };
 use tls::secret::Standing;
 
@@ -108,15 +107,6 @@ impl Stream {
         match &self.socket {
             Socket::Tcp(stream) => stream.shutdown(Shutdown::Write),
             Socket::Unix(stream) => stream.shutdown(Shutdown::Write),
-        }
-    }
-
-    /// Limits how long written bytes may stay unacknowledged before the kernel closes the connection, as grpc-go does.
-    pub fn set_user_timeout(&self, timeout: Duration) {
-        if let Socket::Tcp(stream) = &self.socket
-            && let Err(error) = SockRef::from(stream).set_tcp_user_timeout(Some(timeout))
-        {
-            log::debug!(error:% = error; "failed to set TCP_USER_TIMEOUT");
         }
     }
 

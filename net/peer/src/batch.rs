@@ -17,6 +17,12 @@ pub(crate) const BACKLOG_MAX: usize = 4096;
 pub(crate) struct Backlog {
     others: AtomicUsize,
     proposals: AtomicUsize,
+    /// The size of the entries in messages of all types.
+    bytes: AtomicUsize,
+}
+
+pub(crate) fn entry_bytes(message: &Message) -> usize {
+    message.entries.iter().map(|entry| entry.data().len()).sum()
 }
 
 /// Messages from one member, in arrival order. They count towards its backlog until they are taken or dropped.
@@ -32,13 +38,14 @@ impl Batch {
     }
 
     /// Adds a message. Returns false, and drops the message, if the backlog is full.
-    pub(crate) fn push(&mut self, message: Message) -> bool {
-        let count = self.backlog.count(&message);
+    pub(crate) fn push(&mut self, message: Message, bytes_max: usize) -> bool {
+        let (count, bytes) = (self.backlog.count(&message), entry_bytes(&message));
         // Other threads only decrease the count, so the check and the increment need not be one atomic operation.
-        if count.load(Relaxed) >= BACKLOG_MAX {
+        if count.load(Relaxed) >= BACKLOG_MAX || bytes > 0 && self.backlog.bytes.load(Relaxed) >= bytes_max {
             return false;
         }
         count.fetch_add(1, Relaxed);
+        self.backlog.bytes.fetch_add(bytes, Relaxed);
         self.messages.push(message);
         true
     }
@@ -56,16 +63,11 @@ impl Batch {
     /// Takes the messages whose type is `wanted`. The others stay in the batch and in the backlog.
     pub fn take_matching(&mut self, wanted: impl Fn(MessageType) -> bool) -> Vec<Message> {
         let messages = self.messages.extract_if(.., |message| wanted(message.r#type()));
-        let taken = |message: &Message| {
-            self.backlog.count(message).fetch_sub(1, Relaxed);
-        };
-        messages.inspect(taken).collect()
+        messages.inspect(|message| self.backlog.release(message)).collect()
     }
 
     fn release(&self) {
-        for message in &self.messages {
-            self.backlog.count(message).fetch_sub(1, Relaxed);
-        }
+        self.messages.iter().for_each(|message| self.backlog.release(message));
     }
 }
 
@@ -76,6 +78,11 @@ impl Drop for Batch {
 }
 
 impl Backlog {
+    fn release(&self, message: &Message) {
+        self.count(message).fetch_sub(1, Relaxed);
+        self.bytes.fetch_sub(entry_bytes(message), Relaxed);
+    }
+
     fn count(&self, message: &Message) -> &AtomicUsize {
         if message.r#type() == MessageType::MsgProp { &self.proposals } else { &self.others }
     }
@@ -90,17 +97,30 @@ mod tests {
     }
 
     #[test]
+    fn entries_are_bounded_by_their_size() {
+        let backlog = Arc::new(Backlog::default());
+        let entry = proto::raftpb::Entry { data: Some(vec![0; 100].into()), ..Default::default() };
+        let append = Message { entries: vec![entry], ..message(MessageType::MsgApp) };
+        let heartbeat = message(MessageType::MsgHeartbeat);
+        for _ in 0..2 {
+            let mut batch = Batch::new(backlog.clone());
+            let taken = [&append, &append, &heartbeat].map(|message| batch.push(message.clone(), 100));
+            assert_eq!(taken, [true, false, true]);
+        }
+    }
+
+    #[test]
     fn proposals_have_a_separate_limit() {
         let backlog = Arc::new(Backlog::default());
         let mut first = Batch::new(backlog.clone());
         for _ in 0..BACKLOG_MAX {
-            assert!(first.push(message(MessageType::MsgProp)));
+            assert!(first.push(message(MessageType::MsgProp), 1));
         }
         let mut second = Batch::new(backlog.clone());
-        assert!(!second.push(message(MessageType::MsgProp)), "full");
-        assert!(second.push(message(MessageType::MsgApp)));
+        assert!(!second.push(message(MessageType::MsgProp), 1), "full");
+        assert!(second.push(message(MessageType::MsgApp), 1));
         assert_eq!(first.take().len(), BACKLOG_MAX);
-        assert!(second.push(message(MessageType::MsgProp)), "taken");
+        assert!(second.push(message(MessageType::MsgProp), 1), "taken");
         drop(second);
         assert_eq!(backlog.count(&message(MessageType::MsgApp)).load(Relaxed), 0);
     }

@@ -184,6 +184,7 @@ mod tests {
             sync_snap_dir: |_| Ok(()),
             mode: crate::Mode::Manual,
             seed_urls: Vec::new(),
+            queued_bytes_max: usize::MAX,
             non_member_connections_max: 1,
             dialer: crate::Dialer {
                 from: None,

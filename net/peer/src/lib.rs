@@ -67,6 +67,9 @@ pub struct Config {
     pub sync_snap_dir: DirectorySync,
     /// Peer URLs from which to fetch the member list while the transport knows no other member.
     pub seed_urls: Vec<String>,
+    /// Limit on the bytes of entries that wait in one stream to a member, and on those from one member that wait for the main
+    /// loop. Beyond it, messages with entries are dropped.
+    pub queued_bytes_max: usize,
     /// Limit on open connections from non-members. At the limit, the connection with the oldest request is evicted.
     pub non_member_connections_max: usize,
     pub dialer: Dialer,

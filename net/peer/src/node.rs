@@ -288,7 +288,7 @@ impl Node {
         }
         let cx = &mut self.cx;
         let queued = if let Some(writer) = self.writers.select(&message) {
-            writer.push(message)
+            writer.push(message, cx.config.queued_bytes_max)
         } else if cx.peers.contains(to) {
             self.pipelines.push(message)
         } else {

@@ -1,17 +1,22 @@
 //! One accepted client connection: protocol detection, input and output buffers, and timeouts.
+//!
+//! The socket has no `TCP_USER_TIMEOUT`, which would end the connection of a slow reader while its window is closed. grpc-go
+//! asks for one, but that has no effect behind etcd's listeners.
 
 use crate::{
     CallId, Event, Limits, Origin,
     grpc::{Context, PlainHttp, Session},
+    holdings::Holdings,
     http1::{Exchange, Progress},
     http2::{Input, Keepalive, PREFACE},
     listener::{Accepted, Protocols},
     stall::StallDetector,
 };
 use bytes::{Bytes, BytesMut};
-use call::{Budget, Charge};
+use call::{Budget, Unread};
 use link::Stream;
 use std::{
+    io,
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -24,12 +29,10 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time allowed for writing the remaining output of a closing connection.
 const FINAL_FLUSH_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a client may leave its output unread while the memory budget is overdrawn.
-const OVERDRAWN_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Bytes of pipelined HTTP/1.1 requests to buffer while a response is pending.
 const PIPELINE_BYTES_MAX: usize = 64 << 10;
-/// A connection's charge to the memory budget is rounded down to a multiple of this many bytes.
-const CHARGE_STEP_BYTES: usize = 64 << 10;
+/// An HTTP/1.1 request body of up to this many bytes is accepted even if the memory budget has no room.
+const SMALL_BODY_BYTES: usize = 64 << 10;
 /// The limit on an HTTP/1.1 request body is this many times the gRPC message limit, because a message is larger as JSON
 /// with base64 than as protobuf.
 const HTTP_BODY_FACTOR: usize = 2;
@@ -59,7 +62,7 @@ pub(crate) struct Connection {
     pub(crate) flags: Flags,
     /// Input left unhandled because the output buffer was full.
     stalled: Input,
-    charge: Charge,
+    holdings: Holdings,
     pub(crate) stall: StallDetector,
     peer: Option<SocketAddr>,
     protocols: Protocols,
@@ -102,7 +105,7 @@ impl Connection {
             out: BytesMut::new(),
             flags: Flags { readable: true, ..Flags::default() },
             stalled: Input::default(),
-            charge: budget.charge(0),
+            holdings: Holdings::new(budget),
             stall: StallDetector::new(now),
             peer,
             protocols,
@@ -116,17 +119,27 @@ impl Connection {
         self.peer
     }
 
-    /// Charges the buffered input and output to the memory budget.
-    pub(crate) fn update_charge(&mut self) {
+    /// Charges the buffered input and output to the memory budget, and reports a change of the unread output.
+    pub(crate) fn update_holdings(&mut self, events: &mut Vec<Event>) {
         let incomplete = match &self.protocol {
-            Protocol::Grpc(session) => session.buffered_bytes(),
+            Protocol::Grpc(session) => session.incomplete_bytes(),
             Protocol::Http(exchange) => exchange.buffered_bytes(),
             Protocol::Unknown | Protocol::Lingering => 0,
         };
-        let buffered_bytes = self.out.len() + self.tail.len() + incomplete;
-        let steps = buffered_bytes - buffered_bytes % CHARGE_STEP_BYTES;
-        if steps != self.charge.bytes() {
-            self.charge.set(steps);
+        let change =
+            self.holdings.update(self.tail.len() + incomplete, self.unsent_bytes(), self.waits_for_client());
+        self.report_unread(change, events);
+    }
+
+    /// Call this when the connection closes.
+    pub(crate) fn release_holdings(&mut self, events: &mut Vec<Event>) {
+        let change = self.holdings.update(0, 0, false);
+        self.report_unread(change, events);
+    }
+
+    fn report_unread(&self, change: Option<Unread>, events: &mut Vec<Event>) {
+        if let Some(amount) = change {
+            events.push(Event::Unread { id: CallId { connection: self.id, stream: 0 }, amount });
         }
     }
 
@@ -198,7 +211,6 @@ impl Connection {
         }
         if http2 {
             let input = std::mem::take(&mut self.tail).freeze().slice(PREFACE.len()..);
-            self.stream.set_user_timeout(cx.limits.keepalive_timeout);
             let plain_http = match self.protocols {
                 Protocols::Both if secure => PlainHttp::ByContentType,
                 Protocols::Http => PlainHttp::Always,
@@ -243,7 +255,7 @@ impl Connection {
         let id = CallId { connection: self.id, stream: 0 };
         let has_request = exchange.has_request();
         let mut progress = exchange.receive(&mut self.tail, &mut self.out);
-        if exchange.buffered_bytes() > CHARGE_STEP_BYTES && cx.limits.budget.remaining() == 0 {
+        if exchange.buffered_bytes() > SMALL_BODY_BYTES && cx.limits.budget.remaining() == 0 {
             progress = exchange.refuse(503, &mut self.out);
         }
         match progress {
@@ -279,8 +291,9 @@ impl Connection {
         self.since = now;
     }
 
-    /// Handles EOF. The connection stays open only if a complete HTTP/1.1 request waits for its response to start. The
-    /// request's handler is told of the EOF, and may still respond or cancel the request.
+    /// Handles EOF. The connection stays open only if a complete HTTP/1.1 request waits for its response to start, or
+    /// if a complete response is not written yet. The request's handler is told of the EOF, and may still respond or cancel
+    /// the request.
     pub(crate) fn end_of_input(&mut self, events: &mut Vec<Event>) -> Disposition {
         self.flags.readable = false;
         match &mut self.protocol {
@@ -291,6 +304,14 @@ impl Connection {
                 self.flags.hangup = false;
                 let id = CallId { connection: self.id, stream: 0 };
                 events.push(Event::HttpBody { id, bytes: Bytes::new(), end: true });
+                Disposition::Keep
+            }
+            Protocol::Http(exchange)
+                if !exchange.has_request() && (exchange.closed() || !self.out.is_empty()) =>
+            {
+                exchange.close_after();
+                // A failed socket ends the connection at the next write.
+                self.flags.blocked = false;
                 Disposition::Keep
             }
             _ => Disposition::Close,
@@ -306,47 +327,37 @@ impl Connection {
         }
     }
 
-    /// Shuts down the write side after the last byte of output.
+    /// Shuts down the write side after the last byte of output. If the socket has no room for TLS's `close_notify`, the
+    /// connection is blocked, and this must be repeated.
     pub(crate) fn linger(&mut self, now: Instant) -> Disposition {
-        self.flags.closing = false;
-        self.protocol = Protocol::Lingering;
-        self.tail = BytesMut::new();
-        self.since = now;
         match self.stream.shutdown_write() {
-            Ok(()) => Disposition::Keep,
-            Err(_) => Disposition::Close,
+            Ok(()) => {
+                self.flags.closing = false;
+                self.protocol = Protocol::Lingering;
+                self.tail = BytesMut::new();
+                self.since = now;
+            }
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => self.flags.blocked = true,
+            Err(_) => return Disposition::Close,
         }
+        Disposition::Keep
     }
 
-    fn unsent_bytes(&self) -> usize {
+    pub(crate) fn unsent_bytes(&self) -> usize {
         self.out.len() + if let Protocol::Grpc(session) = &self.protocol { session.queued() } else { 0 }
     }
 
-    /// Returns when the client last made progress in reading, and how many bytes of output wait for it. Returns `Some`
-    /// only if the client is worth evicting: at least [`CHARGE_STEP_BYTES`] are waiting, and a full socket or flow
-    /// control blocks them.
-    pub(crate) fn blocked_output(&self) -> Option<(Instant, usize)> {
-        let (bytes, waits_for_peer) = (self.unsent_bytes(), self.flags.blocked || self.out.is_empty());
-        (waits_for_peer && bytes >= CHARGE_STEP_BYTES).then(|| (self.stall.since(), bytes))
-    }
-
-    pub(crate) fn log_eviction(&self) {
-        let bytes = self.unsent_bytes();
-        log::warn!(peer:? = self.peer, bytes; "memory for clients is short; closed one that does not read");
+    /// True if a full socket or flow control holds back any output that there is.
+    pub(crate) fn waits_for_client(&self) -> bool {
+        self.flags.blocked || self.out.is_empty() && !self.flags.dirty
     }
 
     /// Checks the connection's timeouts, and whether its client is still trusted.
-    pub(crate) fn tick(&mut self, limits: &Limits, now: Instant) -> Disposition {
+    pub(crate) fn tick(&mut self, now: Instant) -> Disposition {
         match self.stream.standing(now) {
             Standing::Current | Standing::Outdated => {}
             Standing::Withdrawn => self.drain(now),
             Standing::Ended => return Disposition::Close,
-        }
-        let urgent = limits.budget.is_overdrawn() && self.blocked_output().is_some();
-        let timeout = if urgent { OVERDRAWN_STALL_TIMEOUT } else { limits.stall_timeout };
-        if self.stall.is_stalled(self.unsent_bytes() > 0, timeout, now) && limits.budget.is_low() {
-            self.log_eviction();
-            return Disposition::Close;
         }
         let age = now.saturating_duration_since(self.since);
         let late = match &mut self.protocol {

@@ -110,7 +110,9 @@ fn track(event: &Event, open: &mut HashSet<CallId>) {
         }
         Event::Closed { id } => assert!(open.remove(id), "{id:?} gone and not open"),
         Event::Message { .. } | Event::HalfClose { .. } | Event::HttpBody { .. } => {}
-        Event::Sent { .. } | Event::Woken => panic!("no event of a session: {event:?}"),
+        Event::Sent { .. } | Event::Unread { .. } | Event::Woken => {
+            panic!("no event of a session: {event:?}")
+        }
     }
 }
 

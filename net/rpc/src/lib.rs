@@ -13,6 +13,7 @@ mod counts;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod grpc;
+mod holdings;
 mod http1;
 mod http2;
 mod listener;
@@ -44,7 +45,8 @@ pub struct Limits {
     pub output_bytes_max: usize,
     pub keepalive_interval: Duration,
     pub keepalive_timeout: Duration,
-    /// While memory is low ([`Budget::is_low`]), a connection that leaves its output unread for this long is closed.
+    /// While memory is short ([`Budget::is_short`]), a connection that leaves its output unread for this long is closed.
+    /// It has less time if prompt clients wait for it.
     pub stall_timeout: Duration,
     /// The minimum interval between a client's pings. The third ping that comes too early causes GOAWAY
     /// `too_many_pings`. As in Go, TLS connections that also carry plain HTTP are exempt.
@@ -52,7 +54,7 @@ pub struct Limits {
     /// Threads for connection workers; with 0, the caller's thread serves the connections. Extra threads do not pay off
     /// on one or two cores.
     pub worker_threads: usize,
-    /// Unread output and incomplete requests are charged to this budget.
+    /// Unread output, incomplete requests and the queues between threads are charged to this budget.
     pub budget: Budget,
     /// Limit on concurrent connections; more wait in the listen backlog. etcd uses the file descriptor limit minus 150.
     pub connections_max: usize,

@@ -1,7 +1,8 @@
 //! Connection workers on their own threads (`connection-1`, …), and their queues to and from the main loop.
 //!
 //! Events and responses cross threads in batches, once per turn, and a lock is held only to move a batch. Workers stop
-//! reading while the main loop's backlog exceeds [`QUEUED_EVENTS_MAX`] or [`QUEUED_BYTES_MAX`].
+//! reading while the main loop's backlog exceeds [`QUEUED_EVENTS_MAX`] or its share of the memory budget. Both directions
+//! are charged to that budget.
 
 use crate::{
     Event,
@@ -10,7 +11,7 @@ use crate::{
     service::Service,
     worker::{ConnectionWorker, EVENTS_PER_TURN, OTHER_TOKENS, append_events},
 };
-use call::Batch;
+use call::{Batch, Charge, Purpose};
 use link::Mailbox;
 use mio::{Token, Waker};
 use std::{
@@ -26,21 +27,21 @@ use std::{
 
 /// Workers stop reading while more events than this wait for the main loop.
 const QUEUED_EVENTS_MAX: usize = 16 << 10;
-/// Workers stop reading while the queued events amount to more than this many bytes, counted as read from the sockets.
-const QUEUED_BYTES_MAX: usize = 64 << 20;
+/// Workers stop reading while the queued events amount to more than the memory budget divided by this.
+const QUEUED_BYTES_SHARE: usize = 8;
 /// Empty batches kept for reuse.
 const SPARE_BATCHES: usize = 8;
 
 /// Events from all workers to the main loop.
 #[derive(Debug, Default)]
 struct EventQueue {
-    /// Each batch with the number of bytes that were read to produce it.
-    batches: VecDeque<(Vec<Event>, usize)>,
+    batches: VecDeque<(Vec<Event>, Charge)>,
     spare: Vec<Vec<Event>>,
     /// The number of events in `batches`.
     events: usize,
-    /// The sum of the byte counts in `batches`.
+    /// The sum of the charges in `batches`.
     bytes: usize,
+    bytes_max: usize,
     /// A worker has stopped reading and must be woken when the queue has room.
     reads_paused: bool,
     failed: Option<io::Error>,
@@ -53,15 +54,15 @@ impl EventQueue {
         if taken >= EVENTS_PER_TURN {
             return None;
         }
-        let (batch, bytes) = self.batches.pop_front()?;
+        let (batch, charge) = self.batches.pop_front()?;
         self.events -= batch.len();
-        self.bytes -= bytes;
+        self.bytes -= charge.bytes();
         Some(batch)
     }
 
     /// Whether workers must stop reading. Records the result, so that the main loop knows to wake them.
     fn is_full(&mut self) -> bool {
-        self.reads_paused = self.events > QUEUED_EVENTS_MAX || self.bytes > QUEUED_BYTES_MAX;
+        self.reads_paused = self.events > QUEUED_EVENTS_MAX || self.bytes > self.bytes_max;
         self.reads_paused
     }
 }
@@ -71,6 +72,8 @@ impl EventQueue {
 struct Commands {
     accepted: Vec<Accepted>,
     batches: Vec<Batch>,
+    /// Covers `batches`.
+    charge: Option<Charge>,
     spare: Vec<Batch>,
     drains: bool,
     stops: bool,
@@ -98,8 +101,7 @@ pub(crate) struct WorkerPool {
     event_queue: Arc<Mailbox<EventQueue>>,
     /// The last turn's batches, now empty, to be returned for reuse.
     taken: Vec<Vec<Event>>,
-    /// Index of the worker that gets the next connection.
-    next: usize,
+    service: Arc<Service>,
     draining: bool,
 }
 
@@ -110,9 +112,15 @@ impl WorkerPool {
         service: &Arc<Service>,
         waker: &Arc<Waker>,
     ) -> io::Result<WorkerPool> {
-        let event_queue = Arc::new(Mailbox::new(waker.clone()));
-        let mut pool =
-            WorkerPool { handles: Vec::new(), event_queue, taken: Vec::new(), next: 0, draining: false };
+        let event_queue = Arc::new(Mailbox::<EventQueue>::new(waker.clone()));
+        event_queue.inspect(|queue| queue.bytes_max = service.limits.budget.limit() / QUEUED_BYTES_SHARE);
+        let mut pool = WorkerPool {
+            handles: Vec::new(),
+            event_queue,
+            taken: Vec::new(),
+            service: service.clone(),
+            draining: false,
+        };
         for number in 1..=threads {
             let worker = ConnectionWorker::new(number, service.clone())?;
             let waker = Arc::new(
@@ -177,17 +185,19 @@ impl WorkerPool {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Assigns the connection to a worker in round-robin order. Returns the connection if the pool has no threads.
+    /// Assigns the connection to a worker. Returns the connection if the pool has no threads.
     pub(crate) fn assign(&mut self, accepted: Accepted) -> Option<Accepted> {
-        let Some(handle) = self.handles.get(self.next) else { return Some(accepted) };
-        self.next = (self.next + 1) % self.handles.len();
-        handle.commands.put(|commands| commands.accepted.push(accepted));
+        let Some(index) = self.service.assign().checked_sub(1) else { return Some(accepted) };
+        self.handles[index].commands.put(|commands| commands.accepted.push(accepted));
         None
     }
 
     /// Sends the batch to a worker and leaves an empty one in its place.
     pub(crate) fn deliver(&self, index: usize, batch: &mut Batch) {
         self.handles[index].commands.put(|commands| {
+            let budget = &self.service.limits.budget;
+            let charge = commands.charge.get_or_insert_with(|| budget.charge_for(Purpose::Responses, 0));
+            charge.set(charge.bytes() + batch.memory_bytes());
             let spare = commands.spare.pop().unwrap_or_default();
             commands.batches.push(mem::replace(batch, spare));
         });
@@ -243,9 +253,7 @@ impl WorkerThread {
             if full && self.worker.service.has_room() {
                 self.event_queue.put(|_| ());
             }
-            let stops = self.take(now);
-            self.worker.flush();
-            if stops {
+            if self.take(now) {
                 return Ok(());
             }
         }
@@ -257,25 +265,33 @@ impl WorkerThread {
             return paused && self.event_queue.inspect(EventQueue::is_full);
         }
         let events = mem::take(&mut self.worker.events);
-        let bytes = self.worker.read_bytes;
+        // A large request has taken many turns to read, and a small one keeps its whole read buffer alive.
+        let bytes = self.worker.read_bytes.max(events.iter().map(Event::bytes).sum());
+        let charge = self.worker.service.limits.budget.charge(bytes);
         let (spare, paused) = self.event_queue.put(|event_queue| {
             event_queue.events += events.len();
             event_queue.bytes += bytes;
-            event_queue.batches.push_back((events, bytes));
+            event_queue.batches.push_back((events, charge));
             (event_queue.spare.pop(), event_queue.is_full())
         });
         self.worker.events = spare.unwrap_or_default();
         paused
     }
 
-    /// Executes the main loop's commands. Returns true if the thread must stop.
+    /// Executes the main loop's commands, and writes the output. Returns true if the thread must stop.
     fn take(&mut self, now: Instant) -> bool {
         let batches = &mut self.batches;
-        let (accepted, drains, stops) = self.commands.take(|commands| {
+        // The charge lasts until the flush has charged the connections for what is left.
+        let (accepted, drains, stops, _charge) = self.commands.take(|commands| {
             commands.spare.append(batches);
             commands.spare.truncate(SPARE_BATCHES);
             mem::swap(&mut commands.batches, batches);
-            (mem::take(&mut commands.accepted), mem::take(&mut commands.drains), commands.stops)
+            (
+                mem::take(&mut commands.accepted),
+                mem::take(&mut commands.drains),
+                commands.stops,
+                commands.charge.take(),
+            )
         });
         for accepted in accepted {
             self.worker.add(accepted, now);
@@ -290,6 +306,7 @@ impl WorkerThread {
                 self.event_queue.put(|_| ());
             }
         }
+        self.worker.flush();
         stops
     }
 }

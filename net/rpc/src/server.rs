@@ -1,7 +1,7 @@
 //! The main loop's interface to the listeners and connection workers. It blocks only in [`Server::poll`].
 //!
 //! Worker 0 runs on the caller's thread and polls the listeners and the waker. Without worker threads, it also serves
-//! all connections. With worker threads, new connections are assigned to those threads in round-robin order.
+//! all connections. With worker threads, a new connection goes to the thread that has the fewest.
 
 use crate::{
     Counts, Event, Limits, Method, MethodTotals,
@@ -140,6 +140,11 @@ impl Server {
     /// The number of open connections of any protocol.
     pub fn connections(&self) -> usize {
         self.service.open()
+    }
+
+    /// The number of connections that were closed because of the memory that they held.
+    pub fn evictions(&self) -> usize {
+        self.service.evictions()
     }
 
     /// Sums all workers' counters for the method with this index.

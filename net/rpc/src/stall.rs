@@ -2,8 +2,9 @@
 
 use std::time::{Duration, Instant};
 
-/// A client that reads fewer bytes than this within [`crate::Limits::stall_timeout`] is stalled.
-const BYTES_MIN: u64 = 64 << 10;
+/// A client that reads fewer bytes than this within [`crate::Limits::stall_timeout`] is stalled. It is more than the
+/// answers to pings amount to, which a client's library reads even if the client has stopped.
+const BYTES_MIN: u64 = 4 << 10;
 
 #[derive(Debug)]
 pub(crate) struct StallDetector {
@@ -19,11 +20,6 @@ impl StallDetector {
 
     pub(crate) fn record_write(&mut self, bytes: usize) {
         self.written += bytes as u64;
-    }
-
-    /// Returns when the client was last seen to make enough progress, or to have no pending output.
-    pub(crate) fn since(&self) -> Instant {
-        self.since
     }
 
     /// Returns true if output has been pending for `timeout` without enough progress. Call it periodically.

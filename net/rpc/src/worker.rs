@@ -2,10 +2,10 @@
 //!
 //! It blocks only in [`ConnectionWorker::poll`], and reads each connection at most once per turn, so that none starves.
 //! Sockets are edge-triggered: a connection stays in the ready list until a read returns less than it asked for. A
-//! connection with a full output buffer leaves the list until its client reads. When the memory budget runs out, the
-//! worker evicts clients that do not read.
+//! connection with a full output buffer leaves the list until its client reads.
 
 mod deliver;
+mod evict;
 #[cfg(test)]
 mod tests;
 
@@ -174,7 +174,7 @@ impl ConnectionWorker {
         }
         let now = Instant::now();
         self.take_readiness(&mut other);
-        self.evict();
+        self.evict_excess();
         self.read_bytes = 0;
         for _ in 0..self.ready.len() {
             if !reads || self.events.len() >= EVENTS_PER_TURN || self.read_bytes >= BYTES_PER_TURN {
@@ -247,7 +247,7 @@ impl ConnectionWorker {
         if let Err(error) = connection.stream.register(self.poll.registry(), Token(slot)) {
             log::warn!(error:% = error; "failed to watch a connection");
             self.connections.remove(slot);
-            self.service.closed();
+            self.service.closed_by(self.ids.worker as usize);
             return;
         }
         if connection.stream.has_more() {
@@ -316,7 +316,7 @@ impl ConnectionWorker {
     /// Updates the connection's charge to the memory budget, and queues it for reading or writing as needed.
     fn schedule(&mut self, slot: usize) {
         let connection = &mut self.connections[slot];
-        connection.update_charge();
+        connection.update_holdings(&mut self.events);
         if connection.flags.dead || connection.due(&self.service.limits) {
             self.enqueue(slot);
         }
@@ -340,11 +340,12 @@ impl ConnectionWorker {
         let mut connection = self.connections.remove(slot);
         connection.abandon_streams(&mut self.abandoned);
         self.events.extend(connection.open_request().map(|id| Event::Closed { id }));
+        connection.release_holdings(&mut self.events);
         connection.stream.deregister(self.poll.registry());
         self.recycle(std::mem::take(&mut connection.out));
         // Close the socket before lowering the count, so that the next accept has a free file descriptor.
         drop(connection);
-        self.service.closed();
+        self.service.closed_by(self.ids.worker as usize);
     }
 
     fn recycle(&mut self, mut buffer: BytesMut) {
@@ -354,35 +355,14 @@ impl ConnectionWorker {
         }
     }
 
-    /// Closes connections whose clients do not read their output, while memory use is far above the budget (see
-    /// [`call::Budget::excess`]). The client that has made no progress for the longest time is closed first.
-    fn evict(&mut self) {
-        if self.service.limits.budget.excess() == 0 {
-            return;
-        }
-        let blocked_output = self
-            .connections
-            .iter()
-            .filter_map(|(slot, connection)| Some((connection.blocked_output()?, slot)));
-        let mut blocked_output: Vec<_> = blocked_output.collect();
-        blocked_output.sort_unstable();
-        // An excess up to the size of the largest blocked output is tolerated, because a single response may be larger
-        // than the whole budget.
-        let largest = blocked_output.iter().map(|((_, bytes), _)| *bytes).max().unwrap_or(0);
-        for (_, slot) in blocked_output {
-            if self.service.limits.budget.excess() <= largest {
-                break;
-            }
-            self.connections[slot].log_eviction();
-            self.close_slot(slot);
-        }
-    }
-
     /// Checks the timeouts of every connection.
     fn sweep(&mut self, now: Instant) {
         let slots: Vec<usize> = self.connections.iter().map(|(slot, _)| slot).collect();
         for slot in slots {
-            match self.connections[slot].tick(&self.service.limits, now) {
+            if self.evict_if_stalled(slot, now) {
+                continue;
+            }
+            match self.connections[slot].tick(now) {
                 Disposition::Close => self.close_slot(slot),
                 Disposition::Keep => self.schedule(slot),
             }
@@ -415,7 +395,9 @@ impl ConnectionWorker {
         dirty.retain(|slot| {
             let Some(connection) = self.connections.get_mut(*slot) else { return false };
             let waits = written >= BYTES_PER_FLUSH && connection.out.len() > SHORT_OUTPUT_BYTES;
-            if !waits {
+            if waits {
+                connection.update_holdings(&mut self.events);
+            } else {
                 connection.flags.dirty = false;
                 written += self.write(*slot, writes);
             }

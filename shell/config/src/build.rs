@@ -117,7 +117,7 @@ fn limits(flags: &Flags) -> Limits {
     let size = |flag: &str| usize::try_from(flags.uint(flag)).unwrap_or(usize::MAX);
     Limits {
         client_memory_bytes: flags.uint("quorate-client-memory-bytes"),
-        connection_workers: flags.uint("quorate-front-threads"),
+        connection_workers: flags.int("quorate-front-threads"),
         txn_ops_max: size("max-txn-ops"),
         request_bytes_max: size("max-request-bytes").min(REQUEST_BYTES_MAX),
         concurrent_streams_max: u32::try_from(flags.uint("max-concurrent-streams"))

@@ -232,8 +232,8 @@ pub struct Limits {
     pub concurrent_streams_max: u32,
     /// Memory for pending requests and responses; 0 derives it from the available memory.
     pub client_memory_bytes: u64,
-    /// The number of threads for client connections. With 0, it is derived from the number of cores.
-    pub connection_workers: u64,
+    /// The number of threads for client connections. With 0, it is derived from the number of cores; below 0 there are none.
+    pub connection_workers: i64,
 }
 
 /// Settings for logins. As in etcd, `token_options` and `bcrypt_cost` are checked only when the token provider starts.

@@ -3,7 +3,7 @@
 //! A fault may strike on any thread, with the state half changed. So a damaged member does not wind down: it marks the
 //! damage and executes itself again, and the next start repairs it.
 
-use crate::auto::rejoin;
+use crate::os::restart;
 use logging::fault;
 use notation::hex;
 use server::{Fault, Server};
@@ -42,7 +42,7 @@ pub fn stop(error: impl Into<Fault>) -> ! {
                     log::error!(part:% = damage.part, error = damage.evidence; "found damage; no longer serving, and starting again")
                 }
             }
-            rejoin::start_over()
+            restart::start_over()
         }
         Ok(_) => fault::die(&damage),
         Err(error) => fault::die(&format!("{damage}; failed to mark it: {error}")),

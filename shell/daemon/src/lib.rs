@@ -31,16 +31,23 @@ use std::{ffi::OsString, io, panic::resume_unwind, process::ExitCode, thread};
 /// Runs the program on the thread `state`, because the initial thread's stack may be too small for deeply nested
 /// transactions.
 pub fn main() -> ExitCode {
+    os::memory::avoid_huge_pages();
+    allocator::keep_freed_pages_for(startup::memory::freed_pages_ms());
     logging::flush_on_panic();
     let text = |os: OsString| os.to_string_lossy().into_owned();
     let variables = std::env::vars_os().map(|(key, value)| (text(key), text(value))).collect();
     let arguments = std::env::args_os().map(text).collect();
     let thread = thread::Builder::new().name("state".into()).stack_size(state::STACK_BYTES);
+    let work = || {
+        let _running = os::restart::Running;
+        run(arguments, variables)
+    };
     let program = allocator::release_in_background()
         .map_err(os_context("start thread release"))
-        .and_then(|()| thread.spawn(|| run(arguments, variables)).map_err(os_context("start thread state")));
+        .and_then(|()| thread.spawn(work).map_err(os_context("start thread state")));
     match program {
         Ok(program) => {
+            os::restart::wait_for_end();
             let code = program.join().unwrap_or_else(|panic| resume_unwind(panic));
             logging::flush();
             code
@@ -139,7 +146,7 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
 
 /// Prepares the process and runs the server.
 fn start(mut config: Config) -> ExitCode {
-    auto::rejoin::restore_process_name();
+    os::restart::restore_process_name();
     config.apply_default_host(&config::detect_default_host());
     if config.member.data_dir_is_default {
         let data_dir = config.member.data_dir.display().to_string();

@@ -4,4 +4,5 @@ pub mod clock;
 pub mod descriptors;
 pub mod init;
 pub mod memory;
+pub mod restart;
 pub mod signals;

@@ -79,6 +79,7 @@ pub fn transport_config(config: &Config, member_id: u64, cluster_id: u64, dialer
         snap_dir: config.member.snap_dir(),
         sync_snap_dir: crate::failpoints::sync_snap_dir,
         seed_urls: introducers(config),
+        queued_bytes_max: startup::memory::Sizes::of(config).catchup,
         non_member_connections_max: descriptors::for_non_members(),
         dialer,
         read_timeout: config.timing.peer_read_timeout,

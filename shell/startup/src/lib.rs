@@ -13,6 +13,7 @@ mod inconsistency;
 mod joining;
 mod listeners;
 mod lost;
+pub mod memory;
 mod new_cluster;
 mod refusal;
 pub mod security;

@@ -1,6 +1,6 @@
 //! Translates the configuration into the settings of each component, and opens the data directory with them.
 
-use crate::{Error, Remote, Start, bootstrap, identity, refusal::Refusal};
+use crate::{Error, Remote, Start, bootstrap, identity, memory::Sizes, refusal::Refusal};
 use api::auth::tokens::Kind;
 use call::Budget;
 use config::{AutoCompaction, Config};
@@ -25,8 +25,8 @@ const LOG_TRIM_ENTRIES: u64 = 1000;
 /// How long a peer must have been connected to count as healthy in a membership change: etcd's `HealthInterval`.
 const HEALTHY_AFTER_MS: u64 = 5000;
 
-/// When client memory is low, a client that has read nothing for this long is disconnected.
-const CLIENT_STALL_TIMEOUT: Duration = Duration::from_secs(30);
+/// When client memory is short, a client that has read nothing for this long is disconnected.
+const CLIENT_STALL_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// A log entry that touches this many keys is applied on a separate thread, because it would block the main loop for
 /// over a millisecond.
@@ -61,9 +61,8 @@ pub fn disk(config: &Config, real: Arc<dyn Disk>) -> Arc<dyn Disk> {
 }
 
 pub fn bolt_options(config: &Config) -> bolt::Options {
-    let usual = bolt::Options::default();
-    let cache_bytes = if config.storage.locked { usize::MAX } else { usual.cache_bytes };
-    bolt::Options { cache_bytes, ..usual }
+    let cache_bytes = if config.storage.locked { usize::MAX } else { Sizes::of(config).cache };
+    bolt::Options { cache_bytes, ..bolt::Options::default() }
 }
 
 /// Opens the data directory, and plans its repair if it is damaged. When joining a cluster, also returns its other members. `start` is the result
@@ -81,6 +80,7 @@ pub fn open(
         lease_ttl_min_s: (config.timing.election_timeout().as_millis() as i64 * 3 / 2 + 999) / 1000,
         learners_max: config.cluster.learners_max.max(0) as usize,
         spawn_thread: Some(beside),
+        row_cache_bytes: Sizes::of(config).cache,
         compaction_batch_rows: config.compaction.batch_limit,
         compaction_hashed_bytes_max: config
             .corruption
@@ -147,7 +147,7 @@ pub fn server_config(
                 reclaim_ms: positive_ms(config.storage.reclaim),
             },
         },
-        member: member_settings(config, member_id, cluster_id, budget.limit()),
+        member: member_settings(config, member_id, cluster_id),
         raft: NodeConfig {
             id: member_id,
             election_ticks: config.timing.election_ticks as usize,
@@ -215,18 +215,18 @@ pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limit
 }
 
 /// Returns the number of threads that serve client connections, at most [`WORKER_THREADS_MAX`]. If `given` is 0, uses a
-/// quarter of the cores. On one or two cores that default is 0, and the main loop serves the connections itself.
-fn connection_workers(given: u64) -> usize {
+/// quarter of the cores. On one or two cores, or if `given` is negative, the main loop serves the connections itself.
+fn connection_workers(given: i64) -> usize {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     match (given, cores) {
-        (0, 0..=2) => 0,
+        (..0, _) | (0, 0..=2) => 0,
         (0, _) => (cores / 4).clamp(1, WORKER_THREADS_MAX),
         _ => usize::try_from(given).map_or(WORKER_THREADS_MAX, |given| given.min(WORKER_THREADS_MAX)),
     }
 }
 
-/// `log_bytes_max` limits the memory of the log and pending proposals. It equals the client memory budget.
-fn member_settings(config: &Config, member_id: u64, cluster_id: u64, log_bytes_max: usize) -> Settings {
+fn member_settings(config: &Config, member_id: u64, cluster_id: u64) -> Settings {
+    let sizes = Sizes::of(config);
     Settings {
         member_id,
         cluster_id,
@@ -237,13 +237,16 @@ fn member_settings(config: &Config, member_id: u64, cluster_id: u64, log_bytes_m
         snapshot_entries: config.storage.snapshot_count,
         catchup_entries: config.storage.catchup_entries,
         trim_entries: LOG_TRIM_ENTRIES.min(config.storage.catchup_entries).max(1),
-        log_bytes_max: log_bytes_max as u64,
+        log_bytes_max: sizes.log as u64,
+        queued_bytes_max: sizes.clients as u64,
+        catchup_bytes_max: sizes.catchup as u64,
         quota_bytes: config.storage.quota_bytes,
         request_bytes_max: config.limits.request_bytes_max,
         entry_keys_max: ENTRY_KEYS_MAX,
         compaction_pause_ms: config.compaction.sleep_interval.as_millis() as u64,
         batch_interval_ms: config.storage.batch_interval.as_millis() as u64,
         batch_changes_max: config.storage.batch_changes_max,
+        batch_bytes_max: sizes.batch,
         downgrade_check_ms: config.cluster.downgrade_check.map(|interval| interval.as_millis() as u64),
         revokes_go_first: config.features.priority_request,
         release: config.cluster.release,

@@ -170,6 +170,12 @@ families! {
     db_full_in: Labelled<Gauge, 0> = labelled("quorate_db_full_in_seconds", "Time until the database reaches its quota at the current growth, if nothing is compacted; -1 without growth.", []),
     disk_free_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_free_bytes", "Free bytes on the disk of the WAL or of the database.", ["disk"]),
     disk_size_bytes: Labelled<Gauge, 1> = labelled("quorate_disk_size_bytes", "Size of the disk of the WAL or of the database; 0 if it is unknown.", ["disk"]),
+    memory_limit: Labelled<Gauge, 0> = labelled("quorate_memory_limit_bytes", "Memory of the machine or container, from which the member sizes its caches and queues.", []),
+    client_memory_budget: Labelled<Gauge, 0> = labelled("quorate_client_memory_budget_bytes", "The memory budget for clients.", []),
+    client_memory_used: Labelled<Gauge, 1> = labelled("quorate_client_memory_used_bytes", "Memory that clients occupy: requests, the keys of scans and of lists that are being sent, unsent responses, and their overhang beyond 2 MiB a connection.", ["purpose"]),
+    client_memory_waits: Labelled<Counter, 1> = labelled("quorate_client_memory_wait_seconds_total", "Time during which some work of this kind has waited for memory.", ["work"]),
+    client_memory_waiting: Labelled<Gauge, 1> = labelled("quorate_client_memory_waiting_seconds", "For how long some work of this kind has been waiting for memory without a break.", ["work"]),
+    client_memory_evictions: Labelled<Counter, 0> = labelled("quorate_client_memory_evictions_total", "Connections that were closed because of their unread responses.", []),
     unfit_to_lead: Labelled<Gauge, 1> = labelled("quorate_unfit_to_lead", "1 while this member's disk makes it leave the leadership to others.", ["reason"]),
     handovers: Labelled<Counter, 0> = labelled("quorate_leader_handovers_total", "Transfers of the leadership that this member has begun because of its disk or its network.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
@@ -229,6 +235,35 @@ impl Metrics {
     pub fn set_cluster_version(&self, version: &str) {
         self.cluster_version.each(|gauge| gauge.set(0));
         self.cluster_version.with([version]).set(1);
+    }
+
+    /// Drops the series of removed members. A cluster that replaces its hosts would otherwise gather them without end.
+    pub fn forget_peers(&self, is_removed: impl Fn(u64) -> bool) {
+        let is_gone = |id: &str| u64::from_str_radix(id, 16).is_ok_and(&is_removed);
+        for family in [&self.active_peers, &self.known_peers] {
+            family.remove(|[_, id]| is_gone(id));
+        }
+        self.disconnected_peers.remove(|[_, id]| is_gone(id));
+        // The caller sets the series of the alarms that are still raised afterwards.
+        self.alarms.remove(|[_, id]| is_gone(id));
+        for family in [
+            &self.peer_sent_bytes,
+            &self.peer_received_bytes,
+            &self.peer_sent_failures,
+            &self.peer_received_failures,
+            &self.snapshot_send_success,
+            &self.snapshot_send_failures,
+            &self.snapshot_receive_success,
+            &self.snapshot_receive_failures,
+        ] {
+            family.remove(|[id]| is_gone(id));
+        }
+        for family in [&self.snapshots_sending, &self.snapshots_receiving] {
+            family.remove(|[id]| is_gone(id));
+        }
+        for family in [&self.peer_round_trip, &self.snapshot_send, &self.snapshot_receive] {
+            family.remove(|[id]| is_gone(id));
+        }
     }
 
     /// Copies the logger's count of dropped lines.

@@ -79,6 +79,8 @@ impl Boot {
                 catchup_entries: self.limits.catchup_entries,
                 trim_entries: self.limits.trim_entries,
                 log_bytes_max: self.limits.log_bytes_max,
+                queued_bytes_max: self.limits.log_bytes_max,
+                catchup_bytes_max: 4 * self.limits.log_bytes_max,
                 entry_keys_max: 2,
                 free_bytes_min: 16 << 10,
                 quota_bytes: self.features.quota_bytes.or(defaults.member.quota_bytes),

@@ -1,9 +1,12 @@
 //! The Snapshot method: streams an image of the database as fast as its client reads.
 
-use crate::{call_queue::StreamQueue, continuation::MaintenanceStep, env::Env};
+use crate::{call_queue::StreamQueue, continuation::MaintenanceStep, env::Env, waits::Ticket};
 use call::CallId;
 use member::reader::{Chunk, ImageReader, ReadJob};
 use proto::etcdserverpb as pb;
+
+/// Limit on the reader jobs in flight, whose results no charge covers. It keeps both threads for long reads busy.
+const JOBS_MAX: usize = 4;
 
 #[derive(Debug)]
 struct Backup {
@@ -16,6 +19,7 @@ struct Backup {
 pub struct Backups {
     /// The backups for which no reader job is running.
     waiting: StreamQueue<Backup>,
+    jobs: Vec<Ticket>,
 }
 
 impl Backups {
@@ -31,13 +35,26 @@ impl Backups {
 
     /// Starts a reader job for the next chunks of each backup whose client has read enough of the earlier ones.
     pub fn advance(&mut self, env: &mut Env<'_>) {
-        while let Some((id, Backup { image, version })) = self.waiting.pop_ready() {
-            env.run_on_reader(id, MaintenanceStep::SendBackup { version }, |tag| ReadJob::Image {
-                tag,
-                connection: id.connection,
-                image,
+        while self.has_work()
+            && let Some((id, Backup { image, version })) = self.waiting.ready.pop_with_memory(env)
+        {
+            let ticket = env.run_on_reader(id, MaintenanceStep::SendBackup { version }, |tag| {
+                ReadJob::Image { tag, connection: id.connection, image }
             });
+            self.jobs.push(ticket);
         }
+    }
+
+    pub fn has_work(&self) -> bool {
+        self.waiting.ready.has_turns() && self.jobs.len() < JOBS_MAX
+    }
+
+    pub fn on_job_finished(&mut self, ticket: Ticket) {
+        self.jobs.retain(|job| *job != ticket);
+    }
+
+    pub fn resume_connection(&mut self, connection: u64) {
+        self.waiting.ready.resume(connection);
     }
 
     pub fn send(

@@ -54,7 +54,7 @@ impl Hashes {
     /// Queues a request. Returns false for a peer's request if [`PEERS_MAX`] of them are already queued.
     fn enqueue(&mut self, requester: Requester, target: HashTarget, timing: CallTiming) -> bool {
         match requester {
-            Requester::Client(id) => self.clients.push(id, 0, (requester, target, timing)),
+            Requester::Client(id) => self.clients.push(id, (requester, target, timing)),
             Requester::Peer(_) if self.peers.len() >= PEERS_MAX => return false,
             Requester::Peer(_) => self.peers.push_back((requester, target, timing)),
         }

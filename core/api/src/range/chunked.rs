@@ -2,25 +2,29 @@
 //!
 //! Even with a slow client, a response occupies only a few megabytes. However, it keeps a view (an immutable snapshot)
 //! of the database open, which prevents the reuse of that view's pages. To release the view, the rest of the response
-//! is loaded into memory after [`VIEW_MS_MAX`]. If the rest does not fit into the memory budget, the call fails.
+//! is loaded into memory after [`VIEW_MS_MAX`], as soon as it fits. The call fails if its client stops reading before that.
 
-use crate::{continuation::FetchStep, env::Env, headers, status};
-use call::{CallId, Charge};
+use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
+use call::{CallId, Charge, Purpose, Work};
 use member::reader::ReadJob;
 use state::{ChunkedResponse, KvReply};
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 
-/// Maximum number of chunks that one turn requests from the reader threads.
-const CHUNKS_PER_TURN: usize = 4;
+/// Limit on the chunks that reader threads are asked for at a time, which no charge covers. It keeps both threads busy.
+const JOBS_MAX: usize = 4;
 
-/// Milliseconds for which a slow client may pin a view.
+/// Milliseconds after which a response gives up its view if it can.
 const VIEW_MS_MAX: u64 = 60_000;
+
+/// A client that takes this many milliseconds for a chunk, less than a kilobyte a second, has stopped reading.
+const CHUNK_MS_MAX: u64 = 300_000;
 
 #[derive(Debug, Default)]
 pub struct ChunkedResponses {
     responses: BTreeMap<CallId, Response>,
-    /// Calls whose clients have room for another chunk. It may contain duplicates and calls that have ended.
-    ready: VecDeque<CallId>,
+    /// The calls whose clients have room for another chunk, and for which no job runs.
+    ready: CallQueue<()>,
+    jobs: Vec<Ticket>,
 }
 
 #[derive(Debug)]
@@ -28,6 +32,7 @@ struct Response {
     /// `None` while a reader thread encodes the next chunk.
     rest: Option<Box<ChunkedResponse>>,
     started_ms: u64,
+    last_chunk_ms: u64,
     /// The share of the memory budget that covers the list of rows still to send.
     charge: Charge,
 }
@@ -36,8 +41,11 @@ impl ChunkedResponses {
     pub fn send_first(&mut self, id: CallId, first: &KvReply, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
         let header = headers::fields(env.member);
         let sent = env.outbox.chunk(id, rest.remaining(), |out| first.encode(header, out));
-        let charge = env.budget.charge(rest.bytes());
-        self.responses.insert(id, Response { rest: Some(rest), started_ms: env.now_ms, charge });
+        let charge = env.budget.charge_for(Purpose::Lists, rest.bytes());
+        self.responses.insert(
+            id,
+            Response { rest: Some(rest), started_ms: env.now_ms, last_chunk_ms: env.now_ms, charge },
+        );
         env.backlogs.open(id);
         self.count_sent(id, sent, env);
     }
@@ -49,58 +57,67 @@ impl ChunkedResponses {
             self.responses.remove(&id);
             return env.backlogs.close(id);
         }
+        response.charge.set(rest.bytes());
+        response.last_chunk_ms = env.now_ms;
         response.rest = Some(rest);
         self.count_sent(id, sent, env);
     }
 
     fn count_sent(&mut self, id: CallId, bytes: usize, env: &mut Env<'_>) {
-        env.backlogs.add(id, bytes);
-        if env.backlogs.has_room(id) {
-            self.ready.push_back(id);
+        if env.backlogs.add(id, bytes) {
+            self.on_room(id);
         }
     }
 
     pub fn on_room(&mut self, id: CallId) {
-        if self.responses.get(&id).is_some_and(|response| response.rest.is_some()) {
-            self.ready.push_back(id);
+        if self.responses.get(&id).is_some_and(|response| response.rest.is_some()) && !self.ready.contains(id)
+        {
+            self.ready.push(id, ());
         }
+    }
+
+    pub fn resume_connection(&mut self, connection: u64) {
+        self.ready.resume(connection);
     }
 
     pub fn advance(&mut self, env: &mut Env<'_>) {
-        let mut requested = 0;
-        while requested < CHUNKS_PER_TURN
-            && let Some(id) = self.ready.pop_front()
+        while self.has_work()
+            && let Some((id, ())) = self.ready.pop_with_memory(env)
         {
-            if let Some(rest) = self.responses.get_mut(&id).and_then(|response| response.rest.take()) {
-                requested += 1;
-                request_chunk(id, rest, env);
-            }
+            let rest = self.responses.get_mut(&id).and_then(|response| response.rest.take());
+            self.jobs.push(request_chunk(id, rest.expect("a ready response has no job"), env));
         }
     }
 
+    pub fn on_job_finished(&mut self, ticket: Ticket) {
+        self.jobs.retain(|job| *job != ticket);
+    }
+
     pub fn release_old_views(&mut self, env: &mut Env<'_>) {
+        // All jobs together must not make memory short.
+        let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
         self.responses.retain(|id, response| {
-            if env.now_ms < response.started_ms + VIEW_MS_MAX {
-                return true;
-            }
-            let Some(mut rest) = response.rest.take() else { return true };
-            let fits = response.charge.try_set(rest.remaining());
-            if fits {
+            let Some(bytes) = response.rest.as_ref().map(|rest| rest.remaining()) else { return true };
+            let is_due = env.now_ms >= response.started_ms + VIEW_MS_MAX && self.jobs.len() < JOBS_MAX;
+            if let Some(mut rest) = response.rest.take_if(|_| is_due && bytes <= bytes_max) {
                 rest.disable_chunking();
-                request_chunk(*id, rest, env);
-            } else {
-                env.fail(*id, &status::response_too_large(rest.remaining(), env.budget.remaining(), false));
+                self.ready.remove(*id);
+                self.jobs.push(request_chunk(*id, rest, env));
+            } else if env.now_ms >= response.last_chunk_ms + CHUNK_MS_MAX && !self.ready.contains(*id) {
+                env.fail(*id, &status::response_exceeds_memory(bytes, bytes_max, false));
+                return false;
             }
-            fits
+            true
         });
     }
 
     pub fn cancel(&mut self, id: CallId) {
         self.responses.remove(&id);
+        self.ready.remove(id);
     }
 
     pub fn has_work(&self) -> bool {
-        !self.ready.is_empty()
+        self.ready.has_turns() && self.jobs.len() < JOBS_MAX
     }
 
     pub fn is_empty(&self) -> bool {
@@ -108,10 +125,6 @@ impl ChunkedResponses {
     }
 }
 
-fn request_chunk(id: CallId, rest: Box<ChunkedResponse>, env: &mut Env<'_>) {
-    super::run_while_wanted(id, FetchStep::NextChunk, env, |tag, wanted| ReadJob::Chunk {
-        tag,
-        wanted,
-        rest,
-    });
+fn request_chunk(id: CallId, rest: Box<ChunkedResponse>, env: &mut Env<'_>) -> Ticket {
+    super::run_while_wanted(id, FetchStep::NextChunk, env, |tag, wanted| ReadJob::Chunk { tag, wanted, rest })
 }

@@ -4,7 +4,7 @@
 //! A short list therefore never waits for a long one to be measured or built.
 
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, slow::CallTiming, waits::Ticket};
-use call::{CallId, Charge};
+use call::{CallId, Charge, Purpose};
 use state::{FetchStage, RangeFetch};
 
 #[derive(Debug)]
@@ -28,31 +28,28 @@ pub struct Fetches {
 
 impl Fetches {
     pub fn push(&mut self, id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &Env<'_>) {
-        let (queue, charge) =
-            (&mut self.stages[fetch.stage() as usize].queue, env.budget.charge(fetch.bytes()));
-        queue.push(id, charge.bytes(), Queued { step, fetch, timing: env.timer.current, charge });
+        let charge = env.budget.charge_for(Purpose::Scans, fetch.bytes());
+        let queue = &mut self.stages[fetch.stage() as usize].queue;
+        queue.push(id, Queued { step, fetch, timing: env.timer.current, charge });
     }
 
-    /// Starts a job in each idle stage, if other work uses at most half of the memory budget.
-    pub fn start(&mut self, scan_bytes: usize, env: &mut Env<'_>) {
-        if self.is_empty() {
-            return;
-        }
-        // Do not count the memory of scans and fetches. That memory is released by running the fetches, so waiting for
-        // its release here could deadlock.
-        let bytes = |stage: &Stage| {
-            stage.queue.bytes() + stage.running.as_ref().map_or(0, |(_, charge)| charge.bytes())
-        };
-        let own_bytes = scan_bytes + self.stages.iter().map(bytes).sum::<usize>();
-        if env.budget.used().saturating_sub(own_bytes) > env.budget.limit() / 2 {
-            return;
-        }
+    /// Starts a job in each idle stage, if there is memory for its response.
+    pub fn start(&mut self, env: &mut Env<'_>) {
         for stage in self.stages.iter_mut().filter(|stage| stage.running.is_none()) {
-            if let Some((id, Queued { step, fetch, timing, charge })) = stage.queue.pop() {
+            if let Some((id, Queued { step, fetch, timing, charge })) = stage.queue.pop_with_memory(env) {
                 env.timer.current = timing;
                 stage.running = Some((super::start_fetch(id, step, fetch, env), charge));
             }
         }
+    }
+
+    #[inline]
+    pub fn has_work(&self) -> bool {
+        self.stages.iter().any(|stage| stage.queue.has_turns() && stage.running.is_none())
+    }
+
+    pub fn resume_connection(&mut self, connection: u64) {
+        self.stages.iter_mut().for_each(|stage| stage.queue.resume(connection));
     }
 
     pub fn on_job_finished(&mut self, ticket: Ticket) {

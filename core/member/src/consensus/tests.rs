@@ -95,7 +95,7 @@ fn leading() -> Consensus {
 #[test]
 fn what_waits_and_what_is_not_committed_is_bounded_in_bytes() {
     let mut stage = leading();
-    stage.limit_bytes(100);
+    stage.limit_bytes(100, 100);
     let half = || Bytes::from(vec![b'x'; 50]);
     assert!(stage.propose(1, Bytes::from(vec![b'x'; 500])), "one of any size has room");
     assert!(!stage.propose(2, half()));
@@ -117,7 +117,7 @@ fn a_follower_takes_no_more_than_it_can_apply() {
     let config = NodeConfig { id: 1, election_ticks: 10, pre_vote: true, seed: 5 };
     let log = NodeLog { conf_state: raftpb::ConfState::simple(vec![1, 2], vec![]), ..NodeLog::default() };
     let mut stage = Consensus::new(Node::new(&config, log).unwrap(), RequestIds::new(1, 1));
-    stage.limit_bytes(100);
+    stage.limit_bytes(100, 100);
     let from_leader = |kind: raftpb::MessageType, commit: u64| raftpb::Message {
         r#type: Some(kind as i32),
         from: Some(2),

@@ -28,9 +28,6 @@ const IN_FLIGHT_PARTIAL: u64 = 2;
 /// A batch is slow if it takes an election timeout longer than this many syncs of the log.
 const SYNCS_PER_SLOW_BATCH: u64 = 4;
 
-/// A batch is full at this many bytes of entries, regardless of the number of changes.
-const BATCH_BYTES_MAX: usize = 16 << 20;
-
 /// Batch counters since the process started.
 #[derive(Debug, Default)]
 pub(super) struct Batches {
@@ -165,7 +162,9 @@ impl Member {
     pub(super) fn seal_if_full(&mut self, bytes: usize, out: &mut Outputs) {
         self.batches.open_bytes += bytes;
         let changes = self.state.buffer_pending();
-        if changes >= self.settings.batch_changes_max || self.batches.open_bytes >= BATCH_BYTES_MAX {
+        if changes >= self.settings.batch_changes_max
+            || self.batches.open_bytes >= self.settings.batch_bytes_max
+        {
             self.seal(out);
         }
     }

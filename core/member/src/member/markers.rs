@@ -12,10 +12,6 @@ use crate::{
 };
 use proto::raftpb;
 
-/// Factor by which the in-memory log may exceed `log_bytes_max` while a peer receives a snapshot. The peer needs the
-/// entries that follow the snapshot.
-const BYTES_KEPT_FOR_PEERS: u64 = 4;
-
 /// A disk snapshot that waits until the backend is durable up to it.
 #[derive(Debug)]
 struct Pending {
@@ -139,7 +135,7 @@ impl Member {
         let node = self.consensus.node();
         let (mut entries, mut bytes_max) = (self.settings.catchup_entries, self.settings.log_bytes_max);
         if self.snapshots.keep_log(self.now_ms) {
-            (entries, bytes_max) = (u64::MAX, bytes_max.saturating_mul(BYTES_KEPT_FOR_PEERS));
+            (entries, bytes_max) = (u64::MAX, self.settings.catchup_bytes_max);
             if self.kept_bytes() <= bytes_max {
                 return;
             }

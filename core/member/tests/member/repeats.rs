@@ -344,7 +344,7 @@ fn a_change_of_the_membership_ends_with_its_term() {
 #[test]
 fn the_copies_are_bounded_in_bytes() {
     let mut cluster = Cluster::start();
-    cluster.stage(WRITER).limit_bytes(250);
+    cluster.stage(WRITER).limit_bytes(250, 250);
     cluster.delays = isolates_old;
     (1..=5).for_each(|id| cluster.write(WRITER, id));
     assert_eq!(cluster.fail_over(), [4, 5]);

@@ -203,7 +203,7 @@ impl Mvcc {
         let mvcc = Mvcc {
             index,
             rows: RowWriter::default(),
-            row_cache: RowCache::default(),
+            row_cache: RowCache::with_bytes(0),
             replaced: Vec::new(),
             changes: Vec::new(),
             current,

@@ -3,7 +3,8 @@
 //! Revisions are immutable, so a scan needs no copy of the index; it only pins its revision against compaction.
 
 use crate::{
-    Error, KeyInfo, KeyRange, Mvcc, RangeEnd, Reject, Revision, error::corrupt, key::Key, versions::Found,
+    Error, KeyInfo, KeyRange, Mvcc, RangeEnd, Reject, Revision, error::corrupt, key::Key,
+    row_cache::RowCache, versions::Found,
 };
 use backend::Buffer;
 use bytes::Bytes;
@@ -156,6 +157,11 @@ impl Mvcc {
     /// Announces a [`Mvcc::read_cached`], so that the key's row can be prefetched.
     pub fn expect_read(&mut self, key: &[u8]) {
         self.row_cache.expect(key);
+    }
+
+    /// Empties the row cache, and sets its size. Until then nothing is cached.
+    pub fn set_row_cache_bytes(&mut self, bytes: usize) {
+        self.row_cache = RowCache::with_bytes(bytes);
     }
 
     /// Adds a row to the row cache. It must be the current version of its key.

@@ -181,7 +181,8 @@ pub struct Hub {
     queued: usize,
     /// A buffer that [`Hub::notify`] reuses, for pairs of a watcher key and the index of a matching change.
     matched: Vec<(usize, usize)>,
-    paused: bool,
+    /// The part of [`ALL_QUEUED_BYTES_MAX`] for which there is no memory; see [`Hub::set_room`].
+    withheld: usize,
 }
 
 impl Hub {
@@ -216,10 +217,20 @@ impl Hub {
         }
     }
 
-    /// Pauses or resumes the hub. A paused hub queues no live events and starts no pass over history. After the pause,
-    /// watchers read the events that they missed from history.
-    pub fn set_paused(&mut self, paused: bool) {
-        self.paused = paused;
+    /// Limits the bytes of events that wait for [`Hub::take`]; the last delivery may exceed the limit. Watchers for which there
+    /// is no room fall behind. With no room at all, no pass over history starts.
+    pub fn set_room(&mut self, bytes: usize) {
+        self.withheld = ALL_QUEUED_BYTES_MAX.saturating_sub(bytes);
+    }
+
+    fn room(&self) -> usize {
+        ALL_QUEUED_BYTES_MAX - self.withheld
+    }
+
+    /// True if watchers would catch up with more room.
+    #[inline]
+    pub fn lacks_room(&self) -> bool {
+        self.room() == 0 && self.behind.first().is_some()
     }
 
     /// Sets whether a stream is blocked by backpressure. The watchers of a blocked stream fall behind.
@@ -400,13 +411,10 @@ impl Hub {
         buffer: &Buffer,
     ) -> Result<(), Error> {
         let key = group[0].0;
+        let is_full = self.queued >= self.room();
         let Some(watcher) = self.watchers.get_mut(&key) else { return Ok(()) };
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return Ok(()) };
-        if self.paused
-            || stream.is_blocked()
-            || stream.is_full(self.epoch)
-            || self.queued >= ALL_QUEUED_BYTES_MAX
-        {
+        if is_full || stream.is_blocked() || stream.is_full(self.epoch) {
             self.unsync(key, revision);
             return Ok(());
         }
@@ -448,13 +456,13 @@ impl Hub {
 
     /// True if [`Hub::catch_up`] has watchers to handle.
     pub fn may_catch_up(&self) -> bool {
-        !self.paused && self.behind.first().is_some()
+        self.room() > 0 && self.behind.first().is_some()
     }
 
     /// Starts a pass over history for lagging watchers, after notifying those whose next revision was compacted.
     /// Returns `None` if none of the first [`WATCHERS_PER_SLICE`] lagging watchers needs reading.
     pub fn catch_up(&mut self, revision: i64, compact_revision: i64) -> Option<CatchUp> {
-        if self.paused {
+        if self.room() == 0 {
             return None;
         }
         let mut chosen = Vec::new();
@@ -499,7 +507,7 @@ impl Hub {
             by_key.entry(change.key()).or_default().push(at);
         }
         let mut encoded: Vec<Option<(Event, Option<Event>)>> = vec![None; changes.len()];
-        let queued_max = ALL_QUEUED_BYTES_MAX.min(self.queued + PASS_QUEUED_BYTES_MAX);
+        let queued_max = self.room().min(self.queued + PASS_QUEUED_BYTES_MAX);
         for key in pass.watchers {
             let Some(watcher) = self.watchers.get_mut(&key) else { continue };
             let Some(stream) = self.streams.get_mut(&watcher.stream) else { continue };

@@ -240,11 +240,11 @@ fn progress_waits_for_every_watcher_of_the_stream() {
 fn a_pause_delays_events_and_loses_none() {
     let mut watched = Watched::new();
     watched.hub.create(STREAM, create("a", "", 0), 1).unwrap();
-    watched.hub.set_paused(true);
+    watched.hub.set_room(0);
     watched.put("a", "1");
     assert!(!watched.begin_pass());
     assert_eq!(watched.sent(), ["0 created r1"]);
-    watched.hub.set_paused(false);
+    watched.hub.set_room(usize::MAX);
     watched.catch_up();
     assert_eq!(watched.sent(), ["0 r2: put a r2"]);
 }

@@ -13,6 +13,9 @@ use std::collections::VecDeque;
 /// Target bytes per chunk; rows are not split. A chunk delays the work queued behind it by less than a millisecond.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
+/// A remainder of up to this many bytes joins the chunk before it, so that a response does not wait a turn for its last fields.
+const TAIL_BYTES: usize = 64;
+
 /// The remainder of a large response: a *skeleton* of already encoded bytes, and sections of rows to insert into it.
 #[derive(Clone, Debug)]
 pub struct ChunkedResponse {
@@ -82,9 +85,13 @@ impl ChunkedResponse {
     /// Encodes the next chunk. Call it while `remaining` is above zero.
     pub fn next_chunk(&mut self) -> Result<Bytes, Error> {
         let mut chunk = Vec::with_capacity(if self.disable_chunking { self.remaining } else { 0 });
-        while (self.disable_chunking || chunk.len() < CHUNK_BYTES) && self.encode_next(&mut chunk)? {}
+        while self.takes_more(chunk.len()) && self.encode_next(&mut chunk)? {}
         self.remaining -= chunk.len();
         Ok(chunk.into())
+    }
+
+    fn takes_more(&self, chunk_bytes: usize) -> bool {
+        chunk_bytes < CHUNK_BYTES || self.disable_chunking || self.remaining - chunk_bytes <= TAIL_BYTES
     }
 
     /// Appends the next part of the skeleton or the next row. Returns false at the end.

@@ -80,6 +80,11 @@ impl Rows {
     }
 }
 
+/// Approximate memory use in bytes.
+pub(super) fn keys_bytes(keys: &[KeyInfo]) -> usize {
+    keys.iter().map(|info| size_of::<KeyInfo>() + info.key.len()).sum()
+}
+
 impl Draft {
     pub fn range(revision: i64, request: RangeRequest, hits: Hits) -> Draft {
         Draft { revision, part: Part::Found(Box::new(request), hits) }
@@ -119,7 +124,8 @@ impl Draft {
         let within = match &self.part {
             Part::Found(_, hits) => hits.bytes(),
             Part::Txn { responses, .. } => responses.iter().flatten().map(Draft::bytes).sum(),
-            _ => self.len() * size_of::<KeyInfo>(),
+            Part::Range { rows: Rows::Keys(keys), .. } => keys_bytes(keys),
+            _ => self.len() * size_of::<Revision>(),
         };
         size_of::<Draft>() + within
     }

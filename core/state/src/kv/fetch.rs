@@ -16,6 +16,8 @@ use std::cell::Cell;
 
 /// A response with fewer rows counts as small, until its first job finds otherwise.
 const LARGE_ROWS: usize = 64;
+/// A small response has at most this many bytes. It never waits for memory, so there may be one for each call.
+pub(super) const SMALL_BYTES: usize = 64 << 10;
 /// A response of up to this many bytes is encoded directly. A larger one is measured first.
 const SHORT_BYTES: usize = 2 * CHUNK_BYTES;
 /// That limit for a response that cannot be chunked. It covers the usual message of a RangeStream.
@@ -42,6 +44,7 @@ pub struct RangeFetch {
     draft: Draft,
     view: View,
     bytes: usize,
+    is_small: bool,
     stage: FetchStage,
     /// The encoded bytes of each of the draft's lists of stored rows, as far as they are measured.
     lengths: Vec<usize>,
@@ -69,7 +72,8 @@ pub enum Fetched {
 impl RangeFetch {
     pub(super) fn new(draft: Draft, view: View) -> RangeFetch {
         let stage = if draft.len() > SHORT_ROWS_MAX { FetchStage::Measuring } else { FetchStage::Short };
-        RangeFetch { bytes: draft.bytes(), draft, view, stage, lengths: Vec::new(), next: (0, 0) }
+        let is_small = draft.len() < LARGE_ROWS;
+        RangeFetch { bytes: draft.bytes(), draft, view, is_small, stage, lengths: Vec::new(), next: (0, 0) }
     }
 
     pub fn stage(&self) -> FetchStage {
@@ -77,7 +81,7 @@ impl RangeFetch {
     }
 
     pub fn is_small(&self) -> bool {
-        self.stage == FetchStage::Short && self.len() < LARGE_ROWS
+        self.is_small
     }
 
     /// Does one job.
@@ -94,6 +98,10 @@ impl RangeFetch {
         self.draft.select();
         if self.stage == FetchStage::Short {
             match self.encode_short(bounds) {
+                Err(EncodeError::TooLarge(_)) if self.is_small => {
+                    self.is_small = false;
+                    return Ok(None);
+                }
                 Err(EncodeError::TooLarge(_)) => self.stage = FetchStage::Measuring,
                 finished => return Ok(Some(Fetched::Reply(finished?))),
             }
@@ -121,7 +129,8 @@ impl RangeFetch {
             bytes => Err(EncodeError::TooLarge(bytes)),
         };
         let short = bounds.chunked.map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| bytes_max.min(SHORT_BYTES));
-        writer::encode(&self.draft, bounds.whole.min(short), &row)
+        let bytes_max = if self.is_small { short.min(SMALL_BYTES) } else { short };
+        writer::encode(&self.draft, bounds.whole.min(bytes_max), &row)
     }
 
     /// Returns true once all stored rows are measured.

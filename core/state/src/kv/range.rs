@@ -9,7 +9,7 @@
 use super::{
     KvStore,
     draft::{Draft, Part},
-    fetch::RangeFetch,
+    fetch::{RangeFetch, SMALL_BYTES},
     reply::{CachedRow, EncodeError, KvReply},
     select,
     task::{RangeStep, RangeTask},
@@ -85,7 +85,7 @@ impl KvStore {
         Ok(RangeStart::Task(Box::new(task)))
     }
 
-    /// Serves a single-key range, unless reading its row would wait for the disk.
+    /// Serves a single-key range, unless its row has to wait for the disk or for memory.
     fn range_one(&mut self, request: &RangeRequest) -> Result<Option<KvReply>, Failure> {
         if !select::is_one_row(request) {
             return Ok(None);
@@ -96,6 +96,7 @@ impl KvStore {
             return Ok(Some(KvReply::new(revision, Vec::new())));
         };
         let row = self.buffer.row_without_waiting(row.into());
+        let row = row.filter(|row| !self.is_memory_short || row.len() <= SMALL_BYTES);
         if at == revision
             && let Some(row) = &row
         {
@@ -127,7 +128,8 @@ impl KvStore {
         if draft.len() <= INLINE_ROWS_MAX {
             draft.select();
             let row = |at| self.row_in_memory(at)?.ok_or(EncodeError::Cold);
-            match writer::encode(&draft, INLINE_BYTES_MAX, &row) {
+            let bytes_max = if self.is_memory_short { SMALL_BYTES } else { INLINE_BYTES_MAX };
+            match writer::encode(&draft, bytes_max, &row) {
                 Ok(reply) => return Ok(KvResponse::Reply(reply)),
                 Err(EncodeError::Fault(fault)) => return Err(fault),
                 Err(EncodeError::TooLarge(_) | EncodeError::Cold) => {}

@@ -6,7 +6,7 @@
 
 use super::{
     KvStore,
-    draft::{Draft, Part, Rows},
+    draft::{Draft, Part, Rows, keys_bytes},
     fetch::RangeFetch,
     range::KvResponse,
     reply::KvReply,
@@ -20,8 +20,7 @@ use proto::etcdserverpb::RangeRequest;
 
 /// Number of keys in the first chunk.
 const FIRST_CHUNK_KEYS: usize = 10;
-/// Maximum number of keys that a stream sorts. This bounds the stream's memory, which is not charged to the clients'
-/// memory budget during the scan.
+/// Maximum number of keys that a stream sorts. They go into a single message.
 const SORTED_KEYS_MAX: usize = 10_000;
 
 /// A RangeStream call in progress. After a step returns [`StreamStep::Again`], the stream's revision is pinned against
@@ -45,7 +44,11 @@ enum Phase {
     /// Collecting the keys of the next chunk; `None` until its scan starts.
     Chunk(Option<Scan>),
     /// The request's limit is reached. The remaining keys are counted before the last chunk, held here, is sent.
-    Count(Scan, Vec<KeyInfo>),
+    Count {
+        scan: Scan,
+        keys: Vec<KeyInfo>,
+        bytes: usize,
+    },
     Done,
 }
 
@@ -94,16 +97,21 @@ impl KvStore {
     pub fn step_stream(&mut self, stream: &mut RangeStream) -> Result<StreamStep, Failure> {
         match std::mem::replace(&mut stream.phase, Phase::Done) {
             Phase::Chunk(scan) => self.step_chunk(stream, scan),
-            Phase::Count(scan, found) => self.step_count(stream, scan, found),
+            Phase::Count { scan, keys, bytes } => self.step_count(stream, scan, keys, bytes),
             Phase::Done => panic!("a stream is not stepped after its last message"),
         }
     }
 
     pub fn end_stream(&mut self, stream: &mut RangeStream) {
         match std::mem::replace(&mut stream.phase, Phase::Done) {
-            Phase::Chunk(Some(scan)) | Phase::Count(scan, _) => self.mvcc.unpin(scan.revision),
+            Phase::Chunk(Some(scan)) | Phase::Count { scan, .. } => self.mvcc.unpin(scan.revision),
             Phase::Chunk(None) | Phase::Done => {}
         }
+    }
+
+    pub fn rewind_stream(&mut self, stream: &mut RangeStream) {
+        self.end_stream(stream);
+        stream.phase = Phase::Chunk(None);
     }
 
     fn step_chunk(&mut self, stream: &mut RangeStream, scan: Option<Scan>) -> Result<StreamStep, Failure> {
@@ -150,7 +158,7 @@ impl KvStore {
         }
         let rest = stream.after(keys.last().map(|info| &info.key));
         let counting = Scan::new(rest, self.mvcc.pin(request.revision)?, Collect::Nothing);
-        stream.phase = Phase::Count(counting, keys);
+        stream.phase = Phase::Count { scan: counting, bytes: keys_bytes(&keys), keys };
         Ok(StreamStep::Again)
     }
 
@@ -159,10 +167,11 @@ impl KvStore {
         stream: &mut RangeStream,
         mut scan: Scan,
         keys: Vec<KeyInfo>,
+        bytes: usize,
     ) -> Result<StreamStep, Failure> {
         self.mvcc.step_scan(&mut scan, KEYS_PER_TURN_MAX);
         if !scan.done {
-            stream.phase = Phase::Count(scan, keys);
+            stream.phase = Phase::Count { scan, keys, bytes };
             return Ok(StreamStep::Again);
         }
         self.mvcc.unpin(scan.revision);
@@ -190,6 +199,15 @@ impl KvStore {
 }
 
 impl RangeStream {
+    /// Approximate memory use in bytes.
+    pub fn bytes(&self) -> usize {
+        match &self.phase {
+            Phase::Chunk(Some(scan)) => scan.hits.bytes(),
+            Phase::Count { bytes, .. } => *bytes,
+            Phase::Chunk(None) | Phase::Done => 0,
+        }
+    }
+
     /// Adapts the size of the next chunk to the encoded size of the previous one.
     pub fn sent_bytes(&mut self, bytes: usize) {
         if self.chunk_keys == usize::MAX {

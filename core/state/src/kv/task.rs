@@ -31,12 +31,13 @@ pub struct RangeTask {
     pinned: Option<i64>,
     /// Set only for a read-only transaction.
     txn: Option<Txn>,
-    /// The ranges still to be walked; for a transaction, those of the chosen branch.
-    ranges: VecDeque<PendingRange>,
+    /// The ranges to walk; for a transaction, those of the chosen branch.
+    ranges: Vec<PendingRange>,
     scan: Option<Scan>,
+    /// The results of the first ranges.
     found: Vec<Option<Draft>>,
-    /// Number of ranges and compares read, for the metrics.
-    walked: u64,
+    /// Number of compares read, for the metrics.
+    compared: u64,
     /// The result of a finished scan, which the next step returns.
     fetch: Option<Box<RangeFetch>>,
     /// For deferred ranges: the draft of the write transaction that they belong to.
@@ -76,7 +77,7 @@ impl RangeTask {
     pub(super) fn of_range(store: &mut KvStore, request: RangeRequest) -> Result<RangeTask, Reject> {
         let pinned = store.mvcc.pin(request.revision)?;
         let pending = Some(request.clone());
-        let ranges = VecDeque::from([PendingRange { request, before: None }]);
+        let ranges = vec![PendingRange { request, before: None }];
         Ok(RangeTask { request: pending, ..RangeTask::new(store, pinned, None, ranges) })
     }
 
@@ -92,7 +93,7 @@ impl RangeTask {
         let lowest = revisions.filter(|at| (compacted.max(1)..current).contains(at)).min();
         let pinned = store.mvcc.pin(lowest.unwrap_or(current))?;
         let txn = Txn { compacted, compares: compare.into(), success, failure, succeeded: None };
-        Ok(RangeTask::new(store, pinned, Some(txn), VecDeque::new()))
+        Ok(RangeTask::new(store, pinned, Some(txn), Vec::new()))
     }
 
     /// A task for the deferred ranges of a write transaction.
@@ -102,10 +103,10 @@ impl RangeTask {
         ranges: Vec<PendingRange>,
         written: Draft,
     ) -> RangeTask {
-        RangeTask { written: Some(written), ..RangeTask::new(store, pinned, None, ranges.into()) }
+        RangeTask { written: Some(written), ..RangeTask::new(store, pinned, None, ranges) }
     }
 
-    fn new(store: &KvStore, pinned: i64, txn: Option<Txn>, ranges: VecDeque<PendingRange>) -> RangeTask {
+    fn new(store: &KvStore, pinned: i64, txn: Option<Txn>, ranges: Vec<PendingRange>) -> RangeTask {
         let revision = store.mvcc.revision();
         RangeTask {
             request: None,
@@ -115,7 +116,7 @@ impl RangeTask {
             ranges,
             scan: None,
             found: Vec::new(),
-            walked: 0,
+            compared: 0,
             fetch: None,
             written: None,
         }
@@ -137,6 +138,18 @@ impl RangeTask {
         found + waiting + self.scan.as_ref().map_or(0, |scan| scan.hits.bytes())
     }
 
+    /// True if all keys are found, and the task has given up its revision.
+    pub fn is_walked(&self) -> bool {
+        self.pinned.is_none()
+    }
+
+    /// Drops the keys found so far. The next steps find the same ones again, since the revision stays pinned.
+    pub fn rewind(&mut self) {
+        assert!(!self.is_walked(), "its revision may be compacted");
+        self.scan = None;
+        self.found.clear();
+    }
+
     /// Queues the ranges of the chosen branch. An unreadable revision in any of them rejects the transaction.
     fn choose(&mut self, succeeded: bool) -> Result<(), Reject> {
         let Some(txn) = &mut self.txn else { return Ok(()) };
@@ -146,7 +159,7 @@ impl RangeTask {
         for op in branch {
             if let Some(Request::RequestRange(range)) = op.request {
                 check_revision(&range, self.revision, txn.compacted)?;
-                self.ranges.push_back(PendingRange { request: range, before: None });
+                self.ranges.push(PendingRange { request: range, before: None });
             }
         }
         Ok(())
@@ -193,11 +206,13 @@ impl KvStore {
             let undecided = task.txn.as_ref().is_some_and(|txn| txn.succeeded.is_none());
             let cost = if undecided {
                 self.compare(task, left)?
-            } else if !task.ranges.is_empty() {
+            } else if task.found.len() < task.ranges.len() {
                 self.walk(task, left)
             } else {
+                // Deferred ranges were already counted with their transaction.
+                let ranges = if task.written.is_none() { task.ranges.len() as u64 } else { 0 };
+                self.mvcc.count_read(task.compared + ranges);
                 let draft = task.draft();
-                self.mvcc.count_read(task.walked);
                 return Ok(self.respond(draft)?.into());
             };
             left = left.saturating_sub(cost);
@@ -207,7 +222,7 @@ impl KvStore {
 
     /// Advances the first pending range by up to `keys` keys, and returns the cost in keys.
     fn walk(&mut self, task: &mut RangeTask, keys: usize) -> usize {
-        let Some(PendingRange { request, before }) = task.ranges.front() else { return 0 };
+        let Some(PendingRange { request, before }) = task.ranges.get(task.found.len()) else { return 0 };
         let scan = task.scan.get_or_insert_with(|| {
             let range = KeyRange::new(request.key.clone(), request.range_end.clone());
             match before {
@@ -223,12 +238,8 @@ impl KvStore {
         let walked = self.scan_for(request, scan, keys);
         if scan.done {
             let hits = std::mem::take(&mut scan.hits);
-            let pending = task.ranges.pop_front();
-            task.found
-                .extend(pending.map(|pending| Some(Draft::range(task.revision, pending.request, hits))));
+            task.found.push(Some(Draft::range(task.revision, request.clone(), hits)));
             task.scan = None;
-            // Deferred ranges were already counted with their transaction.
-            task.walked += u64::from(task.written.is_none());
         }
         walked + 1
     }
@@ -251,7 +262,7 @@ impl KvStore {
         } else {
             compare::keys_hold(compare, &found, &|at| self.row(at))?
         };
-        task.walked += u64::from(!holds || scan.done);
+        task.compared += u64::from(!holds || scan.done);
         if !holds {
             task.choose(false)?;
         } else if scan.done {

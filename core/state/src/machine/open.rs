@@ -22,6 +22,7 @@ pub struct Options {
     pub compaction_batch_rows: usize,
     /// See [`mvcc::HASHED_BYTES_MAX`].
     pub compaction_hashed_bytes_max: u64,
+    pub row_cache_bytes: usize,
     /// Number of keys that a transaction's ranges may visit during the apply. Further ranges are deferred.
     pub txn_keys_max: usize,
     /// The feature gate `LeaseCheckpointPersist`: persists checkpoints even below cluster version 3.6.
@@ -41,6 +42,7 @@ impl Default for Options {
             spawn_thread: None,
             compaction_batch_rows: 0,
             compaction_hashed_bytes_max: mvcc::HASHED_BYTES_MAX,
+            row_cache_bytes: 32 << 20,
             txn_keys_max: 1000,
             checkpoint_persist: false,
             replay_from: 0,
@@ -71,6 +73,7 @@ impl State {
         let mut buffer = Buffer::new(read_tx.clone());
         let Restored { mut mvcc, leases, resume_compaction } =
             Mvcc::restore(&read_tx, rows).map_err(Error::from_mvcc)?;
+        mvcc.set_row_cache_bytes(options.row_cache_bytes);
         mvcc.set_compaction_batch(options.compaction_batch_rows);
         mvcc.set_hashed_bytes_max(options.compaction_hashed_bytes_max);
         let leases = Leases::restore(&read_tx, options.lease_ttl_min_s, leases)?;
@@ -82,7 +85,7 @@ impl State {
         let mut state = State {
             alarms: Alarms::restore(&read_tx)?,
             auth,
-            store: KvStore { buffer, mvcc, leases },
+            store: KvStore { buffer, mvcc, leases, is_memory_short: false },
             members,
             storage_version,
             options,

@@ -57,6 +57,16 @@ impl State {
         self.store.end_stream(stream);
     }
 
+    /// Drops the keys that a stream has found for its next message. Its next step begins that message again.
+    pub fn rewind_stream(&mut self, stream: &mut RangeStream) {
+        self.store.rewind_stream(stream);
+    }
+
+    /// While memory is short, only a small response is encoded at once. Any other becomes a fetch, which can wait.
+    pub fn set_memory_short(&mut self, is_short: bool) {
+        self.store.is_memory_short = is_short;
+    }
+
     /// Starts reading the deferred ranges of a transaction.
     pub fn read_deferred(&mut self, deferred: DeferredRanges) -> Box<RangeTask> {
         self.store.read_deferred(deferred)

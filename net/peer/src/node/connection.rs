@@ -107,10 +107,17 @@ impl Connection {
         Ok(written)
     }
 
-    /// Shuts down the write half: the remote side reads all written data, then EOF.
-    pub(super) fn shutdown_write(&mut self) {
-        if let Err(error) = self.socket.shutdown_write() {
-            log::debug!(error:% = error; "failed to end a connection");
+    /// Shuts down the write half: the remote side reads all written data, then EOF. Returns false if the socket has no room
+    /// for TLS's `close_notify`; the caller must then repeat this when the socket is writable.
+    pub(super) fn shutdown_write(&mut self) -> bool {
+        match self.socket.shutdown_write() {
+            Ok(()) => {}
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                self.blocked = true;
+                return false;
+            }
+            Err(error) => log::debug!(error:% = error; "failed to end a connection"),
         }
+        true
     }
 }

@@ -158,11 +158,11 @@ impl Context {
         }
         match &connection.role {
             Role::Serving(Serving::Closing { lingering: false }) => {
-                if connection.eof {
+                let lingering = connection.shutdown_write();
+                if lingering && connection.eof {
                     return self.close(key, CloseReason::Eof);
                 }
-                connection.shutdown_write();
-                connection.role = Role::Serving(Serving::Closing { lingering: true });
+                connection.role = Role::Serving(Serving::Closing { lingering });
                 connection.deadline = Some(self.now + self.config.read_timeout);
             }
             Role::Requesting(requesting) => {

@@ -28,7 +28,7 @@ pub(super) fn admit(cx: &mut Context, message: Message, batch: &mut Batch) -> Op
         return Some(rejected);
     }
     let (from, to, kind) = (message.from(), message.to(), message.r#type());
-    if batch.push(message) {
+    if batch.push(message, cx.config.queued_bytes_max) {
         return None;
     }
     log::warn!(

@@ -10,6 +10,7 @@ use super::{
 };
 use crate::{
     Event,
+    batch::entry_bytes,
     identity::hex,
     wire::{Encoder, StreamKind},
 };
@@ -59,6 +60,8 @@ pub(super) struct Writer {
     key: usize,
     encoder: Encoder,
     queue: VecDeque<Message>,
+    /// The size of the entries in `queue`. They stay in memory even after the log has dropped them.
+    queued_bytes: usize,
     heartbeat_at: Instant,
     /// True if the reader has promised to honor the term tags of proposals.
     honors_tags: bool,
@@ -132,6 +135,7 @@ impl Writers {
             key,
             encoder: Encoder::new(kind),
             queue: VecDeque::new(),
+            queued_bytes: 0,
             heartbeat_at,
             honors_tags,
         };
@@ -193,10 +197,12 @@ impl Writers {
 
 impl Writer {
     /// Queues a message. Returns false if the queue is full.
-    pub(super) fn push(&mut self, message: Message) -> bool {
-        if self.queue.len() >= QUEUED_MAX {
+    pub(super) fn push(&mut self, message: Message, bytes_max: usize) -> bool {
+        let bytes = entry_bytes(&message);
+        if self.queue.len() >= QUEUED_MAX || bytes > 0 && self.queued_bytes >= bytes_max {
             return false;
         }
+        self.queued_bytes += bytes;
         self.queue.push_back(message);
         true
     }
@@ -213,6 +219,7 @@ impl Writer {
                 while out.len() - start < CHUNK_BYTES
                     && let Some(message) = self.queue.pop_front()
                 {
+                    self.queued_bytes -= entry_bytes(&message);
                     self.encoder.encode(&message, out);
                 }
             });
@@ -291,6 +298,18 @@ mod tests {
         assert_eq!(selected(&[Message]), [Some(Message), Some(Message), None]);
         assert_eq!(selected(&[Message, Append]), [Some(Append), Some(Message), None]);
         assert_eq!(selected(&[Append]), [Some(Append), None, None]);
+    }
+
+    #[test]
+    fn a_stream_that_is_full_of_entries_still_takes_heartbeats() {
+        let mut writers = Writers::default();
+        writers.insert(0, 2, StreamKind::Message, false, Instant::now());
+        let heartbeat = Message { to: Some(2), ..Message::default() };
+        let entry = proto::raftpb::Entry { data: Some(vec![0; 60].into()), ..Default::default() };
+        let append = Message { entries: vec![entry], ..heartbeat.clone() };
+        let writer = writers.select(&heartbeat).unwrap();
+        let queued = [&append, &append, &append, &heartbeat].map(|message| writer.push(message.clone(), 100));
+        assert_eq!(queued, [true, true, false, true]);
     }
 
     #[test]

@@ -65,6 +65,7 @@ impl Member {
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
             mode: peer::Mode::Manual,
             seed_urls: Vec::new(),
+            queued_bytes_max: usize::MAX,
             non_member_connections_max: NON_MEMBERS_MAX,
             dialer: Dialer {
                 from: None,

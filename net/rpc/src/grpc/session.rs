@@ -30,9 +30,7 @@ use std::{
 /// Limit on the bytes of incomplete messages and HTTP bodies that one connection may buffer.
 const PARTIAL_BYTES_MAX: usize = 256 << 20;
 /// The lower limit that replaces [`PARTIAL_BYTES_MAX`] while the memory budget is exhausted.
-const PARTIAL_BYTES_MIN: usize = 1 << 20;
-/// While more response bytes than this wait in a connection's stream queues, its new calls are refused.
-const QUEUED_BYTES_MAX: usize = 1 << 30;
+const PARTIAL_BYTES_MIN: usize = 64 << 10;
 
 /// The worker's state that a session borrows while it handles input.
 pub(crate) struct Context<'a> {
@@ -163,7 +161,7 @@ impl Session {
         let settings = http2::Settings {
             streams_max: limits.streams_max,
             timers,
-            queued_bytes_max: QUEUED_BYTES_MAX,
+            queued_bytes_max: limits.budget.response_bytes_max(),
             output_bytes_max: limits.output_bytes_max,
         };
         Session {
@@ -281,9 +279,9 @@ impl Session {
             || self.partial_bytes > PARTIAL_BYTES_MIN && budget.remaining() == 0
     }
 
-    /// Bytes of incomplete requests and queued responses.
-    pub(crate) fn buffered_bytes(&self) -> usize {
-        self.partial_bytes + self.queued()
+    /// Bytes of incomplete requests.
+    pub(crate) fn incomplete_bytes(&self) -> usize {
+        self.partial_bytes
     }
 
     /// Response bytes in the streams' queues.

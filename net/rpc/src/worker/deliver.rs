@@ -75,7 +75,10 @@ impl ConnectionWorker {
         }
         if let Protocol::Grpc(session) = &mut connection.protocol {
             act(session, &mut connection.out);
-            if !connection.flags.dirty && !connection.flags.blocked {
+            if connection.flags.blocked {
+                // No flush will do this.
+                connection.update_holdings(&mut self.events);
+            } else if !connection.flags.dirty {
                 connection.flags.dirty = true;
                 self.dirty.push(slot);
             }

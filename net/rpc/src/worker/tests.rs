@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{HttpResponse, Protocols, fuzz};
-use call::{Budget, Charge, Outbox, ResponsePart};
+use call::{Budget, Charge, Outbox, Purpose, ResponsePart, Unread};
 use mio::net::UnixStream;
 
 /// The size of each response. It is far more than a socket buffer holds, so nearly all of it stays in the worker.
@@ -19,13 +19,20 @@ struct Harness {
 
 impl Harness {
     fn new() -> Harness {
-        let budget = Budget::new(4 << 20);
-        let limits = Limits { budget: budget.clone(), stall_timeout: Duration::MAX, ..fuzz::limits() };
+        let budget = Budget::new(16 * RESPONSE_BYTES);
+        let limits =
+            Limits { budget: budget.clone(), stall_timeout: Duration::from_secs(120), ..fuzz::limits() };
         let mut worker = ConnectionWorker::new(0, Arc::new(Service::new(Vec::new(), limits))).unwrap();
         // Postpone the periodic timeout check (the sweep). `poll` would run it with the real clock instead of the
         // test's timestamps.
         worker.sweep_timer.next += Duration::from_secs(365 * 24 * 3600);
-        Harness { worker, other_memory: budget.charge(0), budget, clients: Vec::new(), start: Instant::now() }
+        Harness {
+            worker,
+            other_memory: budget.charge_for(Purpose::Responses, 0),
+            budget,
+            clients: Vec::new(),
+            start: Instant::now(),
+        }
     }
 
     /// Connects a client `second` seconds after the start, and reads what it has sent.
@@ -36,6 +43,7 @@ impl Harness {
         self.clients.push(client);
         let slot = self.worker.connections.vacant_key();
         self.worker.service.opened();
+        self.worker.service.assign();
         self.worker.add(Accepted { stream: server.into(), peer: None, protocols, listener_tag: 0 }, now);
         self.worker.read(slot, now);
     }
@@ -63,6 +71,11 @@ impl Harness {
         id
     }
 
+    /// Lets a client read up to `bytes`.
+    fn read(&mut self, client: usize, bytes: usize) {
+        _ = self.clients[client].read(&mut vec![0; bytes]);
+    }
+
     fn set_excess(&mut self, excess: usize) {
         self.other_memory.set(1 << 30);
         self.other_memory.set((1 << 30) - self.budget.excess() + excess);
@@ -87,13 +100,17 @@ impl Harness {
 }
 
 #[test]
-fn evicts_the_longest_stalled_until_the_excess_is_one_response() {
+fn evicts_the_largest_holders_until_the_excess_is_one_response() {
     let mut harness = Harness::new();
-    let [newest, oldest, middle] = [3, 1, 2].map(|second| harness.stalled(second));
+    let [smallest, largest, middle] = [0; 3].map(|second| harness.stalled(second));
+    for client in [0, 0, 2] {
+        harness.read(client, RESPONSE_BYTES);
+        harness.sweep_at(0);
+    }
     assert_eq!(harness.poll_with_excess(0), []);
     assert_eq!(harness.poll_with_excess(RESPONSE_BYTES / 2), [], "one response may exceed the budget");
-    assert_eq!(harness.poll_with_excess(2 * RESPONSE_BYTES), [oldest, middle]);
-    assert!(harness.worker.slot(newest).is_some());
+    assert_eq!(harness.poll_with_excess(2 * RESPONSE_BYTES), [largest, middle]);
+    assert!(harness.worker.slot(smallest).is_some());
     assert_eq!(harness.worker.service.open(), 1);
     assert!(harness.budget.excess() < RESPONSE_BYTES);
 }
@@ -108,16 +125,79 @@ fn evicts_only_connections_whose_client_blocks_the_output() {
 }
 
 #[test]
-fn an_overdrawn_budget_shortens_the_stall_timeout_to_a_second() {
+fn only_a_client_that_has_stopped_reading_is_evicted_and_only_while_memory_is_short() {
     let mut harness = Harness::new();
-    let (_without_output, stalled) = (harness.request(0), harness.stalled(0));
-    assert_eq!(harness.sweep_at(0), []);
-    harness.set_excess(0);
-    assert_eq!(harness.sweep_at(999), []);
-    harness.other_memory.set(0);
-    assert_eq!(harness.sweep_at(1000), [], "the budget is not overdrawn");
-    harness.set_excess(0);
-    assert_eq!(harness.sweep_at(1000), [stalled]);
+    let (_slow, _without_output, stopped) = (harness.stalled(0), harness.request(0), harness.stalled(0));
+    for second in (0..200).step_by(10) {
+        if second == 100 {
+            harness.set_excess(0);
+        }
+        // The worker never hears that the socket is writable.
+        harness.read(0, 40 << 10);
+        assert_eq!(harness.sweep_at(1000 * second), Vec::from_iter((second == 100).then_some(stopped)));
+    }
+    assert_eq!(harness.worker.service.evictions(), 1);
+}
+
+#[test]
+fn a_client_has_less_time_once_prompt_clients_wait() {
+    for (quarters, timeout_ms) in [(1, 120_000), (2, 30_000)] {
+        let mut harness = Harness::new();
+        let stopped = harness.stalled(0);
+        harness.other_memory.set(harness.budget.limit() / 4 * quarters);
+        assert_eq!([0, timeout_ms - 1].map(|ms| harness.sweep_at(ms)), [[], []]);
+        assert_eq!(harness.sweep_at(timeout_ms), [stopped]);
+    }
+}
+
+#[test]
+fn unread_output_is_reported_until_it_is_read_or_its_connection_closes() {
+    let mut harness = Harness::new();
+    let (reader, leaver) = (harness.stalled(0), harness.stalled(0));
+    harness.clients.pop();
+    for _ in 0..1000 {
+        harness.read(0, 64 << 10);
+        harness.worker.poll(Some(Duration::ZERO), true, |_| {}).unwrap();
+        harness.worker.flush();
+    }
+    let reports = |call| {
+        let amount = |event: &Event| match event {
+            Event::Unread { id, amount } if *id == call => Some(*amount),
+            _ => None,
+        };
+        harness.worker.events.iter().filter_map(amount).collect::<Vec<_>>()
+    };
+    assert_eq!(reports(reader), [Unread::Much, Unread::Little, Unread::Nothing]);
+    assert_eq!(reports(leaver), [Unread::Much, Unread::Nothing]);
+    assert_eq!(harness.budget.used(), 0);
+}
+
+#[test]
+fn a_client_that_closes_its_side_gets_the_rest_of_its_response() {
+    let mut harness = Harness::new();
+    let id = harness.request(0);
+    let mut outbox = Outbox::new(1);
+    outbox.http(id, HttpResponse { status: 200, headers: Vec::new(), body: vec![0; 1 << 19].into() });
+    harness.worker.deliver(&mut outbox.batches_mut()[0]);
+    harness.clients[0].shutdown(std::net::Shutdown::Write).unwrap();
+    let mut output = Vec::new();
+    for _ in 0..100 {
+        harness.poll_with_excess(0);
+        harness.worker.flush();
+        _ = harness.clients[0].read_to_end(&mut output);
+    }
+    assert!(output.len() > 1 << 19 && harness.worker.service.open() == 0, "{}", output.len());
+}
+
+#[test]
+fn a_connection_goes_to_the_thread_with_the_fewest() {
+    let service = Service::new(Vec::new(), Limits { worker_threads: 2, ..fuzz::limits() });
+    let after_a_probe = |()| {
+        service.opened();
+        service.closed_by(service.assign());
+        service.assign()
+    };
+    assert_eq!([(); 4].map(after_a_probe), [1, 2, 1, 2]);
 }
 
 #[test]

@@ -225,7 +225,7 @@ impl Service {
                     self.outbox.push(id, ResponsePart::HttpFinish);
                 }
             }
-            Event::Woken => {}
+            Event::Unread { .. } | Event::Woken => {}
         }
     }
 
@@ -293,6 +293,7 @@ impl Service {
                 self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("~".repeat(32 << 20)))))
             }
             "/large" => self.outbox.http(id, response("~".repeat(32 << 20))),
+            "/sized" => self.outbox.http(id, response("~".repeat(request.query.parse().unwrap()))),
             "/parts" => {
                 self.outbox.push(id, ResponsePart::HttpOpen(Box::new(response("one,".into()))));
                 self.outbox.push(id, ResponsePart::HttpPart("two,".into()));

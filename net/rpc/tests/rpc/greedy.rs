@@ -4,7 +4,7 @@ use crate::{
     echo::{Echo, limits, listen, methods},
     wire::*,
 };
-use call::{Budget, Outbox};
+use call::{Budget, Outbox, Purpose};
 use rpc::{Event, Limits, ListenOptions, Server};
 use std::{
     io::{Read, Write},
@@ -129,9 +129,9 @@ fn a_peer_that_does_not_read_is_not_read_from() {
     echo.wait("nothing held", |_| budget.used() == 0);
 }
 
-/// A client that does not read is evicted only once memory is low.
+/// A client that does not read is evicted only once memory is short.
 #[test]
-fn a_stalled_client_is_evicted_when_memory_is_low() {
+fn a_stalled_client_is_evicted_when_memory_is_short() {
     let budget = Budget::new(4 << 20);
     let stall_timeout = Duration::from_millis(100);
     let echo = Echo::with(Limits { budget: budget.clone(), stall_timeout, ..limits() }, |_| {});
@@ -144,28 +144,39 @@ fn a_stalled_client_is_evicted_when_memory_is_low() {
     std::thread::sleep(4 * stall_timeout);
     assert!(budget.used() > 0, "there is room: it may take its time");
 
-    let others = budget.charge(3 << 20);
+    let others = budget.charge_for(Purpose::Responses, 1 << 20);
     echo.wait("the memory is released", |_| budget.used() == others.bytes());
     healthy.write(&call(1));
     while !healthy.frame().expect("a client that reads is not evicted").contains(" end grpc-status=0") {}
 }
 
+/// With `TCP_USER_TIMEOUT`, the kernel would end this connection during the pause.
 #[test]
-fn an_overdrawn_budget_does_not_wait_for_the_stall_timeout() {
-    for charged in [50 << 20, 100 << 20] {
-        let budget = Budget::new(4 << 20);
-        let echo =
-            Echo::with(Limits { budget: budget.clone(), stall_timeout: Duration::MAX, ..limits() }, |_| {});
-        let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
-        let mut stalled = Wire::handshake(echo.address, &[(4, 0)]);
-        let mut healthy = Wire::handshake(echo.address, &[]);
-        (0..10).for_each(|n| stalled.write(&call(2 * n + 1)));
-        echo.wait("the responses are buffered", |_| budget.used() > 0);
-        let _others = budget.charge(charged);
-        echo.wait("the memory is released", |_| budget.used() == charged);
-        healthy.write(&call(1));
-        while !healthy.frame().expect("a client that reads is not evicted").contains(" end grpc-status=0") {}
-    }
+fn a_full_socket_outlasts_the_keepalive_timeout() {
+    let echo = Echo::with(Limits { keepalive_timeout: Duration::from_millis(50), ..limits() }, |_| {});
+    let mut wire = Wire::handshake(echo.address, &[(4, 0x7fff_ffff)]);
+    wire.write(&window_update(0, 0x7fff_0000));
+    let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
+    (0..50).for_each(|n| wire.write(&call(2 * n + 1)));
+    std::thread::sleep(Duration::from_millis(1500));
+    let ends = std::iter::from_fn(|| wire.frame()).filter(|frame| frame.contains(" end grpc-status=0"));
+    assert_eq!(ends.take(50).count(), 50);
+}
+
+#[test]
+fn an_excess_does_not_wait_for_the_stall_timeout() {
+    let budget = Budget::new(4 << 20);
+    let echo =
+        Echo::with(Limits { budget: budget.clone(), stall_timeout: Duration::MAX, ..limits() }, |_| {});
+    let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
+    let mut stalled = Wire::handshake(echo.address, &[(4, 0)]);
+    let mut healthy = Wire::handshake(echo.address, &[]);
+    (0..500).for_each(|n| stalled.write(&call(2 * n + 1)));
+    echo.wait("the responses are buffered", |_| budget.used() > 7 << 20);
+    let others = budget.charge_for(Purpose::Responses, 100 << 20);
+    echo.wait("the memory is released", |_| budget.used() == others.bytes());
+    healthy.write(&call(1));
+    while !healthy.frame().expect("a client that reads is not evicted").contains(" end grpc-status=0") {}
 }
 
 /// The server pauses when rejections fill its output buffer, and must resume as the client reads. The requests are

@@ -8,11 +8,14 @@ use bytes::Bytes;
 use http_body_util::{BodyExt, Full, StreamBody};
 use hyper::body::Frame;
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rpc::{ListenOptions, Security};
+use rpc::{Address, ListenOptions, Security};
 use std::{net::SocketAddr, sync::Arc};
 use tempfile::TempDir;
 use tls::{Acceptor, Connector, Settings};
-use tokio::net::TcpStream;
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpStream, UnixStream},
+};
 use tokio_rustls::{TlsConnector, client::TlsStream};
 use tokio_stream::StreamExt;
 use tonic::{Request, transport::Endpoint};
@@ -162,5 +165,33 @@ async fn an_idle_secure_connection_may_be_pinged() {
     let mut output = Vec::new();
     while !output.ends_with(b"the last") {
         output.push(stream.read_u8().await.expect("every ping is answered"));
+    }
+}
+
+/// A Unix socket's buffer has a fixed size, so one of these responses fills it with its last byte.
+#[tokio::test]
+async fn a_response_that_ends_its_connection_has_its_close_notify() {
+    let directory = TempDir::new().unwrap();
+    let socket = directory.path().join("socket");
+    let acceptor =
+        Acceptor::new(tls::self_signed(directory.path(), &["127.0.0.1".into()], 1).unwrap()).unwrap();
+    let echo = Echo::with(limits(), |server| {
+        let options =
+            ListenOptions { security: Security::Tls(Arc::new(acceptor)), ..ListenOptions::default() };
+        server.listen(&Address::Unix(socket.clone()), options).unwrap();
+    });
+    let settings = Settings { insecure_skip_verify: true, ..Settings::default() };
+    let connector = TlsConnector::from(Connector::new(settings, &[]).unwrap().config());
+    let mut clients = Vec::new();
+    for bytes in (150_000..300_000).step_by(10_000) {
+        let stream = UnixStream::connect(&socket).await.unwrap();
+        let mut stream = connector.connect(tls::server_name("127.0.0.1").unwrap(), stream).await.unwrap();
+        stream.write_all(format!("GET /sized?{bytes} HTTP/1.0\r\n\r\n").as_bytes()).await.unwrap();
+        clients.push((bytes, stream));
+    }
+    echo.wait("all requests", |seen| seen.http.len() == clients.len());
+    for (bytes, mut stream) in clients {
+        // Without the alert, this read ends with an error.
+        assert!(stream.read_to_end(&mut Vec::new()).await.unwrap() > bytes);
     }
 }

@@ -3,7 +3,7 @@
 //! Only the listeners of `--listen-metrics-urls` are open. On the client port, an accepted connection would keep clients and
 //! load balancers from trying another endpoint.
 
-use crate::{os::memory, web};
+use crate::web;
 use auto::WaitKind;
 use call::{
     Budget, Event, HttpRequest, HttpResponse, Outbox,
@@ -25,7 +25,7 @@ pub struct WaitingPages {
 
 impl WaitingPages {
     pub fn open(config: &Config) -> Result<WaitingPages, startup::Error> {
-        let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
+        let budget = Budget::new(startup::memory::Sizes::of(config).clients);
         let limits = rpc::Limits {
             worker_threads: 0,
             streaming_paths: &[],

@@ -9,7 +9,7 @@ use crate::{
     auto::{self, rejoin},
     damage,
     failpoints::ON as FAILPOINTS,
-    os::{clock::Clock, init::Init, signals::Signals},
+    os::{clock::Clock, init::Init, restart, signals::Signals},
     peers::Peers,
     reports::{
         advice, notices, observe,
@@ -165,7 +165,7 @@ impl Shell {
             rejoin::set_aside(&self.config, reason);
         }
         if matches!(exit, Exit::Rejoin(_) | Exit::Restart) && self.signals.received().is_none() {
-            rejoin::start_over();
+            restart::start_over();
         }
         self.signals.raise_again();
     }
@@ -249,6 +249,7 @@ impl Driver for Shell {
         observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
         auto::observe(server.caretaker(), metrics);
         damage::observe(server, metrics);
+        observe::memory(metrics, server.api(), &clients.rpc, config);
         observe::handovers(metrics, server.upkeep());
         observe::calls(metrics, server.api(), self.timer.slow_applies);
         for (call, origin, request) in clients.http.drain(..) {

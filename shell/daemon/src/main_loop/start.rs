@@ -7,7 +7,7 @@ use crate::{
     audit::Audit,
     auto, damage, failpoints,
     main_loop::defragment,
-    os::{clock::Clock, init::Init, memory, signals::Signals},
+    os::{clock::Clock, init::Init, signals::Signals},
     peers::{self, Peers},
     reports::{notices, slow::TurnTimer},
     start_error::StartError,
@@ -33,6 +33,7 @@ use server::Server;
 use startup::{
     Remote, Start, credentials, discovery,
     force_new_cluster::{self, DroppedMembers},
+    memory::Sizes,
     security::{self, Clients},
     settings,
 };
@@ -56,7 +57,7 @@ pub(super) fn start(
     let members = security::for_peers(&config)?;
     let mut peer_sockets = peers::listen(&config, members.acceptor.as_ref())?;
     let start = auto::newcomer::wait_for_cluster(&config, &mut peer_sockets, &members.dialer)?;
-    let budget = Budget::new(memory::for_clients(config.limits.client_memory_bytes));
+    let budget = Budget::new(Sizes::of(&config).clients);
     let audit = config.audit.as_ref().map(|settings| Audit::start(settings, &budget)).transpose()?;
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);

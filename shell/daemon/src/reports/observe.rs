@@ -4,6 +4,7 @@
 use crate::workers::stages::{CommitTiming, LogTiming};
 use ::rpc::Server;
 use api::Api;
+use call::{Purpose, Work};
 use config::Config;
 use member::{Member, Notice, raft::Role, reader::ReadDone, times::Histogram as Times};
 use notation::hex;
@@ -66,6 +67,23 @@ pub fn space(metrics: &Metrics, space: &upkeep::Space, member: &Member, now_ms: 
         metrics.disk_free_bytes.with([volume.name()]).set(free as i64);
         metrics.disk_size_bytes.with([volume.name()]).set(total as i64);
     }
+}
+
+pub fn memory(metrics: &Metrics, api: &Api, server: &Server, config: &Config) {
+    let gauge = |bytes: usize| i64::try_from(bytes).unwrap_or(i64::MAX);
+    metrics.memory_limit.with([]).set(gauge(startup::memory::Sizes::of(config).total));
+    metrics.client_memory_budget.with([]).set(gauge(api.budget().limit()));
+    for purpose in Purpose::ALL {
+        metrics.client_memory_used.with([purpose.label()]).set(gauge(api.budget().used_for(purpose)));
+    }
+    for work in Work::ALL {
+        raise(&metrics.client_memory_waits.with([work.label()]), api.memory_waits().total_ms(work) / 1000);
+        metrics
+            .client_memory_waiting
+            .with([work.label()])
+            .set((api.memory_waits().current_ms(work) / 1000) as i64);
+    }
+    raise(&metrics.client_memory_evictions.with([]), server.evictions() as u64);
 }
 
 pub fn handovers(metrics: &Metrics, upkeep: &upkeep::Upkeep) {
@@ -169,6 +187,8 @@ pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
 pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_heartbeats: u64) {
     raise(&metrics.heartbeat_send_failures, late_heartbeats);
     let own = hex(member.settings().member_id);
+    let is_removed = |id: u64| member.state().members().is_removed(id);
+    metrics.forget_peers(is_removed);
     metrics.known_peers.each(|gauge| gauge.set(0));
     raise(&metrics.foreign_calls.with([]), totals.foreign_calls);
     metrics.peer_dial_fault.clear();
@@ -179,7 +199,7 @@ pub fn peers(metrics: &Metrics, member: &Member, totals: &peer::Totals, late_hea
             metrics.peer_dial_fault.with([cause, claimed, detail, &hex(member.id)]).set(1);
         }
     }
-    for (id, figures) in &totals.peers {
+    for (id, figures) in totals.peers.iter().filter(|(id, _)| !is_removed(**id)) {
         one_peer(metrics, &own, &hex(*id), figures);
     }
     for (remote, count) in &totals.malformed_requests {

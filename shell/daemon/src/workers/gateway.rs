@@ -14,11 +14,15 @@ use crate::{
 use ::gateway::{Limits, Turn};
 use ::rpc::Server;
 use call::{
-    Batch, Budget, CallId, Charge, Event, Outbox, ResponsePart,
+    Batch, Budget, CallId, Charge, Event, Outbox, Purpose, ResponsePart,
     http::{text_error, with_headers},
 };
 use config::Http;
-use std::{collections::HashMap, io, mem, sync::mpsc, thread};
+use std::{collections::BTreeMap, io, mem, sync::mpsc, thread};
+
+/// Limit on the exchanges of one HTTP/2 connection, the oldest, that learn of its unread output. It bounds the work for one
+/// event. Further exchanges are held back only by their own backlogs.
+const TOLD_EXCHANGES_MAX: usize = 100;
 
 /// A job for the gateway thread. The `Charge` counts the job's data against the client memory budget until it is done.
 enum Job {
@@ -53,7 +57,7 @@ pub struct Gateway {
     worker: usize,
     jobs: mpsc::Sender<Job>,
     budget: Budget,
-    exchanges: HashMap<CallId, Exchange>,
+    exchanges: BTreeMap<CallId, Exchange>,
 }
 
 impl Gateway {
@@ -68,7 +72,7 @@ impl Gateway {
             .stack_size(state::STACK_BYTES)
             .spawn(move || work(gateway, &queue, &to_main))
             .map_err(notation::os_context("start thread gateway"))?;
-        Ok(Gateway { worker, jobs, budget, exchanges: HashMap::default() })
+        Ok(Gateway { worker, jobs, budget, exchanges: BTreeMap::new() })
     }
 
     /// Handles `event` and returns `None` if it belongs to the gateway. Returns any other event to the caller.
@@ -88,26 +92,29 @@ impl Gateway {
                     GatewayRoute::Respond(response) => outbox.http(id, response),
                     GatewayRoute::Forward(headers) => {
                         self.exchanges.insert(id, Exchange { headers, response_started: false });
-                        let bytes = request.body.len();
-                        self.submit(id, Event::Http { id, origin, request, open }, bytes, outbox);
+                        self.submit(id, Event::Http { id, origin, request, open }, outbox);
                     }
                 }
             }
-            Event::HttpBody { id, bytes, end } => {
-                let length = bytes.len();
-                self.submit(id, Event::HttpBody { id, bytes, end }, length, outbox);
+            Event::HttpBody { id, .. } => self.submit(id, event, outbox),
+            Event::Sent { id, .. } if self.exchanges.contains_key(&id) => self.submit(id, event, outbox),
+            Event::Unread { id, amount } => {
+                for (&id, _) in self.exchanges.range(CallId::all_of(id.connection)).take(TOLD_EXCHANGES_MAX) {
+                    self.send(Job::Event(Event::Unread { id, amount }, self.budget.charge(0)));
+                }
+                // The connection may carry gRPC too.
+                return Some(event);
             }
-            Event::Sent { id, .. } if self.exchanges.contains_key(&id) => self.submit(id, event, 0, outbox),
             Event::Closed { id } if self.exchanges.contains_key(&id) => self.cancel(id),
             event => return Some(event),
         }
         None
     }
 
-    /// Queues an event for the thread. Ends the exchange if the memory budget cannot cover `bytes`.
-    fn submit(&mut self, id: CallId, event: Event, bytes: usize, outbox: &mut Outbox) {
+    /// Queues an event for the thread. Ends the exchange if the memory budget cannot cover it.
+    fn submit(&mut self, id: CallId, event: Event, outbox: &mut Outbox) {
         let Some(exchange) = self.exchanges.get(&id) else { return };
-        if let Some(charge) = self.budget.try_charge(bytes) {
+        if let Some(charge) = self.budget.try_charge(event.bytes()) {
             return self.send(Job::Event(event, charge));
         }
         let word = match exchange.response_started {
@@ -132,7 +139,7 @@ impl Gateway {
     pub fn deliver(&self, outbox: &mut Outbox) {
         let batch = &mut outbox.batches_mut()[self.worker];
         if !batch.is_empty() {
-            let charge = self.budget.charge(batch.bytes());
+            let charge = self.budget.charge_for(Purpose::Responses, batch.memory_bytes());
             self.send(Job::Responses(mem::take(batch), charge));
         }
     }

@@ -100,6 +100,11 @@ impl<T: Value, const N: usize> Labelled<T, N> {
         self.lock().clear();
     }
 
+    /// Removes the label sets for which `is_gone` is true.
+    pub fn remove(&self, is_gone: impl Fn(&[String; N]) -> bool) {
+        self.lock().retain(|labels, _| !is_gone(labels));
+    }
+
     pub fn each(&self, act: impl Fn(&T)) {
         self.lock().values().for_each(|value| act(value));
     }

@@ -29,7 +29,7 @@ pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteRep
             text_error(400, &format!("the prefix has more than {PREFIX_BYTES_MAX} bytes"))
         }
         (None, Some(prefix), Some(depth), Some(limit @ ..=GROUPS_MAX)) => {
-            let tally = Tally::new(&prefix, depth, Tally::USUAL_BYTES);
+            let tally = Tally::new(&prefix, depth, Tally::USUAL_BYTES.min(server.api.budget().limit() / 4));
             match server.api.walks().begin(tally, limit, &mut server.member, server.now_ms) {
                 Some((id, job)) => {
                     server.out.reads.push(job);

@@ -107,17 +107,17 @@ pub const ROWS: &[Row] = &[
         "0",
         Quorate,
         "Memory budget for pending client requests and responses; also the maximum response size. Recent log \
-         entries may use the same amount again, and watchers half of it. 0 for 1/16 of the machine's memory, at \
-         most 512 MiB.",
+         entries may use the same amount again, and watchers half of it. 0 for a quarter of the machine's or \
+         container's memory (an eighth for log entries), at most 512 MiB.",
     )
     .unit("bytes"),
     row(
         "quorate-front-threads",
-        Kind::Uint,
+        Kind::Int,
         "0",
         Quorate,
-        "Threads for client connections, at most 8. 0 for a quarter of the cores; on one or two cores the main \
-         loop then serves the connections itself.",
+        "Threads for client connections, at most 8. -1 for none: the main loop serves the connections itself. \
+         0 for a quarter of the cores, and none on one or two cores.",
     ),
     row("quorate-hash-check-interval", Kind::Duration, "1h", Quorate, "Time between two comparisons of this member's keys with its peers'; 0 for never.").unit("duration"),
     row("quorate-cluster-size", Kind::Uint, "", Quorate, "With --initial-cluster-state=auto: the number of voters. Required without --initial-cluster."),

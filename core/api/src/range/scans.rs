@@ -1,0 +1,135 @@
+//! The reads that walk the index, and those that wait for the memory to do so.
+//!
+//! The keys that scans have found share half of the memory budget. A scan's need is unknown until it ends, so each one
+//! just begins. If it outgrows what the others leave, it drops its keys and waits, to begin again with twice the memory
+//! reserved. A waiting scan holds nothing, so the others can always finish. The largest scans are the first to wait, and
+//! the last to go on.
+
+use crate::{call_queue::CallQueue, slow::CallTiming};
+use call::{Budget, CallId, Charge, Purpose};
+use state::{RangeTask, State, kv::RangeStream};
+use std::collections::BTreeMap;
+
+/// A scan of up to this many bytes never waits. It is a page of 2,000 keys with their values.
+const SMALL_BYTES: usize = 32 << 10;
+
+#[derive(Debug)]
+pub enum Task {
+    Unary(Box<RangeTask>),
+    /// A RangeStream that collects the keys of its next message.
+    Stream(Box<RangeStream>),
+}
+
+impl Task {
+    pub fn bytes(&self) -> usize {
+        match self {
+            Task::Unary(task) => task.bytes(),
+            Task::Stream(stream) => stream.bytes(),
+        }
+    }
+
+    /// Releases the revision of an abandoned task.
+    pub fn end(self, state: &mut State) {
+        match self {
+            Task::Unary(mut task) => state.end_range(&mut task),
+            Task::Stream(mut stream) => state.end_stream(&mut stream),
+        }
+    }
+}
+
+#[derive(Debug)]
+pub struct Scan {
+    pub task: Task,
+    pub timing: CallTiming,
+    /// Covers the keys found so far, or the reservation if that is larger.
+    pub charge: Charge,
+}
+
+/// The bytes to reserve for a waiting scan, and the number of its arrival.
+type Place = (usize, u64);
+
+#[derive(Debug, Default)]
+pub struct Scans {
+    running: CallQueue<Scan>,
+    waiting: BTreeMap<Place, (CallId, Scan)>,
+    places: BTreeMap<CallId, Place>,
+    arrivals: u64,
+}
+
+/// True if a scan may hold `bytes` beside the `others` of all other scans. It must leave three times as much for smaller ones,
+/// unless the others are so few that it counts as alone. The lists that are being sent have a limit of their own, because their
+/// clients may be slow.
+fn fits(bytes: usize, others: usize, budget: &Budget) -> bool {
+    let share = budget.limit() / 2;
+    let has_room = others <= share / 2 || others + 4 * bytes <= share;
+    bytes <= SMALL_BYTES || has_room && budget.used_for(Purpose::Lists) <= budget.limit()
+}
+
+impl Scans {
+    /// Queues a scan for its next step.
+    pub fn push(&mut self, id: CallId, mut scan: Scan, state: &mut State, budget: &Budget) {
+        let (bytes, charged) = (scan.task.bytes(), scan.charge.bytes());
+        let must_wait = bytes > charged && !fits(bytes, budget.used_for(Purpose::Scans) - charged, budget);
+        match &mut scan.task {
+            Task::Unary(task) if must_wait && !task.is_walked() => task.rewind(),
+            Task::Stream(stream) if must_wait => state.rewind_stream(stream),
+            _ => {
+                scan.charge.set(bytes.max(charged));
+                return self.running.push(id, scan);
+            }
+        }
+        scan.charge.set(0);
+        self.arrivals += 1;
+        let place = ((2 * bytes).min(budget.limit()), self.arrivals);
+        self.places.insert(id, place);
+        self.waiting.insert(place, (id, scan));
+    }
+
+    /// Lets the smallest waiting scan begin again, if it fits.
+    pub fn admit(&mut self, budget: &Budget) {
+        if self.may_admit(budget)
+            && let Some(((bytes, _), (id, mut scan))) = self.waiting.pop_first()
+        {
+            self.places.remove(&id);
+            scan.charge.set(bytes);
+            self.running.push(id, scan);
+        }
+    }
+
+    #[inline]
+    fn may_admit(&self, budget: &Budget) -> bool {
+        let first = self.waiting.first_key_value();
+        first.is_some_and(|((bytes, _), _)| fits(*bytes, budget.used_for(Purpose::Scans), budget))
+    }
+
+    pub fn pop(&mut self) -> Option<(CallId, Scan)> {
+        self.running.pop()
+    }
+
+    pub fn remove(&mut self, id: CallId) -> Option<Scan> {
+        self.running.remove(id).or_else(|| Some(self.waiting.remove(&self.places.remove(&id)?)?.1))
+    }
+
+    /// Drops all scans, and returns their calls.
+    pub fn take_calls(&mut self) -> impl Iterator<Item = CallId> + use<> {
+        let Scans { mut running, places, .. } = std::mem::take(self);
+        std::iter::from_fn(move || Some(running.pop()?.0)).chain(places.into_keys())
+    }
+
+    pub fn running_count(&self) -> usize {
+        self.running.len()
+    }
+
+    pub fn has_waiting(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
+    #[inline]
+    pub fn has_work(&self, budget: &Budget) -> bool {
+        !self.running.is_empty() || self.may_admit(budget)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.running.is_empty() && self.waiting.is_empty()
+    }
+}

@@ -1,0 +1,50 @@
+//! The settings of a member.
+
+use state::Version;
+
+/// A member's configuration. Times are in milliseconds and sizes in bytes.
+///
+/// Many fields: a plain bag of settings.
+#[derive(Clone, Debug)]
+pub struct Settings {
+    pub member_id: u64,
+    pub cluster_id: u64,
+    pub name: String,
+    pub client_urls: Vec<String>,
+    pub election_ms: u64,
+    /// How long a request may wait for its result: 5 s + 2 × election timeout.
+    pub request_timeout_ms: u64,
+    /// A disk snapshot is taken when more than this many entries were applied since the last one.
+    pub snapshot_entries: u64,
+    /// Number of applied entries that stay in memory, so that a lagging follower can catch up without a snapshot.
+    pub catchup_entries: u64,
+    /// The in-memory log is trimmed to `catchup_entries` each time this many entries have been applied.
+    pub trim_entries: u64,
+    /// An approximate limit that applies separately to the in-memory log, a leader's uncommitted
+    /// entries, and a follower's unapplied entries.
+    pub log_bytes_max: u64,
+    /// The limit on the proposals that wait for raft. Further ones are refused, so it must hold a burst of requests.
+    pub queued_bytes_max: u64,
+    /// Replaces `log_bytes_max` for the in-memory log while a peer receives a snapshot. The peer needs the entries that
+    /// follow the snapshot.
+    pub catchup_bytes_max: u64,
+    /// The limit on the backend file's size; `None` if there is no quota.
+    pub quota_bytes: Option<u64>,
+    pub request_bytes_max: usize,
+    /// An entry that visits this many keys is a long entry. See [`super::Member::take_long_entry`].
+    pub entry_keys_max: usize,
+    pub compaction_pause_ms: u64,
+    /// A backend batch is sealed after this long, or once it has `batch_changes_max` changes or `batch_bytes_max` bytes of entries.
+    pub batch_interval_ms: u64,
+    pub batch_changes_max: usize,
+    pub batch_bytes_max: usize,
+    /// Interval at which the leader checks whether a downgrade has finished. `None` disables the check.
+    pub downgrade_check_ms: Option<u64>,
+    /// True if lease revocations are accepted at a larger apply backlog than other requests.
+    pub revokes_go_first: bool,
+    /// The release that this member reports. The cluster version never rises above it.
+    pub release: Version,
+    pub lease_timing: state::lease::Timing,
+    /// The backend is defragmented when a third of its file, and at least this many bytes, are free.
+    pub free_bytes_min: u64,
+}

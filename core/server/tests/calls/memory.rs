@@ -1,0 +1,261 @@
+//! When memory is short, work waits its turn, and its cause waits first. All times are simulated.
+
+use crate::links::Links;
+use call::{CallId, Purpose, Work};
+use proto::{
+    etcdserverpb::{self as pb, request_op::Request, watch_request::RequestUnion},
+    method::Rpc,
+};
+
+/// The speeds of links, in bytes per millisecond.
+const FAST: usize = 100_000;
+const SLOW: usize = 30;
+/// The connection of the writes, which [`start`] opens.
+const WRITER: u64 = 0;
+
+fn start(budget_bytes: usize) -> Links {
+    let mut links = Links::start(budget_bytes);
+    assert_eq!(links.connect(FAST), WRITER);
+    links
+}
+
+/// Writes `count` keys, with one revision for each hundred.
+fn fill(links: &mut Links, prefix: &str, count: usize, value_bytes: usize) {
+    let put = |n| pb::PutRequest {
+        key: format!("{prefix}/{n:06}").into(),
+        value: vec![7; value_bytes].into(),
+        ..Default::default()
+    };
+    for first in (0..count).step_by(100) {
+        let puts = (first..count.min(first + 100))
+            .map(|n| pb::RequestOp { request: Some(Request::RequestPut(put(n))) });
+        let call =
+            links.call(WRITER, Rpc::Txn, &pb::TxnRequest { success: puts.collect(), ..Default::default() });
+        links.finish::<()>(call, 100).unwrap();
+    }
+}
+
+fn list(prefix: &str) -> pb::RangeRequest {
+    pb::RangeRequest {
+        key: format!("{prefix}/").into(),
+        range_end: format!("{prefix}0").into(),
+        ..Default::default()
+    }
+}
+
+fn watch(links: &mut Links, connection: u64, prefix: &str) -> CallId {
+    let pb::RangeRequest { key, range_end, .. } = list(prefix);
+    let create = pb::WatchCreateRequest { key, range_end, start_revision: 1, ..Default::default() };
+    links.call(
+        connection,
+        Rpc::Watch,
+        &pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) },
+    )
+}
+
+/// Counts a watch's events, each of which must be the next version of one key.
+fn versions_seen(links: &Links, watch: CallId) -> usize {
+    let events = links.messages::<pb::WatchResponse>(watch).into_iter().flat_map(|response| response.events);
+    (1..)
+        .zip(events)
+        .inspect(|(version, event)| assert_eq!(event.kv.as_ref().unwrap().version, *version))
+        .count()
+}
+
+/// Waits for a list, and counts its keys, which must ascend.
+#[track_caller]
+fn listed(links: &mut Links, rpc: Rpc, call: CallId, ms: u64) -> usize {
+    let responses: Vec<pb::RangeResponse> = match rpc {
+        Rpc::RangeStream => {
+            let messages = links.finish::<pb::RangeStreamResponse>(call, ms).unwrap();
+            messages.into_iter().filter_map(|message| message.range_response).collect()
+        }
+        _ => links.finish(call, ms).unwrap(),
+    };
+    let keys: Vec<_> = responses.into_iter().flat_map(|response| response.kvs).map(|kv| kv.key).collect();
+    assert!(keys.is_sorted_by(|a, b| a < b));
+    keys.len()
+}
+
+#[test]
+fn slow_watchers_stop_neither_lists_nor_fast_watchers_and_lose_nothing() {
+    let mut links = start(16 << 20);
+    fill(&mut links, "list", 100, 10_000);
+    let mut watcher = |speed| {
+        let connection = links.connect(speed);
+        watch(&mut links, connection, "watched")
+    };
+    let (slow, fast) = ([SLOW; 50].map(&mut watcher), watcher(FAST));
+    for version in 1..=30 {
+        fill(&mut links, "watched", 1, 40_000);
+        links.run(300);
+        assert_eq!(versions_seen(&links, fast), version);
+        let call = links.call(fast.connection, Rpc::Range, &list("list"));
+        assert_eq!(listed(&mut links, Rpc::Range, call, 100), 100);
+    }
+    let waits = Work::ALL.map(|work| links.server.api().memory_waits().total_ms(work));
+    assert!(waits[0] >= 5000 && waits[1..] == [0, 0], "{waits:?}");
+    slow.iter().for_each(|watch| links.set_speed(watch.connection, FAST));
+    links.run(3000);
+    assert!(slow.iter().all(|watch| versions_seen(&links, *watch) == 30));
+    assert!(links.peak < links.budget.limit(), "{}", links.peak);
+}
+
+#[test]
+fn one_huge_message_to_a_slow_watcher_stops_nobody_else() {
+    let mut links = start(8 << 20);
+    for n in 0..8 {
+        fill(&mut links, &format!("huge/{n}"), 1, 1 << 20);
+    }
+    let pb::RangeRequest { key, range_end, .. } = list("huge");
+    let delete = pb::DeleteRangeRequest { key: key.clone(), range_end: range_end.clone(), prev_kv: false };
+    let create = pb::WatchCreateRequest { key, range_end, prev_kv: true, ..Default::default() };
+    let slow = links.connect(SLOW);
+    links.call(
+        slow,
+        Rpc::Watch,
+        &pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) },
+    );
+    links.call(WRITER, Rpc::DeleteRange, &delete);
+    links.run(100);
+    assert!(links.budget.used() > 7 << 20);
+    let fast = watch(&mut links, WRITER, "k");
+    fill(&mut links, "k", 1, 500_000);
+    let call = links.call(WRITER, Rpc::Range, &list("k"));
+    links.run(100);
+    assert_eq!((listed(&mut links, Rpc::Range, call, 0), versions_seen(&links, fast)), (1, 1));
+}
+
+#[test]
+fn slow_readers_of_long_lists_do_not_hold_up_a_fast_one() {
+    let (mut links, prefix) = (start(8 << 20), "k".repeat(1000));
+    fill(&mut links, &prefix, 2000, 1);
+    let names = pb::RangeRequest { keys_only: true, ..list(&prefix) };
+    for _ in 0..3 {
+        let slow = links.connect(SLOW);
+        links.call(slow, Rpc::Range, &names);
+    }
+    links.run(100);
+    let call = links.call(WRITER, Rpc::Range, &names);
+    assert_eq!(listed(&mut links, Rpc::Range, call, 200), 2000);
+}
+
+#[test]
+fn lists_that_arrive_together_are_queued() {
+    let mut links = start(2 << 20);
+    fill(&mut links, "k", 2500, 10);
+    let mut calls = Vec::new();
+    for n in 0..30 {
+        let rpc = if n % 3 == 0 { Rpc::RangeStream } else { Rpc::Range };
+        let connection = links.connect(FAST);
+        calls.push((rpc, links.call(connection, rpc, &pb::RangeRequest { keys_only: true, ..list("k") })));
+    }
+    // A list that begins again still reads its own revision.
+    links.run(10);
+    fill(&mut links, "k/later", 1, 10);
+    for (rpc, call) in calls {
+        assert_eq!(listed(&mut links, rpc, call, 5000), 2500);
+    }
+    assert!(links.peak < links.budget.limit(), "{}", links.peak);
+}
+
+#[test]
+fn a_list_that_can_never_fit_fails_at_once_and_names_the_flag() {
+    let mut links = start(256 << 10);
+    fill(&mut links, "k", 4000, 100);
+    let by_value = pb::range_request::SortTarget::Value as i32;
+    for request in [
+        pb::RangeRequest { keys_only: true, ..list("k") },
+        pb::RangeRequest {
+            sort_target: by_value,
+            range_end: "k/002048".into(),
+            key: "k/000100".into(),
+            ..list("k")
+        },
+    ] {
+        fill(&mut links, "k", 200, 1000);
+        let call = links.call(WRITER, Rpc::Range, &request);
+        let error = links.finish::<()>(call, 50).unwrap_err();
+        assert!(
+            error.contains("larger than max") && error.contains("--quorate-client-memory-bytes"),
+            "{error}"
+        );
+    }
+    let call = links.call(WRITER, Rpc::Range, &list("k"));
+    assert_eq!(listed(&mut links, Rpc::Range, call, 500), 4000, "its values are read as they are sent");
+}
+
+#[test]
+fn a_client_that_asks_faster_than_it_reads_delays_only_itself() {
+    for (value_bytes, count) in [(20_000, 1000), (500_000, 40)] {
+        let mut links = start(8 << 20);
+        fill(&mut links, "k", 1, value_bytes);
+        let get = pb::RangeRequest { key: "k/000000".into(), ..Default::default() };
+        let greedy = links.connect(SLOW);
+        let calls: Vec<CallId> = (0..count).map(|_| links.call(greedy, Rpc::Range, &get)).collect();
+        links.run(10_000);
+        let other = links.call(WRITER, Rpc::Range, &get);
+        assert_eq!(listed(&mut links, Rpc::Range, other, 50), 1);
+        links.set_speed(greedy, FAST);
+        assert!(calls.into_iter().all(|call| listed(&mut links, Rpc::Range, call, 5000) == 1));
+        assert!(links.peak < links.budget.limit() / 2, "{}", links.peak);
+    }
+}
+
+#[test]
+fn a_list_beyond_the_budget_may_take_minutes_unless_its_client_stops() {
+    let mut links = start(4 << 20);
+    fill(&mut links, "k", 800, 10_000);
+    let [slow, stopped] = [SLOW, 0].map(|speed| links.connect(speed));
+    let [slow, stopped] = [slow, stopped].map(|connection| links.call(connection, Rpc::Range, &list("k")));
+    assert_eq!(listed(&mut links, Rpc::Range, slow, 290_000), 800);
+    links.finish::<()>(stopped, 100_000).unwrap_err();
+}
+
+/// Clients come, change their speed, stop and cancel at random. Once all read again, all work must end.
+#[test]
+fn no_mix_of_clients_leaves_work_waiting() {
+    for seed in sample::size(0..3, 0..100) {
+        let mut draw = seeded::Rng::new(seed);
+        let mut links = start(1 << (20 + draw.below(4)));
+        fill(&mut links, "small", 2200, 10);
+        fill(&mut links, "large", 8, 150_000);
+        let connections = [SLOW; 8].map(|speed| links.connect(speed));
+        let (mut calls, mut versions) = (Vec::<(Rpc, CallId, usize)>::new(), 0);
+        for _ in 0..100 {
+            let connection = connections[draw.below(8) as usize];
+            let rpc = [Rpc::Range, Rpc::RangeStream][draw.below(2) as usize];
+            let small = pb::RangeRequest { keys_only: draw.below(2) == 0, ..list("small") };
+            match draw.below(9) {
+                0 => links.set_speed(connection, [0, SLOW, 1000, FAST][draw.below(4) as usize]),
+                1 => calls.push((Rpc::Watch, watch(&mut links, connection, "watched"), 0)),
+                2 => calls.push((rpc, links.call(connection, rpc, &small), 2200)),
+                3 => calls.push((rpc, links.call(connection, rpc, &list("large")), 8)),
+                4 if draw.below(4) == 0 => {
+                    calls.push((Rpc::Snapshot, links.call(connection, Rpc::Snapshot, &()), 0))
+                }
+                5 if !calls.is_empty() => {
+                    links.cancel(calls.swap_remove(draw.below(calls.len() as u64) as usize).1)
+                }
+                6 => links.run(draw.below(2000)),
+                _ => {
+                    fill(&mut links, "watched", 1, 1 << draw.below(19));
+                    versions += 1;
+                }
+            }
+        }
+        assert!(links.server.api().memory_waits().total_ms(Work::SlowClients) > 0, "seed {seed}");
+        assert!(links.peak < 2 * links.budget.limit() + (4 << 20), "seed {seed}: {}", links.peak);
+        connections.into_iter().for_each(|connection| links.set_speed(connection, FAST));
+        links.run(10_000);
+        for (rpc, call, keys) in calls {
+            match rpc {
+                Rpc::Watch => assert_eq!(versions_seen(&links, call), versions, "seed {seed}"),
+                Rpc::Snapshot => assert_eq!(links.outputs[&call].end, Some(Ok(())), "seed {seed}"),
+                _ => assert_eq!(listed(&mut links, rpc, call, 0), keys, "seed {seed}"),
+            }
+        }
+        let held = links.budget.used() - links.budget.used_for(Purpose::Requests);
+        assert!(links.server.api().is_idle() && held == 0, "seed {seed}");
+    }
+}
