@@ -47,6 +47,7 @@ impl Subject {
         })?;
         let mut targets = Vec::new();
         for (n, member) in (0..).zip(&mut cluster.members) {
+            member.layout = kit::Layout::OfMachine;
             let address = SocketAddr::from(([127, 0, 0, 1], setup.port + 2 * n));
             let connector = setup.secure.as_ref().map(|secure| secure.connector.clone());
             if connector.is_some() {

@@ -90,6 +90,7 @@ impl Host {
         let mut process =
             kit::Member::new(server, &name(number), &root, client_url(number), peer_url(number));
         process.timing = Timing::Etcd;
+        process.layout = kit::Layout::mixed(number - 1);
         process.data = root.join(DATA);
         process.environment.push(("ETCD_DATA_DIR".to_owned(), format!("/mnt/{DATA}")));
         process.wrapper = network::enter(number);

@@ -58,6 +58,8 @@ grep -rnE --include='*.go' '\.Skipf?\(' "$tests"/{"${suite%-proxy}",framework} "
     sed -E 's|^[^:]*/([^/:]+:[0-9]+):.*|    \1: |' >"$out/skip-positions"
 cd "$tests/${suite%-proxy}"
 export EXPECT_DEBUG=true
+# The members have connection threads, as on their users' hosts, whatever this machine's cores.
+export ETCD_QUORATE_FRONT_THREADS=${ETCD_QUORATE_FRONT_THREADS:-2}
 
 # Tests create Unix sockets in this directory, so its path must be short.
 scratch=$(mktemp -d)

@@ -1,6 +1,6 @@
 //! Members that found a cluster together.
 
-use crate::{Certificates, Error, Member, Network, Result, Side, Timing, election, network, ports};
+use crate::{Certificates, Error, Layout, Member, Network, Result, Side, Timing, election, network, ports};
 use std::path::{Path, PathBuf};
 
 /// The description of a new cluster.
@@ -136,6 +136,7 @@ impl Cluster {
             let name = format!("m{n}");
             let mut member = Member::new(program, &name, &setup.directory.join(&name), client, peer);
             member.timing = setup.timing;
+            member.layout = Layout::mixed(n);
             member.flags.clone_from(&flags);
             member.environment.clone_from(&setup.environment);
             member.certificates.clone_from(&certificates);

@@ -1,7 +1,11 @@
 //! One member: its settings, its process and its log.
 
 use crate::{
-    Certificates, Error, Metrics, Process, Result, Signal, error::About, http::Endpoint, process::SHELL,
+    Certificates, Error, Metrics, Process, Result, Signal,
+    error::About,
+    http::Endpoint,
+    layout::{self, Layout},
+    process::SHELL,
     usage, wait,
 };
 use std::{
@@ -51,6 +55,7 @@ pub struct Member {
     /// The `NAME=URL` entries of `--initial-cluster`. If empty, the member founds a cluster alone.
     pub initial_cluster: Vec<String>,
     pub timing: Timing,
+    pub layout: Layout,
     /// More flags. They follow those of the fields above, and so override them.
     pub flags: Vec<String>,
     /// More variables. One such as `ETCD_DATA_DIR` replaces the flag of its field, because etcd refuses to get both.
@@ -80,6 +85,7 @@ impl Member {
             peer_urls: vec![peer_url],
             initial_cluster: Vec::new(),
             timing: Timing::default(),
+            layout: Layout::default(),
             flags: Vec::new(),
             environment: Vec::new(),
             descriptors: None,
@@ -168,6 +174,9 @@ impl Member {
         }
         command.args(&self.flags);
         command.env_clear().envs(env::vars_os().filter(|(name, _)| is_inherited(name)));
+        if !self.flags.iter().any(|flag| flag.starts_with(layout::FLAG)) {
+            command.envs(self.layout.setting().map(|threads| (layout::VARIABLE, threads)));
+        }
         command.envs(self.environment.iter().cloned());
         if let Some(directory) = &self.working_directory {
             command.current_dir(directory);

@@ -2,6 +2,7 @@
 
 use crate::ETCD;
 use kit::{Cluster, Setup, Timing};
+use std::fs;
 
 #[test]
 fn a_cluster_with_tls_outlives_a_paused_a_killed_and_a_stopped_leader() {
@@ -38,5 +39,18 @@ fn the_kit_starts_the_first_election() {
         let mut cluster =
             Cluster::start(&Setup { has_peer_tls, ..Setup::new(ETCD.as_ref(), size, dir.path()) }).unwrap();
         assert_eq!(cluster.leader().unwrap(), 0);
+    }
+}
+
+#[test]
+fn a_cluster_has_both_layouts_and_no_huge_pages() {
+    let dir = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start(&Setup::new(ETCD.as_ref(), 2, dir.path())).unwrap();
+    for (member, threads) in cluster.members.iter().zip([2, 0]) {
+        let process = format!("/proc/{}", member.pid().unwrap());
+        let tasks = fs::read_dir(format!("{process}/task")).unwrap().flatten();
+        let names = tasks.filter_map(|task| fs::read_to_string(task.path().join("comm")).ok());
+        assert_eq!(names.filter(|name| name.starts_with("connection-")).count(), threads);
+        assert!(!fs::read_to_string(format!("{process}/status")).unwrap().contains("THP_enabled:\t1"));
     }
 }

@@ -121,7 +121,8 @@ fn get(port: u16, path: &str) -> Response {
 /// example `,b=http://…`.
 fn flags(name: &str, [client, peer]: [u16; 2], others: &str) -> String {
     format!(
-        "--name {name} --data-dir d --listen-client-urls {0} --advertise-client-urls {0} --listen-peer-urls {1} \
+        "--name {name} --data-dir d --quorate-front-threads 2 \
+         --listen-client-urls {0} --advertise-client-urls {0} --listen-peer-urls {1} \
          --initial-advertise-peer-urls {1} --initial-cluster {name}={1}{others}",
         url(client),
         url(peer)

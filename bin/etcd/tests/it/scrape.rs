@@ -137,6 +137,28 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
     expect_watched_families(member);
 }
 
+#[test]
+fn the_series_of_a_removed_member_go() {
+    let dir = tempfile::tempdir().unwrap();
+    let setup = Setup {
+        flags: vec!["--strict-reconfig-check=false".into()],
+        ..Setup::new(ETCD.as_ref(), 2, dir.path())
+    };
+    let cluster = Cluster::start(&setup).unwrap();
+    let post = |n: usize, path, body: &str| {
+        let response =
+            cluster.members[n].endpoint().unwrap().request(crate::node::gateway(path, body)).unwrap();
+        assert_eq!(response.status, 200, "{response:?}");
+        serde_json::from_slice::<serde_json::Value>(&response.body).unwrap()
+    };
+    let id: u64 =
+        post(1, "maintenance/status", "{}")["header"]["member_id"].as_str().unwrap().parse().unwrap();
+    let is_mentioned = || cluster.members[0].metrics().unwrap().mentions(&format!("{id:x}"));
+    assert!(is_mentioned());
+    post(0, "cluster/member/remove", &format!(r#"{{"ID":"{id}"}}"#));
+    kit::wait::until(|| (!is_mentioned()).then_some(()).ok_or("its series stay")).unwrap();
+}
+
 fn expect_watched_families(member: &kit::Member) {
     // Wait for the round-trip metric, which appears after the first probe of a peer. Probes run every few seconds.
     let probed = "etcd_network_peer_round_trip_time_seconds";

@@ -65,6 +65,26 @@ fn a_damaged_database_does_not_cost_the_quorum() {
     );
 }
 
+/// The scrub runs on a lowered thread.
+#[test]
+fn a_member_that_restarts_itself_keeps_its_priority() {
+    let mut site = filled(3);
+    site.kill(&[3]);
+    site.start(3, "--quorate-scrub-interval=1s");
+    site.until("get key @3", 0, VALUE);
+    let stat = format!("/proc/{}/stat", site.member(3).pid().unwrap());
+    let niceness = || fs::read_to_string(&stat).unwrap().split(' ').nth(18).unwrap().to_owned();
+    let before = niceness();
+    spoil(&file(&site, 3, DATABASE));
+    site.member(3).wait_for_log("found damage").unwrap();
+    let is_repaired = |member: &kit::Member| {
+        let time = member.metrics().ok().and_then(|page| page.value("quorate_last_repair_timestamp_seconds"));
+        time.filter(|time| *time > 0.0).ok_or("it is not repaired")
+    };
+    site.member(3).wait_for(is_repaired).unwrap();
+    assert_eq!(niceness(), before);
+}
+
 #[test]
 fn a_damaged_log_waits_for_a_majority_and_keeps_its_files() {
     let mut site = filled(3);

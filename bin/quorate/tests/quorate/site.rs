@@ -55,6 +55,7 @@ impl Site {
         member.data = PathBuf::from(name);
         member.working_directory = Some(self.dir().to_owned());
         member.timing = self.timing;
+        member.layout = kit::Layout::mixed(n - 1);
         member.initial_cluster = (1..=self.size).map(|n| format!("m{n}=unix://localhost:2{n}")).collect();
         member.flags = flags.replace('#', &n.to_string()).split_whitespace().map(str::to_owned).collect();
         member
