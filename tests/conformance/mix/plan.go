@@ -1,0 +1,77 @@
+package main
+
+import (
+	"math"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+)
+
+// All actions begin within this time.
+const duration = 15 * time.Second
+
+// A plan is a timetable of actions. Every random number is drawn before the first action, and no action waits for
+// another, so a seed gives each server the same work.
+type plan struct {
+	*rand.Rand
+	// The memory of a member, in bytes.
+	memory  int
+	members []member
+	// One connection to the leader and one to the follower, which many clients use at once.
+	shared  []*clientv3.Client
+	actions []action
+}
+
+type action struct {
+	start time.Duration
+	run   func()
+}
+
+func newPlan(seed uint64, mib int, members []member) *plan {
+	return &plan{
+		Rand:    rand.New(rand.NewPCG(seed, uint64(mib))),
+		memory:  mib << 20,
+		members: members,
+		shared:  []*clientv3.Client{connect(members[leader], fast), connect(members[follower], fast)},
+	}
+}
+
+func (p *plan) between(low, high int) int { return low + p.IntN(high-low+1) }
+
+func (p *plan) oneIn(n int) bool { return p.IntN(n) == 0 }
+
+// scaled draws a number from a range that suits 128 MiB, and grows it with the square root of the memory. A scaled
+// count times a scaled size is therefore proportional to the memory.
+func (p *plan) scaled(low, high int) int {
+	return int(float64(p.between(low, high)) * math.Sqrt(float64(p.memory)/(128<<20)))
+}
+
+// traffic draws bytes from a range that suits 128 MiB, and grows them in proportion to the memory up to 512 MiB.
+// Beyond that, two cores cannot keep the pace.
+func (p *plan) traffic(low, high int) int { return p.between(low, high) * min(p.memory>>20, 512) / 128 }
+
+// percent draws a share of the memory, in bytes.
+func (p *plan) percent(low, high int) int { return p.between(p.memory*low/100, p.memory*high/100) }
+
+func (p *plan) moment() time.Duration { return time.Duration(p.Int64N(int64(duration))) }
+
+// serving draws the role of a member that is never paused.
+func (p *plan) serving() int { return pick(p, leader, follower) }
+
+func pick[T any](p *plan, choices ...T) T { return choices[p.IntN(len(choices))] }
+
+func (p *plan) at(start time.Duration, run func()) { p.actions = append(p.actions, action{start, run}) }
+
+// run returns when all actions have ended.
+func (p *plan) run() {
+	var running sync.WaitGroup
+	for _, a := range p.actions {
+		running.Go(func() {
+			time.Sleep(a.start)
+			a.run()
+		})
+	}
+	running.Wait()
+}
