@@ -121,6 +121,8 @@ networkPolicy:
 pdb: {create: true}
 serviceAccount: {create: true, name: "", annotations: {}}
 
+# The memory of a medium cluster; docs/tuning.md#memory has other sizes. A member sizes its caches and queues by
+# `limits.memory`, or without that by the node's memory.
 resources: {requests: {cpu: 100m, memory: 512Mi}}
 livenessProbe: {enabled: true, periodSeconds: 10, failureThreshold: 6}
 readinessProbe: {enabled: true, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 8}

@@ -141,6 +141,17 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Member {{ $labels.instance }} uses over 80 % of its file descriptors.
+      - alert: EtcdClientsWaitForMemory
+        expr: rate(quorate_client_memory_wait_seconds_total{job="etcd", work!="slow-clients"}[5m]) > 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: On {{ $labels.instance }}, {{ $labels.work }} wait for memory over 10 % of the time.
+      - alert: EtcdClientsEvicted
+        expr: increase(quorate_client_memory_evictions_total{job="etcd"}[10m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.instance }} is short of memory, and has closed connections with unread responses.
       - alert: EtcdAuditLinesDropped
         expr: increase(quorate_audit_lines_dropped_total{job="etcd"}[10m]) > 0
         labels: {severity: warning}

@@ -238,6 +238,26 @@ tests:
           - exp_labels: {severity: warning, job: etcd, instance: a}
             exp_annotations: {summary: "Member a uses over 80 % of its file descriptors."}
 
+  - name: slow clients wait for memory, then lists do, and a client is evicted
+    interval: 1m
+    input_series:
+      - {series: 'quorate_client_memory_wait_seconds_total{job="etcd", instance="a", work="slow-clients"}', values: 0+60x40}
+      - {series: 'quorate_client_memory_wait_seconds_total{job="etcd", instance="a", work="lists"}', values: 0+3x19 60+30x20}
+      - {series: 'quorate_client_memory_evictions_total{job="etcd", instance="a"}', values: 0x24 1x15}
+    alert_rule_test:
+      - {eval_time: 20m, alertname: EtcdClientsWaitForMemory, exp_alerts: []}
+      - eval_time: 30m
+        alertname: EtcdClientsWaitForMemory
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a, work: lists}
+            exp_annotations: {summary: "On a, lists wait for memory over 10 % of the time."}
+      - eval_time: 30m
+        alertname: EtcdClientsEvicted
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, instance: a}
+            exp_annotations: {summary: "Member a is short of memory, and has closed connections with unread responses."}
+      - {eval_time: 40m, alertname: EtcdClientsEvicted, exp_alerts: []}
+
   - name: the keys of two members differ until a repair
     interval: 1m
     input_series:

@@ -5,6 +5,7 @@ mod data;
 mod host;
 mod links;
 mod log;
+mod memory;
 mod order;
 mod quorum;
 mod secret;
@@ -39,6 +40,8 @@ const CHECKS: &[Check] = &[
     space::unequal_quotas,
     space::quota,
     space::compaction,
+    memory::waits,
+    memory::evictions,
     speed::syncs,
     speed::round_trips,
     speed::lag,

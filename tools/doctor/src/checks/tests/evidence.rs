@@ -124,3 +124,25 @@ fn a_past_repair_is_a_note_and_few_descriptors_are_a_finding() {
     set_metrics(&mut survey, &[1], "process_open_fds 860\nprocess_max_fds 1024");
     expect(&survey, &[("descriptors", Critical)]);
 }
+
+#[test]
+fn waits_for_memory_are_a_finding_once_they_reach_other_clients_than_the_slow() {
+    let waiting = |work: &str, seconds: u32| {
+        let mut survey = cluster(1);
+        set_metrics(
+            &mut survey,
+            &[1],
+            &format!("quorate_client_memory_waiting_seconds{{work=\"{work}\"}} {seconds}"),
+        );
+        survey
+    };
+    has(&expect(&waiting("slow-clients", 60), &[]), "note memory-waits: slow clients have been waiting");
+    expect(&waiting("lists", 4), &[]);
+    has(
+        &expect(&waiting("lists", 5), &[("memory-waits", Warning)]),
+        "lists have been waiting for memory on m1",
+    );
+    let mut survey = cluster(1);
+    set_metrics(&mut survey, &[1], "quorate_client_memory_evictions_total 3");
+    has(&expect(&survey, &[]), "note memory-evictions: m1 has closed connections");
+}

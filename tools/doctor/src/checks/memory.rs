@@ -1,0 +1,49 @@
+//! Checks whether clients wait for memory, or were disconnected for it. Go etcd has no such metrics.
+
+use super::span;
+use crate::{
+    report::{Finding, Report, Severity, Step},
+    shell::Shell,
+    survey::Survey,
+};
+
+const WAITING: &str = "quorate_client_memory_waiting_seconds";
+const EVICTIONS: &str = "quorate_client_memory_evictions_total";
+/// A shorter wait is the queue of a burst. This one is as long as the default timeout of `etcdctl`.
+const WAITING_SECONDS_MIN: f64 = 5.0;
+
+fn advice() -> Step {
+    Step::note(
+        "Look for slow clients and large lists with `quorate top`. If that load is needed, give the member more memory (docs/tuning.md#memory).",
+    )
+}
+
+pub fn waits(survey: &Survey, _: &Shell, report: &mut Report) {
+    for member in &survey.members {
+        let samples = member.metrics().into_iter().flat_map(|metrics| metrics.raised(WAITING));
+        // Slow clients wait so that others need not, which is no trouble by itself.
+        let worst = samples
+            .filter(|sample| sample.value >= WAITING_SECONDS_MIN)
+            .map(|sample| (sample.label("work") != "slow-clients", sample))
+            .max_by_key(|(harms_others, _)| *harms_others);
+        let Some((harms_others, sample)) = worst else { continue };
+        let work = sample.label("work").replace('-', " ");
+        let message =
+            format!("{work} have been waiting for memory on {} for {}", member.label(), span(sample.value));
+        let finding = Finding::new("memory-waits", Severity::Warning, message);
+        report.add_if(harms_others, finding.about([member]).figure(sample.value, "seconds").fix([advice()]));
+    }
+}
+
+pub fn evictions(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        let Some(count) = answer.last.metric(EVICTIONS).filter(|count| *count > 0.0) else { continue };
+        let message = format!(
+            "{} has closed connections because of their unread responses ({count} since its start); its log has their addresses",
+            member.label()
+        );
+        let goes_on = answer.growth(EVICTIONS, |_| true) > Some(0.0);
+        let finding = Finding::new("memory-evictions", Severity::Warning, message);
+        report.add_if(goes_on, finding.about([member]).figure(count, "connections").fix([advice()]));
+    }
+}
