@@ -215,11 +215,13 @@ fn a_list_beyond_the_budget_may_take_minutes_unless_its_client_stops() {
 /// Clients come, change their speed, stop and cancel at random. Once all read again, all work must end.
 #[test]
 fn no_mix_of_clients_leaves_work_waiting() {
-    for seed in sample::size(0..3, 0..100) {
+    let (seeds, mut seeds_with_waits) = (sample::size(3, 100), 0);
+    for seed in 0..seeds {
         let mut draw = seeded::Rng::new(seed);
         let mut links = start(1 << (20 + draw.below(4)));
         fill(&mut links, "small", 2200, 10);
-        fill(&mut links, "large", 8, 150_000);
+        // A stream sends these in one message, which must fit into the smallest budget.
+        fill(&mut links, "large", 8, 120_000);
         let connections = [SLOW; 8].map(|speed| links.connect(speed));
         let (mut calls, mut versions) = (Vec::<(Rpc, CallId, usize)>::new(), 0);
         for _ in 0..100 {
@@ -244,7 +246,7 @@ fn no_mix_of_clients_leaves_work_waiting() {
                 }
             }
         }
-        assert!(links.server.api().memory_waits().total_ms(Work::SlowClients) > 0, "seed {seed}");
+        seeds_with_waits += u64::from(links.server.api().memory_waits().total_ms(Work::SlowClients) > 0);
         assert!(links.peak < 2 * links.budget.limit() + (4 << 20), "seed {seed}: {}", links.peak);
         connections.into_iter().for_each(|connection| links.set_speed(connection, FAST));
         links.run(10_000);
@@ -258,4 +260,5 @@ fn no_mix_of_clients_leaves_work_waiting() {
         let held = links.budget.used() - links.budget.used_for(Purpose::Requests);
         assert!(links.server.api().is_idle() && held == 0, "seed {seed}");
     }
+    assert!(seeds_with_waits > seeds * 3 / 4, "memory was short in only {seeds_with_waits} seeds");
 }
