@@ -3,6 +3,7 @@
 
 use crate::auth::credentials::Credentials;
 use member::reader::Interest;
+use prost::Message;
 use proto::etcdserverpb::{self as pb, downgrade_request::DowngradeAction};
 use state::{Version, auth, kv::RangeStream};
 use std::fmt;
@@ -47,6 +48,17 @@ pub enum ReadStep {
     Range(pb::RangeRequest, Credentials),
     Stream(pb::RangeRequest, Credentials),
     Txn(pb::TxnRequest, Credentials),
+}
+
+impl ReadStep {
+    /// Approximate memory use in bytes.
+    pub fn bytes(&self) -> usize {
+        let request_bytes = match self {
+            ReadStep::Range(request, _) | ReadStep::Stream(request, _) => request.encoded_len(),
+            ReadStep::Txn(request, _) => request.encoded_len(),
+        };
+        size_of::<ReadStep>() + request_bytes
+    }
 }
 
 /// The part of a response that a reader thread builds.

@@ -24,7 +24,7 @@ use crate::{
     status,
     waits::{Deadline, Ticket, Wait, WaitFor},
 };
-use call::{Budget, CallId, Purpose, Status};
+use call::{Budget, CallId, Charge, Purpose, Status};
 use member::reader::{Interest, ReadDone, ReadJob, Wanted};
 use prost::encoding::{WireType, encode_key, encode_varint};
 use proto::etcdserverpb as pb;
@@ -51,7 +51,7 @@ const POSTPONED_PER_TURN: usize = 32;
 #[derive(Debug, Default)]
 pub struct Ranges {
     /// The reads that have not begun, because their client must first read earlier responses.
-    postponed: CallQueue<(ReadStep, CallTiming)>,
+    postponed: CallQueue<(ReadStep, CallTiming, Charge)>,
     scans: Scans,
     /// The RangeStream calls that are between two messages.
     streams: StreamQueue<Box<RangeStream>>,
@@ -109,7 +109,7 @@ impl Ranges {
     #[inline]
     pub fn read(&mut self, id: CallId, step: ReadStep, env: &mut Env<'_>) {
         if env.slow_clients.must_postpone_reads(id.connection, env.now_ms) {
-            return self.postponed.push(id, (step, env.timer.current));
+            return self.postpone(id, step, env);
         }
         let allowed = match step {
             ReadStep::Range(request, credentials) => self.read_range(id, request, &credentials, env),
@@ -119,6 +119,15 @@ impl Ranges {
         if let Err(refusal) = allowed {
             env.fail(id, &status::of_auth(refusal));
         }
+    }
+
+    #[cold]
+    fn postpone(&mut self, id: CallId, step: ReadStep, env: &mut Env<'_>) {
+        let charge = env.budget.charge(step.bytes());
+        if env.budget.used_for(Purpose::Requests) > env.budget.waiting_request_bytes_max() {
+            return env.fail(id, &status::too_many_requests());
+        }
+        self.postponed.push(id, (step, env.timer.current, charge));
     }
 
     fn read_range(
@@ -236,7 +245,7 @@ impl Ranges {
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         for _ in 0..POSTPONED_PER_TURN {
             let must_wait = |connection| env.slow_clients.must_postpone_reads(connection, env.now_ms);
-            let Some((id, (step, timing))) = self.postponed.pop_unless(must_wait) else { break };
+            let Some((id, (step, timing, _))) = self.postponed.pop_unless(must_wait) else { break };
             env.timer.current = timing;
             self.read(id, step, env);
             if env.outbox.bytes() >= bytes_max {

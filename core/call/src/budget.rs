@@ -2,8 +2,8 @@
 //!
 //! The budget only counts bytes; it neither frees memory nor blocks. A [`Charge`] counts bytes until it is dropped.
 //!
-//! Each quarter of the budget that unsent responses fill makes one more kind of [`Work`] wait. Work waits only for
-//! responses, because those leave without its help: their clients read them, or are evicted. So no wait is a deadlock.
+//! Each quarter of the budget that unsent responses fill makes one more kind of [`Work`] wait. Responses leave
+//! without the help of that work: their clients read them, or are evicted. So no wait is a deadlock.
 
 use std::sync::{
     Arc,
@@ -15,6 +15,9 @@ const QUARTER_BYTES_MIN: usize = 256 << 10;
 
 /// Responses of this many bytes are never an excess, however small the budget: a few dozen of the largest events.
 const TOLERATED_BYTES_MIN: usize = 64 << 20;
+
+/// Requests that wait may take this many bytes, however small the budget: a few large ones.
+const WAITING_REQUEST_BYTES_MIN: usize = 8 << 20;
 
 /// The most bytes of [`Purpose::Responses`] that one connection holds: a stream's backlog and a large value.
 pub const CONNECTION_BYTES: usize = 2 << 20;
@@ -123,6 +126,11 @@ impl Budget {
         let requests = self.used_for(Purpose::Requests);
         let others = self.used().saturating_sub(requests);
         (self.limit() - others.min(self.limit() / 2)).saturating_sub(requests)
+    }
+
+    /// The most bytes of complete requests that wait to begin.
+    pub fn waiting_request_bytes_max(&self) -> usize {
+        (self.limit() / 4).max(WAITING_REQUEST_BYTES_MIN)
     }
 
     /// The most bytes of responses that are tolerated. Only responses that never wait get there.

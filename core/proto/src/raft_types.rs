@@ -18,6 +18,11 @@ impl Entry {
 }
 
 impl Message {
+    /// The size of the data in its entries.
+    pub fn entry_bytes(&self) -> usize {
+        self.entries.iter().map(|entry| entry.data().len()).sum()
+    }
+
     /// The term tag of a proposal: the only term in which its entries may be appended.
     ///
     /// The tag is in `log_term`, which etcd leaves 0 in a proposal and never reads. It cannot be in `term`, because a Go

@@ -21,10 +21,6 @@ pub(crate) struct Backlog {
     bytes: AtomicUsize,
 }
 
-pub(crate) fn entry_bytes(message: &Message) -> usize {
-    message.entries.iter().map(|entry| entry.data().len()).sum()
-}
-
 /// Messages from one member, in arrival order. They count towards its backlog until they are taken or dropped.
 #[derive(Debug)]
 pub struct Batch {
@@ -39,7 +35,7 @@ impl Batch {
 
     /// Adds a message. Returns false, and drops the message, if the backlog is full.
     pub(crate) fn push(&mut self, message: Message, bytes_max: usize) -> bool {
-        let (count, bytes) = (self.backlog.count(&message), entry_bytes(&message));
+        let (count, bytes) = (self.backlog.count(&message), message.entry_bytes());
         // Other threads only decrease the count, so the check and the increment need not be one atomic operation.
         if count.load(Relaxed) >= BACKLOG_MAX || bytes > 0 && self.backlog.bytes.load(Relaxed) >= bytes_max {
             return false;
@@ -80,7 +76,7 @@ impl Drop for Batch {
 impl Backlog {
     fn release(&self, message: &Message) {
         self.count(message).fetch_sub(1, Relaxed);
-        self.bytes.fetch_sub(entry_bytes(message), Relaxed);
+        self.bytes.fetch_sub(message.entry_bytes(), Relaxed);
     }
 
     fn count(&self, message: &Message) -> &AtomicUsize {

@@ -201,6 +201,27 @@ fn slow_requests_say_where_their_time_went() {
     assert_eq!(put["entries-applied"], 1);
 }
 
+/// The tests of the alerts and of `quorate doctor` only assume these names.
+#[test]
+fn a_member_reports_its_memory() {
+    let [client, peer] = free_ports();
+    let line = format!("{} --quorate-client-memory-bytes 50000000", flags("a", [client, peer], ""));
+    let mut call = etcd(&line);
+    let mut member = call.start();
+    member.until("ready to serve client requests");
+    let page = await_version(&Endpoint::loopback(client));
+    assert!(value(&page, "quorate_memory_limit_bytes") > 0.0);
+    for (series, expected) in [
+        ("budget_bytes", 5e7),
+        ("evictions_total", 0.0),
+        (r#"used_bytes{purpose="scans"}"#, 0.0),
+        (r#"wait_seconds_total{work="slow-clients"}"#, 0.0),
+        (r#"waiting_seconds{work="lists"}"#, 0.0),
+    ] {
+        assert_eq!(page.value(&format!("quorate_client_memory_{series}")), Some(expected), "{series}");
+    }
+}
+
 #[test]
 fn metrics_are_compressed_on_request_by_members_and_proxies() {
     let [client, peer, metrics, proxy, proxy_metrics] = free_ports();

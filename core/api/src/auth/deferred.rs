@@ -11,8 +11,6 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum number of events queued for one deferred call; the call fails if more arrive. A client may send all its
 /// watches or renewals as soon as it has opened a stream.
 const EVENTS_MAX: usize = 100_000;
-/// The queued events may use a quarter of the memory budget, and at least this many bytes: a few large requests.
-const BYTES_MIN: usize = 8 << 20;
 /// [`DeferredCalls::release`] stops after the call with which it reaches this many events, about a millisecond of work.
 const EVENTS_PER_SLICE: usize = 512;
 
@@ -90,7 +88,7 @@ impl DeferredCalls {
     fn queue(&mut self, id: CallId, event: Event, budget: &Budget) -> Intercepted {
         let Some(deferred) = self.calls.get_mut(&id) else { return Intercepted::NotDeferred(event) };
         let charge = self.charge.get_or_insert_with(|| budget.charge(0));
-        if deferred.events.len() == EVENTS_MAX || charge.bytes() > BYTES_MIN.max(budget.limit() / 4) {
+        if deferred.events.len() == EVENTS_MAX || charge.bytes() > budget.waiting_request_bytes_max() {
             self.remove(id);
             return Intercepted::Overflow(id);
         }
@@ -232,13 +230,13 @@ mod tests {
     #[test]
     fn queued_requests_are_charged_and_bounded() {
         let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 20));
-        let body = bytes::Bytes::from(vec![0; BYTES_MIN / 2]);
+        let body = bytes::Bytes::from(vec![0; 4 << 20]);
         let is_queued = [1, 2, 3].map(|stream| {
             let call =
                 Event::Call { id: id(stream), method: 0, metadata: Metadata::default(), body: body.clone() };
             matches!(deferred.defer(id(stream), Awaited::Login(7), 100, call, budget), Intercepted::Queued)
         });
-        assert!(is_queued == [true, true, false] && budget.used() > BYTES_MIN);
+        assert!(is_queued == [true, true, false] && budget.used() > 8 << 20);
         [1, 2]
             .into_iter()
             .for_each(|stream| drop(deferred.intercept(Event::Closed { id: id(stream) }, budget)));

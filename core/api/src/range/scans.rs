@@ -2,7 +2,7 @@
 //!
 //! The keys that scans have found share half of the memory budget. A scan's need is unknown until it ends, so each one
 //! just begins. If it outgrows what the others leave, it drops its keys and waits, to begin again with twice the memory
-//! reserved. A waiting scan holds nothing, so the others can always finish. The largest scans are the first to wait, and
+//! reserved. A waiting scan holds no keys, so the others can always finish. The largest scans are the first to wait, and
 //! the last to go on.
 
 use crate::{call_queue::CallQueue, slow::CallTiming};

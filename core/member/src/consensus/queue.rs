@@ -51,7 +51,7 @@ impl Queue {
 
     /// Drops the message if the queue is full.
     pub fn push_forwarded(&mut self, message: &raftpb::Message, now_ms: u64, bytes_max: u64) {
-        if self.reserve(bytes(message), bytes_max) {
+        if self.reserve(message.entry_bytes() as u64, bytes_max) {
             self.forwarded.push((now_ms, message.clone()));
         }
     }
@@ -83,10 +83,7 @@ impl Queue {
     /// Drops the forwarded proposals that arrived before `cutoff_ms`.
     pub fn expire_forwarded(&mut self, cutoff_ms: u64) {
         let expired = self.forwarded.partition_point(|(since_ms, _)| *since_ms < cutoff_ms);
-        self.bytes -= self.forwarded.drain(..expired).map(|(_, message)| bytes(&message)).sum::<u64>();
+        self.bytes -=
+            self.forwarded.drain(..expired).map(|(_, message)| message.entry_bytes() as u64).sum::<u64>();
     }
-}
-
-fn bytes(message: &raftpb::Message) -> u64 {
-    message.entries.iter().map(|entry| entry.data().len() as u64).sum()
 }

@@ -222,6 +222,7 @@ fn the_log_is_kept_for_a_snapshot_on_its_way_but_not_for_ever() {
     const BYTES_MAX: usize = 2000;
     let mut cluster = Cluster::start(|_, settings| {
         (settings.trim_entries, settings.log_bytes_max) = (30, BYTES_MAX as u64);
+        settings.queued_bytes_max = BYTES_MAX as u64;
         settings.catchup_bytes_max = 4 * BYTES_MAX as u64;
     });
     let leader = cluster.leader();

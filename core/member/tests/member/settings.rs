@@ -124,7 +124,7 @@ fn a_batch_is_full_with_16_mb_too() {
 #[test]
 fn the_log_is_short_in_bytes_too() {
     let mut world = started(|settings| {
-        settings.log_bytes_max = 20_000;
+        (settings.log_bytes_max, settings.queued_bytes_max) = (20_000, 20_000);
         (settings.snapshot_entries, settings.catchup_entries) = (u64::MAX, u64::MAX);
     });
     let put = pb::PutRequest { key: "k".into(), value: vec![0; 1000].into(), ..Default::default() };

@@ -203,6 +203,29 @@ fn a_client_that_asks_faster_than_it_reads_delays_only_itself() {
 }
 
 #[test]
+fn postponed_reads_are_charged_and_bounded() {
+    let mut links = start(8 << 20);
+    fill(&mut links, "k", 1, 20_000);
+    let get = pb::RangeRequest { key: "k/000000".into(), ..Default::default() };
+    let stopped = links.connect(0);
+    (0..300).for_each(|_| _ = links.call(stopped, Rpc::Range, &get));
+    links.run(100);
+    let large = pb::RangeRequest { key: vec![1; 1_000_000].into(), ..Default::default() };
+    let calls: Vec<CallId> = (0..20).map(|_| links.call(stopped, Rpc::Range, &large)).collect();
+    links.run(100);
+    let charged = links.budget.used_for(Purpose::Requests);
+    assert!((8_000_000..=8 << 20).contains(&charged), "{charged}");
+    let other = links.call(WRITER, Rpc::Range, &get);
+    assert_eq!(listed(&mut links, Rpc::Range, other, 50), 1);
+
+    links.set_speed(stopped, FAST);
+    let errors: Vec<String> =
+        calls.into_iter().filter_map(|call| links.finish::<()>(call, 5000).err()).collect();
+    assert_eq!(errors, ["etcdserver: too many requests"; 12]);
+    assert!(links.budget.used_for(Purpose::Requests) < 10_000, "only the table of calls remains");
+}
+
+#[test]
 fn a_list_beyond_the_budget_may_take_minutes_unless_its_client_stops() {
     let mut links = start(4 << 20);
     fill(&mut links, "k", 800, 10_000);

@@ -10,7 +10,6 @@ use super::{
 };
 use crate::{
     Event,
-    batch::entry_bytes,
     identity::hex,
     wire::{Encoder, StreamKind},
 };
@@ -198,7 +197,7 @@ impl Writers {
 impl Writer {
     /// Queues a message. Returns false if the queue is full.
     pub(super) fn push(&mut self, message: Message, bytes_max: usize) -> bool {
-        let bytes = entry_bytes(&message);
+        let bytes = message.entry_bytes();
         if self.queue.len() >= QUEUED_MAX || bytes > 0 && self.queued_bytes >= bytes_max {
             return false;
         }
@@ -219,7 +218,7 @@ impl Writer {
                 while out.len() - start < CHUNK_BYTES
                     && let Some(message) = self.queue.pop_front()
                 {
-                    self.queued_bytes -= entry_bytes(&message);
+                    self.queued_bytes -= message.entry_bytes();
                     self.encoder.encode(&message, out);
                 }
             });

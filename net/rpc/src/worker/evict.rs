@@ -11,7 +11,7 @@ const HELD_BYTES_MIN: usize = 64 << 10;
 
 /// The time for which a client may seem not to read. It shrinks with the harm to others, because a slow reader's socket
 /// takes data in steps of about 100 kB, and looks stopped between them.
-fn patience(held_bytes: usize, Limits { stall_timeout, budget, .. }: &Limits) -> Duration {
+pub(super) fn patience(held_bytes: usize, Limits { stall_timeout, budget, .. }: &Limits) -> Duration {
     if held_bytes > budget.response_bytes_max() {
         *stall_timeout / 60
     } else if budget.room(Work::Watchers) == 0 {

@@ -151,6 +151,14 @@ fn a_client_has_less_time_once_prompt_clients_wait() {
 }
 
 #[test]
+fn a_client_that_alone_holds_an_excess_has_two_seconds() {
+    let limits =
+        Limits { budget: Budget::new(1 << 20), stall_timeout: Duration::from_secs(120), ..fuzz::limits() };
+    let patience = [64 << 20, (64 << 20) + 1].map(|held_bytes| evict::patience(held_bytes, &limits));
+    assert_eq!(patience, [Duration::MAX, Duration::from_secs(2)]);
+}
+
+#[test]
 fn unread_output_is_reported_until_it_is_read_or_its_connection_closes() {
     let mut harness = Harness::new();
     let (reader, leaver) = (harness.stalled(0), harness.stalled(0));

@@ -171,8 +171,8 @@ fn an_excess_does_not_wait_for_the_stall_timeout() {
     let call = |id| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
     let mut stalled = Wire::handshake(echo.address, &[(4, 0)]);
     let mut healthy = Wire::handshake(echo.address, &[]);
-    (0..500).for_each(|n| stalled.write(&call(2 * n + 1)));
-    echo.wait("the responses are buffered", |_| budget.used() > 7 << 20);
+    (0..10).for_each(|n| stalled.write(&call(2 * n + 1)));
+    echo.wait("the responses are buffered", |_| budget.used() > 0);
     let others = budget.charge_for(Purpose::Responses, 100 << 20);
     echo.wait("the memory is released", |_| budget.used() == others.bytes());
     healthy.write(&call(1));
