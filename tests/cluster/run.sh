@@ -19,7 +19,7 @@ oracle=${QUORATE_ORACLE:-$target/oracle}
 go=${1:-$oracle}
 
 # The default commit for --roll. Before changing a format or the peer protocol, set it to the last commit of `main`.
-PREVIOUS=aa69213431ebba1e63081a31d32e4cbebae48837
+PREVIOUS=b2ec7fa84ab438550acfeddeb1b59727464fb175
 
 say() { echo "cluster: $*"; }
 

@@ -10,5 +10,6 @@ for voters in 3 5; do
     "$programs/sim" --lying $voters --seeds "${2:-${1:-0..3000}}" --jobs 2 || status=1
 done
 "$programs/sim" --liveness --seeds "${2:-${1:-0..3000}}" --jobs 2 || status=1
+"$programs/sim" --mistakes --seeds "${1:-0..10000}" --jobs 2 || status=1
 "$programs/sim" --auto --seeds "${1:-0..20000}" --jobs 2 || status=1
 exit "$status"

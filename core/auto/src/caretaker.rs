@@ -344,10 +344,14 @@ impl Caretaker {
         {
             self.lookout.search();
         }
+        // With another token, a member that starts at a new address runs on a copy. It must act on nothing in this report.
+        let registered = members.get(query.member_id).map(|member| &member.peer_urls);
+        let is_outsider = query.applicant.is_some()
+            || query.peer_urls.as_ref().is_some_and(|urls| Some(urls) != registered);
         if let Some(urls) = query.peer_urls.filter(|_| is_own_cluster && has_token && self.leader.is_some()) {
             self.relocation.on_claim(query.member_id, urls, members);
         }
-        let token_differs = query.applicant.is_some() && auto.is_some_and(|auto| auto.token != query.token);
+        let token_differs = is_outsider && auto.is_some() && !has_token;
         let obstacle = match (query.applicant.filter(|_| is_own_cluster), auto) {
             (None, _) => None,
             (_, None) => Some(Obstacle::LeaderNotAuto(settings.name.clone())),

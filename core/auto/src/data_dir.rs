@@ -10,7 +10,7 @@ use crate::{
     protocol::{Host, Plan},
 };
 use disk::{Disk, OpenMode};
-use member::restart::{Error, Layout, recover};
+use member::restart::{Error, Layout, outvoted_note, recover};
 use serde::{Deserialize, Serialize};
 use std::{
     io,
@@ -137,7 +137,8 @@ pub fn finish_start(dir: &DataDir) -> io::Result<()> {
 pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
     // The disk may have no room even for the ticket.
     dir.make_room()?;
-    let keeps_moved = !matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned);
+    let keeps_moved = !matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned)
+        || outvoted_note::exists(&*dir.disk, &dir.layout)?;
     dir.write_ticket(&Ticket {
         joins_only: reason != Rejoin::FoundingFailed,
         keeps_moved,

@@ -143,7 +143,7 @@ pub struct MemberReport {
     pub is_starting: bool,
     /// True if the member has got a stop signal, and waits or has waited until it is safe to stop.
     pub is_stopping: bool,
-    /// True if the applicant has another `--initial-cluster-token` than this member.
+    /// True if the applicant, or a member at a new address, has another `--initial-cluster-token` than this member.
     pub token_differs: bool,
     /// 0 unless the member leads, or has just heard from its leader.
     pub leader: u64,

@@ -28,7 +28,7 @@ pub(crate) enum Answer {
     Foreign,
     /// A server that knows neither the request nor etcd's `/version`. Only [`Round::identify_foreign`] finds this out.
     NotEtcd,
-    /// A member whose `--initial-cluster-token` differs from that of the asking newcomer.
+    /// A member whose `--initial-cluster-token` differs from that of the asking newcomer or copy.
     OtherToken,
     Failed(String),
 }

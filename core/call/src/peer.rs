@@ -113,3 +113,6 @@ pub struct HashHeader {
 fn null_is_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
+
+/// The status of a response to a snapshot that the member will never install. The transport then deletes its database.
+pub const SNAPSHOT_UNWANTED: u16 = 409;

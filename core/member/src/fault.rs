@@ -48,7 +48,7 @@ pub enum Fault {
     Start(#[from] restart::Error),
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// Damage that no file shows by itself, such as a hash that differs from the majority's.
+    /// Damage that no file shows by itself, such as entries that the leader counts on and the log lacks.
     #[error("{evidence}")]
     Damage { part: Part, evidence: String },
     #[error(
@@ -59,6 +59,22 @@ pub enum Fault {
         .0.index, .0.leader
     )]
     OtherHistory(crate::raft::Conflict),
+    #[error(
+        "this member was restored from a backup, but other data is running under the same cluster ID, on {peers}. The \
+         restored data is kept. To use the backup, stop all members, restore each from the same file, and only then \
+         start them. To keep the data of {peers}, move this data directory aside, and start with \
+         --initial-cluster-state=existing; if that is no majority, run `quorate cluster recover` there first. See \
+         docs/recovery.md#a-restored-member-exits"
+    )]
+    RestoredBesideOthers { peers: String },
+    #[error(
+        "this data is a copy: its cluster runs at {original}, with another --initial-cluster-token. This member does not \
+         join it, and keeps its data. To run the copies as a cluster of their own, stop them and move their data aside; \
+         on one host, run `etcdutl snapshot restore ASIDE/member/snap/db --skip-hash-check --initial-cluster-token copy \
+         --data-dir DIR`; then start all. If this member has only moved, give it the cluster's token. See \
+         docs/auto-life.md#run-a-copy-of-a-cluster"
+    )]
+    Copy { original: String },
 }
 
 impl From<backend::Error> for Fault {
@@ -73,7 +89,10 @@ impl Fault {
             Fault::Log(error) => of_log(error),
             Fault::State(error) => of_state(error),
             Fault::Start(error) => of_start(error),
-            Fault::Io(_) | Fault::OtherHistory(_) => Cause::Environment,
+            Fault::Io(_)
+            | Fault::OtherHistory(_)
+            | Fault::RestoredBesideOthers { .. }
+            | Fault::Copy { .. } => Cause::Environment,
             Fault::Damage { part, .. } => Cause::Damage(*part),
         }
     }

@@ -50,8 +50,6 @@ pub struct SnapshotJob {
 #[derive(Debug)]
 pub struct InstallJob {
     pub index: u64,
-    /// The member that has sent the database.
-    pub source: u64,
     pub options: state::Options,
     /// True if the old database is damaged, and is moved aside for inspection.
     pub keeps_old: bool,

@@ -7,11 +7,11 @@
 
 mod ahead;
 pub mod checks_note;
-pub mod copy_note;
 pub mod damaged;
 mod force_new_cluster;
 mod newer;
 mod old_restore;
+pub mod outvoted_note;
 pub mod preview;
 mod received;
 pub mod recover;
@@ -21,7 +21,7 @@ mod strays;
 pub use force_new_cluster::Forced;
 pub use newer::check_release;
 pub(crate) use received::of_snapshot;
-pub use received::{check_received, install};
+pub use received::{check_received, install, lacks_newest_write};
 
 use crate::raft::NodeLog;
 use backend::{Committer, ReadTx, meta};
@@ -44,6 +44,11 @@ pub struct Layout {
 impl Layout {
     pub fn backend(&self) -> PathBuf {
         self.snap_dir.join("db")
+    }
+
+    /// The database that has arrived with the snapshot of this index.
+    fn received(&self, index: u64) -> PathBuf {
+        self.snap_dir.join(format!("{index:016x}.snap.db"))
     }
 
     /// The file that marks a member whose repair is not finished. Go etcd ignores it.
@@ -452,7 +457,6 @@ fn resume(
     if snapshot.index() > index {
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
-        copy_note::write(&**disk, layout, copy_note::UNKNOWN_SOURCE)?;
         (committer, rows) =
             received::take(disk, layout, committer, (bolt, options.spawn_thread), snapshot.index())?;
         let index = consistent_index(&committer.reader())?;

@@ -22,6 +22,9 @@ pub struct Status {
     pub member_id: u64,
     pub process: u64,
     pub build: String,
+    /// A digest of `--initial-cluster-token`, under `auto`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub token_digest: Option<u64>,
     pub has_corruption_checks: bool,
     /// The last entry that `revision` and `counts` include.
     pub index: u64,
@@ -29,8 +32,8 @@ pub struct Status {
     /// `None` in the status of an earlier build.
     pub compact_revision: Option<i64>,
     pub counts: Counts,
-    /// The member from which the database was copied, until a comparison of hashes has confirmed the copy. It is 0 if
-    /// that member is unknown.
+    /// Always 0, for a source that is unknown. Earlier builds replace their database if a majority of originals has
+    /// another hash, and this keeps them from counting the member as one.
     pub copied_from: Option<u64>,
     /// True while a compaction has rows left to delete.
     pub is_compacting: bool,

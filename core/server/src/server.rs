@@ -4,6 +4,7 @@ mod driver;
 mod inputs;
 mod outputs;
 mod routes;
+mod snapshots;
 
 pub use driver::{Driver, RaftOnly};
 pub use inputs::versions;
@@ -361,6 +362,7 @@ impl Server {
             // A removed member does not wait for its open calls: no cluster will complete them.
             let (_, reason) = self.departure.filter(|(at_ms, _)| self.now_ms >= *at_ms)?;
             return Some(match reason {
+                Rejoin::Removed if self.member.is_as_restored() => Exit::Removed,
                 _ if self.caretaker.is_auto() => Exit::Rejoin(reason),
                 Rejoin::Cloned => Exit::Cloned,
                 _ => Exit::Removed,

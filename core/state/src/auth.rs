@@ -129,6 +129,11 @@ impl Auth {
         self.revision
     }
 
+    /// True once a user or a role has been added, even if it is gone again.
+    pub fn was_changed(&self) -> bool {
+        self.revision > FIRST_REVISION
+    }
+
     /// The caller for the member's internal proposals, which has full access.
     pub fn internal_caller(&self) -> Caller {
         if self.enabled { Caller { name: ROOT.into(), revision: self.revision } } else { Caller::default() }

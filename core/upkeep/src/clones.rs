@@ -80,6 +80,8 @@ pub struct CloneCheck {
     sightings: u32,
     /// Checks in a row that have not found this process, while it advertises other URLs.
     misses: u32,
+    /// True if the other process has another token. This one is then a copy, which keeps its data.
+    has_other_token: bool,
 }
 
 impl CloneCheck {
@@ -88,7 +90,7 @@ impl CloneCheck {
     }
 
     pub fn is_clone(&self) -> bool {
-        self.sightings.max(self.by_peers.twins) >= SIGHTINGS_MIN
+        self.sightings.max(self.by_peers.twins) >= SIGHTINGS_MIN && !self.has_other_token
     }
 
     /// True while another process may be the member. A restart at the registered address does not wait for the first check.
@@ -176,11 +178,12 @@ impl CloneCheck {
         let Some((_, question)) = self.in_flight.take_if(|(awaited, _)| *awaited == token) else { return };
         let settings = cx.member.settings();
         let own = (settings.cluster_id, settings.member_id);
+        self.has_other_token = status::parse(response).is_some_and(|status| process.has_other_token(&status));
         let not_found = response.as_ref().ok().filter(|response| response.status == 404);
         let responder = match question {
             Question::Process if not_found.is_some() => return self.ask(Question::Members, cx, out),
             Question::Process => Responder::of(response, process, cx.member),
-            Question::Members if !self.has_served_members && lists(response, own) => {
+            Question::Members if !self.has_served_members && listed(response, own).is_some() => {
                 return self.ask(Question::Stream, cx, out);
             }
             Question::Stream
@@ -239,13 +242,13 @@ fn warn_of_stale_urls(registered: &[String], process: &Process, member_id: u64) 
     );
 }
 
-fn has_moved(process: &Process, registered: &[String]) -> bool {
+pub fn has_moved(process: &Process, registered: &[String]) -> bool {
     !process.peer_urls.is_empty() && process.peer_urls != registered
 }
 
-/// True if the response is a member list of this cluster that includes this member.
-pub fn lists(response: &Response, (cluster_id, member_id): (u64, u64)) -> bool {
-    let cluster = response.as_ref().ok().and_then(|response| response.header("X-Etcd-Cluster-ID"));
-    let members: Vec<peer::Member> = status::parse(response).unwrap_or_default();
-    cluster == Some(&hex(cluster_id)) && members.iter().any(|member| member.id == member_id)
+/// Returns the member's entry, if the response is a member list of this cluster.
+pub fn listed(response: &Response, (cluster_id, member_id): (u64, u64)) -> Option<peer::Member> {
+    let cluster = response.as_ref().ok()?.header("X-Etcd-Cluster-ID")?;
+    let members: Vec<peer::Member> = status::parse(response).filter(|_| cluster == hex(cluster_id))?;
+    members.into_iter().find(|member| member.id == member_id)
 }

@@ -1,4 +1,4 @@
-//! Makes a member with a poor disk give up the leadership, and leave the next elections to others.
+//! Makes a member with a poor disk or outvoted data give up the leadership, and leave the next elections to others.
 //!
 //! A leader hands over only to a voter that is caught up and reports no such trouble itself. So it stays while all disks
 //! are slow. Times are counted in ticks, which a pause of the whole process does not advance.
@@ -26,10 +26,11 @@ pub enum Reason {
     SlowLog,
     HungDatabase,
     FullDisk,
+    Outvoted,
 }
 
 impl Reason {
-    pub const ALL: [Reason; 3] = [Reason::SlowLog, Reason::HungDatabase, Reason::FullDisk];
+    pub const ALL: [Reason; 4] = [Reason::SlowLog, Reason::HungDatabase, Reason::FullDisk, Reason::Outvoted];
 
     /// The value of a metric's label.
     pub fn label(self) -> &'static str {
@@ -37,6 +38,7 @@ impl Reason {
             Reason::SlowLog => "slow-log",
             Reason::HungDatabase => "hung-database",
             Reason::FullDisk => "full-disk",
+            Reason::Outvoted => "data-differs",
         }
     }
 }
@@ -47,6 +49,7 @@ impl fmt::Display for Reason {
             Reason::SlowLog => "its log is much slower than the logs of the other members",
             Reason::HungDatabase => "its database file does not respond",
             Reason::FullDisk => "its disk is about to fill",
+            Reason::Outvoted => "its data differs from a majority's",
         })
     }
 }
@@ -69,10 +72,11 @@ pub struct Handover {
 }
 
 impl Handover {
-    pub fn tick(&mut self, member: &mut Member, is_disk_nearly_full: bool) {
+    pub fn tick(&mut self, member: &mut Member, is_disk_nearly_full: bool, is_outvoted: bool) {
         self.now += 1;
         let (now, timeout) = (self.now, member.consensus().node().election_ticks() as u64);
-        let reason = diagnose(member, timeout).or(is_disk_nearly_full.then_some(Reason::FullDisk));
+        let of_disk = diagnose(member, timeout).or(is_disk_nearly_full.then_some(Reason::FullDisk));
+        let reason = if is_outvoted { Some(Reason::Outvoted) } else { of_disk };
         self.remember(reason, timeout, member);
         member.node_mut().set_reluctant(self.trouble.is_some());
 
@@ -85,9 +89,10 @@ impl Handover {
         }
         let successors = consensus.node().successors();
         let Some(&successor) = successors.iter().min_by_key(|id| **id == self.last_successor) else { return };
+        let cause = if is_outvoted { "data" } else { "disk" };
         log::warn!(
             "local-member-id":% = hex(member.settings().member_id), "transferee-member-id":% = hex(successor),
-            reason:% = trouble.reason; "handing over the leadership because of this member's disk"
+            reason:% = trouble.reason; "handing over the leadership because of this member's {cause}"
         );
         (self.next_attempt, self.last_successor) = (now + RETRY_TIMEOUTS * timeout, successor);
         self.attempts += 1;

@@ -1,27 +1,23 @@
 //! Compares the hash of this member's keys with its peers' at a regular interval.
 //!
 //! Every member runs its own rounds and judges only itself, so the check also works under a Go leader. A round first asks
-//! the peers for their status, and then for their hashes at a revision that a majority has reached. It ends with the statuses
-//! once more, because a peer may have become a copy before it gave its hash.
+//! the peers for their status, and then for their hashes at a revision that a majority has reached.
 //!
-//! A mismatch counts when the next round, which follows soon, shows it too. It is weak evidence of damage, because two
-//! members can share a bug. A member is *outvoted* only by a majority of independent [`witnesses`], and
-//! [`Round::obstacle`] lists what else a repair needs. No alarm is raised, so writes go on.
+//! A mismatch counts when the next round, which follows soon, shows it too. A member is *outvoted* from then on, if a majority
+//! agrees on another hash, and until a majority has its own. That repairs nothing, because the majority can share one mistake.
+//! No alarm is raised, so writes go on.
 
 use crate::{
     Context, Event, Outputs, Response,
     status::{self, Process},
     survey::{self, Patience, Survey},
-    witnesses,
 };
 use member::{
-    Fault, Member, Part,
+    Member,
     reader::{Pace, ReadJob},
-    restart::copy_note::UNKNOWN_SOURCE,
 };
 use messages::process::Status;
 use mvcc::{HashJob, HashKv};
-use proto::etcdserverpb::AlarmType;
 use seeded::Rng;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -46,10 +42,6 @@ struct Round {
     pending: BTreeMap<u64, u64>,
     /// The members' statuses by ID, this member's included. Go etcd and earlier builds have none.
     statuses: BTreeMap<u64, Status>,
-    /// The peers that have not told the same origin of their database both times.
-    doubtful: BTreeSet<u64>,
-    /// True once the statuses are requested for the second time.
-    is_closing: bool,
     /// The round says nothing about a database that has arrived since.
     snapshots_installed: u64,
     survey: Option<Survey>,
@@ -57,27 +49,20 @@ struct Round {
     own_hash: Option<u32>,
 }
 
-/// Returns the members by the tokens of the requests.
-fn ask_statuses(is_asked: impl Fn(u64) -> bool, cx: &Context<'_>, out: &mut Outputs) -> BTreeMap<u64, u64> {
-    let (path, timeout_ms) = (messages::process::PATH, cx.member.settings().election_ms);
-    let peers = cx.member.state().members().iter().filter(|peer| is_asked(peer.id));
-    peers
-        .map(|peer| (status::get(&peer.peer_urls, path, String::new(), timeout_ms, cx, out), peer.id))
-        .collect()
-}
-
 impl Round {
     fn start(process: &Process, cx: &Context<'_>, out: &mut Outputs) -> Round {
         let own = status::describe(process, cx);
-        let pending = ask_statuses(|id| id != own.member_id, cx, out);
+        let (path, timeout_ms) = (messages::process::PATH, cx.member.settings().election_ms);
+        let peers = cx.member.state().members().iter().filter(|peer| peer.id != own.member_id);
+        let pending = peers
+            .map(|peer| (status::get(&peer.peer_urls, path, String::new(), timeout_ms, cx, out), peer.id))
+            .collect();
         let (statuses, snapshots_installed) =
             ([(own.member_id, own.clone())].into(), cx.member.snapshots_installed());
         Round {
             own,
             pending,
             statuses,
-            doubtful: BTreeSet::new(),
-            is_closing: false,
             snapshots_installed,
             survey: None,
             hashing_since_ms: 0,
@@ -87,17 +72,7 @@ impl Round {
 
     fn on_status(&mut self, peer: u64, response: &Response) {
         let is_peer = |status: &Status| (status.cluster_id, status.member_id) == (self.own.cluster_id, peer);
-        match status::parse(response).filter(is_peer) {
-            Some(status) if !self.is_closing => _ = self.statuses.insert(peer, status),
-            Some(status) if status.copied_from == self.source_of(peer) => {}
-            // Go etcd has no status, and is taken for an original.
-            None if response.as_ref().is_ok_and(|response| response.status == 404) => {}
-            _ => _ = self.doubtful.insert(peer),
-        }
-    }
-
-    fn source_of(&self, id: u64) -> Option<u64> {
-        if self.doubtful.contains(&id) { Some(UNKNOWN_SOURCE) } else { self.statuses.get(&id)?.copied_from }
+        self.statuses.extend(status::parse(response).filter(is_peer).map(|status| (peer, status)));
     }
 
     /// Chooses a revision that this member and a majority have reached. A peer without a status has had a heartbeat
@@ -118,7 +93,9 @@ impl Round {
     /// leaves its hash in the place of the current one.
     fn start_hashing(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> bool {
         let at = (self.revision(cx.member), cx.member.state().mvcc().compact_revision());
-        let survey = Survey::start(|id| id != self.own.member_id, at, Patience::resting(cx.member), cx, out);
+        let peers = cx.member.state().members().iter().filter(|peer| peer.id != self.own.member_id);
+        let peers = peers.map(|peer| (peer.id, &peer.peer_urls[..]));
+        let survey = Survey::start(peers, at, Patience::resting(cx.member), cx, out);
         let Ok(HashJob::Work(work)) = cx.member.state_mut().hash_kv(survey.asked_revision()) else {
             return false;
         };
@@ -137,46 +114,6 @@ impl Round {
         survey.hashes.retain(|id, hash| *hash == own_hash || !is_compacting(*id));
         survey.has_gaps |= survey.hashes.len() < count;
     }
-
-    /// Returns the hash for which a majority of the voters vouches independently. `survey` includes this member.
-    fn proven_hash(&self, survey: &Survey, member: &Member) -> Option<u32> {
-        let is_voter = |id: &u64| member.state().members().get(*id).is_some_and(|member| !member.is_learner);
-        let witnesses =
-            |hash| witnesses::count(survey.members_with(hash).filter(is_voter), |id| self.source_of(id));
-        survey.majority_hash(member).filter(|hash| witnesses(*hash) >= survey::quorum(member))
-    }
-
-    /// True if this member's copy has the hash of a member of another origin, or that of all voters. In the second case
-    /// all may be copies of one, but none is left to contradict them.
-    fn confirms_copy(&self, survey: &Survey, own_hash: u32, member: &Member) -> bool {
-        let agrees = |id| survey.hashes.get(&id) == Some(&own_hash);
-        witnesses::count(survey.members_with(own_hash), |id| self.source_of(id)) > 1
-            || member.state().members().voters().all(|voter| agrees(voter.id))
-    }
-
-    /// Returns the reason why this member must not replace its database by a copy with the `majority` hash.
-    fn obstacle(&self, survey: &Survey, majority: u32, member: &Member) -> Option<&'static str> {
-        let members = member.state().members();
-        let peers = || members.voters().filter(|voter| voter.id != self.own.member_id);
-        let rank = |id| members.get(id).map(|member| (member.is_learner, id));
-        let goes_before =
-            |(id, hash): (&u64, &u32)| *hash != majority && rank(*id) < rank(self.own.member_id);
-        if self.statuses.values().any(|status| status.has_corruption_checks)
-            || member.state().alarms().any(AlarmType::Corrupt)
-        {
-            Some("etcd's corruption checks decide")
-        } else if peers().any(|voter| !survey.hashes.contains_key(&voter.id)) {
-            Some("a voter has reported no hash")
-        } else if peers()
-            .any(|voter| self.statuses.get(&voter.id).is_none_or(|peer| peer.build != self.own.build))
-        {
-            Some("the voters run different builds")
-        } else if survey.hashes.iter().any(goes_before) {
-            Some("another member is repaired first")
-        } else {
-            None
-        }
-    }
 }
 
 #[derive(Debug)]
@@ -194,28 +131,25 @@ pub struct HashCheck {
     differing: BTreeSet<u64>,
     /// True if a majority agreed on another hash than this member's in the last round.
     was_outvoted: bool,
-    /// True if it did so in the round before too.
     is_outvoted: bool,
     /// The snapshots that the member had installed at the last tick.
     snapshots_installed: u64,
-    /// A hash confirms a copy only if it reaches this revision, which the member had at its start or its last snapshot.
-    copy_revision: Option<i64>,
 }
 
 impl HashCheck {
-    pub fn new(interval_ms: u64) -> HashCheck {
+    /// A member that was outvoted in its last run still is, and compares at once.
+    pub fn new(interval_ms: u64, is_outvoted: bool) -> HashCheck {
         HashCheck {
             interval_ms,
-            next_round_ms: None,
+            next_round_ms: is_outvoted.then_some(0),
             round: None,
             retries: 0,
             busy_ms: 0,
             suspects: BTreeSet::new(),
             differing: BTreeSet::new(),
             was_outvoted: false,
-            is_outvoted: false,
+            is_outvoted,
             snapshots_installed: 0,
-            copy_revision: None,
         }
     }
 
@@ -223,24 +157,30 @@ impl HashCheck {
         self.is_outvoted
     }
 
+    fn set_outvoted(&mut self, is_outvoted: bool, out: &mut Outputs) {
+        if std::mem::replace(&mut self.is_outvoted, is_outvoted) != is_outvoted {
+            out.events.push(Event::Outvoted(is_outvoted));
+        }
+    }
+
     /// Makes the next round begin at this time, unless it is due earlier.
     pub fn compare_by(&mut self, at_ms: u64) {
         self.next_round_ms = Some(self.next_round_ms.map_or(at_ms, |planned_ms| planned_ms.min(at_ms)));
     }
 
-    pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) -> Result<(), Fault> {
+    pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
         // Members that start together must not hash together.
         let first_ms =
             || cx.now_ms + Rng::new(process.number).between(self.interval_ms / 2, self.interval_ms);
         let is_due = cx.now_ms >= *self.next_round_ms.get_or_insert_with(first_ms);
         let installed = cx.member.snapshots_installed();
         if std::mem::replace(&mut self.snapshots_installed, installed) != installed {
-            (self.was_outvoted, self.is_outvoted, self.copy_revision) = (false, false, None);
+            self.was_outvoted = false;
+            self.set_outvoted(false, out);
             self.compare_by(cx.now_ms + self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH);
         }
-        self.copy_revision.get_or_insert(cx.member.state().revision());
         // A cluster's only member compares nothing, but must end the alert about a peer that was removed.
-        let has_work = cx.member.state().members().len() > 1 || !self.suspects.is_empty();
+        let has_work = cx.member.state().members().len() > 1 || self.has_mismatch();
         match &mut self.round {
             None if is_due && has_work && cx.member.is_published() => {
                 self.round = Some(Round::start(process, cx, out));
@@ -252,20 +192,19 @@ impl HashCheck {
                     self.plan_next_round(true, cx);
                 }
             }
-            Some(Round { survey: Some(survey), is_closing: is_closing @ false, pending, .. })
-                if survey.is_complete() =>
-            {
-                (*pending, *is_closing) = (ask_statuses(|id| survey.hashes.contains_key(&id), cx, out), true);
-            }
-            Some(round @ Round { own_hash: Some(_), is_closing: true, .. }) if round.pending.is_empty() => {
-                if let Some((survey, own_hash)) = round.survey.take().zip(round.own_hash) {
+            Some(Round { own_hash: Some(own_hash), survey, .. }) => {
+                if let Some(survey) = survey.take_if(|survey| survey.is_complete()) {
+                    let own_hash = *own_hash;
                     let round = self.round.take().expect("matched above");
-                    return self.conclude(&round, survey, own_hash, cx, out);
+                    self.conclude(&round, survey, own_hash, cx, out);
                 }
             }
             _ => {}
         }
-        Ok(())
+    }
+
+    fn has_mismatch(&self) -> bool {
+        self.is_outvoted || !self.suspects.is_empty()
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response) {
@@ -291,66 +230,35 @@ impl HashCheck {
         round: &Round,
         mut survey: Survey,
         own_hash: u32,
-        cx: &mut Context<'_>,
+        cx: &Context<'_>,
         out: &mut Outputs,
-    ) -> Result<(), Fault> {
+    ) {
         if round.snapshots_installed != cx.member.snapshots_installed()
             || cx.member.installing_index().is_some()
         {
-            self.plan_next_round(true, cx);
-            return Ok(());
+            return self.plan_next_round(true, cx);
         }
         round.drop_unsettled(&mut survey, own_hash);
         survey.mix_in(&round.statuses, &round.own, own_hash);
         self.record(&survey, own_hash, cx.member);
         let compared = survey.hashes.len();
         survey.hashes.insert(round.own.member_id, own_hash);
-        let covers_copy = cx.member.copy_source().is_some() && Some(survey.revision) >= self.copy_revision;
-        if covers_copy && round.confirms_copy(&survey, own_hash, cx.member) {
-            cx.member.set_copy_source(None);
-            out.events.push(Event::CopyConfirmed);
-        }
-        let proven = round.proven_hash(&survey, cx.member);
-        let is_undecided = proven.is_none() && !self.differing.is_empty();
+        let majority = survey.majority_hash(cx.member);
+        let is_undecided = majority.is_none() && !self.differing.is_empty();
         out.events.push(Event::HashesCompared { compared, differing: self.differing.len(), is_undecided });
-        let majority = proven.filter(|hash| *hash != own_hash);
-        let was_outvoted = std::mem::replace(&mut self.was_outvoted, majority.is_some());
-        // A round in which a voter is silent does not clear this member.
-        self.is_outvoted = was_outvoted && self.was_outvoted || self.is_outvoted && is_undecided;
-        self.plan_next_round(survey.has_gaps || self.was_outvoted && !was_outvoted, cx);
+        let is_odd = majority.is_some_and(|hash| hash != own_hash);
+        let was_odd = std::mem::replace(&mut self.was_outvoted, is_odd);
+        self.set_outvoted(was_odd && is_odd || self.is_outvoted && majority != Some(own_hash), out);
+        self.plan_next_round(survey.has_gaps || is_odd && !was_odd, cx);
 
-        let differing: Vec<u64> =
-            survey.hashes.keys().copied().filter(|id| self.differing.contains(id)).collect();
-        if differing.is_empty() {
-            return Ok(());
-        }
-        let obstacle = match majority {
-            Some(hash) if was_outvoted => round.obstacle(&survey, hash, cx.member),
-            _ if is_undecided => {
-                Some("nobody can tell who is right: no majority agrees, not counting unconfirmed copies")
-            }
-            _ => Some("no majority has agreed on other data twice"),
-        };
+        let differing = survey.hashes.keys().copied().filter(|id| self.differing.contains(id));
         let peers = survey::names(differing, cx.member);
-        let revision = survey.revision;
-        let action = obstacle.map_or("none: this member replaces its database".to_owned(), |obstacle| {
-            format!(
-                "this member keeps its data, because {obstacle}; if the mismatch lasts, find the odd member with \
-                 `etcdctl endpoint hashkv --cluster` and replace it"
-            )
-        });
-        log::error!(
-            peers, revision, "compact-revision" = survey.compact_revision, hash = own_hash, action, see = "docs/recovery.md";
-            "this member's keys differ from a peer's"
-        );
-        match obstacle {
-            Some(_) => Ok(()),
-            None => Err(Fault::Damage {
-                part: Part::Database,
-                evidence: format!(
-                    "the hash of the data at revision {revision} differs from a majority's ({peers})"
-                ),
-            }),
+        if !peers.is_empty() {
+            log::error!(
+                peers, revision = survey.revision, "compact-revision" = survey.compact_revision, hash = own_hash,
+                action = "every member keeps its data; `quorate doctor` shows which keys differ, and how to keep either side",
+                see = "docs/recovery.md"; "this member's keys differ from a peer's"
+            );
         }
     }
 
@@ -372,7 +280,7 @@ impl HashCheck {
         let retry_ms = RETRY_TIMEOUTS * cx.member.settings().election_ms;
         let pause_ms = match repeats {
             true => retry_ms,
-            false if self.suspects.is_empty() => self.interval_ms,
+            false if !self.has_mismatch() => self.interval_ms,
             false => retry_ms.max(self.interval_ms / ROUNDS_PER_INTERVAL_AFTER_MISMATCH),
         };
         // This member hashes for each member's rounds.

@@ -5,6 +5,7 @@
 
 mod clones;
 mod context;
+mod copies;
 mod corruption;
 mod go_checks;
 mod handover;
@@ -17,7 +18,6 @@ mod space;
 mod status;
 mod strangers;
 mod survey;
-mod witnesses;
 
 pub use context::{Context, Outputs, Response};
 pub use corruption::Intervals;
@@ -28,6 +28,7 @@ pub use status::Process;
 
 use call::{HttpRequest, HttpResponse, http, peer};
 use clones::{CloneCheck, Relay};
+use copies::CopyCheck;
 use corruption::CorruptionCheck;
 use go_checks::GoChecks;
 use hashes::HashCheck;
@@ -62,14 +63,14 @@ pub struct Config {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// A comparison of hashes has ended. `compared` peers had a comparable hash, and `differing` peers are known to
-    /// have other keys than this member. `is_undecided` is true if nobody can tell which of them is right.
+    /// have other keys than this member. `is_undecided` is true if no majority agrees.
     HashesCompared {
         compared: usize,
         differing: usize,
         is_undecided: bool,
     },
-    /// Record this with [`repair::Files::confirm_copy`] before the turn goes on.
-    CopyConfirmed,
+    /// Record this with [`repair::Files::note_outvoted`].
+    Outvoted(bool),
     /// Record this with [`repair::Files::note_checks`].
     ChecksChosen(Choice),
     /// The transport must exchange messages with these members, although the local state may not list them.
@@ -86,6 +87,7 @@ pub enum Event {
 pub struct Upkeep {
     process: Process,
     clones: CloneCheck,
+    copies: CopyCheck,
     relay: Relay,
     strangers: Strangers,
     go_checks: GoChecks,
@@ -109,19 +111,19 @@ impl Upkeep {
     /// Call this before the member's first turn.
     pub fn new(config: Config, member: &mut Member, now_ms: u64) -> Upkeep {
         let mut out = Outputs::default();
-        let repair::Findings { repair, copy_source, read_again_unix_ms, apply_checks, seeds } =
+        let repair::Findings { repair, is_outvoted, read_again_unix_ms, apply_checks, seeds } =
             config.findings;
-        member.set_copy_source(copy_source);
         let repair = repair.map(|plan| Repair::begin(plan, member, now_ms, &mut out));
         Upkeep {
+            strangers: Strangers::new(&config.process, member, now_ms),
             process: config.process,
             clones: CloneCheck::new(member),
             relay: Relay::default(),
-            strangers: Strangers::default(),
+            copies: CopyCheck::default(),
             go_checks: GoChecks::new(apply_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
-            hashes: config.hash_check_ms.map(HashCheck::new),
-            restored: repair.is_none().then(|| RestoreCheck::start(member)).flatten(),
+            hashes: config.hash_check_ms.map(|interval_ms| HashCheck::new(interval_ms, is_outvoted)),
+            restored: repair.is_none().then(|| RestoreCheck::start(member, now_ms)).flatten(),
             repair,
             support: Support::default(),
             needs_restart: false,
@@ -154,6 +156,7 @@ impl Upkeep {
         if let Some(urls) = self.repair.as_ref().and_then(|repair| repair.registered_urls(cx.member)) {
             self.clones.set_reported_urls(urls);
         }
+        self.copies.tick(&self.process, cx, &mut self.out)?;
         self.clones.tick(&self.process, cx, &mut self.out);
         self.support.tick(cx);
         self.go_checks.tick(&self.process, cx, &mut self.out);
@@ -172,18 +175,18 @@ impl Upkeep {
             return Ok(());
         }
         if let Some(hashes) = self.hashes.as_mut().filter(|_| self.restored.is_none()) {
-            hashes.tick(&self.process, cx, &mut self.out)?;
+            hashes.tick(&self.process, cx, &mut self.out);
         }
         self.strangers.tick(&self.process, cx, &mut self.out);
         self.late_leader.tick(cx, &mut self.out);
         self.scrub.tick(cx);
-        self.handover.tick(cx.member, self.space.disks().is_about_to_fill());
+        self.handover.tick(cx.member, self.space.disks().is_about_to_fill(), self.is_outvoted());
         Ok(())
     }
 
     /// False while the member's data may be wrong. The member then accepts no clients.
     pub fn may_serve(&self) -> bool {
-        self.restored.is_none() && self.repair.is_none()
+        self.restored.is_none() && self.repair.is_none() && self.strangers.may_serve()
     }
 
     /// The repair of this member, while it lasts.
@@ -208,6 +211,7 @@ impl Upkeep {
     #[inline]
     pub fn passes(&mut self, message: &Message, member: &Member, now_ms: u64) -> bool {
         self.repair.as_mut().is_none_or(|repair| repair.passes(message, member, now_ms))
+            && self.restored.as_ref().is_none_or(|restored| restored.hears(message.from(), member))
     }
 
     /// Call this after raft has got messages. Fails if one of them has shown that the log lacks entries, or
@@ -290,13 +294,14 @@ impl Upkeep {
 
     /// Answers a request for [`repair::PATH`].
     pub fn answer_repair_query(&mut self, request: &HttpRequest, cx: &mut Context<'_>) -> HttpResponse {
-        let can_offer = self.may_serve() && cx.member.is_published();
+        let can_offer = self.may_serve() && cx.member.is_published() && !self.is_outvoted();
         let description = status::describe(&self.process, cx);
         self.support.answer(request, (self.repair.as_ref().map(Repair::step), can_offer), description, cx)
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &mut Context<'_>) {
         self.clones.on_response((token, response), &self.process, cx, &mut self.out);
+        self.copies.on_response(token, response, &self.process, cx);
         self.relay.on_response(token, response, &mut self.out);
         self.strangers.on_response(token, response, &self.process, cx, &mut self.out);
         self.late_leader.on_response(token, response, cx);

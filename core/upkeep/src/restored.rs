@@ -1,27 +1,27 @@
 //! Keeps a member that was restored from a backup from serving until its data agrees with a majority of the voters.
 //!
 //! A restore gives a member the IDs of its flags and a log that ends in a snapshot of term 1. Raft therefore cannot tell
-//! members that were restored from different backups apart. And a running cluster with those IDs sends a restored member
-//! its whole log, which the member applies on top of keys that already include it.
+//! members that were restored from different backups apart. Nor does it notice a cluster with those IDs that was not restored;
+//! [`seat`] does, before the member takes anything from it.
 //!
-//! The member takes part in raft meanwhile, because only applying the log shows the difference. It logs no snapshot of its
-//! own, so a restart repeats the check.
+//! After that the member takes part in raft, because only applying the log shows a difference. It logs no snapshot of its
+//! own, so a restart repeats the check. If a majority differs, it exits, and keeps its data.
 //!
 //! A backup of the same cluster has equal hashes at old revisions, so an equal hash is not enough. A peer agrees if its
 //! *current* hash is also this member's at that revision, and the revision is at least this member's after catching up.
 //! Two backups can also differ only in leases or users, so a peer that reports its [`Counts`] must agree on those too.
 
-use crate::{
-    Context, Outputs, Response, status,
-    survey::{self, Survey},
-};
+mod seat;
+
+use crate::{Context, Outputs, Response, status, survey};
 use call::peer::RequestError;
 use member::{
-    Fault, Member, Part,
+    Fault, Member,
     reader::{Pace, ReadJob},
 };
 use messages::process::{Counts, Status};
 use mvcc::{HashJob, HashKv};
+use seat::Seat;
 use std::collections::BTreeMap;
 
 /// Identifies the reader job that computes this member's hash, and its linearizable read.
@@ -35,7 +35,7 @@ const DIFFERENCES_MIN: u32 = 2;
 const RECOUNTS_MAX: u32 = 3;
 /// Maximum election timeouts between two requests to a peer, which reads its whole database for each.
 const PAUSE_TIMEOUTS_MAX: u64 = 30;
-/// Election timeouts from catching up to the first log line about the wait. A repair begins before that.
+/// Election timeouts from the start to the first log line about the wait.
 const FIRST_REPORT_TIMEOUTS: u64 = 15;
 /// Election timeouts between two log lines about the wait.
 const REPORT_TIMEOUTS: u64 = 60;
@@ -57,14 +57,12 @@ struct Peer {
     timeouts: u64,
     unjudged: Option<Answer>,
     agrees: bool,
-    /// The number of differences in a row, and the hash that showed the last one.
-    differences: Option<(u32, HashKv)>,
+    /// The number of differences in a row.
+    differences: u32,
     status_token: Option<u64>,
     /// Go etcd and earlier builds have none.
     status: Option<Status>,
     recounts: u32,
-    /// The peer's counts, if only they differed in the last comparison.
-    other_counts: Option<Counts>,
 }
 
 impl Peer {
@@ -75,10 +73,7 @@ impl Peer {
                 self.recounts += 1;
                 Verdict::Incomparable
             }
-            Some(status) if status.index >= own_index && status.counts != own => {
-                self.other_counts = Some(status.counts);
-                Verdict::Differs
-            }
+            Some(status) if status.index >= own_index && status.counts != own => Verdict::Differs,
             _ => Verdict::Agrees,
         }
     }
@@ -185,25 +180,36 @@ pub struct RestoreCheck {
     peers: BTreeMap<u64, Peer>,
     local: Local,
     caught_up: Option<CaughtUp>,
-    /// Finds out whether the peers that differ from this member agree with each other.
-    survey: Option<Survey>,
-    next_survey_ms: u64,
+    seat: Seat,
     next_report_ms: u64,
 }
 
 impl RestoreCheck {
     /// Returns a check if the member is freshly restored. Call this before the member's first turn.
-    pub fn start(member: &mut Member) -> Option<RestoreCheck> {
+    pub fn start(member: &mut Member, now_ms: u64) -> Option<RestoreCheck> {
         let index = member.applied_index();
         let is_restored = index > 0 && member.consensus().node().term_of(index) == Some(1);
         is_restored.then(|| {
             member.hold_disk_snapshots();
-            RestoreCheck::default()
+            let next_report_ms = now_ms + FIRST_REPORT_TIMEOUTS * member.settings().election_ms;
+            RestoreCheck { next_report_ms, ..RestoreCheck::default() }
         })
+    }
+
+    /// Returns false if raft must get no message from this peer.
+    pub fn hears(&self, id: u64, member: &Member) -> bool {
+        !member.is_as_restored() || self.seat.hears(id, member)
     }
 
     /// Call this in every turn, after entries were applied. Returns true once the member may serve.
     pub fn advance(&mut self, cx: &mut Context<'_>, out: &mut Outputs) -> Result<bool, Fault> {
+        if cx.member.is_as_restored() {
+            self.seat.advance(cx, out)?;
+        }
+        if cx.now_ms >= self.next_report_ms {
+            self.next_report_ms = cx.now_ms + REPORT_TIMEOUTS * cx.member.settings().election_ms;
+            self.report(cx.member);
+        }
         self.local.take_read(cx.jobs);
         let counts = status::counts(cx.member);
         if counts != self.local.counts.1 {
@@ -216,7 +222,6 @@ impl RestoreCheck {
                 revision: mvcc.revision(),
                 compact_revision: mvcc.compact_revision(),
             });
-            self.next_report_ms = cx.now_ms + FIRST_REPORT_TIMEOUTS * cx.member.settings().election_ms;
             self.peers.values_mut().for_each(|peer| peer.next_ask_ms = 0);
         }
         self.ask_peers(cx, out);
@@ -236,18 +241,14 @@ impl RestoreCheck {
             cx.member.release_disk_snapshots();
             return Ok(true);
         }
-        self.look_for_other_majority(cx, out)?;
-        if cx.now_ms >= self.next_report_ms {
-            self.next_report_ms = cx.now_ms + REPORT_TIMEOUTS * cx.member.settings().election_ms;
-            self.report(cx.member);
+        if self.differing().len() >= survey::quorum(cx.member) {
+            return Err(Fault::RestoredBesideOthers { peers: survey::names(self.differing(), cx.member) });
         }
         Ok(false)
     }
 
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>) {
-        if let Some(survey) = &mut self.survey {
-            survey.on_response(token, response);
-        }
+        self.seat.on_response(token, response, cx.member);
         if let Some(peer) = self.peers.values_mut().find(|peer| peer.status_token == Some(token)) {
             (peer.status_token, peer.status) = (None, status::parse(response));
         }
@@ -308,15 +309,14 @@ impl RestoreCheck {
             if verdict == Verdict::Agrees && peer.status.as_ref().is_some_and(is_behind) {
                 continue;
             }
-            peer.other_counts = None;
             let verdict = match verdict {
                 Verdict::Agrees => peer.judge_counts(self.local.counts),
                 other => other,
             };
             (peer.unjudged, peer.agrees, has_judged) = (None, verdict == Verdict::Agrees, true);
             peer.differences = match verdict {
-                Verdict::Agrees => None,
-                Verdict::Differs => Some((peer.differences.map_or(1, |(count, _)| count + 1), answer.hash)),
+                Verdict::Agrees => 0,
+                Verdict::Differs => peer.differences + 1,
                 Verdict::Incomparable => peer.differences,
             };
             if verdict == Verdict::Differs {
@@ -329,53 +329,13 @@ impl RestoreCheck {
         }
     }
 
-    /// The peers that differ from this member, with their last hashes.
-    fn differing(&self) -> BTreeMap<u64, HashKv> {
-        let confirmed = |peer: &Peer| peer.differences.filter(|(count, _)| *count >= DIFFERENCES_MIN);
-        self.peers.iter().filter_map(|(id, peer)| Some((*id, confirmed(peer)?.1))).collect()
-    }
-
-    /// Fails if a majority agrees on other keys. The peers are compared at the highest of their revisions, because equal
-    /// hashes at a lower one would not show that they are equal now.
-    fn look_for_other_majority(&mut self, cx: &Context<'_>, out: &mut Outputs) -> Result<(), Fault> {
-        if let Some(mut survey) = self.survey.take_if(|survey| survey.is_complete()) {
-            self.next_survey_ms = self.next_attempt_ms(cx);
-            let differing = self.differing();
-            let counts = |id: &u64| self.peers[id].other_counts;
-            let is_common = |id| {
-                differing.keys().filter(|other| counts(other) == counts(&id)).count()
-                    >= survey::quorum(cx.member)
-            };
-            survey.hashes.retain(|id, _| differing.contains_key(id) && is_common(*id));
-            if let Some(majority) = survey.majority_hash(cx.member) {
-                survey.hashes.retain(|_, hash| *hash == majority);
-                let evidence = format!(
-                    "this member was restored from a backup, and its data differs from a majority's ({}); a restore must \
-                     replace the data of all members",
-                    survey::names(survey.hashes.into_keys(), cx.member)
-                );
-                return Err(Fault::Damage { part: Part::Log, evidence });
-            }
-        }
-        if self.survey.is_none() && cx.now_ms >= self.next_survey_ms {
-            let differing = self.differing();
-            let newest = differing.values().map(|hash| (hash.hash_revision, hash.compact_revision)).max();
-            self.survey = newest.filter(|_| differing.len() >= survey::quorum(cx.member)).map(|at| {
-                Survey::start(
-                    |id| differing.contains_key(&id),
-                    at,
-                    survey::Patience::prompt(survey::timeout_ms(cx.member)),
-                    cx,
-                    out,
-                )
-            });
-        }
-        Ok(())
+    fn differing(&self) -> Vec<u64> {
+        self.peers.iter().filter(|(_, peer)| peer.differences >= DIFFERENCES_MIN).map(|(id, _)| *id).collect()
     }
 
     fn report(&self, member: &Member) {
         let differing = self.differing();
-        let is_unknown = |id: &u64| !differing.contains_key(id) && !self.peers[id].agrees;
+        let is_unknown = |id: &u64| !differing.contains(id) && !self.peers[id].agrees;
         let unknown = survey::names(self.peers.keys().copied().filter(is_unknown), member);
         let action = match differing.is_empty() {
             true => "start the other members, and check that this member reaches their peer URLs",
@@ -385,7 +345,7 @@ impl RestoreCheck {
             }
         };
         log::error!(
-            revision = member.state().revision(), "differing-peers" = survey::names(differing.keys().copied(), member),
+            revision = member.state().revision(), "differing-peers" = survey::names(differing, member),
             "peers-without-answer" = unknown, action, see = "docs/errors.md";
             "not serving: this member was restored from a backup, and no majority of the voters has the same data"
         );

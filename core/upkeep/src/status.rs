@@ -14,6 +14,10 @@ pub struct Process {
     pub peer_urls: Vec<String>,
     /// True under `--initial-cluster-state=auto`.
     pub is_auto: bool,
+    /// See [`Status::token_digest`].
+    pub token_digest: Option<u64>,
+    /// True if the last run on this data has ended as a stray.
+    pub was_stray: bool,
     /// True if the data has ever been started with `--force-new-cluster`.
     pub was_forced: bool,
     /// Identifies the program's source code.
@@ -24,6 +28,13 @@ pub struct Process {
     pub data_dir: Option<String>,
     /// `--wal-dir` as an absolute path, if it is set.
     pub wal_dir: Option<String>,
+}
+
+impl Process {
+    /// True if both processes run under `auto`, with different tokens.
+    pub(crate) fn has_other_token(&self, other: &Status) -> bool {
+        self.token_digest.zip(other.token_digest).is_some_and(|(own, other)| own != other)
+    }
 }
 
 pub fn counts(member: &Member) -> Counts {
@@ -48,7 +59,8 @@ pub fn describe(process: &Process, cx: &Context<'_>) -> Status {
         revision: state.revision(),
         compact_revision: Some(state.mvcc().compact_revision()),
         counts: counts(cx.member),
-        copied_from: cx.member.copy_source(),
+        copied_from: Some(0),
+        token_digest: process.token_digest,
         is_compacting: state.mvcc().compactions_queued() > 0,
         is_repairing: false,
         disarms: false,

@@ -8,7 +8,7 @@
 
 use crate::{
     Context, Outputs, Response,
-    clones::{MEMBERS_PATH, lists},
+    clones::{MEMBERS_PATH, listed},
     status::{self, Process},
 };
 use member::Member;
@@ -50,6 +50,8 @@ pub struct Strangers {
     reported: usize,
     next_report_ms: u64,
     is_stray: bool,
+    /// A former stray serves only from this time on, so that the callers can prove it again first.
+    waits_until_ms: Option<u64>,
 }
 
 /// True if the member has founded its cluster alone, and has never had another voter. A restore forgets former members.
@@ -64,6 +66,15 @@ fn may_be_stray(process: &Process, member: &Member) -> bool {
 }
 
 impl Strangers {
+    pub fn new(process: &Process, member: &Member, now_ms: u64) -> Strangers {
+        let until_ms = now_ms + PATIENT_TIMEOUTS * member.settings().election_ms;
+        Strangers { waits_until_ms: process.was_stray.then_some(until_ms), ..Strangers::default() }
+    }
+
+    pub fn may_serve(&self) -> bool {
+        self.waits_until_ms.is_none()
+    }
+
     pub fn is_stray(&self) -> bool {
         self.is_stray
     }
@@ -87,6 +98,7 @@ impl Strangers {
                 && members.get(*id).is_none()
                 && !members.is_removed(*id)
         });
+        self.waits_until_ms.take_if(|until_ms| cx.now_ms >= *until_ms);
         self.report(cx);
         let next = self.callers.iter_mut().min_by_key(|(_, caller)| caller.probed_ms);
         if let Some((id, caller)) = next.filter(|_| self.probe.is_none() && may_be_stray(process, cx.member))
@@ -129,7 +141,7 @@ impl Strangers {
         };
         let member::Settings { cluster_id, member_id, election_ms, .. } = *cx.member.settings();
         if !probe.is_listed {
-            if [member_id, probe.caller].iter().all(|id| lists(response, (cluster_id, *id))) {
+            if [member_id, probe.caller].iter().all(|id| listed(response, (cluster_id, *id)).is_some()) {
                 let token =
                     status::get(&caller.urls, LINEARIZABLE_PATH, String::new(), 2 * election_ms, cx, out);
                 self.probe = Some(Probe { token, is_listed: true, ..probe });

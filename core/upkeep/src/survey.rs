@@ -93,20 +93,8 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Asks the selected members of the local state.
-    pub fn start(
-        is_asked: impl Fn(u64) -> bool,
-        at: (i64, i64),
-        patience: Patience,
-        cx: &Context<'_>,
-        out: &mut Outputs,
-    ) -> Survey {
-        let peers = cx.member.state().members().iter().filter(|peer| is_asked(peer.id));
-        Survey::start_among(peers.map(|peer| (peer.id, &peer.peer_urls[..])), at, patience, cx, out)
-    }
-
     /// Asks the members with these IDs and peer URLs.
-    pub fn start_among<'a>(
+    pub fn start<'a>(
         peers: impl Iterator<Item = (u64, &'a [String])>,
         (revision, compact_revision): (i64, i64),
         patience: Patience,
@@ -166,11 +154,6 @@ impl Survey {
                 *self.hashes.entry(*id).or_insert(hash) ^= difference;
             }
         }
-    }
-
-    /// The members that have reported this hash.
-    pub fn members_with(&self, hash: u32) -> impl Iterator<Item = u64> {
-        self.hashes.iter().filter(move |(_, reported)| **reported == hash).map(|(id, _)| *id)
     }
 
     /// Returns the hash that a majority of all voters has reported.

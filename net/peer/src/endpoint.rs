@@ -64,6 +64,10 @@ impl Picker {
         Ok(Picker { endpoints, picked: 0 })
     }
 
+    pub(crate) fn contains(&self, url: &str) -> bool {
+        self.endpoints.iter().any(|endpoint| endpoint.url.as_str() == url)
+    }
+
     pub(crate) fn pick(&self) -> &Endpoint {
         &self.endpoints[self.picked]
     }

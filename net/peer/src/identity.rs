@@ -11,6 +11,8 @@ use std::fmt;
 
 /// The oldest cluster version that this member can join. It is the same for every etcd release since 3.0.
 pub(crate) const CLUSTER_VERSION_MIN: &str = "3.0.0";
+/// The header with [`Config::token_digest`].
+pub(crate) const TOKEN: &str = "X-Quorate-Token";
 /// The version that etcd assumes when a version header is missing.
 const VERSION_WITHOUT_HEADER: &str = "2.0.0";
 
@@ -48,6 +50,7 @@ impl MajorMinor {
 pub(crate) enum Incompatible {
     Version,
     ClusterId,
+    Token,
 }
 
 impl fmt::Display for Incompatible {
@@ -55,6 +58,7 @@ impl fmt::Display for Incompatible {
         f.write_str(match self {
             Incompatible::Version => "incompatible version",
             Incompatible::ClusterId => "cluster ID mismatch",
+            Incompatible::Token => "cluster token mismatch",
         })
     }
 }
@@ -79,11 +83,12 @@ impl Identity {
         let urls = config.peer_urls.join(",");
         assert!(urls.bytes().all(|byte| byte.is_ascii_graphic()), "our own URLs fit into a header");
         let (version, cluster_id) = (config.server_version.clone(), hex(config.cluster_id));
-        let headers = format!(
+        let mut headers = format!(
             "X-Server-From: {:x}\r\nX-Server-Version: {version}\r\nX-Min-Cluster-Version: {CLUSTER_VERSION_MIN}\r\n\
              X-Etcd-Cluster-ID: {cluster_id}\r\nX-PeerURLs: {urls}\r\n",
             config.member_id
         );
+        headers.extend(config.token_digest.map(|digest| format!("{TOKEN}: {digest:x}\r\n")));
         Identity {
             member_id: config.member_id,
             cluster_id,
@@ -183,6 +188,7 @@ mod tests {
             snap_dir: "snap".into(),
             sync_snap_dir: |_| Ok(()),
             mode: crate::Mode::Manual,
+            token_digest: None,
             seed_urls: Vec::new(),
             queued_bytes_max: usize::MAX,
             non_member_connections_max: 1,

@@ -56,6 +56,8 @@ pub struct Config {
     pub member_id: u64,
     pub cluster_id: u64,
     pub mode: Mode,
+    /// A digest of the cluster's token, under `auto`. A member with another one is heard only at its registered URLs.
+    pub token_digest: Option<u64>,
     /// The `X.Y.Z` version announced to other members. It must be an etcd version, or they refuse to open streams.
     pub server_version: String,
     /// Our advertised peer URLs.

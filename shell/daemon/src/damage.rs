@@ -22,6 +22,10 @@ pub fn set_files(files: Files) {
     lock().0 = Some(files);
 }
 
+pub fn files() -> Option<Files> {
+    lock().0.clone()
+}
+
 /// From now on, damage is left to the next start that an operator makes.
 pub fn set_stopping() {
     lock().1 = true;

@@ -73,6 +73,7 @@ pub fn transport_config(config: &Config, member_id: u64, cluster_id: u64, dialer
         member_id,
         cluster_id,
         mode: if config.cluster.auto().is_some() { Mode::Auto } else { Mode::Manual },
+        token_digest: settings::token_digest(config),
         server_version: config.cluster.release.to_string(),
         peer_urls: config.advertise.peer_urls.iter().map(|url| url.as_str().to_owned()).collect(),
         dial_timeout: Duration::from_secs(1) + config.timing.election_timeout(),

@@ -3,10 +3,14 @@
 //! A service manager restarts a member until the others happen to be down. A copy would then take the original's place
 //! without its log and votes, and a stray would serve its empty store. The markers are directly in `member/`, a directory
 //! that Go etcd never lists.
+//!
+//! A stray with restored data is not banned, since the operator wants that data. Its marker only makes the next start wait
+//! for callers before it serves.
 
 use crate::Error;
 use config::Config;
 use disk::{Disk, small_file};
+use member::restart::restored::began_empty;
 use server::Exit;
 use std::{io, path::PathBuf};
 
@@ -37,7 +41,15 @@ impl Ban {
         let (data_dir, marker) = (config.member.data_dir.clone(), self.marker(config));
         match self {
             Ban::Cloned => Error::Cloned { data_dir, marker },
-            Ban::Stray => Error::Stray { data_dir },
+            Ban::Stray if self.lasts(config) => Error::Stray { data_dir },
+            Ban::Stray => Error::RestoredStray { data_dir },
+        }
+    }
+
+    fn lasts(self, config: &Config) -> bool {
+        match self {
+            Ban::Cloned => true,
+            Ban::Stray => began_empty(&disk::RealDisk, &config.member.wal_dir()).unwrap_or(true),
         }
     }
 
@@ -55,6 +67,13 @@ pub fn was_forced(config: &Config) -> io::Result<bool> {
     disk::RealDisk.exists(&forced_marker(config))
 }
 
+/// Returns true if the last run has ended as a stray, and forgets that. Call this after [`check`].
+pub fn take_stray_marker(config: &Config) -> io::Result<bool> {
+    let marker = Ban::Stray.marker(config);
+    let was_stray = disk::RealDisk.exists(&marker)?;
+    small_file::remove(&disk::RealDisk, &marker).map(|()| was_stray)
+}
+
 /// Fails if the data is banned. `--force-new-cluster` lifts the ban of a stray for good. Call this before the data
 /// directory is opened.
 pub fn check(config: &Config, disk: &dyn Disk) -> Result<(), Error> {
@@ -63,7 +82,7 @@ pub fn check(config: &Config, disk: &dyn Disk) -> Result<(), Error> {
         small_file::replace(disk, &forced_marker(config), b"")?;
     }
     for ban in [Ban::Cloned, Ban::Stray] {
-        if disk.exists(&ban.marker(config))? {
+        if disk.exists(&ban.marker(config))? && ban.lasts(config) {
             return Err(ban.reason(config));
         }
     }

@@ -57,13 +57,21 @@ pub enum Error {
     )]
     Cloned { data_dir: PathBuf, marker: PathBuf },
     #[error(
-        "this member began empty or from a restore, and founded a cluster of its own, but the cluster with the same ID \
+        "this member began empty, and founded a cluster of its own, but the cluster with the same ID \
          still runs on the other members. To rejoin it, move {} (and any --wal-dir) aside, and start with \
          --initial-cluster-state=existing and all members in --initial-cluster; to keep this data instead, stop the \
          other members for good, and start once with --force-new-cluster",
         .data_dir.display()
     )]
     Stray { data_dir: PathBuf },
+    #[error(
+        "this member was restored from a backup, and founded a cluster of its own, but the cluster with the same ID \
+         still runs on the other members. To use the backup, stop the other members, move their data aside, and start \
+         this member again. To rejoin them instead, move {} (and any --wal-dir) aside, and start with \
+         --initial-cluster-state=existing and all members in --initial-cluster",
+        .data_dir.display()
+    )]
+    RestoredStray { data_dir: PathBuf },
     #[error("Quorate does not take over this member: {0}. Nothing was changed; start Go etcd here again")]
     Swap(String),
     /// The data cannot be opened, or a member without data cannot be bootstrapped.

@@ -177,6 +177,11 @@ fn random_number() -> Result<u64, Error> {
     Ok(u64::from_le_bytes(number))
 }
 
+/// Lets members under `auto` compare their tokens without telling them to every caller.
+pub fn token_digest(config: &Config) -> Option<u64> {
+    config.cluster.auto().map(|_| state::member::member_id(&[], &config.cluster.token, None))
+}
+
 fn process(config: &Config) -> Result<upkeep::Process, Error> {
     let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(ToString::to_string).collect();
     peer_urls.dedup();
@@ -185,6 +190,8 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
         number: random_number()?,
         peer_urls,
         is_auto: config.cluster.auto().is_some(),
+        token_digest: token_digest(config),
+        was_stray: false,
         was_forced: false,
         build: format!("{} {}", config::version::OWN, config::version::commit()),
         has_corruption_checks: !config.corruption.periodic.is_zero()

@@ -258,7 +258,10 @@ impl Simulation for AutoWorld {
             Effect::Transmit(call, frame) => self.on_frame(call, frame),
             Effect::PeerRequest(request) => self.send_request(slot, request),
             Effect::Respond(id, response) => self.env.respond(slot, id, response),
-            Effect::HashMismatch { .. } => self.check(Err(format!("m{slot} reports a hash mismatch"))),
+            Effect::Refused(refused) => {
+                self.check(Err(format!("m{slot} refuses a correct message: {refused}")))
+            }
+            Effect::HashMismatch => self.check(Err(format!("m{slot} reports a hash mismatch"))),
             Effect::Notice(notice) => self.notice(slot, &notice),
             Effect::Auto(event) => self.auto_event(slot, event),
             Effect::Exit(exit) => self.exited(slot, exit),

@@ -1,9 +1,20 @@
-//! Verifies a downloaded backup and extracts its history.
+//! Verifies a backup, extracts its history, and restores it.
 
-use crate::evidence::{self, Changes};
+use crate::{
+    boot,
+    evidence::{self, Changes},
+};
 use backend::Committer;
 use bytes::Bytes;
-use disk::{Disk, OpenMode, sim::SimDisk};
+use disk::{
+    Disk, OpenMode,
+    sim::{Crash, SimDisk},
+};
+use member::restart::{
+    NewCluster,
+    restored::{self, Log},
+};
+use messages::log::EntryId;
 use proto::{Message, etcdserverpb as pb};
 use sha2::{Digest, Sha256};
 use state::State;
@@ -23,10 +34,35 @@ pub fn read(messages: &[Bytes]) -> Result<(i64, Changes), Box<dyn Error>> {
     if Sha256::digest(&file)[..] != checksum[..] {
         return Err("its checksum is wrong".into());
     }
+    read_database(&file)
+}
+
+pub fn read_database(file: &[u8]) -> Result<(i64, Changes), Box<dyn Error>> {
     let (disk, path) = (Arc::new(SimDisk::new()), Path::new("db"));
-    disk.open(path, OpenMode::Truncate)?.write_at(&file, 0)?;
+    disk.open(path, OpenMode::Truncate)?.write_at(file, 0)?;
     let committer = Committer::open(disk, path, bolt::Options::default())?;
     let mut state = State::open(committer.reader(), state::Options::default())?;
     let changes = evidence::history(&mut state, 0)?;
     Ok((state.revision(), changes))
+}
+
+/// Returns the bytes of a member's database file.
+pub fn copy_database(disk: &SimDisk) -> std::io::Result<Vec<u8>> {
+    let file = disk.open(&boot::layout().backend(), OpenMode::Read)?;
+    let mut bytes = vec![0; file.len()? as usize];
+    file.read_at(&mut bytes, 0)?;
+    Ok(bytes)
+}
+
+/// Writes a data directory onto an empty disk, as `etcdutl snapshot restore` does.
+pub fn restore(empty: &SimDisk, database: &[u8], cluster: &NewCluster) -> Result<(), Box<dyn Error>> {
+    let (disk, layout): (Arc<dyn Disk>, _) = (Arc::new(empty.clone()), boot::layout());
+    disk.create_dir_all(&layout.snap_dir)?;
+    disk.open(&layout.backend(), OpenMode::Create)?.write_at(database, 0)?;
+    let (members, first) = (cluster.members(), EntryId::FIRST);
+    restored::write_database(&disk, &layout.backend(), &members, first, 0)?;
+    let (dir, snap_dir, segment_bytes) = (&layout.wal_dir, &layout.snap_dir, layout.segment_bytes);
+    Log { dir, snap_dir, segment_bytes, first }.write(&disk, &members, cluster.local_id()?)?;
+    empty.crash(Crash::KeepUnsynced);
+    Ok(())
 }

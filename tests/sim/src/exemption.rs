@@ -13,6 +13,8 @@ pub enum Exemption {
     UncheckedMetadata,
     /// A majority of the copies was damaged, and the cluster stays unavailable.
     NoIntactMajority,
+    /// A member that differs only in older writes falls behind, and raft sends it a snapshot before a majority has outvoted it.
+    SnapshotBeforeVerdict,
     /// The source listed enough empty hosts for a second cluster, and none that could know of the first.
     BlindFounding,
     /// As many hosts as a majority vanished before the first election, and the rest waits for an operator.

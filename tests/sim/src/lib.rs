@@ -52,5 +52,5 @@ pub use self::{
     report::{Count, Measure, Report},
     simulation::fault::{Fault, Weights},
     trace::Print,
-    world::WorldScenario,
+    world::{Mistake, WorldScenario},
 };

@@ -3,7 +3,8 @@
 //! `sim --seeds FROM..TO [--jobs N]`, `sim --seed N [--story | --trace] [--bug NAME]`. Ends with status 1 when a seed
 //! fails. `--lying VOTERS` makes the disks lie. `--liveness` lets faults stay, and demands progress of the healthy
 //! members. `--auto` simulates hosts that found and repair their cluster themselves. `--scenario NAME` plays a script
-//! in place of the random faults, with or without `--auto`.
+//! in place of the random faults, with or without `--auto`. With `--mistakes`, an operator restores or empties members.
+//! `--moments` restores their volumes from different moments.
 
 use arguments::{Arguments, Syntax};
 use sim::{Bug, Mode, Print, Report, Scenario, WorldScenario};
@@ -20,7 +21,7 @@ struct Options {
 
 fn options() -> Result<Options, String> {
     let syntax = Syntax {
-        switches: &["trace", "story", "auto", "liveness"],
+        switches: &["trace", "story", "auto", "liveness", "mistakes", "moments"],
         options: &["jobs", "seed", "seeds", "lying", "bug", "scenario"],
         ..Syntax::default()
     };
@@ -42,14 +43,22 @@ fn options() -> Result<Options, String> {
 
 fn mode(given: &Arguments) -> Result<Mode, String> {
     let scenario = given.text("scenario");
-    match (given.has("auto"), given.has("liveness"), given.value("lying")?) {
-        (true, false, None) => Ok(Mode::Auto(named(scenario, &Scenario::ALL)?)),
-        (false, false, None) => Ok(named(scenario, &WorldScenario::ALL)?.map_or(Mode::Plain, Mode::Scripted)),
-        (false, ..) if scenario.is_some() => Err("--liveness and --lying take no --scenario".into()),
-        (false, true, None) => Ok(Mode::Liveness),
-        (false, false, Some(voters @ 3..=7)) => Ok(Mode::Lying(voters)),
-        (false, false, Some(voters)) => Err(format!("--lying takes 3 to 7 voters, not {voters}")),
-        _ => Err("--auto, --liveness and --lying exclude each other".into()),
+    let switches = [
+        ("auto", Mode::Auto(None)),
+        ("liveness", Mode::Liveness),
+        ("mistakes", Mode::Mistakes),
+        ("moments", Mode::Moments),
+    ];
+    let mut modes: Vec<Mode> =
+        switches.into_iter().filter(|(name, _)| given.has(name)).map(|(_, mode)| mode).collect();
+    modes.extend(given.value("lying")?.map(Mode::Lying));
+    match modes[..] {
+        [] => Ok(named(scenario, &WorldScenario::ALL)?.map_or(Mode::Plain, Mode::Scripted)),
+        [Mode::Auto(_)] => Ok(Mode::Auto(named(scenario, &Scenario::ALL)?)),
+        [mode] if scenario.is_some() => Err(format!("--scenario does not go with{mode}")),
+        [Mode::Lying(voters @ (..3 | 8..))] => Err(format!("--lying takes 3 to 7 voters, not {voters}")),
+        [mode] => Ok(mode),
+        _ => Err("--auto, --liveness, --lying, --mistakes and --moments exclude each other".into()),
     }
 }
 

@@ -18,6 +18,10 @@ pub enum Mode {
     Lying(usize),
     /// Some faults stay, and the clients of the healthy members must make progress.
     Liveness,
+    /// An operator restores or empties members, and then answers the alerts.
+    Mistakes,
+    /// The members' volumes are restored from different moments.
+    Moments,
     /// The hosts found and repair their cluster themselves. A scenario replaces the random faults.
     Auto(Option<Scenario>),
 }
@@ -35,6 +39,8 @@ impl Mode {
                 crate::world::run(seed, |plan, draw| plan.add_lies(voters, draw), bug, trace)
             }
             Mode::Liveness => crate::world::run(seed, |plan, draw| plan.add_liveness(draw), bug, trace),
+            Mode::Mistakes => crate::world::run_forked(seed, true, bug, trace),
+            Mode::Moments => crate::world::run_forked(seed, false, bug, trace),
             Mode::Auto(scenario) => crate::auto::run(seed, scenario, bug, trace),
         };
         let panicked = |_| Report { violation: Some("a panic, printed above".into()), ..Report::default() };
@@ -56,6 +62,8 @@ impl fmt::Display for Mode {
             Mode::Scripted(scenario) => write!(f, " --scenario {scenario:?}"),
             Mode::Lying(voters) => write!(f, " --lying {voters}"),
             Mode::Liveness => write!(f, " --liveness"),
+            Mode::Mistakes => write!(f, " --mistakes"),
+            Mode::Moments => write!(f, " --moments"),
             Mode::Auto(None) => write!(f, " --auto"),
             Mode::Auto(Some(scenario)) => write!(f, " --auto --scenario {scenario:?}"),
         }

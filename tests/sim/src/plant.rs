@@ -6,9 +6,9 @@ use crate::{listed::listed, rpc::Frame};
 use backend::{Batch, Bucket, Op, meta};
 use call::{Status, peer::Request};
 use disk::{OpenMode, small_file};
-use member::{Member, log_writer::LogJob, restart::Opened};
+use member::{Fault, Member, Part, log_writer::LogJob, restart::Opened};
 use proto::{Message, etcdserverpb::WatchResponse, raftpb};
-use server::Exit;
+use server::{Exit, Server};
 use upkeep::repair::Files;
 use wal::Wal;
 
@@ -50,8 +50,12 @@ listed! {
         MarkAfterFailedRead,
         /// A damaged member copies a source without comparing it with the others.
         UnverifiedSource,
-        /// A copied database counts as an independent witness at once.
-        CopyAsWitness,
+        /// A member replaces its database when a majority has another hash.
+        RepairByVote,
+        /// A member installs a snapshot that lacks its own newest write.
+        UncheckedSnapshot,
+        /// A leader repeats none of a follower's committed entries, so equal terms hide another past.
+        NoOverlap,
         /// A follower forwards a proposal again, although the first copy may be committed.
         RepeatedProposal,
         /// A member promises to honor the term tags of proposals, but appends and forwards them in any term.
@@ -164,6 +168,13 @@ impl Plant {
         request
     }
 
+    pub fn fault(&self, server: &Server) -> Option<Fault> {
+        let gives_up = self.bug == Some(Bug::RepairByVote)
+            && server.upkeep().is_outvoted()
+            && server.member().is_published();
+        gives_up.then(|| Fault::Damage { part: Part::Database, evidence: "outvoted".into() })
+    }
+
     pub fn exit(&self, exit: Option<Exit>) -> Option<Exit> {
         exit.filter(|exit| self.bug != Some(Bug::IgnoredRemoval) || *exit != Exit::Removed)
     }
@@ -221,6 +232,9 @@ impl Plant {
     }
 
     pub fn received(&mut self, message: &mut raftpb::Message) {
+        if self.bug == Some(Bug::NoOverlap) && message.r#type() == raftpb::MessageType::MsgAppResp {
+            message.commit = None;
+        }
         if self.bug == Some(Bug::IgnoredTermTag) && message.term_tag().is_some() {
             message.log_term = Some(0);
         }
@@ -251,9 +265,6 @@ impl Plant {
             member.node_mut().set_vote_floor((0, 0));
         }
         self.lacks_database = member.lacks_database();
-        if self.bug == Some(Bug::CopyAsWitness) {
-            member.set_copy_source(None);
-        }
         if self.bug == Some(Bug::HandoverByLogAlone) {
             self.hand_over_by_log_alone(member, now_ms);
         }

@@ -75,10 +75,10 @@ pub enum Effect {
     Respond(RequestId, HttpResponse),
     Notice(Notice),
     Auto(auto::Event),
-    /// The member reports that its keys differ from a peer's, and whether nobody can tell who is right.
-    HashMismatch {
-        is_undecided: bool,
-    },
+    /// The member reports that its keys differ from a peer's.
+    HashMismatch,
+    /// The member has refused a peer's message as unsound.
+    Refused(member::raft::Refused),
     /// The server has exited. This is always the last effect of a process.
     Exit(Exit),
 }
@@ -303,7 +303,7 @@ impl Process {
     fn turn(&mut self, cx: &mut Cx<'_>) -> Result<(), Fault> {
         (self.next_turn, self.host.busy_until) = (None, cx.now);
         let exit = self.server.turn(&mut SimDriver { host: &mut self.host, cx })?;
-        self.host.fault.take().map_or(Ok(()), Err)?;
+        self.host.fault.take().or(cx.plant.fault(&self.server)).map_or(Ok(()), Err)?;
         if let Some(exit) = cx.plant.exit(exit) {
             self.host.log.finish(cx.draw)?;
             self.host.commit.finish(cx.draw)?;

@@ -1,6 +1,6 @@
 //! The result of a run, or the totals of many.
 
-use crate::{exemption::Exemption, lie::Lie, liveness::Ailment, simulation::fault::Fault};
+use crate::{exemption::Exemption, lie::Lie, liveness::Ailment, simulation::fault::Fault, world::Mistake};
 use auto::StepKind;
 use std::collections::BTreeMap;
 
@@ -40,10 +40,17 @@ pub enum Count {
     PassedReadError,
     /// A member has got wrong keys that no file shows.
     WrongData,
-    /// A member has found out by itself that its keys are wrong.
+    /// The operator has found a member that a majority contradicts.
     Outvoted,
-    /// Nobody could tell who is right, so the operator has decided.
-    Undecided,
+    /// A member has exited because the leader has another past.
+    OtherHistory,
+    /// A restored member has exited because other data runs under its cluster's ID.
+    RestoreRefused,
+    /// The operator has refilled the odd members.
+    KeptMajority,
+    /// The operator has restored all members from one.
+    KeptMinority,
+    Mistake(Mistake),
     AllDisksSlow,
     Login,
     /// The quota has refused the put of a probe.

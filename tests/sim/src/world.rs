@@ -10,11 +10,12 @@ mod host;
 mod lasting;
 mod lies;
 mod machines;
+mod mistakes;
 mod plan;
 mod scenarios;
 mod wrong;
 
-pub use self::scenarios::WorldScenario;
+pub use self::{mistakes::Mistake, scenarios::WorldScenario};
 
 use self::{calls::OpenCall, host::Host, plan::Plan};
 use crate::{
@@ -86,6 +87,7 @@ enum Event {
     Wake(Actor),
     Lie,
     StepWallClock,
+    Nothing,
     /// The time of the passing faults is over.
     Close,
 }
@@ -114,6 +116,8 @@ struct World {
     has_lost_majority: bool,
     /// The kinds of message that a scenario keeps from arriving.
     lost_messages: Vec<raftpb::MessageType>,
+    /// Set if an operator makes [`mistakes`]. It replaces the checks of the history.
+    ledger: Option<mistakes::Ledger>,
 }
 
 /// Runs one seed to its end. `adjust` changes the random plan.
@@ -138,6 +142,20 @@ pub fn run(seed: u64, adjust: impl FnOnce(&mut Plan, &mut Rng), bug: Option<Bug>
     world.close();
     world.check_histories();
     world.finish()
+}
+
+/// Runs one seed with an operator's random mistakes, or with volumes that are restored from different moments.
+pub fn run_forked(seed: u64, is_random: bool, bug: Option<Bug>, trace: Trace) -> Report {
+    let mut draw = Rng::new(seed);
+    let mut plan = Plan::draw(&mut draw.fork());
+    plan.add_forks(is_random, &mut draw);
+    let mut world = World::new(plan, bug, draw, trace);
+    if is_random {
+        world.run_mistakes()
+    } else {
+        world.run_different_moments()
+    }
+    world.env.finish()
 }
 
 impl World {
@@ -178,6 +196,7 @@ impl World {
             calls_made: 0,
             has_lost_majority: false,
             lost_messages: Vec::new(),
+            ledger: None,
             plan,
         }
     }
@@ -217,6 +236,14 @@ impl World {
         self.env.at(now + 2 * SECOND, Event::Wake(Actor::Operator));
         self.env.set_timer(SECOND, Timer::Next);
         self.env.at(now + 2 * SECOND, Event::Lie);
+    }
+
+    fn serves(&self, slot: usize) -> bool {
+        self.env.process(slot).is_some_and(|process| process.is_serving())
+    }
+
+    fn is_outvoted(&self, slot: usize) -> bool {
+        self.env.process(slot).is_some_and(|process| process.server.upkeep().is_outvoted())
     }
 
     fn has_users(&self) -> bool {
@@ -297,6 +324,7 @@ impl Simulation for World {
             Event::Wake(actor) => self.wake(actor),
             Event::Lie => self.lie(),
             Event::StepWallClock => self.step_wall_clock(),
+            Event::Nothing => {}
             Event::Close => self.env.closing = true,
         }
     }
@@ -317,7 +345,7 @@ impl Simulation for World {
     }
 
     fn start(&mut self, slot: usize) {
-        if !self.is_up(slot) && !self.hosts[slot].removed {
+        if !self.is_up(slot) && !self.hosts[slot].removed && self.may_start(slot) {
             self.start_member(slot);
         }
     }
@@ -340,6 +368,7 @@ impl Simulation for World {
             Effect::Send(message) => self.send(slot, message),
             Effect::SendSnapshot(job) => self.send_snapshot(slot, job),
             Effect::Exit(exit) => self.exited(slot, exit),
+            Effect::Transmit(call, frame) if self.ledger.is_some() => self.ledger().on_frame(call, &frame),
             Effect::Transmit(..) if self.is_wrong(slot) => {}
             Effect::Transmit(call, frame) => self.answer(slot, call, frame),
             Effect::PeerRequest(request) => self.send_peer_request(slot, request),
@@ -347,7 +376,13 @@ impl Simulation for World {
             // This network knows all members.
             Effect::Auto(auto::Event::Introduce(_)) => {}
             Effect::Auto(event) => panic!("{event:?} without auto"),
-            Effect::HashMismatch { is_undecided } => self.hash_mismatch(slot, is_undecided),
+            Effect::HashMismatch if self.ledger.is_some() => self.ledger().on_alert(slot),
+            Effect::HashMismatch => self.hash_mismatch(slot),
+            // A member of another past may acknowledge entries that its leader lacks.
+            Effect::Refused(_) if self.ledger.is_some() => {}
+            Effect::Refused(refused) => {
+                self.env.fail(format!("m{slot} refuses a correct message: {refused}"))
+            }
             Effect::Notice(notice) => self.notice(slot, &notice),
         }
     }

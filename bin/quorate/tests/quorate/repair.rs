@@ -144,7 +144,7 @@ fn an_emptied_member_refills_itself_if_its_cluster_is_said_to_exist() {
 }
 
 #[test]
-fn an_emptied_first_member_stops_and_rejoins_as_its_last_words_say() {
+fn an_emptied_or_restored_first_member_stops_and_goes_on_as_its_last_words_say() {
     let mut site = filled(1);
     let mut members = vec![site.member(1).entry()];
     let join = |site: &mut Site, n, members: &[String]| {
@@ -164,6 +164,18 @@ fn an_emptied_first_member_stops_and_rejoins_as_its_last_words_say() {
     }
     fs::remove_dir_all(site.dir().join("m1")).unwrap();
     join(&mut site, 1, &members);
+
+    // Restored data is refused only while the others run.
+    site.until("put key changed @1", 0, "OK");
+    site.kill(&[1]);
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    let flags = "--name m1 --data-dir m1 --initial-advertise-peer-urls unix://localhost:21";
+    site.expect(&format!("snapshot restore backup-1 {flags} --initial-cluster {}", members[0]), 0, "");
+    assert!(last_words(&site, 1, "").contains("To use the backup, stop the other members"));
+    site.kill(&[2, 3]);
+    site.start(1, "");
+    site.until("get key @1", 0, VALUE);
+    assert!(!file(&site, 1, "member/stray").exists());
 }
 
 #[test]

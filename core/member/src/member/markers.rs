@@ -30,7 +30,7 @@ pub(super) struct Markers {
     /// True if a snapshot is needed now, for example because the log may name a cluster version that an older release refuses.
     forced: bool,
     /// See [`Member::hold_disk_snapshots`].
-    is_held: bool,
+    held_at: Option<u64>,
     /// The applied index when the in-memory log was last trimmed.
     trimmed_at: u64,
 }
@@ -38,7 +38,7 @@ pub(super) struct Markers {
 impl Markers {
     /// `index` is the index of the log's last marker.
     pub fn new(index: u64, forced: bool) -> Markers {
-        Markers { index, bytes: 0, pending: None, forced, is_held: false, trimmed_at: index }
+        Markers { index, bytes: 0, pending: None, forced, held_at: None, trimmed_at: index }
     }
 
     pub fn index(&self) -> u64 {
@@ -64,12 +64,28 @@ impl Markers {
 impl Member {
     /// Takes no disk snapshot for now, so that a restart begins at the same marker as this process did.
     pub fn hold_disk_snapshots(&mut self) {
-        self.markers.is_held = true;
+        self.markers.held_at = Some(self.markers.index);
     }
 
     /// Ends the hold, and takes a disk snapshot at once.
     pub fn release_disk_snapshots(&mut self) {
-        (self.markers.is_held, self.markers.forced) = (false, true);
+        (self.markers.held_at, self.markers.forced) = (None, true);
+    }
+
+    /// True while the member has restored data, and has logged nothing from a leader.
+    pub fn is_as_restored(&self) -> bool {
+        let node = self.consensus.node();
+        self.markers.held_at.is_some_and(|index| node.persisted_index() <= index)
+    }
+
+    /// Makes raft send a snapshot to a member with an empty log, once the cluster has had a user or a role. Old entries
+    /// may have met the permission checks of another release, so a replay could give other keys.
+    fn prevent_replay(&mut self) {
+        let index = self.queue.applied_index;
+        if self.state.auth().was_changed() && index > 0 && self.consensus.node().term_of(0).is_some() {
+            let snapshot = self.snapshot_at(index);
+            self.consensus.node_mut().compact(1, &snapshot);
+        }
     }
 
     /// Trims the in-memory log and starts a disk snapshot, if either is due.
@@ -78,6 +94,7 @@ impl Member {
         if self.snapshots.installing() {
             return;
         }
+        self.prevent_replay();
         let (bytes, bytes_max) = (self.consensus.node().log_bytes(index), self.settings.log_bytes_max);
         if self.kept_bytes() > bytes_max
             || index.saturating_sub(self.markers.trimmed_at) >= self.settings.trim_entries
@@ -90,7 +107,7 @@ impl Member {
             self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
         let due = index.saturating_sub(self.markers.index) > self.settings.snapshot_entries
             || bytes.saturating_sub(self.markers.bytes) > bytes_max;
-        if !(due || forced) || self.markers.is_held || self.markers.pending.is_some() {
+        if !(due || forced) || self.markers.held_at.is_some() || self.markers.pending.is_some() {
             return;
         }
         out.notices.push(Notice::SnapshotTriggered { applied: index, last: self.markers.index, forced });

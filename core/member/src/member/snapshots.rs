@@ -29,7 +29,6 @@ struct Received {
     /// The persist job that logs its marker.
     job: u64,
     index: u64,
-    source: u64,
     /// `None` once the job has been issued.
     install: Option<InstallJob>,
 }
@@ -47,8 +46,6 @@ pub(super) struct Snapshots {
     received: VecDeque<Received>,
     /// The number of snapshots that this process has installed.
     installed: u64,
-    /// See [`Member::copy_source`].
-    copy_source: Option<u64>,
     /// Set until a snapshot has replaced a damaged database.
     pub(super) lack: Option<Lack>,
 }
@@ -116,15 +113,6 @@ impl Member {
         self.snapshots.installed
     }
 
-    /// The member from which the database was copied, while the copy is unconfirmed. See [`restart::copy_note`].
-    pub fn copy_source(&self) -> Option<u64> {
-        self.snapshots.copy_source
-    }
-
-    pub fn set_copy_source(&mut self, source: Option<u64>) {
-        self.snapshots.copy_source = source;
-    }
-
     pub fn is_sending_snapshot(&self, peer: u64) -> bool {
         self.snapshots.sending.contains(&peer)
     }
@@ -152,11 +140,11 @@ impl Member {
     /// Starts to install a snapshot that raft has accepted. Empties the apply queue, whose entries the snapshot covers.
     pub(super) fn begin_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         self.queue.discard_entries();
-        self.queue_install(job, snapshot, self.consensus.node().snapshot_sender());
+        self.queue_install(job, snapshot);
     }
 
     /// Plans to install a snapshot once the persist job with this number is durable.
-    pub(super) fn queue_install(&mut self, job: u64, snapshot: &raftpb::Snapshot, source: u64) {
+    pub(super) fn queue_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
         let keeps_old = self.lacks_database() && !self.snapshots.installing();
@@ -164,8 +152,8 @@ impl Member {
             lack.offer = None;
         }
         self.markers.received();
-        let install = InstallJob { index, source, options, keeps_old };
-        self.snapshots.received.push_back(Received { job, index, source, install: Some(install) });
+        let install = InstallJob { index, options, keeps_old };
+        self.snapshots.received.push_back(Received { job, index, install: Some(install) });
     }
 
     /// Issues install jobs for the snapshots whose marker is durable.
@@ -185,7 +173,6 @@ impl Member {
         (self.state, self.snapshots.lack) = (state, None);
         self.queue.applied_index = received.index;
         self.snapshots.installed += 1;
-        self.snapshots.copy_source = Some(received.source);
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
         self.restart_compaction(out);
         self.watches.hub.fall_behind(seen);

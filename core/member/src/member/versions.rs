@@ -88,7 +88,9 @@ impl Member {
                 self.ask_versions(out);
             }
         }
-        if !self.versions.published && self.now_ms >= self.versions.publish_again_ms {
+        // Data that is still as restored takes its own published attributes for the sign of another past.
+        if !self.versions.published && self.now_ms >= self.versions.publish_again_ms && !self.is_as_restored()
+        {
             match self.speaks_v2() {
                 Some(v2) => self.publish(v2),
                 None => self.ask_versions(out),

@@ -18,8 +18,6 @@ const OFFER: &[u8] = b"repair";
 pub(super) struct Lack {
     /// An offer whose database is durable here.
     pub offer: Option<raftpb::Snapshot>,
-    /// The member that has sent `offer`.
-    pub source: u64,
     /// True once the marker of `offer` has gone to the log writer.
     pub is_logging: bool,
 }
@@ -65,8 +63,7 @@ impl Member {
     pub(super) fn take_offer(&mut self, message: &raftpb::Message) {
         let is_usable = |snapshot: &&raftpb::Snapshot| index_of(snapshot) >= self.queue.applied_index;
         if let Some(snapshot) = message.snapshot.as_deref().filter(is_usable).filter(|_| self.needs_offer()) {
-            self.snapshots.lack =
-                Some(Lack { offer: Some(snapshot.clone()), source: message.from(), is_logging: false });
+            self.snapshots.lack = Some(Lack { offer: Some(snapshot.clone()), is_logging: false });
         }
     }
 
@@ -130,11 +127,10 @@ impl Member {
     /// Installs the offered database if its marker has become durable.
     pub(super) fn marker_saved(&mut self, index: u64, out: &mut Outputs) {
         let lack = self.snapshots.lack.as_mut().filter(|lack| lack.is_logging);
-        if let Some(Lack { offer, source, .. }) = lack
+        if let Some(Lack { offer, .. }) = lack
             && let Some(offer) = offer.take_if(|offer| index_of(offer) == index)
         {
-            let source = *source;
-            self.queue_install(0, &offer, source);
+            self.queue_install(0, &offer);
             self.open_received(0, out);
         }
     }

@@ -146,7 +146,6 @@ pub struct Node {
     read_indexes: Vec<ReadIndex>,
     doubts: Doubts,
     lateness: Lateness,
-    snapshot_sender: u64,
 }
 
 impl std::fmt::Debug for Node {
@@ -188,7 +187,6 @@ impl Node {
             read_indexes: Vec::new(),
             doubts: Doubts::default(),
             lateness: Lateness::default(),
-            snapshot_sender: 0,
         };
         node.redraw_election_timeout();
         Ok(node)
@@ -254,19 +252,10 @@ impl Node {
             return Ok(());
         }
         self.adopt_commit_of_candidate(&mut message);
-        let (sender, is_snapshot) = (message.from, message.msg_type == eraftpb::MessageType::MsgSnapshot);
-        let committed = self.raw.raft.raft_log.committed;
+        self.overlap_next_append(&mut message);
         self.step_validated(message);
-        if is_snapshot && self.raw.raft.raft_log.committed > committed {
-            self.snapshot_sender = sender;
-        }
         self.redraw_election_timeout();
         Ok(())
-    }
-
-    /// The member whose snapshot raft has accepted last.
-    pub fn snapshot_sender(&self) -> u64 {
-        self.snapshot_sender
     }
 
     fn step_validated(&mut self, message: eraftpb::Message) {

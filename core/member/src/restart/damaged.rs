@@ -135,7 +135,7 @@ pub fn remove_copies(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
 
 /// Moves the log, the database and the snapshots aside. It can be repeated after a crash.
 pub fn set_all_aside(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
-    super::copy_note::remove(disk, layout)?;
+    super::outvoted_note::set(disk, layout, false)?;
     set_aside(disk, &layout.wal_dir, |name| name.ends_with(".wal") || name.ends_with(".wal.broken"))?;
     set_aside(disk, &layout.snap_dir, |name| {
         name == "db" || name.ends_with(".snap") || name.ends_with(".snap.db")

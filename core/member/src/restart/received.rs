@@ -1,8 +1,8 @@
 //! Validates and installs databases received with a snapshot.
 
-use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, copy_note, damaged, open_backend};
+use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend};
 use crate::{outputs::InstallJob, raft};
-use backend::{Bucket, Committer, meta};
+use backend::{Bucket, Committer, ReadTx, meta, row_key::RowKey};
 use disk::Disk;
 use mvcc::{Indexer, SpawnThread};
 use proto::raftpb;
@@ -42,6 +42,22 @@ pub fn check_received(
     Ok(())
 }
 
+/// True if the database of the snapshot at `index` cannot be a later state of `own`: it has another write in place of the
+/// newest one in `own`, or none, although no compaction has reached it.
+pub fn lacks_newest_write(disk: &dyn Disk, layout: &Layout, index: u64, own: &ReadTx) -> Result<bool, Error> {
+    if index <= consistent_index(own)? {
+        return Ok(false);
+    }
+    let mut rows = own.cursor(Bucket::Key.name())?;
+    rows.seek_last()?;
+    let Some((key, row)) = rows.next()? else { return Ok(false) };
+    let received = bolt::Store::read(disk, &layout.received(index), PEEK_CACHE_BYTES)?;
+    Ok(match received.get(Bucket::Key.name(), &key)? {
+        Some(other) => other != row,
+        None => meta::compaction_mark(&received, meta::SCHEDULED_COMPACT)? < Some(RowKey::read(&key)?.main),
+    })
+}
+
 /// Returns the options for opening a snapshot's database.
 pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot) -> state::Options {
     state::Options {
@@ -59,7 +75,7 @@ pub(super) fn take(
     (bolt, beside): (bolt::Options, Option<SpawnThread>),
     index: u64,
 ) -> Result<(Committer, Indexer), Error> {
-    let received: &Path = &layout.snap_dir.join(format!("{index:016x}.snap.db"));
+    let received: &Path = &layout.received(index);
     if !disk.exists(received)? {
         return Err(Error::NoSnapshotDatabase);
     }
@@ -82,7 +98,6 @@ pub fn install(
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
-    copy_note::write(&**disk, layout, job.source)?;
     if job.keeps_old {
         damaged::set_database_aside(&**disk, layout)?;
     }

@@ -102,7 +102,7 @@ fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
     let mut database = layout.backend();
     let mut read_tx = backend.clone();
     if consistent_index(&read_tx)? < snapshot.index() {
-        database = layout.snap_dir.join(format!("{:016x}.snap.db", snapshot.index()));
+        database = layout.received(snapshot.index());
         read_tx = read_database(&**disk, &database)?;
     }
     let wal::Replay { metadata, hard_state, mut entries, end, .. } =

@@ -158,6 +158,14 @@ impl Log<'_> {
     }
 }
 
+/// True if the log shows that its member began without data. That of a restore has a snapshot in the first term. A log
+/// whose beginning has been purged shows neither.
+pub fn began_empty(disk: &dyn Disk, wal_dir: &Path) -> wal::Result<bool> {
+    let snapshots = Wal::valid_snapshots(disk, wal_dir)?;
+    let has_beginning = snapshots.iter().any(|snapshot| snapshot.index() == 0);
+    Ok(has_beginning && snapshots.iter().all(|snapshot| snapshot.term() != EntryId::FIRST.term))
+}
+
 fn ids(members: &[Member]) -> Vec<u64> {
     members.iter().map(|member| member.id).collect()
 }

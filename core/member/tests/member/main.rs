@@ -514,7 +514,7 @@ fn a_received_database_may_be_ahead_of_its_snapshot() {
         let path = layout.snap_dir.join(format!("{index:016x}.snap.db"));
         disk.open(&path, OpenMode::Create).unwrap().write_at(&image(&world), 0).unwrap();
         assert_eq!(check(&disk, &path, index).is_ok(), accepted, "{ahead}");
-        let job = InstallJob { source: 1, index, options: state::Options::default(), keeps_old: false };
+        let job = InstallJob { index, options: state::Options::default(), keeps_old: false };
         let World { committer, member, .. } = world;
         match install(&disk, &layout, committer, bolt::Options::default(), job) {
             Ok((_, state)) => {

@@ -34,6 +34,11 @@ pub trait Driver {
 
     fn execute(&mut self, output: Output);
 
+    /// The member's files, if this driver saves received snapshots there. The server reads a few pages of each.
+    fn files(&self) -> Option<upkeep::repair::Files> {
+        None
+    }
+
     /// Reports a change in the member, for logs and metrics.
     fn notify(&mut self, _notice: Notice, _member: &Member) {}
 

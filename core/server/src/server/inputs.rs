@@ -14,7 +14,7 @@ use api::Api;
 use auto::Rejoin;
 use call::{
     CallId, Event, HttpRequest, Origin,
-    http::{json, method_not_allowed, plain, redirect, text_error},
+    http::{json, method_not_allowed, redirect},
     peer::{RequestId, Versions},
 };
 use member::{Fault, Member, reader::ReadDone};
@@ -107,21 +107,8 @@ impl Server {
     pub(super) fn on_peer_event(&mut self, event: PeerEvent, driver: &mut impl Driver) {
         match event {
             PeerEvent::Messages(_) if self.upkeep.is_suspended(&self.member) => {}
-            PeerEvent::SnapshotReceived { id, .. } if self.upkeep.is_suspended(&self.member) => {
-                driver.execute(Output::Response(id, text_error(503, "another process may be this member")));
-            }
-            PeerEvent::SnapshotReceived { id, ref message }
-                if !self.upkeep.passes(message, &self.member, self.now_ms) =>
-            {
-                driver.execute(Output::Response(id, text_error(503, "this member is being repaired")));
-            }
-            // Otherwise a member with a hung disk would collect databases, each of which it would have to keep.
-            PeerEvent::SnapshotReceived { id, .. } if self.member.installing_index().is_some() => {
-                let response = text_error(503, "this member is still installing an earlier snapshot");
-                driver.execute(Output::Response(id, response));
-            }
             PeerEvent::Messages(mut messages) => {
-                if self.upkeep.repair().is_some() {
+                if !self.upkeep.may_serve() {
                     messages.retain(|message| self.upkeep.passes(message, &self.member, self.now_ms));
                 }
                 messages.iter().for_each(|message| self.caretaker.on_heard(message.from(), self.now_ms));
@@ -130,11 +117,8 @@ impl Server {
                 }
             }
             PeerEvent::SnapshotReceived { id, message } => {
-                let (status, text) = match self.member.step(&message) {
-                    Ok(()) => (204, String::new()),
-                    Err(refused) => (500, format!("failed to process raft message ({refused})\n")),
-                };
-                driver.execute(Output::Response(id, plain(status, "text/plain; charset=utf-8", text)));
+                let response = self.on_snapshot(&message, driver);
+                driver.execute(Output::Response(id, response));
             }
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),

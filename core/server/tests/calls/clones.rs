@@ -3,7 +3,7 @@
 use crate::hosts::{Host, Hosts, like_go, new_cluster, url};
 use auto::Rejoin;
 use disk::sim::SimDisk;
-use member::{Cause, Part};
+use member::{Cause, Fault, Part};
 use server::{Config, Exit};
 use std::sync::Arc;
 
@@ -56,6 +56,35 @@ fn under_auto_a_copy_becomes_a_newcomer() {
     let mut hosts = Hosts::found("abc", with_auto);
     let copy = start_copy(&mut hosts, "abc", "x", with_auto);
     expect_silent_exit(&mut hosts, copy, Exit::Rejoin(Rejoin::Cloned));
+}
+
+fn with_token(config: &mut Config, token: u64) {
+    with_auto(config);
+    config.upkeep.process.token_digest = Some(token);
+    config.caretaker.auto.as_mut().unwrap().token = token.to_string();
+}
+
+#[test]
+fn a_copy_with_another_token_exits_with_its_data_whether_its_original_runs_or_not() {
+    for is_down in [false, true] {
+        let mut hosts = Hosts::found("abc", |config| with_token(config, 1));
+        if is_down {
+            hosts.kill(ORIGINAL);
+        }
+        let copy = start_copy(&mut hosts, "abc", "x", |config| with_token(config, 2));
+        // The original's transport sends it nothing.
+        hosts.all[copy].is_deaf = true;
+        hosts.until(|all| all[copy].end.is_some());
+        assert!(matches!(hosts.all[copy].end, Some(Err(Fault::Copy { .. }))));
+        assert_eq!(hosts.all[copy].damage(), Some(Cause::Environment));
+    }
+}
+
+#[test]
+fn members_at_their_registered_addresses_may_differ_in_their_tokens() {
+    let mut hosts = Hosts::found("abc", |config| with_token(config, config.upkeep.process.number));
+    hosts.pass_seconds(15);
+    assert!(hosts.all.iter().all(|host| host.end.is_none()));
 }
 
 #[test]

@@ -1,7 +1,6 @@
 //! The regular comparison of hashes.
 
-use crate::hosts::{Host, Hosts, like_go};
-use member::{Cause, Part};
+use crate::hosts::{Hosts, like_go, url};
 use proto::etcdserverpb as pb;
 use server::Config;
 
@@ -22,6 +21,10 @@ fn diverged(names: &str, odd: &[usize], configure: impl Fn(&mut Config)) -> Host
 
 fn differing(hosts: &Hosts) -> Vec<usize> {
     hosts.all.iter().map(|host| host.comparisons.last().expect("a round has ended").1).collect()
+}
+
+fn outvoted(hosts: &Hosts) -> Vec<usize> {
+    (0..hosts.all.len()).filter(|host| hosts.all[*host].server.upkeep().is_outvoted()).collect()
 }
 
 /// Asserts that every member reports this many differing peers, keeps its data, and takes writes.
@@ -64,19 +67,17 @@ fn without_an_interval_nothing_is_compared() {
 }
 
 #[test]
-fn the_odd_member_asks_for_a_repair_after_the_second_mismatch() {
+fn the_odd_member_is_outvoted_after_the_second_mismatch() {
     for is_compacted in [false, true] {
         let mut hosts = diverged("abc", &[ODD], checking);
         if is_compacted {
             hosts.call(0, "Compact", &pb::CompactionRequest { revision: 2, physical: true });
         }
         hosts.until(|all| !all[ODD].comparisons.is_empty());
-        assert!(hosts.all[ODD].end.is_none());
+        assert!(outvoted(&hosts).is_empty());
         hosts.pass_seconds(3);
-        assert_eq!(hosts.all[ODD].damage(), Some(Cause::Damage(Part::Database)));
-        hosts.pass_seconds(INTERVAL_S);
-        hosts.put(0, "more");
-        assert!(hosts.all[..ODD].iter().all(|host| host.end.is_none()));
+        assert_eq!(outvoted(&hosts), [ODD]);
+        expect_only_alert(&mut hosts, &[1, 1, 2]);
     }
 }
 
@@ -97,39 +98,22 @@ fn a_member_that_has_missed_the_last_write_does_not_pass_for_lagging() {
     hosts.call(0, "Txn", &pb::TxnRequest { compare: vec![compare], success, failure: Vec::new() });
     hosts.pass_seconds(INTERVAL_S + 5);
     assert_eq!([0, ODD].map(|host| hosts.all[host].member().state().revision()), [3, 2]);
-    assert_eq!(hosts.all[ODD].damage(), Some(Cause::Damage(Part::Database)));
-    assert!(hosts.all[..ODD].iter().all(|host| host.end.is_none()));
+    assert_eq!(outvoted(&hosts), [ODD]);
 }
 
 #[test]
 fn without_a_majority_there_is_only_an_alert() {
-    expect_only_alert(&mut diverged("abc", &[1, 2], checking), &[2, 2, 2]);
+    let mut hosts = diverged("abc", &[1, 2], checking);
+    expect_only_alert(&mut hosts, &[2, 2, 2]);
+    assert!(outvoted(&hosts).is_empty() && hosts.all.iter().all(|host| host.is_undecided));
 }
 
 #[test]
-fn beside_a_go_member_there_is_only_an_alert() {
+fn a_go_member_counts_towards_the_majority() {
     let mut hosts = diverged("abc", &[ODD], checking);
     hosts.all[1].interceptor = like_go;
     expect_only_alert(&mut hosts, &[1, 1, 2]);
     assert_eq!([0, ODD].map(|host| hosts.all[host].server.upkeep().is_outvoted()), [false, true]);
-}
-
-#[test]
-fn with_different_builds_there_is_only_an_alert() {
-    let mut hosts = diverged("abc", &[ODD], |config| {
-        checking(config);
-        config.upkeep.process.build = (config.upkeep.process.number == 0).to_string();
-    });
-    expect_only_alert(&mut hosts, &[1, 1, 2]);
-}
-
-#[test]
-fn etcds_checks_on_any_member_decide_first() {
-    let mut hosts = diverged("abc", &[ODD], |config| {
-        checking(config);
-        config.upkeep.process.has_corruption_checks = config.upkeep.process.number == 1;
-    });
-    expect_only_alert(&mut hosts, &[1, 1, 2]);
 }
 
 #[test]
@@ -140,12 +124,16 @@ fn etcds_periodic_check_raises_an_alarm() {
 }
 
 #[test]
-fn one_member_is_repaired_at_a_time() {
-    let mut hosts = diverged("abcde", &[3, 4], checking);
-    hosts.pass_seconds(3 * INTERVAL_S);
-    let id = |host: &Host| host.member().settings().member_id;
-    let repaired: Vec<u64> = hosts.all.iter().filter(|host| host.end.is_some()).map(id).collect();
-    assert_eq!(repaired, [id(&hosts.all[3]).min(id(&hosts.all[4]))]);
+fn an_outvoted_leader_hands_over_and_stays_outvoted_while_its_peers_are_silent() {
+    let mut hosts = diverged("abc", &[ODD], checking);
+    let id = hosts.all[ODD].member().settings().member_id;
+    hosts.all[0].server.member_mut().transfer_leader(id);
+    hosts.until(|all| all[ODD].member().consensus().is_leader());
+    hosts.until(|all| !all[ODD].member().consensus().is_leader());
+    assert_eq!(hosts.all[ODD].server.upkeep().handover().reason(), Some(upkeep::Reason::Outvoted));
+    (0..ODD).for_each(|host| hosts.kill(host));
+    hosts.pass_seconds(INTERVAL_S);
+    assert_eq!(outvoted(&hosts), [ODD]);
 }
 
 #[test]
@@ -161,34 +149,17 @@ fn a_compaction_at_revision_0_does_not_upset_the_comparison() {
     expect_only_alert(&mut hosts, &[0, 0, 0]);
 }
 
-/// Host 1 is a copy of host 0, and both are wrong in the same way.
 #[test]
-fn a_member_and_its_copy_do_not_outvote_the_third() {
-    let mut hosts = diverged("abc", &[ODD], checking);
-    let source = hosts.all[0].member().settings().member_id;
-    hosts.all[1].server.member_mut().set_copy_source(Some(source));
-    expect_only_alert(&mut hosts, &[1, 1, 2]);
-    assert!(hosts.all.iter().all(|host| host.is_undecided && !host.server.upkeep().is_outvoted()));
-    assert_eq!(hosts.all[1].member().copy_source(), Some(source));
-}
-
-/// Hosts 0 and 1 are wrong in the same way. If host 1 gives its hash and no status, it may be a copy.
-#[test]
-fn a_peer_whose_status_is_lost_is_no_witness() {
-    let mut hosts = diverged("abc", &[ODD], checking);
-    hosts.all[1].interceptor =
-        |request, _| (request.path == messages::process::PATH).then(|| call::http::text_error(503, ""));
-    expect_only_alert(&mut hosts, &[1, 1, 2]);
-    assert!(hosts.all[ODD].is_undecided && !hosts.all[ODD].server.upkeep().is_outvoted());
-}
-
-#[test]
-fn a_copy_is_confirmed_by_a_third_member() {
-    let mut hosts = Hosts::found("abc", checking);
-    let source = hosts.all[0].member().settings().member_id;
-    hosts.all[1].server.member_mut().set_copy_source(Some(source));
-    hosts.until(|all| all[1].member().copy_source().is_none());
-    assert_eq!(hosts.all[1].comparisons, [(2, 0)]);
+fn the_verdict_of_an_earlier_run_holds_until_a_majority_agrees() {
+    for names in ["a", "abc"] {
+        let mut hosts = Hosts::found(names, |config| {
+            checking(config);
+            config.upkeep.findings.is_outvoted = config.upkeep.process.number == 0;
+        });
+        assert_eq!(outvoted(&hosts), [0]);
+        hosts.pass_seconds(1);
+        assert!(outvoted(&hosts).is_empty());
+    }
 }
 
 #[test]
@@ -197,4 +168,22 @@ fn the_alert_ends_when_a_compaction_removes_the_difference() {
     expect_only_alert(&mut hosts, &[2, 2, 2]);
     hosts.call(0, "Compact", &pb::CompactionRequest { revision: 3, physical: true });
     expect_only_alert(&mut hosts, &[0, 0, 0]);
+}
+
+/// A replay could meet other permission checks than the entries did at first.
+#[test]
+fn a_new_member_replays_no_log_that_has_roles() {
+    for has_role in [false, true] {
+        let mut hosts = Hosts::found("a", |_| {});
+        if has_role {
+            hosts.call(0, "RoleAdd", &pb::AuthRoleAddRequest { name: "r".into() });
+        }
+        hosts.call(0, "MemberAdd", &pb::MemberAddRequest { peer_ur_ls: vec![url("b")], is_learner: true });
+        hosts.pass_seconds(1);
+        let id = hosts.all[0].member().state().members().iter().find(|member| member.is_learner).unwrap().id;
+        let new = hosts.join("b", id, |_| {});
+        hosts.pass_seconds(2);
+        assert_eq!(hosts.all[0].snapshots_sent, usize::from(has_role));
+        assert_eq!(hosts.all[new].member().applied_index() == 0, has_role);
+    }
 }

@@ -59,11 +59,12 @@ pub struct Host {
     pub hashes_slowly: bool,
     /// The number of snapshots that the member has logged.
     pub disk_snapshots: usize,
+    pub snapshots_sent: usize,
     /// If set, the host receives its index in place of each `?` that follows `value` in an entry.
     pub garbles_entries: bool,
     /// The number of peers that were compared and that differ, for each comparison of hashes.
     pub comparisons: Vec<(usize, usize)>,
-    /// True if the last comparison could not tell who is right.
+    /// True if the last comparison found no majority.
     pub is_undecided: bool,
     pub space_notices: Vec<upkeep::SpaceNotice>,
 }
@@ -144,6 +145,7 @@ impl Hosts {
             is_deaf: false,
             hashes_slowly: false,
             disk_snapshots: 0,
+            snapshots_sent: 0,
             garbles_entries: false,
             comparisons: Vec::new(),
             is_undecided: false,
@@ -224,6 +226,7 @@ impl Hosts {
             Output::Messages(messages) => messages.into_iter().for_each(|message| self.send(from, message)),
             Output::Request(request) => self.request(from, request),
             Output::Response(id, response) => self.respond(id, Some(response)),
+            Output::Snapshot(_) => self.all[from].snapshots_sent += 1,
             Output::AcceptClients => {
                 let host = &mut self.all[from];
                 (host.accepts_clients, host.began_open) = (true, !host.member().state().auth().is_enabled());

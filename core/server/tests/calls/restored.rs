@@ -1,16 +1,21 @@
 //! Members that were restored from backups.
 
-use crate::hosts::{Hosts, layout, like_go, new_cluster};
+use crate::hosts::{Host, Hosts, layout, like_go, new_cluster};
 use disk::{Disk, OpenMode, sim::SimDisk};
 use member::{
-    Cause, Part,
+    Cause, Fault,
     restart::restored::{self, Log},
 };
 use messages::log::EntryId;
 use proto::etcdserverpb as pb;
 use std::sync::Arc;
 
-const FORGOT_LOG: Option<Cause> = Some(Cause::Damage(Part::Log));
+/// True if the member has exited for the operator to decide. No repair follows such a cause.
+fn has_refused(host: &Host) -> bool {
+    matches!(host.end, Some(Err(Fault::RestoredBesideOthers { .. })))
+        && host.damage() == Some(Cause::Environment)
+        && !host.accepts_clients
+}
 
 /// Returns the database of the first host, once it holds all applied entries.
 fn backup(hosts: &mut Hosts) -> Vec<u8> {
@@ -102,7 +107,7 @@ fn one_member_restored_into_a_running_cluster_never_serves() {
             if has_load { hosts.put(0, "more") } else { hosts.step() }
         }
         let host = &hosts.all[odd];
-        assert_eq!((host.damage(), host.accepts_clients, host.disk_snapshots), (FORGOT_LOG, false, 0));
+        assert!(has_refused(host) && host.disk_snapshots == 0);
     }
 }
 
@@ -112,7 +117,7 @@ fn the_member_with_another_backup_than_the_majority_never_serves() {
     for other in [&["1"][..], &["1", "other"], &["1", "2", "3"]] {
         let mut hosts = restore_all(&[&backup_of(other), &common, &common]);
         hosts.until(|all| all[0].end.is_some() && all[1..].iter().all(|host| host.accepts_clients));
-        assert_eq!((hosts.all[0].damage(), hosts.all[0].accepts_clients), (FORGOT_LOG, false));
+        assert!(has_refused(&hosts.all[0]));
     }
 }
 
@@ -132,28 +137,23 @@ fn backups_that_differ_only_in_leases_are_told_apart() {
     let [none, one, two] = backups_with_leases();
     let mut hosts = restore_all(&[&none, &one, &one]);
     hosts.until(|all| all[0].end.is_some() && all[1..].iter().all(|host| host.accepts_clients));
-    assert_eq!((hosts.all[0].damage(), hosts.all[0].accepts_clients), (FORGOT_LOG, false));
+    assert!(has_refused(&hosts.all[0]));
 
     let mut hosts = restore_all(&[&none, &one, &two]);
     hosts.pass_seconds(90);
-    assert!(hosts.all.iter().all(|host| host.end.is_none() && !host.accepts_clients));
+    assert!(hosts.all.iter().all(|host| has_refused(host) || host.end.is_none() && !host.accepts_clients));
 }
 
 #[test]
 fn a_late_member_is_judged_by_its_leases_after_catching_up() {
     let [none, one, _] = backups_with_leases();
-    for (backup, damage) in [(&one, None), (&none, FORGOT_LOG)] {
+    for (backup, is_equal) in [(&one, true), (&none, false)] {
         let mut hosts = restore_all(&[&one, &one]);
         hosts.until(|all| all.iter().all(|host| host.accepts_clients));
         hosts.call(0, "LeaseGrant", &pb::LeaseGrantRequest { id: 7, ttl: 900 });
         let late = restore(&mut hosts, 'c', backup);
         hosts.until(|all| all[late].accepts_clients || all[late].end.is_some());
-        // A snapshot from the leader would also have made the member equal.
-        let is_equal = hosts.all[late].member().state().leases().len() == 2;
-        assert_eq!(
-            (hosts.all[late].damage(), hosts.all[late].accepts_clients),
-            (damage.filter(|_| !is_equal), is_equal)
-        );
+        assert_eq!((has_refused(&hosts.all[late]), hosts.all[late].accepts_clients), (!is_equal, is_equal));
     }
 }
 
@@ -164,7 +164,7 @@ fn without_an_agreeing_majority_no_member_serves_or_gives_up_its_data() {
         let mut hosts = restore_all(backups);
         hosts.pass_seconds(90);
         for host in &hosts.all {
-            assert!(host.member().is_published() && host.end.is_none());
+            assert!(host.member().is_published() && (host.end.is_none() || has_refused(host)));
             assert_eq!(
                 (host.accepts_clients, host.disk_snapshots),
                 (false, 0),
@@ -181,5 +181,40 @@ fn a_third_member_decides_between_two_backups() {
     hosts.pass_seconds(20);
     restore(&mut hosts, 'c', &old);
     hosts.until(|all| all[0].accepts_clients && all[1].end.is_some() && all[2].accepts_clients);
-    assert_eq!(hosts.all[1].damage(), FORGOT_LOG);
+    assert!(has_refused(&hosts.all[1]));
+}
+
+#[test]
+fn a_restore_host_by_host_takes_nothing_from_the_old_cluster_and_serves_after_the_last_host() {
+    for is_go in [false, true] {
+        let mut hosts = Hosts::found("abc", |_| {});
+        hosts.all.iter_mut().filter(|_| is_go).for_each(|host| host.interceptor = like_go);
+        hosts.put(0, "good");
+        let backup = backup(&mut hosts);
+        hosts.put(0, "wrong");
+        for (old, name) in [(2, 'c'), (1, 'b')] {
+            hosts.kill(old);
+            let new = restore(&mut hosts, name, &backup);
+            hosts.until(|all| all[new].end.is_some());
+            let node = hosts.all[new].member().consensus().node();
+            assert!(has_refused(&hosts.all[new]));
+            assert_eq!((node.status().term, node.last_index()), (1, 3));
+        }
+        hosts.kill(0);
+        let new = ['a', 'b', 'c'].map(|name| restore(&mut hosts, name, &backup));
+        hosts.until(|all| new.iter().all(|host| all[*host].accepts_clients));
+        assert_eq!(new.map(|host| hosts.all[host].member().state().revision()), [2; 3]);
+    }
+}
+
+#[test]
+fn a_restored_member_does_not_hear_a_leader_that_has_shown_no_list() {
+    let mut hosts = Hosts::found("abc", |_| {});
+    let backup = backup(&mut hosts);
+    hosts.kill(2);
+    hosts.all.iter_mut().for_each(|host| host.interceptor = |_, _| Some(call::http::text_error(503, "")));
+    let new = restore(&mut hosts, 'c', &backup);
+    hosts.pass_seconds(10);
+    assert!(hosts.all[new].end.is_none());
+    assert_eq!(hosts.all[new].member().consensus().status().term, 1);
 }

@@ -66,3 +66,15 @@ fn data_that_was_forced_is_never_a_stray() {
     let empty = start_empty(&mut hosts, |config| config.upkeep.process.was_forced = true);
     expect_only_alert(&mut hosts, empty);
 }
+
+#[test]
+fn a_former_stray_is_judged_again_before_it_serves() {
+    let was_stray = |config: &mut Config| config.upkeep.process.was_stray = true;
+    let mut hosts = cluster_without_founder();
+    hosts.pass_seconds(3);
+    let first = start_empty(&mut hosts, was_stray);
+    assert!(matches!(hosts.all[first].end, Some(Ok(Exit::Stray))) && !hosts.all[first].accepts_clients);
+    hosts.kill(2);
+    let second = start_empty(&mut hosts, was_stray);
+    assert!(hosts.all[second].end.is_none() && hosts.all[second].accepts_clients);
+}

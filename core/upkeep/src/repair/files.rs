@@ -9,7 +9,7 @@ use call::peer;
 use disk::{Disk, small_file};
 use member::{
     Cause, Fault, Part,
-    restart::{Layout, checks_note, copy_note, damaged},
+    restart::{Layout, checks_note, damaged, outvoted_note},
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, io, path::PathBuf, sync::Arc};
@@ -219,9 +219,9 @@ impl Files {
         small_file::remove(&*self.disk, &self.failed_read_path()).map(|()| note)
     }
 
-    /// Records [`crate::Event::CopyConfirmed`].
-    pub fn confirm_copy(&self) -> io::Result<()> {
-        copy_note::remove(&*self.disk, &self.layout)
+    /// Records [`crate::Event::Outvoted`].
+    pub fn note_outvoted(&self, is_outvoted: bool) -> io::Result<()> {
+        outvoted_note::set(&*self.disk, &self.layout, is_outvoted)
     }
 
     /// Records [`crate::Event::ChecksChosen`].

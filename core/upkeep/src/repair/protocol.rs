@@ -75,7 +75,7 @@ pub struct Answer {
     pub is_sender_removed: bool,
     /// Set if the answering member is being repaired itself.
     pub step: Option<Step>,
-    /// True if the answering member serves clients, and so has a database to offer.
+    /// True if the answering member serves clients from a database that no majority contradicts.
     pub can_offer: bool,
     /// True while a snapshot is on its way to the sender.
     pub is_sending: bool,

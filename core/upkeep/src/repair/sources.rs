@@ -1,6 +1,6 @@
 //! Compares the hashes of the members that a damaged member could copy, before it takes anything from one.
 //!
-//! The sources whose hash has the most [`witnesses`], and at least two, are *backed*. One whose hash has fewer is
+//! The sources with the most common hash, if they are at least two, are *backed*. One with a rarer hash is
 //! *contradicted*, and stays so until a later comparison backs it. Two sources cannot outvote each other, so they
 //! are compared only after the repair.
 
@@ -8,7 +8,6 @@ use super::contacts::{Contact, Contacts};
 use crate::{
     Context, Outputs, Response,
     survey::{self, Survey},
-    witnesses,
 };
 use messages::process::Status;
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,7 +104,7 @@ impl Sources {
         let reference = by_revision[(by_revision.len() / 2 + self.attempts) % by_revision.len()].clone();
         let peers = up.iter().map(|source| (source.member.id, &source.member.peer_urls[..]));
         let timeout_ms = survey::timeout_for_ms(reference.database_bytes, cx.member);
-        let survey = Survey::start_among(
+        let survey = Survey::start(
             peers,
             (reference.revision, reference.compact_revision?),
             survey::Patience::prompt(timeout_ms),
@@ -121,11 +120,10 @@ impl Sources {
         if let Some(hash) = survey.hashes.get(&reference.member_id).copied() {
             survey.mix_in(&statuses, &reference, hash);
         }
-        let witnesses =
-            |hash: &u32| witnesses::count(survey.members_with(*hash), |id| statuses.get(&id)?.copied_from);
-        let most = survey.hashes.values().map(witnesses).max().unwrap_or(0);
+        let count = |hash: &u32| survey.hashes.values().filter(|other| *other == hash).count();
+        let most = survey.hashes.values().map(count).max().unwrap_or(0);
         for (id, hash) in survey.hashes.iter().filter(|_| most > 1) {
-            if witnesses(hash) == most {
+            if count(hash) == most {
                 self.contradicted.remove(id);
                 self.backed.insert(*id);
             } else if self.contradicted.insert(*id) {

@@ -9,7 +9,7 @@ use super::{
 use call::peer;
 use member::{
     Fault, Part,
-    restart::{self, Bootstrap, Opened, checks_note, copy_note, damaged},
+    restart::{self, Bootstrap, Opened, checks_note, damaged, outvoted_note},
 };
 use proto::raftpb::HardState;
 use wal::Wal;
@@ -32,8 +32,8 @@ pub struct StartOptions {
 pub struct Findings {
     /// Set if the data is damaged.
     pub repair: Option<Plan>,
-    /// See [`member::Member::copy_source`].
-    pub copy_source: Option<u64>,
+    /// See [`outvoted_note`].
+    pub is_outvoted: bool,
     /// The time of this start, if it has read the files after an earlier read had failed.
     pub read_again_unix_ms: Option<u64>,
     /// See [`checks_note`].
@@ -106,7 +106,7 @@ pub fn open(
     }
     let findings = Findings {
         repair,
-        copy_source: copy_note::read(&*files.disk, &files.layout),
+        is_outvoted: outvoted_note::exists(&*files.disk, &files.layout)?,
         read_again_unix_ms: passed.map(|_| options.unix_ms),
         apply_checks: checks_note::read(&*files.disk, &files.layout),
         seeds: options.seeds.clone(),

@@ -36,7 +36,7 @@ impl Support {
         self.reports.retain(|_, report| cx.now_ms - report.at_ms < lifetime_ms);
     }
 
-    /// `own_step` is set if this member is being repaired too. `can_offer` is true if it serves clients.
+    /// `own_step` is set if this member is being repaired too. See [`Answer::can_offer`].
     pub fn answer(
         &mut self,
         request: &HttpRequest,

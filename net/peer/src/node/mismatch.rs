@@ -1,11 +1,16 @@
-//! Tells the operator what to do about a cluster ID mismatch.
+//! Tells the operator what to do about a cluster ID mismatch, and recognizes a copy of a member by its token.
 //!
 //! Both sides of a mismatch see the same rejections, but only one side has the wrong data. The log blames the local
 //! data only if a majority of the configured members responds with the same foreign cluster ID. Incoming requests do
 //! not count towards that majority, because anyone can send them.
 
 use super::context::Context;
-use crate::{Mode, identity::hex};
+use crate::{
+    Mode,
+    identity::{TOKEN, hex, parse_id},
+    throttle::throttled,
+};
+use link::http1::RequestHead;
 use std::time::Duration;
 
 /// How long advice is delayed after a peer's first rejection. The other peers can respond in this time, so that one
@@ -117,4 +122,23 @@ mod tests {
             );
         }
     }
+}
+
+/// True if a caller with this cluster's ID has another token, and is not at its registered URLs.
+pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
+    let digests = cx.config.token_digest.zip(head.header(TOKEN).and_then(parse_id));
+    let sender = head.header("X-Server-From").and_then(parse_id).unwrap_or_default();
+    let urls = head.header("X-PeerURLs").unwrap_or_default();
+    let is_copy = digests.is_some_and(|(own, other)| own != other) && !cx.peers.is_at(sender, urls);
+    if is_copy {
+        throttled!(
+            cx.identity.throttle,
+            sender,
+            warn!(
+                "remote-peer-id":% = hex(sender), "remote-peer-urls" = urls, see = "docs/auto-life.md";
+                "refused a copy of a member: it has another address and another --initial-cluster-token"
+            )
+        );
+    }
+    is_copy
 }

@@ -76,6 +76,11 @@ impl Peers {
         self.known.get(&id).map(|peer| peer.backlog.clone())
     }
 
+    /// True if one of these URLs, which commas separate, is the member's.
+    pub(super) fn is_at(&self, id: u64, urls: &str) -> bool {
+        self.known.get(&id).is_some_and(|peer| urls.split(',').any(|url| peer.urls.contains(url)))
+    }
+
     /// Returns the member's current URL.
     pub(super) fn endpoint(&self, id: u64) -> Option<Endpoint> {
         self.known.get(&id).map(|peer| peer.urls.pick().clone())

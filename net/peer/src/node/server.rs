@@ -293,13 +293,14 @@ fn check_sender(cx: &mut Context, head: &RequestHead) -> Result<u64, HttpRespons
     Err(with_headers(rejection(rejected, cx.config.mode), cluster_header(cx)))
 }
 
-/// Returns a 412 response if the request comes from another cluster or an incompatible version.
+/// Returns a 412 response if the request comes from another cluster, a copy of this one, or an incompatible version.
 fn reject_incompatible(
     cx: &Context,
     head: &RequestHead,
     headers: Vec<(&'static str, String)>,
 ) -> Option<HttpResponse> {
-    let incompatible = cx.identity.check(&head.headers).err()?;
+    let incompatible = cx.identity.check(&head.headers).err();
+    let incompatible = incompatible.or_else(|| mismatch::is_copy(cx, head).then_some(Incompatible::Token))?;
     if incompatible == Incompatible::ClusterId
         && let Some(cluster_id) = head.header(CLUSTER_ID).and_then(parse_id)
     {

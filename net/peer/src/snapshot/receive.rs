@@ -12,7 +12,7 @@ use crate::{
     wire::{FrameError, decode_message},
 };
 use bytes::BytesMut;
-use call::{HttpResponse, http::text_error};
+use call::{HttpResponse, http::text_error, peer::SNAPSHOT_UNWANTED};
 use link::{
     Blocking,
     http1::{Body, Framing, ResponseMode, put_response},
@@ -196,10 +196,16 @@ impl Receiver {
             return text_error(400, "snapshot of another member");
         }
         self.counts.peer(from, |totals| *totals.snapshots_receiving.get_or_insert_default() += 1);
+        let path = saved_path(&self.directory, index_of(&message));
         let response = match self.save(incoming, &message, message_bytes, start) {
             Ok(()) => step(message, saved),
             Err(response) => response,
         };
+        if response.status == SNAPSHOT_UNWANTED
+            && let Err(error) = fs::remove_file(&path)
+        {
+            log::warn!(path:% = path.display(), error:%; "failed to remove a refused snapshot");
+        }
         self.counts.peer(from, |totals| {
             let receiving = totals.snapshots_receiving.get_or_insert_default();
             *receiving = receiving.saturating_sub(1);
@@ -266,6 +272,10 @@ fn step(message: Message, saved: impl FnOnce(Saved)) -> HttpResponse {
     response.unwrap_or_else(|error| text_error(500, &format!("failed to process raft message ({error})")))
 }
 
+fn saved_path(directory: &Path, index: u64) -> PathBuf {
+    directory.join(format!("{index:016x}.snap.db"))
+}
+
 /// Saves the rest of the body. Returns its size in bytes and the time that syncing took.
 fn save(
     incoming: &mut BodyReader,
@@ -277,7 +287,7 @@ fn save(
     let (mut file, temporary) = create(directory).map_err(failed("create a file in", directory))?;
     let saved = copy(incoming, &mut file, &temporary).and_then(|bytes| {
         check(&temporary)?;
-        let name = directory.join(format!("{index:016x}.snap.db"));
+        let name = saved_path(directory, index);
         let start = Instant::now();
         publish(&file, &temporary, &name)?;
         // Sync even if the file existed: an earlier attempt may have ended before this sync.

@@ -64,6 +64,7 @@ impl Member {
             snap_dir: directory.path().to_owned(),
             sync_snap_dir: |directory| std::fs::File::open(directory)?.sync_all(),
             mode: peer::Mode::Manual,
+            token_digest: None,
             seed_urls: Vec::new(),
             queued_bytes_max: usize::MAX,
             non_member_connections_max: NON_MEMBERS_MAX,

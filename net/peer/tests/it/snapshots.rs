@@ -215,3 +215,14 @@ fn a_snapshot_is_refused_until_its_directory_is_synced() {
         assert!(!follower.events.try_iter().any(|event| matches!(event, Event::SnapshotReceived { .. })));
     }
 }
+
+#[test]
+fn only_an_unwanted_database_is_deleted() {
+    for (status, stays) in [(503, true), (call::peer::SNAPSHOT_UNWANTED, false)] {
+        let (leader, follower) = pair();
+        leader.transport.send_snapshot(snapshot(1, 2), image(100));
+        receive(&follower, status);
+        assert!(!sent(&leader));
+        assert_eq!(follower.directory.path().join(NAME).exists(), stays);
+    }
+}

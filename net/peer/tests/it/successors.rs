@@ -1,4 +1,4 @@
-//! A newcomer or another member has the address of a dead member.
+//! A newcomer or another member has the address of a dead member, or a copy has its ID.
 
 use crate::{
     member::{Member, heartbeat},
@@ -27,4 +27,25 @@ fn the_dead_member_stays_unreachable_and_no_sender_is_told_to_stop() {
             });
         }
     }
+}
+
+#[test]
+fn another_token_is_heard_only_at_the_registered_address() {
+    const HOME: &str = "unix://home:0";
+    let any = Address::Tcp("127.0.0.1:0".parse().unwrap());
+    let original = Member::start_with(1, &any, None, |config| config.token_digest = Some(0xa));
+    original.transport.add_peer(2, vec![HOME.to_owned()]);
+    let headers = |token, url| format!("X-Quorate-Token: {token}\r\nX-PeerURLs: {url}\r\n{MEMBER_HEADERS}");
+    let status = |token, url| {
+        exchange(&original, &post("/raft", &headers(token, url), &heartbeat(2, 1).encode_to_vec())).0
+    };
+    assert_eq!(status("b", "unix://away:0"), 412);
+    assert_eq!([status("a", "unix://away:0"), status("b", HOME)], [204, 204]);
+    // A copy that heard of its removal would set its data aside.
+    original.transport.remove_peer(2);
+    let stream = format!(
+        "GET /raft/stream/message/2 HTTP/1.1\r\nConnection: close\r\n{}\r\n",
+        headers("b", "unix://away:0")
+    );
+    assert_eq!(exchange(&original, stream.as_bytes()).0, 412);
 }

@@ -313,8 +313,8 @@ impl Driver for Shell {
                 self.metrics.hash_comparisons.with([]).add(compared as u64);
                 self.metrics.hash_mismatches.with([]).set(differing as i64);
             }
-            Output::Upkeep(upkeep::Event::CopyConfirmed) => {
-                damage::note("a copied database", upkeep::repair::Files::confirm_copy);
+            Output::Upkeep(upkeep::Event::Outvoted(is_outvoted)) => {
+                damage::note("differing data", |files| files.note_outvoted(is_outvoted));
             }
             Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => {
                 damage::note("the Go members' checks", |files| files.note_checks(choice));
@@ -328,6 +328,10 @@ impl Driver for Shell {
             Output::AcceptClients => self.accept_clients(),
             Output::MessageRefused(error) => log::warn!(error:% = error; "failed to process Raft message"),
         }
+    }
+
+    fn files(&self) -> Option<upkeep::repair::Files> {
+        damage::files()
     }
 
     fn notify(&mut self, notice: Notice, member: &Member) {

@@ -89,6 +89,7 @@ pub(super) fn start(
     settings.upkeep.findings = findings;
     settings.upkeep.findings.seeds.extend(remotes.iter().map(|remote| remote.peer_urls.clone()));
     settings.upkeep.process.was_forced = startup::ban::was_forced(&config)?;
+    settings.upkeep.process.was_stray = startup::ban::take_stray_marker(&config)?;
     let server = Server::new(settings, opened.log, opened.state, clock.now_ms())?;
     let peers = Peers::start(&config, server.member(), &remotes, peer_sockets, members.dialer, &rpc)?;
     notices::started(&config, id, alone);

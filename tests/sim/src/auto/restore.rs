@@ -6,14 +6,8 @@ use super::{
     recovery::Recovery,
     safety::ensure,
 };
-use crate::{boot, schedule::MS, simulation::Simulation};
-use disk::{Disk, OpenMode, sim::Crash};
-use member::restart::{
-    InitialMember, NewCluster,
-    restored::{self, Log},
-};
-use messages::log::EntryId;
-use state::State;
+use crate::{backup, schedule::MS, simulation::Simulation};
+use member::restart::{InitialMember, NewCluster};
 use std::error::Error;
 
 impl AutoWorld {
@@ -27,33 +21,23 @@ impl AutoWorld {
     }
 
     fn try_restore(&mut self) -> Result<(), Box<dyn Error>> {
-        let (layout, leader) = (boot::layout(), self.leader().ok_or("there is no leader")?);
+        let leader = self.leader().ok_or("there is no leader")?;
         for slot in 0..self.hosts.len() {
             self.withdraw(slot, Presence::Destroyed);
         }
-        let backup = self.env.machines[leader].disk.open(&layout.backend(), OpenMode::Read)?;
-        let mut bytes = vec![0; backup.len()? as usize];
-        backup.read_at(&mut bytes, 0)?;
+        let database = backup::copy_database(&self.env.machines[leader].disk)?;
 
         let slot = self.add_host(None, None);
-        let disk = self.data_dir(slot).disk;
-        disk.create_dir_all(&layout.snap_dir)?;
-        disk.open(&layout.backend(), OpenMode::Create)?.write_at(&bytes, 0)?;
         let url = if self.env.draw.percent(60) { LOCALHOST.to_owned() } else { self.hosts[slot].url.clone() };
         let member = InitialMember { name: "default".into(), peer_urls: vec![url] };
         let cluster = NewCluster { token: slot.to_string(), name: "default".into(), members: vec![member] };
-        let (members, id, first) = (cluster.members(), cluster.local_id()?, EntryId::FIRST);
-        restored::write_database(&disk, &layout.backend(), &members, first, 0)?;
-        let (dir, snap_dir, segment_bytes) = (&layout.wal_dir, &layout.snap_dir, layout.segment_bytes);
-        Log { dir, snap_dir, segment_bytes, first }.write(&disk, &members, id)?;
-        let read_tx = bolt::Store::read(&*disk, &layout.backend(), 1 << 20)?;
-        let revision = State::open(read_tx, boot::state_options())?.revision();
-        self.env.machines[slot].disk.crash(Crash::KeepUnsynced);
+        backup::restore(&self.env.machines[slot].disk, &database, &cluster)?;
+        let (revision, _) = backup::read_database(&database)?;
         self.env.tell(format_args!("The operator restores revision {revision} on m{slot}."));
 
         self.clients.acknowledged.retain(|(_, written)| *written <= revision);
         self.clusters.values_mut().for_each(|old| old.is_superseded = true);
-        let cluster_id = state::member::cluster_id(&[id]);
+        let cluster_id = state::member::cluster_id(&[cluster.local_id()?]);
         self.clusters.insert(cluster_id, self.new_cluster());
         self.current = Some(cluster_id);
         self.env.start_after(MS, 3 * ELECTION, slot);

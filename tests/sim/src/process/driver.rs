@@ -5,7 +5,7 @@
 //! long entry is applied or in the next turn.
 
 use super::{Cx, Due, Effect, Host};
-use crate::{rpc::Frame, schedule::MS, users};
+use crate::{plant::Bug, rpc::Frame, schedule::MS, users};
 use bytes::Bytes;
 use call::{Outbox, ResponsePart};
 use member::{LongEntry, LongEntryApplied, Member, Notice, raft::Refused};
@@ -64,10 +64,10 @@ impl Driver for SimDriver<'_, '_> {
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),
             Output::Response(id, response) => cx.effects.push(Effect::Respond(id, response)),
             Output::Auto(event) => cx.effects.push(Effect::Auto(event)),
-            Output::Upkeep(upkeep::Event::HashesCompared { differing, is_undecided, .. }) => {
-                cx.effects.extend((differing > 0).then_some(Effect::HashMismatch { is_undecided }));
+            Output::Upkeep(upkeep::Event::HashesCompared { differing, .. }) => {
+                cx.effects.extend((differing > 0).then_some(Effect::HashMismatch));
             }
-            Output::Upkeep(upkeep::Event::CopyConfirmed) => _ = host.files.confirm_copy(),
+            Output::Upkeep(upkeep::Event::Outvoted(is_outvoted)) => _ = host.files.note_outvoted(is_outvoted),
             Output::Upkeep(upkeep::Event::ChecksChosen(choice)) => _ = host.files.note_checks(choice),
             Output::Upkeep(upkeep::Event::Introduce(members)) => {
                 cx.effects.push(Effect::Auto(auto::Event::Introduce(members)))
@@ -84,8 +84,12 @@ impl Driver for SimDriver<'_, '_> {
             // The leader refuses a new member's proposals until it has applied that member's addition. This is
             // harmless, because the member proposes again.
             Output::MessageRefused(Refused::Proposal { .. }) => {}
-            Output::MessageRefused(refused) => panic!("a correct peer's message was refused: {refused:?}"),
+            Output::MessageRefused(refused) => cx.effects.push(Effect::Refused(refused)),
         }
+    }
+
+    fn files(&self) -> Option<upkeep::repair::Files> {
+        (self.cx.plant.bug != Some(Bug::UncheckedSnapshot)).then(|| self.host.files.clone())
     }
 
     fn notify(&mut self, notice: Notice, _: &Member) {

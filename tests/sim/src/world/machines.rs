@@ -88,14 +88,25 @@ impl World {
         if let Some(step) = step {
             self.env.tell(format_args!("m{slot} repairs itself: {step}."));
         }
-        self.check_start(slot);
+        match self.ledger {
+            None => self.check_start(slot),
+            Some(_) if is_refill && revision == 1 => self.check_replacement(slot),
+            Some(_) => {}
+        }
         self.observe(slot);
         self.effects(slot, effects);
     }
 
     /// Handles the fault of a running process as the production driver does: damage is marked, and the member restarts.
     pub(super) fn faulted(&mut self, slot: usize, fault: &Fault) {
-        self.check_surrender(slot, fault);
+        if self.ledger.is_some() {
+            return self.faulted_after_mistake(slot, fault);
+        }
+        if matches!(fault, Fault::OtherHistory(_)) && self.was_any_wrong() {
+            // A snapshot has another value in place of the member's newest write.
+            self.hash_mismatch(slot);
+            return self.stop(slot, Crash::Killed, Some(1000 * MS));
+        }
         let process = self.env.process(slot).filter(|_| self.hosts[slot].was_damaged);
         match process.map(|process| process.record_damage(fault)) {
             Some(Ok(true)) => {
@@ -154,6 +165,7 @@ impl World {
             self.peer_event(to, PeerEvent::TermTags { id: message.from(), honored: self.honors_tags(from) });
         }
         self.note_candidate(to, &message);
+        self.ledger.iter().for_each(|ledger| ledger.distort(to, &mut message));
         self.env.machines[to].plant.received(&mut message);
         self.peer_event(to, PeerEvent::Connected(message.from()));
         let event = match message.r#type() {
@@ -301,7 +313,10 @@ impl World {
         match evidence::history(process.server.member_mut().state_mut(), host.noted + 1) {
             Ok(changes) => {
                 host.noted = revision;
-                self.env.evidence.note_all(&host.boot.name, changes, self.env.now);
+                match &mut self.ledger {
+                    Some(ledger) => ledger.on_applied(slot, changes),
+                    None => self.env.evidence.note_all(&host.boot.name, changes, self.env.now),
+                }
             }
             Err(error) => self.faulted(slot, &state::Error::from_mvcc(error).into()),
         }
@@ -310,6 +325,7 @@ impl World {
     pub(super) fn notice(&mut self, slot: usize, notice: &Notice) {
         self.env.note(slot, notice);
         match notice {
+            Notice::SnapshotInstalled { .. } if self.ledger.is_some() => self.check_replacement(slot),
             // The store was replaced, so record its whole history again.
             Notice::SnapshotInstalled { index } => {
                 self.hosts[slot].noted = 0;

@@ -132,6 +132,24 @@ impl Plan {
         self.liveness = Some(liveness);
     }
 
+    /// Prepares a run whose history forks. In half of them, the leader can always send its whole log.
+    pub fn add_forks(&mut self, is_random: bool, draw: &mut Rng) {
+        self.initial_members = if is_random && draw.percent(25) { 5 } else { 3 };
+        self.corruption_checks = Intervals::default();
+        self.common.voters_die = false;
+        let passing =
+            [Fault::Kill, Fault::PowerLoss, Fault::Partition, Fault::IsolateLeader, Fault::BrokenLink];
+        self.common.faults.retain(|fault| passing.contains(fault));
+        self.common.pause_between_faults = 8 * SECOND;
+        if !is_random {
+            self.common.link_quality = LinkQuality::RELIABLE;
+        }
+        if draw.percent(50) {
+            self.keep_log_in_memory();
+            self.common.limits.snapshot_entries = 100_000;
+        }
+    }
+
     /// The number of voters below which the operator removes none.
     pub fn voters_min(&self) -> usize {
         if self.lies.is_empty() { 2 } else { 4 }
@@ -219,7 +237,6 @@ impl Plan {
                 (self.initial_members, self.reconfigures, self.lies) = (3, false, vec![Lie::PassingReadError])
             }
             Bug::UnverifiedSource => self.add_scenario(WorldScenario::WrongLeaderOfFive),
-            Bug::CopyAsWitness => self.add_scenario(WorldScenario::WrongLeaderOfThree),
             Bug::RepeatedProposal => {
                 (self.initial_members, self.common.link_quality.repeated_permille) = (3, 20)
             }

@@ -1,11 +1,11 @@
 //! Members whose keys are wrong, although their files pass every check.
 //!
-//! No member can know that at once, so the simulation keeps clients away from such a member, and the run goes on. A right
-//! member must never give up its keys. In the end the wrong ones must have repaired themselves, or have raised the alert
-//! that nobody can tell who is right. The operator then has them fetch a database.
+//! No member can know that at once, so the simulation keeps clients away from such a member, and the run goes on. In the
+//! end an alert must have been raised. The operator answers it, and has the wrong members fetch a database.
 
 use super::World;
 use crate::{
+    boot,
     exemption::Exemption,
     lie,
     report::Count,
@@ -13,11 +13,11 @@ use crate::{
     simulation::Simulation,
 };
 use disk::sim::Crash;
-use member::{Fault, Part};
+use member::restart::outvoted_note;
 use mvcc::{HashJob, HashKv};
 use std::collections::BTreeMap;
 
-/// The time in which two wrong members must have repaired themselves, one after the other.
+/// The time in which a difference must have raised an alert, and that in which the operator's remedy must have worked.
 const REPAIRED_WITHIN: Micros = 60 * SECOND;
 
 #[derive(Debug, Default)]
@@ -26,9 +26,10 @@ pub struct Wrongness {
     pub is_wrong: bool,
     /// True if an earlier state of the disk may be wrong.
     pub was_wrong: bool,
+    pub has_installed_wrong: bool,
     /// Whether each received snapshot is wrong, by its index.
     received: BTreeMap<u64, bool>,
-    /// True if the member has reported that nobody can tell who is right.
+    /// True if the member has reported a difference.
     has_alerted: bool,
 }
 
@@ -46,7 +47,7 @@ impl World {
             self.hosts.iter().filter(|host| host.is_suspect()).count() > self.suspects_max();
     }
 
-    /// Raft takes any snapshot from its leader, so a wrong one spreads.
+    /// A member that is behind cannot tell that a snapshot is wrong, so it spreads.
     pub(super) fn snapshot_arrived(&mut self, slot: usize, index: u64, is_wrong: bool) {
         self.hosts[slot].wrongness.received.insert(index, is_wrong);
         if is_wrong {
@@ -57,61 +58,67 @@ impl World {
     pub(super) fn snapshot_installed(&mut self, slot: usize, index: u64) {
         let wrongness = &mut self.hosts[slot].wrongness;
         wrongness.received = wrongness.received.split_off(&index);
+        wrongness.has_installed_wrong |= wrongness.received.get(&index) == Some(&true);
         wrongness.is_wrong = wrongness.received.values().any(|is_wrong| *is_wrong);
     }
 
-    pub(super) fn hash_mismatch(&mut self, slot: usize, is_undecided: bool) {
-        self.hosts[slot].wrongness.has_alerted |= is_undecided;
-        if !self.hosts.iter().any(|host| host.wrongness.was_wrong) {
+    pub(super) fn was_any_wrong(&self) -> bool {
+        self.hosts.iter().any(|host| host.wrongness.was_wrong)
+    }
+
+    pub(super) fn hash_mismatch(&mut self, slot: usize) {
+        self.hosts[slot].wrongness.has_alerted = true;
+        if !self.was_any_wrong() {
             self.env.fail(format!("m{slot} reports a hash mismatch"));
         }
     }
 
-    /// Checks a fault that ends a run of the member on `slot`.
-    pub(super) fn check_surrender(&mut self, slot: usize, fault: &Fault) {
-        if !matches!(fault, Fault::Damage { part: Part::Database, .. }) {
-            return;
-        }
-        self.env.count(Count::Outvoted);
-        if !self.hosts[slot].is_suspect() {
-            self.env.fail(format!("m{slot} gives up its right keys: {fault}"));
-        }
-    }
-
-    /// Waits until no member is wrong any more.
+    /// Waits for the alert, and answers it.
     pub(super) fn settle_wrong_members(&mut self) {
-        if self.wrong_members().is_empty() || self.until(REPAIRED_WITHIN, World::clear_wrong_members).is_ok()
-        {
+        if !self.was_any_wrong() {
             return;
         }
+        self.hosts.iter_mut().for_each(|host| host.wrongness.has_alerted = false);
+        let noticed = self.until(REPAIRED_WITHIN, |world| {
+            let alerts = |slot: usize| world.hosts[slot].wrongness.has_alerted || world.is_outvoted(slot);
+            let has_alert = (0..world.hosts.len()).any(alerts);
+            world
+                .clear_wrong_members()
+                .or_else(|wrong| if has_alert { Ok(()) } else { Err(wrong + " in silence") })
+        });
+        let Err(missing) = noticed.and_then(|()| self.keep_right_members()) else { return };
         let is_repairing =
             |slot: &usize| self.env.process(*slot).is_none_or(|process| process.repair_step().is_some());
-        let (wrong, members) = (self.wrong_members(), self.members());
-        let right: Vec<usize> = members.iter().copied().filter(|slot| !wrong.contains(slot)).collect();
-        if self.has_lost_majority && (right.is_empty() || members.iter().any(is_repairing)) {
+        let members = self.members();
+        if self.has_lost_majority
+            && (members.iter().all(|slot| self.is_wrong(*slot)) || members.iter().any(is_repairing))
+        {
             return self.env.exempt(Exemption::NoIntactMajority);
         }
-        let is_witness = |slot: &&usize| {
-            let is_voter = |member: &member::Member| {
-                member.state().members().voters().any(|voter| voter.id == member.settings().member_id)
-            };
-            self.env.member(**slot).is_some_and(|member| is_voter(member) && member.copy_source().is_none())
-        };
-        if right.iter().filter(is_witness).count() > members.len() / 2 {
-            return self.env.fail(format!("the members {wrong:?} stay wrong, though a majority is right"));
-        }
-        if !right.iter().any(|slot| self.hosts[*slot].wrongness.has_alerted) {
-            return self.env.fail(format!("the members {wrong:?} differ in silence"));
-        }
-        self.env.count(Count::Undecided);
+        self.env.fail(format!("not right {missing}"));
+    }
+
+    fn keep_right_members(&mut self) -> Result<(), String> {
+        // Snapshots that are on their way may spread the wrong keys further.
+        self.run_for(5 * SECOND);
+        let wrong = self.wrong_members();
         self.env.tell(format_args!("The operator makes the members {wrong:?} fetch a database."));
-        for slot in wrong {
-            self.stop_if_up(slot, Crash::Killed, MS);
-            lie::overwrite_meta_pages(&self.env.machines[slot].disk).expect("all faults have ended");
+        for slot in 0..self.hosts.len() {
+            let is_outvoted = self.is_outvoted(slot);
+            self.env.report.add(Count::Outvoted, is_outvoted.into());
+            if is_outvoted || wrong.contains(&slot) {
+                self.stop_if_up(slot, Crash::Killed, MS);
+            }
+            let disk = &self.env.machines[slot].disk;
+            let done = match wrong.contains(&slot) {
+                true => lie::overwrite_meta_pages(disk),
+                false => outvoted_note::set(disk, &boot::layout(), false),
+            };
+            done.or_else(|error| {
+                if error.kind() == std::io::ErrorKind::NotFound { Ok(()) } else { Err(error.to_string()) }
+            })?;
         }
-        if let Err(missing) = self.until(REPAIRED_WITHIN, World::clear_wrong_members) {
-            self.env.fail(format!("not right {missing}"));
-        }
+        self.until(REPAIRED_WITHIN, World::clear_wrong_members)
     }
 
     fn wrong_members(&self) -> Vec<usize> {

@@ -6,6 +6,7 @@
 mod auto;
 mod lies;
 mod liveness;
+mod mistakes;
 mod planted;
 
 use sim::{Count, Fault, Mode, Print, Report, WorldScenario};
@@ -112,7 +113,7 @@ fn a_leader_that_gets_its_database_expires_leases() {
 }
 
 #[test]
-fn a_copy_of_a_wrong_leader_outvotes_nobody() {
+fn the_right_keys_outlast_a_wrong_leader_and_its_copy() {
     play(WorldScenario::WrongLeaderOfThree);
 }
 

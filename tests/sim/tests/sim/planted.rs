@@ -40,7 +40,10 @@ fn searches(bug: Bug) -> Vec<Search> {
         Bug::DamagedMemberVotes | Bug::MarkClearedEarly => search(300, &["though it once had"]),
         Bug::MarkAfterFailedRead => search(20, &["log damaged, waiting for a majority"]),
         Bug::UnverifiedSource => search(20, &["a source that the others contradict"]),
-        Bug::CopyAsWitness => search(20, &["gives up its right keys"]),
+        Bug::RepairByVote => Search { mode: Mode::Mistakes, ..search(200, &["discards the last copy"]) },
+        Bug::UncheckedSnapshot | Bug::NoOverlap => {
+            Search { mode: Mode::Moments, ..search(100, &["data of the other past"]) }
+        }
         Bug::PartialList => search(200, &["two clusters"]),
         Bug::EarlyRemoval => search(200, &["removed without a successor that has caught up"]),
         Bug::CountedLearner => search(200, &["the other voters are no quorum"]),

@@ -12,6 +12,8 @@ use raft::eraftpb::{Entry, Message, MessageType};
 const OUTLASTED_TIMEOUTS: usize = 3;
 /// Election timeouts for which the node gives the leader no new vote, so that another member can win.
 const NO_VOTE_TIMEOUTS: usize = 10;
+/// Committed entries that a leader sends again. One would not do, since each term begins with an empty entry.
+const OVERLAP_ENTRIES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conflict {
@@ -60,12 +62,33 @@ impl Node {
         let Some(index) = is_current_append.then(|| self.contradicted_index(message)).flatten() else {
             return false;
         };
+        self.shun(leader, term, index);
+        true
+    }
+
+    /// Ignores the leader of this term from now on, because it contradicts what this node has committed up to `index`.
+    pub fn shun(&mut self, leader: u64, term: u64, index: u64) {
+        if self.doubts.conflict.is_some_and(|known| (known.leader, known.term) == (leader, term)) {
+            return;
+        }
         log::error!(
             "leader-member-id":% = notation::hex(leader), term, index, see = "docs/recovery.md";
             "the leader's log contradicts a committed entry of this member; ignoring that leader"
         );
         self.doubts.conflict = Some(Conflict { leader, index, term, age: 0, age_at_heartbeat: 0 });
-        true
+    }
+
+    /// Makes a leader go back a little further than a follower's first rejection asks for, so that the follower can compare
+    /// its last committed entries. Two pasts often have the same terms. Go etcd compares nothing, and tells no commit index.
+    pub(super) fn overlap_next_append(&self, response: &mut Message) {
+        if response.reject
+            && response.msg_type == MessageType::MsgAppendResponse
+            && response.commit > 0
+            && self.raw.raft.prs().get(response.from).is_some_and(|peer| peer.matched == 0)
+        {
+            let earlier = response.commit.saturating_sub(OVERLAP_ENTRIES).max(self.raw.store().compacted());
+            response.reject_hint = response.reject_hint.min(earlier);
+        }
     }
 
     fn contradicted_index(&self, append: &Message) -> Option<u64> {

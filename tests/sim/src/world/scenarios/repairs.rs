@@ -12,13 +12,8 @@ use proto::raftpb::MessageType;
 use upkeep::repair::Step;
 
 impl World {
-    fn serves(&self, slot: usize) -> bool {
-        self.env.process(slot).is_some_and(|process| process.is_serving())
-    }
-
     pub(super) fn repair_under_wrong_leader(&mut self, wrong: usize, damaged: usize) -> Result<(), String> {
         self.run_for(SECOND);
-        // No member repairs itself by its hash while a voter is down.
         self.stop(damaged, Crash::Killed, None);
         self.stop(wrong, Crash::Killed, None);
         if !lie::change_value(&self.env.machines[wrong].disk, &mut self.env.draw)
@@ -44,8 +39,7 @@ impl World {
         }
         self.start(damaged);
         self.cue("the repair", |world| world.serves(damaged))?;
-        let source = self.env.member(damaged).and_then(|member| member.copy_source());
-        if self.hosts.len() > 3 && source == Some(self.hosts[wrong].member_id) {
+        if self.hosts.len() > 3 && self.hosts[damaged].wrongness.has_installed_wrong {
             return Err("the member has copied a source that the others contradict".into());
         }
         Ok(())

@@ -1,0 +1,56 @@
+//! Keeps restored data away from a cluster that has gone on without the restore.
+//!
+//! A restore lists its members without client URLs. So a peer that has some for this member has another past. The member
+//! hears only the peers that have shown a list without them. Go etcd serves that list too.
+
+use crate::{Context, Outputs, Response, clones, status, survey};
+use member::{Fault, Member};
+use std::collections::{BTreeMap, BTreeSet};
+
+#[derive(Debug, Default)]
+pub(super) struct Seat {
+    /// The peers by the token of their request.
+    pending: BTreeMap<u64, u64>,
+    next_ask_ms: u64,
+    /// The peers in whose cluster this member has never run.
+    unused_at: BTreeSet<u64>,
+    used_at: BTreeSet<u64>,
+}
+
+impl Seat {
+    /// A member that was added after the restore is known only through the other peers.
+    pub fn hears(&self, id: u64, member: &Member) -> bool {
+        self.unused_at.contains(&id)
+            || !self.unused_at.is_empty() && member.state().members().get(id).is_none()
+    }
+
+    pub fn advance(&mut self, cx: &Context<'_>, out: &mut Outputs) -> Result<(), Fault> {
+        if !self.used_at.is_empty() {
+            return Err(Fault::RestoredBesideOthers {
+                peers: survey::names(self.used_at.clone(), cx.member),
+            });
+        }
+        let member::Settings { member_id, election_ms, request_timeout_ms, .. } = *cx.member.settings();
+        if cx.now_ms < self.next_ask_ms {
+            return Ok(());
+        }
+        self.next_ask_ms = cx.now_ms + election_ms / 10;
+        for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
+            if !self.unused_at.contains(&peer.id) && self.pending.values().all(|id| *id != peer.id) {
+                let (urls, path) = (&peer.peer_urls, clones::MEMBERS_PATH);
+                self.pending
+                    .insert(status::get(urls, path, String::new(), request_timeout_ms, cx, out), peer.id);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn on_response(&mut self, token: u64, response: &Response, member: &Member) {
+        let Some(peer) = self.pending.remove(&token) else { return };
+        let member::Settings { cluster_id, member_id, .. } = *member.settings();
+        if let Some(own) = clones::listed(response, (cluster_id, member_id)) {
+            let peers = if own.client_urls.is_empty() { &mut self.unused_at } else { &mut self.used_at };
+            peers.insert(peer);
+        }
+    }
+}

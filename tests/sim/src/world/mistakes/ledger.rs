@@ -1,0 +1,156 @@
+//! Knows which members hold each acknowledged write, and checks that none gives up the last copy by itself.
+
+use super::World;
+use crate::{
+    evidence::Changes,
+    exemption::Exemption,
+    report::Count,
+    rpc::{CallId, Frame, Request, call_id},
+    schedule::{MS, Micros, SECOND},
+    simulation::Simulation,
+    world::Event,
+};
+use disk::sim::Crash;
+use member::Fault;
+use proto::{etcdserverpb as pb, raftpb};
+use std::{collections::BTreeSet, mem::take};
+
+/// Each write has a number, which is also its key.
+pub type Writes = BTreeSet<u64>;
+
+/// A member with the shared bug stores the second value in place of the first.
+const TRICKY: &[u8] = b"right";
+const WRONG: &[u8] = b"wrong";
+
+#[derive(Debug, Default)]
+pub struct Copy {
+    /// The writes that the member has applied rightly.
+    pub writes: Writes,
+    pub has_bug: bool,
+    pub is_held: bool,
+    pub has_alerted: bool,
+    /// True from a fault that counts as damage until the member has given up its data.
+    pub is_marked: bool,
+}
+
+#[derive(Debug)]
+pub struct Ledger {
+    pub(super) copies: Vec<Copy>,
+    acknowledged: Writes,
+    /// True once the shared bug is gone. Logs keep what it has written.
+    pub(super) is_bug_mended: bool,
+}
+
+pub fn right_writes(changes: Changes) -> Writes {
+    let right = changes.into_iter().filter(|(_, change)| change.value.as_deref() != Some(WRONG));
+    right.map(|(_, change)| String::from_utf8_lossy(&change.key).parse().expect("a number")).collect()
+}
+
+impl Ledger {
+    pub(super) fn new(members: usize) -> Ledger {
+        Ledger {
+            copies: (0..members).map(|_| Copy::default()).collect(),
+            acknowledged: Writes::new(),
+            is_bug_mended: false,
+        }
+    }
+
+    pub fn on_frame(&mut self, call: CallId, frame: &Frame) {
+        self.acknowledged.extend(matches!(frame, Frame::Reply(_)).then_some(call.connection));
+    }
+
+    pub fn on_applied(&mut self, slot: usize, changes: Changes) {
+        self.copies[slot].writes.extend(right_writes(changes));
+    }
+
+    pub fn on_alert(&mut self, slot: usize) {
+        self.copies[slot].has_alerted = true;
+    }
+
+    /// Imitates the shared bug in the entries that arrive at a member.
+    pub fn distort(&self, to: usize, message: &mut raftpb::Message) {
+        if self.is_bug_mended {
+            return;
+        }
+        let (old, new) = if self.copies[to].has_bug { (TRICKY, WRONG) } else { (WRONG, TRICKY) };
+        for entry in &mut message.entries {
+            if let Some(at) = entry.data().windows(old.len()).position(|window| window == old) {
+                entry.data =
+                    Some([&entry.data()[..at], new, &entry.data()[at + old.len()..]].concat().into());
+            }
+        }
+    }
+}
+
+impl World {
+    pub(in crate::world) fn ledger(&mut self) -> &mut Ledger {
+        self.ledger.as_mut().expect("a run with mistakes")
+    }
+
+    pub(super) fn writes_of(&mut self, slot: usize) -> Writes {
+        self.ledger().copies[slot].writes.clone()
+    }
+
+    pub(super) fn write_for(&mut self, duration: Micros) {
+        let end = self.env.now + duration;
+        while self.env.now < end && !self.env.is_over() {
+            let serving: Vec<usize> = self.slots().filter(|slot| self.serves(*slot)).collect();
+            if let Some(slot) = self.env.draw.try_pick(&serving).copied() {
+                self.write(slot);
+            }
+            // Time must pass even if all members are down.
+            let pause = self.env.draw.between(MS, 400 * MS);
+            self.env.at(self.env.now + pause, Event::Nothing);
+            self.run_for(pause);
+        }
+    }
+
+    fn write(&mut self, slot: usize) {
+        self.calls_made += 1;
+        let tricky = if self.ledger().copies[slot].has_bug { WRONG } else { TRICKY };
+        let value = if self.env.draw.percent(20) { tricky } else { b"plain" };
+        let key = self.calls_made.to_string().into();
+        let request = Request::Put(pb::PutRequest { key, value: value.into(), ..Default::default() });
+        let method = self.methods.iter().position(|method| method.path == request.path()).expect("a method");
+        let id = call_id(self.calls_made);
+        let event = call::Event::Call { id, method, metadata: Default::default(), body: request.body() };
+        self.with_process(slot, |process, cx| process.on_client_event(event, cx));
+    }
+
+    /// A member may exit for a person to decide, or repair itself. Its service manager starts it again.
+    pub(in crate::world) fn faulted_after_mistake(&mut self, slot: usize, fault: &Fault) {
+        let process = self.env.process(slot).expect("its fault");
+        match fault {
+            Fault::OtherHistory(_) => self.env.count(Count::OtherHistory),
+            Fault::RestoredBesideOthers { .. } => self.env.count(Count::RestoreRefused),
+            Fault::Damage { .. } if process.member().is_as_restored() => {
+                return self.env.fail(format!("m{slot} takes restored data for damage: {fault}"));
+            }
+            Fault::Damage { .. } if process.record_damage(fault).is_ok() => {
+                self.ledger().copies[slot].is_marked = true
+            }
+            _ => return self.failed(slot, fault),
+        }
+        self.env.tell(format_args!("m{slot} exits ({fault})."));
+        self.stop(slot, Crash::Killed, Some(2 * SECOND));
+    }
+
+    /// Call this when a snapshot or an empty database has taken the place of the member's.
+    pub(in crate::world) fn check_replacement(&mut self, slot: usize) {
+        let Copy { writes, is_marked, .. } = &mut self.ledger().copies[slot];
+        let (mut lost, is_repair) = (take(writes), take(is_marked));
+        self.hosts[slot].noted = 0;
+        self.observe(slot);
+        let Ledger { copies, acknowledged, .. } = self.ledger();
+        lost.retain(|write| {
+            acknowledged.contains(write) && copies.iter().all(|copy| !copy.writes.contains(write))
+        });
+        match lost.first() {
+            Some(write) if is_repair || self.is_outvoted(slot) => {
+                self.env.fail(format!("m{slot} discards the last copy of the write {write}"))
+            }
+            Some(_) => self.env.exempt(Exemption::SnapshotBeforeVerdict),
+            None => {}
+        }
+    }
+}
