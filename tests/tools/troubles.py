@@ -19,6 +19,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import causes
+import sides
 from certificates import issue, plan_tls
 from kit import until
 from kit.cluster import Member
@@ -170,34 +171,6 @@ def false_corruption_alarm(cluster: Patient) -> None:
     urllib.request.urlopen(f"{cluster['m1'].url}/v3/maintenance/alarm", alarm.encode(), timeout=10).close()
     cluster.cure("alarm-corrupt", 2)
     cluster.ctl("put", "key", "value")
-
-
-def different_data(cluster: Patient) -> None:
-    # Quorate would notice a changed page by its checksum, and repair it. The pages of Go etcd have none.
-    for member in cluster.plan(3):
-        member.program, member.variables = ORACLE / "etcd", {"ETCD_QUORATE_HASH_CHECK_INTERVAL": "0"}
-    cluster.launch()
-    cluster.ctl("put", "key", "right")
-    database = cluster["m3"].data / "member/snap/db"
-    until("the file has the value", lambda: b"right" in database.read_bytes())
-    time.sleep(1)
-    for member in cluster.members.values():
-        member.kill()
-        member.program = cluster.program
-    database.write_bytes(database.read_bytes().replace(b"right", b"wrong"))
-    cluster.launch()
-    stop, replace, _ = cluster.await_finding("hash-mismatch", 2).steps("critical hash-mismatch")
-    odd = cluster[re.match(r"Stop (m\d)", stop)[1]]
-    odd.kill()
-    shutil.rmtree(odd.data)
-    output = cluster.directory / "replace.log"
-    replacing = cluster.spawn(command(replace), output)
-    until("the settings are printed", lambda: "existing" in output.read_text())
-    odd.set("initial-cluster-state=existing")
-    odd.restart()
-    assert replacing.wait(60) == 0
-    cluster.await_health()
-    assert cluster.must(["etcdctl", *cluster.flags("m3"), "get", "key", "--print-value-only"]) == "right\n"
 
 
 def certificate_expires(cluster: Patient) -> None:
@@ -399,11 +372,11 @@ def migration(cluster: Patient) -> None:
 
 
 # The longest come first.
-TROUBLES = [backup_stops, slow_network, leader_pauses, different_data, member_frozen, member_down, quorum_lost,
+TROUBLES = [backup_stops, slow_network, leader_pauses, *sides.TROUBLES, member_frozen, member_down, quorum_lost,
             quorum_lost_with_users, full_of_history, full_of_keys, nearly_full, unequal_quotas, no_compaction,
             learner_never_started, learner_not_promoted, mixed_versions, false_corruption_alarm, certificate_expires,
             certificate_expired, open_port, disk_fills, slow_disk, *causes.TROUBLES]
-CASES = [healthy, migration, *TROUBLES, partial_view, *causes.ROUTES]
+CASES = [healthy, migration, *TROUBLES, partial_view, *causes.ROUTES, *sides.COMPARISONS]
 
 
 def attempt(case: Callable[[Patient], None]) -> str:

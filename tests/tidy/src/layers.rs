@@ -216,7 +216,10 @@ const LAYERS: &[Layer] = &[
     layer(
         "doctor",
         "tools/doctor",
-        &["backup", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation", "messages"],
+        &[
+            "keys", "backup", "config", "ctl", "client", "tls", "cobra", "terminal", "proto", "notation",
+            "messages",
+        ],
     ),
     layer(
         "console",

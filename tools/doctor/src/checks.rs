@@ -1,6 +1,7 @@
 //! Turns a survey into findings. The thresholds follow `packaging/helm/alerts/alerts.yaml` where it has one.
 
 mod age;
+mod choice;
 mod data;
 mod host;
 mod links;
@@ -14,6 +15,7 @@ mod space;
 mod speed;
 
 use crate::{report::Report, shell::Shell, survey::Survey};
+pub use data::require_hashes;
 pub use quorum::repair_step;
 pub use speed::backlog;
 
@@ -36,6 +38,7 @@ const CHECKS: &[Check] = &[
     links::pairs,
     data::hashes,
     data::revisions,
+    data::mismatch,
     data::corruption,
     space::unequal_quotas,
     space::quota,

@@ -2,12 +2,15 @@
 //!
 //! The work has rounds: the member list, a first reading of every member, the proofs, and a second reading with the hashes.
 //! Within a round all members are asked at once, and a round waits for a third of the timeout at most. So a member that
-//! hangs takes no time from the others.
+//! hangs takes no time from the others. If the data differs, a last round compares the keys.
 
+mod differences;
 mod handshake;
+mod hashes;
 mod observer;
 mod probe;
 mod proof;
+mod roles;
 mod visit;
 
 use std::time::Duration;
@@ -18,7 +21,7 @@ use messages::members::MemberNote;
 use proto::etcdserverpb as pb;
 use tokio::time::Instant;
 
-use crate::survey::{Answer, CallError, Hash, Member, Reading, Silence, Survey};
+use crate::survey::{Answer, CallError, Member, Silence, Survey};
 pub use observer::{Depth, Observer};
 use probe::{Listing, Probe, Probes};
 use visit::{Visit, join_ports, spread, visit};
@@ -27,9 +30,12 @@ use visit::{Visit, join_ports, spread, visit};
 pub struct Options {
     /// Three times the longest wait for one round of requests.
     pub timeout: Duration,
+    /// The longest wait for the hashes, and again for the keys that differ.
+    pub compare_timeout: Duration,
     /// The time between the two readings.
     pub observe: Duration,
-    /// A database with more bytes in use is not hashed, because Go etcd cannot commit while it hashes.
+    /// A database with more bytes in use is not hashed, because Go etcd cannot commit while it hashes. The search
+    /// for keys that differ ends after as many bytes of one member.
     pub hash_bytes_max: u64,
 }
 
@@ -276,7 +282,7 @@ async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config
     let witness = witness(known, answered);
     let (readings, hashes, handshakes, needs_user, notes) = tokio::join!(
         join_all(answered.iter().map(reread)),
-        hash_all(known, answered, options, call),
+        hashes::gather(known, answered, options),
         join_all(
             known.members.iter().chain(&known.silent).map(|member| handshake::all(member, config, call))
         ),
@@ -307,39 +313,4 @@ async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config
             answer.hash = hash.clone();
         }
     }
-}
-
-/// Hashes all members at a revision that all have. A difference counts only if a second attempt shows it too.
-async fn hash_all(
-    survey: &Survey,
-    answered: &[(Probe, Instant)],
-    options: Options,
-    call: CallOptions,
-) -> Vec<Result<Hash, String>> {
-    let readings = || survey.answering().map(|(_, answer)| &answer.first);
-    let bytes = readings().filter_map(Reading::used_bytes).max().unwrap_or(0).unsigned_abs();
-    if readings().count() < 2 {
-        return Vec::new();
-    } else if bytes > options.hash_bytes_max {
-        let size = notation::si_size(bytes);
-        let reason = format!(
-            "reading {size} would slow the members down; --hash-bytes-max {} allows it",
-            bytes.saturating_mul(2)
-        );
-        return vec![Err(reason); answered.len()];
-    }
-    // A member that is far behind must not pull the revision below the others' compaction.
-    let compacted =
-        readings().filter_map(|it| it.metric("etcd_debugging_mvcc_compact_revision")).fold(0.0, f64::max);
-    let revision =
-        readings().filter_map(Reading::revision).filter(|at| *at >= compacted as i64).min().unwrap_or(0);
-    let attempt = || join_all(answered.iter().map(|(probe, _)| probe.hash(revision, call)));
-    let hashes = attempt().await;
-    let mut values = hashes.iter().flatten();
-    let first = values.next();
-    if values.all(|hash| Some(hash) == first) {
-        return hashes;
-    }
-    let again = attempt().await;
-    again.into_iter().zip(hashes).map(|(second, first)| second.or(first)).collect()
 }

@@ -14,7 +14,7 @@ use ctl::Session;
 use terminal::{Palette, Progress};
 
 use crate::{
-    checks::diagnose,
+    checks::{diagnose, require_hashes},
     collect::{Depth, LoginRefused, Observer, Options},
     migrate::plan_migration,
     print,
@@ -37,18 +37,25 @@ const ACCEPTABLE: [&str; 7] = [
     "audit-gaps",
 ];
 
+/// The time that `--compare` gives the hashes, and again the keys. It suffices for 8 GB at 15 MB a second.
+const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
+
 pub static COMMAND: Command<()> = Command {
     usage: "doctor [HOST:PORT...] [options] [-- MEMBER'S FLAGS]",
     short: "Finds what is wrong with a cluster, and prints how to fix it",
     long: "Asks all members, and prints each finding with its figure and its fix, the worst first. It changes nothing,\n\
            and also works without a leader, and with Go etcd 3.4 or newer. With authentication, the hashes need the role root.\n\
            The exit code is 0 without a finding, 1 with warnings, and 2 with a critical finding or without an answer.\n",
-    example: "  quorate doctor --backup s3://backups/etcd\n  quorate doctor --migrate\n  quorate doctor --migrate --pid $(pidof etcd)\n  \
+    example: "  quorate doctor --backup s3://backups/etcd\n  quorate doctor --compare\n  quorate doctor --migrate\n  quorate doctor --migrate --pid $(pidof etcd)\n  \
               quorate doctor --migrate -- --config-file /etc/etcd.yaml",
     flags: &[
         Flag::string("backup", "", "also check the age of this backup: a directory, or s3://BUCKET/PREFIX"),
         INSTANCE,
         ACCEPT,
+        Flag::bool(
+            "compare",
+            "compare the members' keys at any size, and warn if that fails; Go members may pause meanwhile",
+        ),
         Flag::bool(
             "migrate",
             "check the Go members' settings, and print the next step of a migration to Quorate",
@@ -139,8 +146,13 @@ fn validate(Invocation { flags, args, .. }: &Invocation<()>) -> Outcome {
         ),
         (flags.changed("pid") && !args.is_empty(), "give --pid or a member's flags, not both"),
         (
-            is_local && ["backup", "observe", "hash-bytes-max"].iter().any(|name| flags.changed(name)),
-            "--backup, --observe and --hash-bytes-max need a cluster, and this checks only one member's settings",
+            is_local
+                && ["backup", "compare", "observe", "hash-bytes-max"].iter().any(|name| flags.changed(name)),
+            "--backup, --compare, --observe and --hash-bytes-max need a cluster, and this checks only one member's settings",
+        ),
+        (
+            flags.bool("compare") && flags.changed("hash-bytes-max"),
+            "give --compare or --hash-bytes-max, not both",
         ),
         (flags.bool(INSTANCE.name) && !flags.changed("backup"), "--instance-credentials needs --backup"),
         (flags.duration("observe").0 <= 0, "--observe must be positive"),
@@ -184,14 +196,19 @@ async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
         return Err(Failure::new(exit::BAD_ARGS, "--command-timeout must be positive"));
     }
     let source = flags.changed("backup").then(|| Source::open(url, flags)).transpose()?;
-    let options = Options {
-        timeout,
-        observe: flags.duration("observe").to_std(),
-        hash_bytes_max: flags.uint("hash-bytes-max"),
+    let (compare_timeout, hash_bytes_max) = if flags.bool("compare") {
+        (COMPARE_TIMEOUT.max(timeout / 3), u64::MAX)
+    } else {
+        (timeout / 3, flags.uint("hash-bytes-max"))
     };
+    let options =
+        Options { timeout, compare_timeout, observe: flags.duration("observe").to_std(), hash_bytes_max };
     let refused = |error: LoginRefused| Failure::new(exit::BAD_CONNECTION, terminal::line(error.to_string()));
-    let mut survey =
-        Observer::new(&session.config, options).survey(Depth::Thorough).await.map_err(refused)?;
+    let mut observer = Observer::new(&session.config, options);
+    let mut survey = observer.survey(Depth::Thorough).await.map_err(refused)?;
+    if flags.bool("migrate") {
+        observer.add_roles(&mut survey).await;
+    }
     if let Some(source) = source {
         let cluster_id = survey.cluster_id.unwrap_or(0);
         let reading = tokio::task::spawn_blocking(move || {
@@ -205,5 +222,10 @@ async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
             Some(Backup { url: url.into(), uses_instance_credentials: flags.bool(INSTANCE.name), freshness });
     }
     let shell = Shell::of_caller(flags);
-    Ok(if flags.bool("migrate") { plan_migration(&survey, &shell) } else { diagnose(&survey, &shell) })
+    let mut report =
+        if flags.bool("migrate") { plan_migration(&survey, &shell) } else { diagnose(&survey, &shell) };
+    if flags.bool("compare") {
+        require_hashes(&survey, &mut report);
+    }
+    Ok(report)
 }

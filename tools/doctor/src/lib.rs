@@ -4,7 +4,7 @@
 //! are pure functions from a survey to a [`Report`]. [`check_host`] checks one member's settings on its own host.
 //!
 //! Invariants:
-//! - No request changes the cluster's data, and only the login and the test of the log need a leader.
+//! - No request changes the cluster's data, and only the login, the test of the log and the roles need a leader.
 //! - A report without a finding has proof that the log takes entries, and that every member runs. Any other fact that
 //!   is missing is listed as [`Unchecked`].
 //! - A [`Step::Run`] has no condition, and follows no step that an operator must take first.
@@ -14,6 +14,7 @@ mod arguments;
 mod checks;
 mod collect;
 mod command;
+mod comparison;
 mod migrate;
 mod print;
 mod report;
@@ -28,6 +29,7 @@ pub use arguments::Arguments;
 pub use checks::{backlog, diagnose, repair_step, span};
 pub use collect::{Depth, LoginRefused, Observer, Options};
 pub use command::{ACCEPT, COMMAND, accepted, run};
+pub use comparison::KeyComparison;
 pub use migrate::plan_migration;
 pub use report::{Finding, MemberRow, Migration, Report, Severity, Stage, Step, Unchecked};
 pub use settings::{Process, ProcessError, check_host};

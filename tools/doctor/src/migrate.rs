@@ -1,5 +1,7 @@
 //! Finds the next step of a migration from Go etcd, as `docs/upgrade.md` describes it.
 
+mod roles;
+
 use notation::hex;
 
 use crate::{
@@ -41,6 +43,7 @@ pub fn plan_migration(survey: &Survey, shell: &Shell) -> Report {
         }
     }
     check_apply_checks(survey, &mut report);
+    roles::check(survey, shell, &mut report);
     // Learners come first, and the leader last.
     remaining.sort_by_key(|(member, _)| (!member.is_learner, member.is_leader()));
     let migration = match (obstacle(survey, &report), remaining.first()) {
@@ -84,7 +87,7 @@ fn check_apply_checks(survey: &Survey, report: &mut Report) {
     let Some(advice) = messages::apply_checks::conflict(versions) else { return };
     let (severity, step) = match survey.needs_user {
         Some(false) => (Severity::Warning, "Or leave authentication off until the last Go member has gone."),
-        _ => (Severity::Critical, "Then compare the members' hashes, since they may differ already."),
+        _ => (Severity::Critical, "Then run `quorate doctor --compare`, since the keys may differ already."),
     };
     report.add(Finding::new("migrate-patch", severity, advice).about(go).fix([Step::note(step)]));
 }

@@ -2,11 +2,18 @@
 
 use terminal::{Align, Colour, Columns, Palette, counted, line, name};
 
-use crate::report::{MemberRow, Report, Severity, Step};
+use crate::{
+    comparison::KeyComparison,
+    report::{MemberRow, Report, Severity, Step},
+};
 
 fn step(step: &Step, palette: Palette) -> String {
     match step {
         Step::Run { command } => format!("    $ {}\n", palette.paint(Colour::Bold, &line(command))),
+        // The heading of the steps that follow.
+        Step::Note { text, .. } if text.ends_with(':') => {
+            format!("    {}\n", palette.paint(Colour::Bold, &line(text)))
+        }
         step => format!("    {}\n", line(step.text())),
     }
 }
@@ -26,6 +33,9 @@ pub fn text(report: &Report, palette: Palette) -> String {
             Severity::Warning => palette.paint(Colour::Yellow, "warning"),
         };
         out += &format!("{severity} {}: {}\n", finding.id, line(&finding.message));
+        out.extend(
+            finding.keys.iter().flat_map(KeyComparison::lines).map(|it| format!("    {}\n", line(it))),
+        );
         out.extend(finding.fix.iter().map(|it| step(it, palette)));
         out.push('\n');
     }

@@ -2,7 +2,10 @@
 
 use serde::Serialize;
 
-use crate::survey::{Member, Survey};
+use crate::{
+    comparison::KeyComparison,
+    survey::{Member, Survey},
+};
 
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct Report {
@@ -51,6 +54,9 @@ pub struct Finding {
     pub message: String,
     pub figure: Option<f64>,
     pub unit: Option<&'static str>,
+    /// The keys in which the members differ.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<KeyComparison>,
     /// In this order.
     pub fix: Vec<Step>,
 }
@@ -180,7 +186,16 @@ impl Step {
 impl Finding {
     pub(crate) fn new(id: &'static str, severity: Severity, message: impl Into<String>) -> Finding {
         let message = message.into();
-        Finding { id, severity, members: Vec::new(), message, figure: None, unit: None, fix: Vec::new() }
+        Finding {
+            id,
+            severity,
+            members: Vec::new(),
+            message,
+            figure: None,
+            unit: None,
+            keys: None,
+            fix: Vec::new(),
+        }
     }
 
     pub(crate) fn about<'a>(self, members: impl IntoIterator<Item = &'a Member>) -> Finding {

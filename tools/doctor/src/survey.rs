@@ -1,14 +1,16 @@
 //! The facts that the members have reported, without any judgement.
 
 mod reading;
+mod sides;
 
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use client::metrics::{Metrics, Sample};
 use notation::hex;
-use proto::etcdserverpb as pb;
+use proto::{authpb::Permission, etcdserverpb as pb};
 
-use crate::arguments::Arguments;
+use crate::{arguments::Arguments, comparison::KeyComparison};
+pub(crate) use sides::Evidence;
 
 #[derive(Clone, Debug, Default)]
 pub struct Survey {
@@ -33,6 +35,24 @@ pub struct Survey {
     pub own_certificates: Vec<(String, i64)>,
     /// [`Observer`](crate::Observer) leaves this to its caller.
     pub backup: Option<Backup>,
+    /// Set if the members' data differs.
+    pub keys: Option<KeyComparison>,
+    /// The roles in which two permissions start at one key. They are read only for a migration.
+    pub roles: Vec<Role>,
+    /// The reason if not all roles were read.
+    pub roles_error: Option<CallError>,
+}
+
+#[derive(Clone, Debug)]
+pub struct Role {
+    pub name: String,
+    /// The permissions as each voter lists them, which is by key.
+    pub copies: Vec<Vec<Permission>>,
+}
+
+/// Returns the first key at which two of a role's permissions start.
+pub(crate) fn shared_key(permissions: &[Permission]) -> Option<&[u8]> {
+    permissions.windows(2).find(|pair| pair[0].key == pair[1].key).map(|pair| &pair[0].key[..])
 }
 
 #[derive(Clone, Debug, Default)]
@@ -300,6 +320,16 @@ impl Member {
     #[must_use]
     pub fn is_leader(&self) -> bool {
         self.reading().is_some_and(Reading::is_leader)
+    }
+
+    pub(crate) fn is_unfit(&self, reason: &str) -> bool {
+        self.metrics()
+            .is_some_and(|it| it.raised("quorate_unfit_to_lead").any(|it| it.label("reason") == reason))
+    }
+
+    /// True if the member's own comparison has found that a majority has other data.
+    pub(crate) fn is_contradicted(&self) -> bool {
+        self.is_unfit("data-differs")
     }
 
     /// Seconds since the member's process started.

@@ -6,7 +6,7 @@
 //! - A request names no key outside the key or prefix that the caller gave, so permission for that is enough. Only the
 //!   search for an encryption key looks further, and does without.
 //! - A stored value reaches a result only as a [`Value`], which hides Secrets, as a difference of two, or as bytes beside
-//!   a [`Value`] that hides nothing.
+//!   a [`Value`] that hides nothing. [`Pages`] is the exception: it gives other tools the stored rows.
 
 mod cluster;
 pub mod commands;
@@ -33,7 +33,8 @@ pub use error::Error;
 pub use find::{Found, Search, find};
 pub use history::{Change, ChangeKind, Extent, History, history, versions};
 pub use list::{Entry, ListOptions, Listing, folder_of, list};
-pub use pages::count_keys;
+pub use pages::{Pages, count_keys};
 pub use progress::OnProgress;
 pub use show::{Stored, Version, mod_revision, show, stored};
 pub use value::{Reveal, Value};
+pub use window::Span;

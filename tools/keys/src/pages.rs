@@ -28,16 +28,20 @@ pub struct Pages<'a> {
 }
 
 impl<'a> Pages<'a> {
+    #[must_use]
     pub fn with_values(cluster: &'a Cluster, span: Span, revision: i64) -> Pages<'a> {
         let windows = Windows::new(span);
         Pages { cluster, windows, is_keys_only: false, fitting: PAGE_KEYS_FIRST, revision, total: None }
     }
 
-    pub fn keys_only(cluster: &'a Cluster, span: Span, revision: i64) -> Pages<'a> {
+    pub(crate) fn keys_only(cluster: &'a Cluster, span: Span, revision: i64) -> Pages<'a> {
         Pages { is_keys_only: true, ..Pages::with_values(cluster, span, revision) }
     }
 
     /// Returns up to `limit` keys, and none only at the end.
+    ///
+    /// # Errors
+    /// A call fails.
     pub async fn next(&mut self, limit: usize) -> Result<Vec<KeyValue>, Error> {
         while let Some(window) = self.windows.current() {
             let limit = limit.min(self.fitting);
@@ -77,7 +81,7 @@ impl<'a> Pages<'a> {
     }
 
     /// Continues after the end of `span`.
-    pub fn skip(&mut self, span: &Span) {
+    pub(crate) fn skip(&mut self, span: &Span) {
         self.windows.skip(span);
     }
 }

@@ -20,17 +20,18 @@ pub struct Span {
 }
 
 impl Span {
+    #[must_use]
     pub fn prefix(prefix: &[u8]) -> Span {
         // The empty key is invalid, so a zero byte is the first key.
         Span { start: if prefix.is_empty() { vec![0] } else { prefix.to_vec() }, end: prefix_end(prefix) }
     }
 
-    pub fn key(key: &[u8]) -> Span {
+    pub(crate) fn key(key: &[u8]) -> Span {
         Span { start: key.to_vec(), end: Some(successor(key)) }
     }
 
     /// The end, as a request has it.
-    pub fn range_end(&self) -> Vec<u8> {
+    pub(crate) fn range_end(&self) -> Vec<u8> {
         self.end.clone().unwrap_or_else(|| vec![0])
     }
 

@@ -86,3 +86,16 @@ fn without_a_member_each_tool_names_the_address_and_the_cause() {
         wait::until(attempt).expect(tool);
     }
 }
+
+#[test]
+fn a_member_that_has_forgotten_the_hash_of_a_compaction_is_compared() {
+    let mut site = Site::electing(3, SMALL);
+    site.prepare(&["put a 1", "put a 2"]);
+    let fields = site.until("get a -w fields @1", 0, "Revision");
+    let revision = fields.lines().find_map(|line| line.strip_prefix("\"Revision\" : ")).expect("a revision");
+    site.until(&format!("compaction {revision} --physical @3"), 1, "has been compacted");
+    site.until("defrag @3", 0, "Finished");
+    site.kill(&[3]);
+    site.start(3, SMALL);
+    until(&site, "@1 --compare", 0, &format!("m1, m2, m3 have the same keys at revision {revision}"));
+}

@@ -115,8 +115,15 @@ impl Monitor {
     pub async fn run(&self, settings: &Settings) {
         let (Settings { config, shell, .. }, timeout, store) =
             (settings, settings.timeout, settings.store.as_ref());
-        let mut observer =
-            Observer::new(config, Options { timeout, observe: OBSERVE, hash_bytes_max: HASH_BYTES_MAX });
+        let mut observer = Observer::new(
+            config,
+            Options {
+                timeout,
+                compare_timeout: timeout / 3,
+                observe: OBSERVE,
+                hash_bytes_max: HASH_BYTES_MAX,
+            },
+        );
         let mut has_changed = false;
         loop {
             let depth = if self.wants_thorough.get() { Depth::Thorough } else { Depth::Quick };

@@ -3,7 +3,7 @@
 mod charts;
 mod members;
 
-use doctor::{Finding, Report, Severity, Step, Survey, survey::Reading};
+use doctor::{Finding, KeyComparison, Report, Severity, Step, Survey, survey::Reading};
 use maud::{Markup, html};
 use notation::si_size;
 use terminal::{counted, grouped, line, name};
@@ -133,6 +133,9 @@ fn finding(finding: &Finding) -> Markup {
     html! {
         article.finding {
             h2 { (badge(tone, word)) " " (text(&finding.message)) " " code.muted { (finding.id) } }
+            @for line in finding.keys.iter().flat_map(KeyComparison::lines) {
+                p { (text(&line)) }
+            }
             ol {
                 @for (advice, words) in finding.fix.iter().map(Step::parts) {
                     li { (text(&advice)) @if !words.is_empty() { (command(&words)) } }

@@ -1,13 +1,13 @@
 //! Checks that the members agree: their hashes, their revisions, the alarm `CORRUPT`, and their versions.
 
-use super::quorum::replacement;
+use super::choice;
 use crate::{
     report::{Finding, Report, Severity, Step, labels, names},
     shell::{Shell, Steps as _},
-    survey::{Member, Release, Survey},
+    survey::{Evidence, Member, Release, Survey},
 };
 
-pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
+pub fn hashes(survey: &Survey, _: &Shell, report: &mut Report) {
     let groups = survey.hash_groups();
     let compared = || groups.iter().flat_map(|(_, members)| members);
     let voters = survey.members.iter().filter(|member| !member.is_learner).count();
@@ -19,122 +19,106 @@ pub fn hashes(survey: &Survey, shell: &Shell, report: &mut Report) {
             report.skip("hashes", Some(member), reason);
         }
     }
-    let [(hash, agreeing), others @ ..] = &groups[..] else {
-        return reported_mismatch(survey, shell, report);
-    };
-    if others.is_empty() {
-        return if agreeing.len() < 2 {
-            reported_mismatch(survey, shell, report)
-        } else {
-            report.pass(
-                "hashes",
-                format!(
-                    "{} have the same keys at revision {}",
-                    names(agreeing.iter().copied()),
-                    hash.revision
-                ),
-            )
-        };
+    if let [(hash, agreeing)] = &groups[..]
+        && agreeing.len() > 1
+    {
+        let names = names(agreeing.iter().copied());
+        report.pass("hashes", format!("{names} have the same keys at revision {}", hash.revision));
     }
-    let views = groups
-        .iter()
-        .map(|(hash, members)| format!("{} on {}", hash.value, labels(members.iter().copied()).join(", ")));
-    let message = format!(
-        "the keys differ at revision {}: the hash is {}",
-        hash.revision,
-        views.collect::<Vec<_>>().join("; ")
-    );
-    let finding =
-        Finding::new("hash-mismatch", Severity::Critical, message).figure(groups.len() as f64, "hashes");
-    let odd: Vec<&Member> = others.iter().flat_map(|(_, members)| members).copied().collect();
-    report.add(outvote(survey, shell, finding, agreeing, &odd));
+}
+
+/// Warns of voters whose hashes were not compared, for a caller that has asked for the comparison.
+pub fn require_hashes(survey: &Survey, report: &mut Report) {
+    let compared: Vec<u64> =
+        survey.hash_groups().iter().flat_map(|(_, members)| members).map(|it| it.id).collect();
+    let voters = || survey.members.iter().filter(|member| !member.is_learner);
+    let missed = || voters().filter(|member| compared.len() < 2 || !compared.contains(&member.id));
+    if (voters().count() > 1 || survey.list_error.is_some())
+        && missed().next().is_some()
+        && survey.sides().is_none()
+    {
+        let message = format!("the keys of {} were not compared", names(missed()));
+        let advice =
+            Step::note("Another finding or a line `not checked` says why. Correct that, and compare again.");
+        report.add(Finding::new("hashes-unknown", Severity::Warning, message).about(missed()).fix([advice]));
+    }
 }
 
 /// Needs no hash, so it works at any size and after a compaction.
-pub fn revisions(survey: &Survey, shell: &Shell, report: &mut Report) {
-    let all: Vec<_> =
-        survey.answering().filter_map(|(member, it)| Some((member, it.position.as_ref()?))).collect();
-    let conflicts = |at: usize| all.iter().filter(|(_, other)| other.contradicts(all[at].1)).count();
-    let most = (0..all.len()).map(conflicts).max().unwrap_or(0);
-    if all.len() < 2 {
-        return if survey.members.iter().filter(|it| !it.is_learner).count() > 1
-            && survey.answering().next().is_some()
-        {
-            report.skip("revisions", None, "fewer than two members have given their status")
-        };
-    } else if most == 0 {
-        return report.pass(
-            "revisions",
-            format!("the revisions of {} fit their applied indexes", names(all.iter().map(|it| it.0))),
-        );
-    } else if report.has(&["hash-mismatch"]) {
-        return;
+pub fn revisions(survey: &Survey, _: &Shell, report: &mut Report) {
+    let voters = survey.members.iter().filter(|member| !member.is_learner).count();
+    if survey.positions().count() < 2 {
+        if voters > 1 && survey.answering().next().is_some() {
+            report.skip("revisions", None, "fewer than two members have given their status");
+        }
+    } else if survey.revision_sides().is_empty() {
+        let names = names(survey.positions().map(|(member, _)| member));
+        report.pass("revisions", format!("the revisions of {names} fit their applied indexes"));
     }
-    let side = |is_odd| {
-        (0..all.len()).filter(|at| (conflicts(*at) == most) == is_odd).map(|at| all[at].0).collect::<Vec<_>>()
-    };
-    let views: Vec<String> = all
-        .iter()
-        .map(|(member, it)| format!("{} at index {} on {}", it.revision, it.indexes.start(), member.label()))
-        .collect();
-    let message = format!("the members hold different data: the revision is {}", views.join("; "));
-    let finding = Finding::new("revision-mismatch", Severity::Critical, message);
-    report.add(outvote(survey, shell, finding, &side(false), &side(true)));
 }
 
-/// Adds the steps that replace the `odd` members, if a majority agrees.
-fn outvote(
-    survey: &Survey,
-    shell: &Shell,
-    finding: Finding,
-    agreeing: &[&Member],
-    odd: &[&Member],
-) -> Finding {
-    let odd = || odd.iter().copied();
-    if agreeing.iter().filter(|it| !it.is_learner).count()
-        <= survey.members.iter().filter(|it| !it.is_learner).count() / 2
-    {
-        let advice = "No majority agrees. Compare again with all members up, or restore a backup (docs/recovery.md, \"All data is lost\").";
-        return finding.about(agreeing.iter().copied().chain(odd())).fix([Step::note(advice)]);
-    }
-    let endpoints: Vec<&str> =
-        agreeing.iter().filter_map(|it| Some(it.answer.as_ref()?.endpoint.as_str())).collect();
-    let stop = |member: &Member| {
-        Step::note(format!(
-            "Stop {}, move its data directory aside, and check its disk and memory.",
-            member.label()
-        ))
+pub fn mismatch(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let Some((evidence, sides)) = survey.sides() else {
+        return mismatch_without_sides(survey, shell, report);
     };
-    let disarm =
-        (!survey.alarms("CORRUPT").is_empty()).then(|| shell.run("etcdctl alarm disarm", &endpoints));
-    let replace = |member| {
-        let start = Step::note("Meanwhile start it with the settings that this command prints.");
-        [Step::Run { command: replacement(shell, member, &endpoints) }, start]
+    let groups = survey.hash_groups();
+    let finding = match evidence {
+        Evidence::Hashes => {
+            let views: Vec<String> = groups
+                .iter()
+                .map(|(hash, side)| format!("{} on {}", hash.value, names(side.iter().copied())))
+                .collect();
+            let message = format!(
+                "the keys differ at revision {}: the hash is {}",
+                groups[0].0.revision,
+                views.join("; ")
+            );
+            Finding::new("hash-mismatch", Severity::Critical, message).figure(groups.len() as f64, "hashes")
+        }
+        Evidence::Revisions => {
+            let views: Vec<String> = survey
+                .positions()
+                .map(|(member, it)| {
+                    format!("{} at index {} on {}", it.revision, it.indexes.start(), member.label())
+                })
+                .collect();
+            let message = format!("the members hold different data: the revision is {}", views.join("; "));
+            Finding::new("revision-mismatch", Severity::Critical, message)
+        }
+        Evidence::Reports => {
+            let odd = names(survey.members.iter().filter(|member| member.is_contradicted()));
+            let mut message =
+                format!("in the members' last comparison, the data of {odd} differed from a majority's");
+            if groups.first().is_some_and(|(_, agreeing)| agreeing.len() == sides.iter().flatten().count()) {
+                message +=
+                    "; the keys have the same hash now, so the difference is in leases or users, or is over";
+            }
+            Finding::new("hash-mismatch", Severity::Critical, message)
+        }
     };
-    finding.about(odd()).fix(odd().map(stop)).fix(disarm).fix(odd().flat_map(replace))
+    report.add(choice::offer(survey, shell, finding, &sides));
 }
 
-fn hash_command(survey: &Survey, shell: &Shell) -> Step {
-    let revision = survey.answering().filter_map(|(_, answer)| answer.last.revision()).min().unwrap_or(0);
-    shell.run_long(&format!("etcdctl endpoint hashkv --rev {revision}"), &survey.endpoints())
+/// The command exits with an error while there is a finding, so it is no step to paste among others.
+fn compare(survey: &Survey, shell: &Shell) -> Step {
+    shell
+        .run("quorate doctor --compare", &survey.endpoints())
+        .only("To see which members and keys differ, and the next steps:")
 }
 
 /// Without hashes of its own, the check relies on the comparisons that Quorate's members make by themselves.
-fn reported_mismatch(survey: &Survey, shell: &Shell, report: &mut Report) {
+fn mismatch_without_sides(survey: &Survey, shell: &Shell, report: &mut Report) {
     let differs = |member: &&Member| {
-        member.reading().and_then(|it| it.metric("quorate_hash_mismatch_peers")) > Some(0.0)
+        member.is_contradicted()
+            || member.reading().and_then(|it| it.metric("quorate_hash_mismatch_peers")) > Some(0.0)
     };
     let members: Vec<&Member> = survey.members.iter().filter(differs).collect();
-    if !members.is_empty() {
-        let message =
-            format!("a peer's keys differ from those of {}", labels(members.iter().copied()).join(", "));
-        let advice = Step::note(
-            "Replace the member whose hash differs (docs/recovery.md, \"The members' data differs\").",
-        );
+    if !members.is_empty() && survey.hash_groups().iter().all(|(_, agreeing)| agreeing.len() < 2) {
+        let message = format!("a peer's keys differ from those of {}", names(members.iter().copied()));
         report.add(
             Finding::new("hash-mismatch", Severity::Critical, message)
                 .about(members)
-                .fix([hash_command(survey, shell), advice]),
+                .fix([compare(survey, shell)]),
         );
     }
 }
@@ -151,16 +135,13 @@ pub fn corruption(survey: &Survey, shell: &Shell, report: &mut Report) {
         _ if report.has(&["revision-mismatch"]) => {
             ("", vec![Step::note("Follow the steps for the revisions that differ.")])
         }
+        _ if report.has(&["hash-mismatch"]) => {
+            ("", vec![Step::note("Follow the steps for the hashes that differ.")])
+        }
         [(_, agreeing)] if agreeing.len() >= voters => {
             (", but all voters have the same hash now", vec![disarm])
         }
-        [_, _, ..] => ("", vec![Step::note("Follow the steps for the hashes that differ.")]),
-        _ => {
-            let advice = Step::note(
-                "Stop a member whose hash differs (docs/recovery.md, \"The members' data differs\").",
-            );
-            ("", vec![hash_command(survey, shell), advice, disarm])
-        }
+        _ => ("", vec![compare(survey, shell)]),
     };
     let message = format!(
         "the alarm CORRUPT is raised for {}, so the cluster refuses requests{verdict}",

@@ -92,21 +92,16 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
 /// Finds the members whose disk does not respond.
 pub fn hung_disks(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
-        let reports = |reason| {
-            member
-                .metrics()
-                .is_some_and(|it| it.raised("quorate_unfit_to_lead").any(|it| it.label("reason") == reason))
-        };
         let is_still = answer.growth("etcd_disk_wal_fsync_duration_seconds_count", |_| true) == Some(0.0);
         // A member that is cut off has nothing to sync.
         let is_fed = survey.members.len() == 1
             || survey.members.iter().any(|it| answer.received_from(it.id) > Some(0.0));
         let waits = answer.first.has_leader() && answer.last.has_leader() && failure(answer).is_some();
-        let evidence = if reports("hung-database") {
+        let evidence = if member.is_unfit("hung-database") {
             "it reports that its database file does not respond"
         } else if is_still
             && is_fed
-            && (waits || reports("slow-log") && survey.answering().any(|it| it.1.has_passed()))
+            && (waits || member.is_unfit("slow-log") && survey.answering().any(|it| it.1.has_passed()))
         {
             "requests wait for its log, and it has finished no sync"
         } else {

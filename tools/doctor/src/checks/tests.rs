@@ -1,6 +1,7 @@
 //! The checks, on surveys that are built by hand.
 
 mod evidence;
+mod sides;
 
 use messages::members::MemberNote;
 use terminal::Palette;
@@ -379,8 +380,9 @@ fn no_alarm_is_disarmed_before_all_odd_members_are_stopped() {
         &survey,
         &[("hash-mismatch", Critical), ("alarm-corrupt", Critical), ("alarm-nospace", Critical)],
     );
+    assert_eq!(text.matches("alarm disarm").count(), 3, "one for each side: {text}");
     assert!(
-        text.matches("alarm disarm").count() == 1 && text.find("alarm disarm") > text.rfind("Stop m"),
+        !text.contains("$ etcdctl alarm disarm") && text.find("alarm disarm") > text.rfind("Stop m"),
         "{text}"
     );
     assert_eq!(text.matches("--endpoints localhost:1,localhost:2,localhost:3\n").count(), 3, "{text}");

@@ -11,9 +11,9 @@ use proto::etcdserverpb::StatusResponse;
 use tokio::time::Instant;
 
 use super::{
-    LoginRefused, Options, add_notes, complete, discover, handshake, log_in,
+    LoginRefused, Options, add_notes, complete, differences, discover, handshake, log_in,
     probe::{Probe, Probes},
-    proof, with_known, witness,
+    proof, roles, with_known, witness,
 };
 use crate::survey::{Answer, CallError, Member, Survey};
 
@@ -117,7 +117,9 @@ impl Observer {
         proof::gather(&mut survey, &answered, self.options).await;
         if is_thorough {
             complete(&mut survey, &mut answered, &self.probes.config, self.options).await;
+            survey.keys = differences::find(&survey, &answered, &self.probes.config, self.options).await;
         } else {
+            survey.keys.clone_from(&self.thorough.keys);
             self.continue_last(&mut survey, &answered).await;
         }
         survey.now = jiff::Timestamp::now().as_second();
@@ -128,6 +130,21 @@ impl Observer {
         self.probes.keep_only(answered.iter().map(|(probe, _)| probe.clone()).collect());
         (self.last, self.answered) = (survey.clone(), answered);
         Ok(survey)
+    }
+
+    /// Adds the roles to the survey that was just taken.
+    pub(crate) async fn add_roles(&self, survey: &mut Survey) {
+        let has_passed = |probe: &&Probe| {
+            survey.answering().any(|(member, answer)| probe.member == Some(member.id) && answer.has_passed())
+        };
+        let mut voters: Vec<&Probe> =
+            self.answered.iter().map(|(probe, _)| probe).filter(has_passed).collect();
+        if voters.is_empty() {
+            // Its refusal gives the reason.
+            voters.extend(witness(survey, &self.answered));
+        }
+        let call = CallOptions { require_leader: true, ..CallOptions::with_timeout(self.options.timeout) };
+        survey.roles_error = roles::gather(&voters, call, &mut survey.roles).await.err().map(CallError);
     }
 
     /// True if a member that answered the last survey is silent now, or has another leader or other alarms. It costs each

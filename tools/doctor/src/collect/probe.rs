@@ -18,7 +18,7 @@ use messages::{
     log::{Peer, Survivor},
     members::MemberNote,
 };
-use proto::etcdserverpb as pb;
+use proto::{authpb::Permission, etcdserverpb as pb};
 use serde::{Deserialize, de::DeserializeOwned};
 
 use crate::{
@@ -347,6 +347,15 @@ impl Probe {
             Ok(_) => Some(false),
             Err(error) => (error.lacks_user() || error.is_denied()).then_some(true),
         }
+    }
+
+    pub async fn roles(&self, call: CallOptions) -> Result<Vec<String>, Error> {
+        Ok(self.client.call(&method::ROLE_LIST, call, pb::AuthRoleListRequest {}).await?.roles)
+    }
+
+    pub async fn permissions(&self, role: &str, call: CallOptions) -> Result<Vec<Permission>, Error> {
+        let ask = || self.client.call(&method::ROLE_GET, call, pb::AuthRoleGetRequest { role: role.into() });
+        Ok(self.insist(self.member, ask().await, |it| Some(it.header.as_ref()?.member_id), ask).await?.perm)
     }
 
     pub async fn hash(&self, revision: i64, call: CallOptions) -> Result<Hash, String> {

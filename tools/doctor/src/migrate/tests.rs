@@ -1,7 +1,9 @@
 //! The steps of a migration, on surveys that are built by hand.
 
+use proto::authpb::Permission;
+
 use super::*;
-use crate::examples::*;
+use crate::{examples::*, survey::Role};
 
 fn at(version: &str) -> Survey {
     let mut survey = cluster(3);
@@ -72,4 +74,23 @@ fn an_unknown_member_or_release_blocks() {
     let mut survey = at("3.5.16");
     silence(&mut survey, 3);
     expect(&survey, Stage::Blocked, None, &[]);
+}
+
+#[test]
+fn a_role_needs_13_permissions_and_a_shared_key_unless_it_differs_already() {
+    let list = |keys: &str| {
+        keys.bytes().map(|key| Permission { key: vec![key].into(), ..Default::default() }).collect()
+    };
+    for (copies, is_named) in [
+        (["aabcdefghijk"; 2], false),
+        (["aabcdefghijkl"; 2], true),
+        (["abcdefghijklm"; 2], false),
+        (["ab", "aab"], true),
+    ] {
+        let mut survey = at("3.7.5");
+        survey.roles = vec![Role { name: "app".into(), copies: copies.map(list).into() }];
+        expect(&survey, Stage::Replace, Some("m2"), &["migrate-role"][..is_named.into()]);
+        (1..=3).for_each(|id| install(&mut survey, id, "3.7.5"));
+        expect(&survey, Stage::Done, None, &["migrate-role"][..(copies[0] != copies[1]).into()]);
+    }
 }
