@@ -256,7 +256,7 @@ impl HashCheck {
         if !peers.is_empty() {
             log::error!(
                 peers, revision = survey.revision, "compact-revision" = survey.compact_revision, hash = own_hash,
-                action = "every member keeps its data; `quorate doctor` shows which keys differ, and how to keep either side",
+                action = "every member keeps its data; `quorate doctor --compare` shows which keys differ, and how to keep either side",
                 see = "docs/recovery.md"; "this member's keys differ from a peer's"
             );
         }

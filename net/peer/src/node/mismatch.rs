@@ -100,6 +100,25 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
     );
 }
 
+/// True if a caller with this cluster's ID has another token, and is not at its registered URLs.
+pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
+    let digests = cx.config.token_digest.zip(head.header(TOKEN).and_then(parse_id));
+    let sender = head.header("X-Server-From").and_then(parse_id).unwrap_or_default();
+    let urls = head.header("X-PeerURLs").unwrap_or_default();
+    let is_copy = digests.is_some_and(|(own, other)| own != other) && !cx.peers.is_at(sender, urls);
+    if is_copy {
+        throttled!(
+            cx.identity.throttle,
+            sender,
+            warn!(
+                "remote-peer-id":% = hex(sender), "remote-peer-urls" = urls, see = "docs/auto-life.md";
+                "refused a copy of a member: it has another address and another --initial-cluster-token"
+            )
+        );
+    }
+    is_copy
+}
+
 #[cfg(test)]
 mod tests {
     use super::WrongSide::{self, Local, Remote, Unknown};
@@ -122,23 +141,4 @@ mod tests {
             );
         }
     }
-}
-
-/// True if a caller with this cluster's ID has another token, and is not at its registered URLs.
-pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
-    let digests = cx.config.token_digest.zip(head.header(TOKEN).and_then(parse_id));
-    let sender = head.header("X-Server-From").and_then(parse_id).unwrap_or_default();
-    let urls = head.header("X-PeerURLs").unwrap_or_default();
-    let is_copy = digests.is_some_and(|(own, other)| own != other) && !cx.peers.is_at(sender, urls);
-    if is_copy {
-        throttled!(
-            cx.identity.throttle,
-            sender,
-            warn!(
-                "remote-peer-id":% = hex(sender), "remote-peer-urls" = urls, see = "docs/auto-life.md";
-                "refused a copy of a member: it has another address and another --initial-cluster-token"
-            )
-        );
-    }
-    is_copy
 }
