@@ -24,6 +24,8 @@ mod shell;
 
 pub use advertised::check_advertised;
 pub use cli::table::{GLOBAL, PROGRAM, membership::quorate};
+pub use command::recover::{Directory, Listener, Occupant, anonymous_page, listeners};
+pub use command::replace::Replacement;
 pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
 pub use session::Session;

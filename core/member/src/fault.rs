@@ -110,7 +110,7 @@ fn of_log(error: &wal::Error) -> Cause {
     }
 }
 
-fn of_backend(error: &backend::Error) -> Cause {
+pub(crate) fn of_backend(error: &backend::Error) -> Cause {
     match error {
         backend::Error::Io(error) => of_io(error, Part::Database),
         backend::Error::Locked(_) => Cause::Environment,
@@ -129,7 +129,7 @@ fn of_state(error: &state::Error) -> Cause {
     }
 }
 
-fn of_start(error: &restart::Error) -> Cause {
+pub(crate) fn of_start(error: &restart::Error) -> Cause {
     use restart::Error as E;
     match error {
         E::Wal(error) => of_log(error),

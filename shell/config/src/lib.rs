@@ -32,7 +32,7 @@ pub use invalid::Invalid;
 pub use root_password::RootPassword;
 pub use secret::Secret;
 pub use security::{Security, TlsConfig};
-pub use source::{Inspection, configure, inspect};
+pub use source::{Inspection, Whereabouts, configure, inspect, whereabouts};
 pub use summary::log_summary;
 pub use unusable::Unusable;
 

@@ -76,6 +76,45 @@ pub fn inspect(
     Ok(Inspection { former, config })
 }
 
+/// The settings that say which member a host runs. Each is empty unless it is set.
+#[derive(Debug, Default)]
+pub struct Whereabouts {
+    pub name: String,
+    pub data_dir: String,
+    pub wal_dir: String,
+    pub peer_urls: String,
+    pub client_urls: String,
+}
+
+/// Reads them as a member would: from the file at `path` or `ETCD_CONFIG_FILE` alone, or else from the variables. The other
+/// settings need not be complete.
+pub fn whereabouts(path: &str, variables: &environment::Variables) -> Result<Whereabouts, Invalid> {
+    let variable = |name: &str| {
+        let key = table::variable_of(name);
+        variables.iter().find(|(other, _)| *other == key).map(|(_, value)| value.clone()).unwrap_or_default()
+    };
+    let path = if path.is_empty() { variable("config-file") } else { path.to_owned() };
+    let file = if path.is_empty() { None } else { Some(file::parse(&read(&path).map_err(Invalid::Flag)?)?) };
+    let value = |name: &str, of_file: fn(&Flags, &str) -> String| match &file {
+        Some(flags) if flags.is_given(name) => of_file(flags, name),
+        Some(_) => String::new(),
+        None => variable(name),
+    };
+    let text = |name| value(name, |flags, name| flags.text(name).to_owned());
+    let urls = |name| {
+        value(name, |flags, name| {
+            flags.urls(name).iter().map(|url| url.as_str()).collect::<Vec<_>>().join(",")
+        })
+    };
+    Ok(Whereabouts {
+        name: text("name"),
+        data_dir: text("data-dir"),
+        wal_dir: text("wal-dir"),
+        peer_urls: urls("initial-advertise-peer-urls"),
+        client_urls: urls("advertise-client-urls"),
+    })
+}
+
 fn file_path(given: &Flags, variables: &environment::Variables) -> Option<String> {
     let variable = table::find("config-file").variable();
     let from_variable = || variables.iter().find(|(key, _)| *key == variable).map(|(_, path)| path.clone());

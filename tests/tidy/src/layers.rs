@@ -197,6 +197,14 @@ const LAYERS: &[Layer] = &[
         "tools/backup",
         &["follow", "ctl", "utl", "client", "tls", "cobra", "terminal", "proto", "notation"],
     ),
+    layer(
+        "restore",
+        "tools/restore",
+        &[
+            "backup", "follow", "ctl", "config", "client", "cobra", "terminal", "member", "wal", "disk",
+            "proto", "notation", "messages",
+        ],
+    ),
     layer("trial", "tools/trial", &["follow", "ctl", "cobra"]),
     layer(
         "salvage",
@@ -235,8 +243,8 @@ const LAYERS: &[Layer] = &[
         "toolbox",
         "tools/toolbox",
         &[
-            "demo", "console", "doctor", "top", "keys", "backup", "trial", "salvage", "secret", "daemon",
-            "config", "proxy", "ctl", "utl", "cobra", "state",
+            "demo", "console", "doctor", "top", "keys", "backup", "restore", "trial", "salvage", "secret",
+            "daemon", "config", "proxy", "ctl", "utl", "cobra", "state",
         ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),

@@ -23,6 +23,7 @@ mod inventory;
 mod label;
 mod location;
 pub mod moment;
+mod rebuilt;
 mod replay;
 mod retention;
 mod source;
@@ -32,9 +33,11 @@ mod writer;
 #[cfg(test)]
 mod tests;
 
+pub use candidate::age;
 pub use catalog::{Span, Target};
 pub use commands::{COMMAND, run};
 pub use error::Error;
 pub use inventory::{ChainSummary, Freshness, Inventory};
+pub use rebuilt::{REVISION_MARGIN, Rebuilt, Wanted};
 pub use replay::Replayed;
 pub use source::{Source, target};

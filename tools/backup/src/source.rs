@@ -9,7 +9,7 @@ use jiff::{Timestamp, Zoned};
 
 use crate::{
     archive::Archive,
-    catalog::{Chain, Target, choose},
+    catalog::{Chain, Line, Target, choose},
     error::Error,
     flags::{TO_REVISION, TO_TIME},
     inventory::{Freshness, Inventory},
@@ -68,18 +68,22 @@ impl Source {
         interrupt: &Interrupt,
     ) -> Result<Replayed, Error> {
         let line = choose(&self.archive, chains, target, selector)?;
+        self.replay_line(&line, target, checks_hash, scratch, interrupt)
+    }
+
+    pub(crate) fn replay_line(
+        &self,
+        line: &Line,
+        target: Target,
+        checks_hash: bool,
+        scratch: Scratch,
+        interrupt: &Interrupt,
+    ) -> Result<Replayed, Error> {
         let hashes = if checks_hash { line.hashes() } else { Vec::new() };
         // The last one may lie just beyond the target.
         let hashes = &hashes[hashes.len().saturating_sub(2)..];
-        Replay {
-            archive: &self.archive,
-            line: &line,
-            target,
-            hashes,
-            checks_revisions: checks_hash,
-            interrupt,
-        }
-        .run(scratch)
+        Replay { archive: &self.archive, line, target, hashes, checks_revisions: checks_hash, interrupt }
+            .run(scratch)
     }
 }
 

@@ -15,7 +15,7 @@ mod replica;
 mod scratch;
 mod tail;
 
-pub use base::{Base, CHECKSUM_BYTES};
+pub use base::{Base, CHECKSUM_BYTES, LABEL_KEY};
 pub use error::{Error, Lost};
 pub use interrupt::{Interrupt, run_blocking};
 pub use member::{Hash, Member, Probe, Sink};

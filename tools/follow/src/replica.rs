@@ -156,12 +156,22 @@ impl Replica {
         self.finish(Some(label))
     }
 
-    fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
+    /// Like [`Replica::into_snapshot`], without the checksum at the end.
+    pub fn into_database(mut self) -> Result<Scratch, Error> {
+        self.settle()?;
+        Ok(self.scratch)
+    }
+
+    fn settle(&mut self) -> Result<(), Error> {
         // The schema follows the cluster's version, which an upgrade or a downgrade may have changed.
         if let Some(target) = self.state.storage_target() {
             let _left_to_the_member = self.state.migrate_storage(target, None);
         }
-        self.commit().map_err(|error| self.failed(error))?;
+        self.commit().map_err(|error| self.failed(error))
+    }
+
+    fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
+        self.settle()?;
         let mut buffer = backend::Buffer::new(self.committer.reader());
         label
             .into_iter()

@@ -17,6 +17,7 @@ pub fn tools() -> Vec<Tool> {
         Tool::client(&keys::commands::usage::COMMAND, keys::commands::usage::run),
         Tool::client(&top::COMMAND, top::run),
         Tool::client(&backup::COMMAND, backup::run),
+        Tool::client(&restore::COMMAND, restore::run),
         Tool::client(&trial::COMMAND, trial::run),
         Tool::client(&ctl::quorate::MEMBER, ctl::run),
         Tool::client(&ctl::quorate::CLUSTER, ctl::run),

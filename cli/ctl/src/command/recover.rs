@@ -10,7 +10,10 @@ mod survey;
 
 use messages::log::EntryId;
 
-use self::directory::Directory;
+pub use self::directory::Directory;
+pub use self::plan::{Listener, Occupant};
+pub use self::survey::{anonymous_page, listeners};
+
 use self::plan::Plan;
 use super::bad_args;
 use crate::cli::Invocation;

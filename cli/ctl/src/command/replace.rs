@@ -65,13 +65,30 @@ fn alone_lacks_tls(urls: &[String], members: &[pb::Member]) -> bool {
     urls.iter().any(|url| url.starts_with("http://")) && others.all(|url| url.starts_with("https://"))
 }
 
-struct Replacement {
+/// The changes of membership that bring a new member in.
+pub struct Replacement {
     session: Session,
     client: Client,
     options: Options,
 }
 
 impl Replacement {
+    /// For a member at `urls` that replaces nobody.
+    #[must_use]
+    pub fn of_nobody(session: Session, client: Client, urls: Vec<String>) -> Replacement {
+        let options = Options { target: String::new(), urls, name: String::new(), forced: false };
+        Replacement { session, client, options }
+    }
+
+    /// Waits until the learner has started and caught up, and gives it its vote.
+    ///
+    /// # Errors
+    /// The cluster does not answer, or refuses.
+    pub async fn promote_when_ready(&self, id: u64) -> Outcome {
+        self.wait_for_catch_up(id).await?;
+        self.promote(id).await
+    }
+
     async fn run(&self) -> Outcome {
         let refused = |cause: String| Failure::new(exit::ERROR, format!("nothing was changed: {cause}"));
         let members = self.members().await?;
@@ -140,7 +157,11 @@ impl Replacement {
         Ok(list.map_err(exit::with(exit::ERROR))?.members)
     }
 
-    async fn add(&self) -> Result<u64, Failure> {
+    /// Adds the new member as a learner, and returns its ID.
+    ///
+    /// # Errors
+    /// The cluster does not answer, or refuses.
+    pub async fn add(&self) -> Result<u64, Failure> {
         let request = pb::MemberAddRequest { peer_ur_ls: self.options.urls.clone(), is_learner: true };
         let refusal = match self.change(&method::MEMBER_ADD, request).await {
             Ok(added) => return Ok(added.member.map_or(0, |member| member.id)),

@@ -296,7 +296,7 @@ fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Cl
         |report: &&MemberReport| report.cluster_id == own.cluster_id && report.member_id != own.member_id;
     let reports = || round.members().filter(is_peer).chain([own]);
     let leader = if reports().any(|report| report.leader != 0) { Claim::Leader } else { Claim::None };
-    let Some(point) = point else { return leader };
+    let Some(point) = point.filter(|point| !point.is_choice) else { return leader };
     let positions = || reports().filter_map(|report| report.position);
     if positions().any(|at| at.committed.term > point.last.term || at.committed.index > point.last.index) {
         return Claim::Certain;

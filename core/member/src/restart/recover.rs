@@ -1,29 +1,30 @@
 //! Re-forms a cluster from one survivor's data, after the majority is lost. [`inspect`] describes a stopped member, and
-//! [`prepare`] followed by [`Prepared::commit`] makes it the only member of a new cluster.
+//! [`prepare`] followed by [`Prepared::commit`] makes it the only member of a new cluster. [`prepare_from`] takes a backup or
+//! any other [`Remains`] instead, and [`prepare_joined`] serves the other hosts.
 //!
 //! The whole log is applied, including entries that the survivor never saw committed: the lost leader may have
 //! acknowledged them. The new log continues the old terms and indexes, so the old database never fits it.
 //!
 //! The caller decides whether recovery is safe. This module only refuses data that is in use or damaged.
 
+mod remains;
 mod survivor;
 mod switch;
 #[cfg(test)]
 mod tests;
 
+pub use remains::{Remains, read_file, read_member};
 pub use survivor::describe_running;
 pub use switch::{RECOVERED_AT, RECOVERED_FROM, finish, is_unfinished};
 
+use super::Layout;
 use super::restored::{self, Log};
-use super::{Layout, choose_snapshot, consistent_index, implied_commit};
-use backend::{Committer, ReadTx};
+use backend::{Bucket, Buffer, Committer};
+use bytes::Bytes;
 use disk::{Disk, File, LockKind, OpenMode};
 use messages::log::{EntryId, Peer, Survivor};
-use proto::raftpb;
-use state::{
-    State,
-    member::{Attributes, Member},
-};
+use proto::{etcdserverpb, raftpb};
+use state::member::{Attributes, Member};
 use std::{
     io,
     path::{Path, PathBuf},
@@ -35,8 +36,8 @@ use wal::Wal;
 /// The text with which a host without data answers on its peer port. It proves that the member at that address is lost.
 pub const EMPTY_HOST: &str = "this host is not a member of a cluster yet";
 
-/// Bytes of the old database's pages that are cached. Most pages are read once.
-const CACHE_BYTES: usize = 16 << 20;
+/// The row of the bucket `meta` with the last [`RecoveryPoint`]. Members keep and ignore it, so every snapshot has it.
+const POINT_KEY: &[u8] = b"quorateRecoveredAt";
 
 /// A failure to read or recover a survivor's data.
 #[derive(Debug, thiserror::Error)]
@@ -55,101 +56,32 @@ pub enum Error {
     Data(super::Error),
 }
 
+impl Error {
+    /// True if the files are at fault, and not the host, the permissions or the release.
+    pub fn is_damage(&self) -> bool {
+        let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
+        let cause = match self {
+            Error::Database(restored::Error::Database(backend::Error::Io(error))) if is_missing(error) => {
+                return true;
+            }
+            Error::NoLog(_) => return true,
+            Error::Database(restored::Error::Database(error)) => crate::fault::of_backend(error),
+            Error::Data(error) => crate::fault::of_start(error),
+            _ => return false,
+        };
+        matches!(cause, crate::Cause::Damage(_) | crate::Cause::FailedRead(_))
+    }
+}
+
 impl<E: Into<super::Error>> From<E> for Error {
     fn from(error: E) -> Error {
         Error::Data(error.into())
     }
 }
 
-/// A stopped member's data, with its whole log applied in memory.
-struct Loaded {
-    survivor: Survivor,
-    state: State,
-    /// The highest term that the member has seen.
-    term: u64,
-    /// The file on which `state` is based: the backend, or a received database that was not yet installed.
-    database: PathBuf,
-    /// Holds the backend's file lock, which keeps the member from starting.
-    backend: ReadTx,
-}
-
 /// Describes a stopped member. Like [`prepare`], it applies entries, and needs a stack of [`state::STACK_BYTES`].
 pub fn inspect(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Survivor, Error> {
-    load(disk, layout).map(|loaded| loaded.survivor)
-}
-
-fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Error> {
-    bolt::Store::read(disk, path, CACHE_BYTES).map_err(|error| match error {
-        bolt::Error::Locked(_) => Error::InUse,
-        error => Error::Database(restored::Error::Database(error)),
-    })
-}
-
-fn check_log(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
-    if super::damaged::is_running_on_stand_in(disk, layout) {
-        return Err(Error::InUse);
-    }
-    if is_unfinished(disk, layout)? {
-        return Err(Error::Unfinished);
-    }
-    if Wal::exists(disk, &layout.wal_dir)? { Ok(()) } else { Err(Error::NoLog(layout.wal_dir.clone())) }
-}
-
-fn load(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Loaded, Error> {
-    check_log(&**disk, layout)?;
-    let backend = read_database(&**disk, &layout.backend())?;
-    let (snapshot, v2_store) = choose_snapshot(disk, layout, &backend)?;
-    let mut database = layout.backend();
-    let mut read_tx = backend.clone();
-    if consistent_index(&read_tx)? < snapshot.index() {
-        database = layout.received(snapshot.index());
-        read_tx = read_database(&**disk, &database)?;
-    }
-    let wal::Replay { metadata, hard_state, mut entries, end, .. } =
-        Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
-    let options = state::Options {
-        replay_from: snapshot.index(),
-        v2_store,
-        learners_max: usize::MAX,
-        ..Default::default()
-    };
-    let mut state = State::open(read_tx, options)?;
-
-    // Go etcd may apply an entry before logging it. The log may then end early, or with entries that were overruled.
-    let applied = EntryId { term: state.consistent_term(), index: state.consistent_index() };
-    if entries.iter().any(|entry| entry.index() == applied.index && entry.term() < applied.term) {
-        entries.retain(|entry| entry.index() < applied.index);
-    }
-    let (term, index) = entries.last().map_or((snapshot.term(), snapshot.index()), |e| (e.term(), e.index()));
-    let last = EntryId { term: term.max(applied.term), index: index.max(applied.index) };
-    if hard_state.commit() > last.index {
-        let needed = hard_state.commit();
-        return Err(super::Error::LogEndsEarly { last: last.index, needed, what: "committed", end }.into());
-    }
-
-    let commit = hard_state.commit().max(applied.index).max(implied_commit(&entries));
-    let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.index() <= commit));
-    let apply_checks = super::checks_note::read(&**disk, layout).unwrap_or_default().checks;
-    let context = state::Context { apply_checks, ..Default::default() };
-    apply(&mut state, committed, &context)?;
-    let survivor = Survivor {
-        cluster_id: metadata.cluster_id(),
-        member_id: metadata.node_id(),
-        last,
-        commit,
-        ..survivor::from_state(&state, rest.iter().cloned())
-    };
-    apply(&mut state, rest, &context)?;
-    Ok(Loaded { survivor, state, term: hard_state.term().max(last.term), database, backend })
-}
-
-fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<(), Error> {
-    for entry in entries {
-        if let Ok(state::Reply::Deferred(ranges)) = state.apply(entry, context)?.result {
-            state.discard_deferred(&ranges);
-        }
-    }
-    Ok(())
+    read_member(disk, layout).map(|remains| remains.survivor)
 }
 
 /// The identity and revision of a recovered cluster.
@@ -175,6 +107,9 @@ pub struct RecoveryPoint {
     /// The revision after that entry, and the revision at which the new cluster began.
     pub old_revision: i64,
     pub revision: i64,
+    /// True if the operator has knowingly given up the entries after `last`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_choice: bool,
 }
 
 /// New data that is durable beside the old data, but not yet in effect. The member cannot start while this exists.
@@ -183,7 +118,7 @@ pub struct RecoveryPoint {
 pub struct Prepared {
     paths: Paths,
     recovered: Recovered,
-    _locks: (ReadTx, Arc<dyn File>),
+    _locks: Vec<Arc<dyn File>>,
 }
 
 impl Prepared {
@@ -199,62 +134,135 @@ impl Prepared {
     }
 }
 
-/// Writes the data of a new cluster whose only member is this survivor. The new member and cluster IDs are derived from
-/// `random`. The revision is raised by `bump`, which must be positive, and is marked as compacted.
+/// The only member of a new cluster, and the way in which that cluster begins.
+#[derive(Clone, Debug)]
+pub struct Founder {
+    pub name: String,
+    pub peer_urls: Vec<String>,
+    /// The new member and cluster IDs are derived from it.
+    pub random: u64,
+    /// The first revision, which is marked as compacted. It must be above that of the data.
+    pub revision: i64,
+    /// See [`RecoveryPoint::is_choice`].
+    pub is_choice: bool,
+    /// A further row of the bucket `meta`, which says where the data is from.
+    pub label: Option<(Bytes, Bytes)>,
+}
+
+/// Writes the data of a new cluster whose only member is this survivor. The revision is raised by `bump`.
 pub fn prepare(disk: &Arc<dyn Disk>, layout: &Layout, random: u64, bump: i64) -> Result<Prepared, Error> {
-    assert!(bump > 0, "watchers must notice the recovery");
-    let log_lock = lock_log(&**disk, layout)?;
-    let mut loaded = load(disk, layout)?;
-    let paths = Paths::new(layout);
-    let recovered = write(disk, &paths, &mut loaded, random, bump).inspect_err(|_| {
-        // Free the space, but report the first error.
-        _ = paths.remove_staging(&**disk);
-    })?;
-    Ok(Prepared { paths, recovered, _locks: (loaded.backend, log_lock) })
-}
-
-/// Locks the last segment. Unlike the shared lock on the backend, this excludes a second recovery.
-fn lock_log(disk: &dyn Disk, layout: &Layout) -> Result<Arc<dyn File>, Error> {
-    check_log(disk, layout)?;
-    let last = switch::segments(disk, &layout.wal_dir)?.pop().ok_or(Error::InUse)?;
-    let file = disk.open(&layout.wal_dir.join(last), OpenMode::ReadWrite)?;
-    if file.try_lock(LockKind::OpenFileDescription)? { Ok(file) } else { Err(Error::InUse) }
-}
-
-fn write(
-    disk: &Arc<dyn Disk>,
-    paths: &Paths,
-    old: &mut Loaded,
-    random: u64,
-    bump: i64,
-) -> Result<Recovered, Error> {
+    let old = read_member(disk, layout)?;
     let Peer { name, peer_urls, .. } =
         old.survivor.peer(old.survivor.member_id).ok_or(Error::NotMember)?.clone();
-    let member_id =
-        state::member::member_id(&peer_urls, &format!("{:x} {random:x}", old.survivor.cluster_id), None);
+    let revision =
+        old.state.revision().checked_add(bump).ok_or(Error::Database(restored::Error::RevisionTooLarge))?;
+    prepare_from(
+        disk,
+        layout,
+        old,
+        Founder { name, peer_urls, random, revision, is_choice: false, label: None },
+    )
+}
+
+/// Like [`prepare`], from any data. The files in `layout` may be damaged or missing.
+pub fn prepare_from(
+    disk: &Arc<dyn Disk>,
+    layout: &Layout,
+    mut old: Remains,
+    founder: Founder,
+) -> Result<Prepared, Error> {
+    let Founder { name, peer_urls, random, revision, is_choice, label } = founder;
+    let old_revision = old.state.revision();
+    assert!(revision > old_revision, "watchers must notice the recovery");
+    let Survivor { cluster_id, member_id, last, .. } = old.survivor;
+    let point = RecoveryPoint { cluster_id, member_id, last, old_revision, revision, is_choice };
+    let member_id = state::member::member_id(&peer_urls, &format!("{cluster_id:x} {random:x}"), None);
     let cluster_id = state::member::cluster_id(&[member_id]);
     let attributes = Attributes { name, ..Attributes::default() };
     let members = [Member { id: member_id, peer_urls, is_learner: false, attributes }];
-    let old_revision = old.state.revision();
-    let revision =
-        old_revision.checked_add(bump).ok_or(Error::Database(restored::Error::RevisionTooLarge))?;
+    // A backup's writer takes the first name as proof that the new data continues the old.
+    let cause =
+        if label.is_none() && old.database.starts_with(&layout.snap_dir) { "recovery" } else { "restore" };
+    stage(disk, layout, |paths, new| {
+        switch::copy(&**disk, &old.database, &new.backend())?;
+        let mut committer = Committer::open(disk.clone(), &new.backend(), bolt::Options::default())?;
+        if let Some(batch) = old.state.seal() {
+            committer.commit(&batch)?;
+        }
+        let mut rows = Buffer::new(committer.reader());
+        rows.put(Bucket::Meta, POINT_KEY.into(), serde_json::to_vec(&point).map_err(io::Error::from)?.into());
+        if let Some((key, value)) = label {
+            rows.put(Bucket::Meta, key, value);
+        }
+        committer.commit(&rows.seal().expect("it holds a row"))?;
+        // The last row is older than the revision if a compaction has removed the newest rows.
+        let bump = revision - restored::latest_revision(&committer.reader())?;
+        drop((rows, committer));
+        let first = EntryId { term: old.term + 1, index: last.index + 1 };
+        restored::write_database(disk, &new.backend(), &members, first, bump).map_err(Error::Database)?;
+        let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
+        log.write(disk, &members, member_id)?;
+        let known = (point.cluster_id != 0).then_some(&point);
+        let aside = paths.seal(&**disk, known, &format!("before-{cause}-{cluster_id:x}"))?;
+        Ok(Recovered { cluster_id, member_id, old_revision, revision, aside })
+    })
+}
 
-    let new = paths.begin(&**disk)?;
-    switch::copy(&**disk, &old.database, &new.backend())?;
-    let mut committer = Committer::open(disk.clone(), &new.backend(), bolt::Options::default())?;
-    if let Some(batch) = old.state.seal() {
-        committer.commit(&batch)?;
+/// Writes the data of a member that a running cluster has added, as if it had received `snapshot` from the leader. It
+/// then needs no flags that name the cluster. `snapshot.survivor` must have the IDs.
+pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains) -> Result<Prepared, Error> {
+    let Survivor { cluster_id, member_id, last, revision, .. } = snapshot.survivor;
+    let members = snapshot.state.members();
+    members.get(member_id).ok_or(Error::NotMember)?;
+    stage(disk, layout, |paths, new| {
+        switch::copy(&**disk, &snapshot.database, &new.backend())?;
+        let metadata = etcdserverpb::Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
+        let mut log = Wal::create_sized(disk.clone(), &new.wal_dir, &metadata, new.segment_bytes)?;
+        restored::log_snapshot(
+            &**disk,
+            &new.snap_dir,
+            &mut log,
+            (members.conf_state(), members.to_v2()),
+            last,
+        )?;
+        log.append_state(&raftpb::HardState::new(last.term, 0, last.index));
+        log.close()?;
+        let aside = paths.seal(&**disk, None, &format!("before-join-{member_id:x}"))?;
+        Ok(Recovered { cluster_id, member_id, old_revision: revision, revision, aside })
+    })
+}
+
+/// Locks the old data, and lets `write` fill and seal the staging directories.
+fn stage(
+    disk: &Arc<dyn Disk>,
+    layout: &Layout,
+    write: impl FnOnce(&Paths, &Layout) -> Result<Recovered, Error>,
+) -> Result<Prepared, Error> {
+    let locks = lock(&**disk, layout)?;
+    let paths = Paths::new(layout);
+    let written = paths.begin(&**disk).map_err(Error::from).and_then(|new| write(&paths, &new));
+    let recovered = written.inspect_err(|_| {
+        // Free the space, but report the first error.
+        _ = paths.remove_staging(&**disk);
+    })?;
+    Ok(Prepared { paths, recovered, _locks: locks })
+}
+
+/// Locks the backend and the last segment, if they exist. Only the second lock excludes another recovery.
+fn lock(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Arc<dyn File>>, Error> {
+    remains::check_unused(disk, layout)?;
+    let mut files = Vec::new();
+    if disk.exists(&layout.backend())? {
+        files.push((disk.open(&layout.backend(), OpenMode::Read)?, LockKind::SharedFlock));
     }
-    // The last row is older than the revision if a compaction has removed the newest rows.
-    let bump = revision - restored::latest_revision(&committer.reader())?;
-    drop(committer);
-    let first = EntryId { term: old.term + 1, index: old.survivor.last.index + 1 };
-    restored::write_database(disk, &new.backend(), &members, first, bump).map_err(Error::Database)?;
-    let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
-    log.write(disk, &members, member_id)?;
-    let Survivor { cluster_id: old_cluster, member_id: old_member, last, .. } = old.survivor;
-    let point =
-        RecoveryPoint { cluster_id: old_cluster, member_id: old_member, last, old_revision, revision };
-    let aside = paths.seal(&**disk, &point, cluster_id)?;
-    Ok(Recovered { cluster_id, member_id, old_revision, revision, aside })
+    if let Some(last) = switch::segments(disk, &layout.wal_dir)?.pop() {
+        files.push((
+            disk.open(&layout.wal_dir.join(last), OpenMode::ReadWrite)?,
+            LockKind::OpenFileDescription,
+        ));
+    }
+    files
+        .into_iter()
+        .map(|(file, kind)| if file.try_lock(kind)? { Ok(file) } else { Err(Error::InUse) })
+        .collect()
 }

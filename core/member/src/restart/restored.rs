@@ -140,22 +140,31 @@ impl Log<'_> {
         log.sync()?;
 
         let conf_state = raftpb::ConfState { voters: ids, ..raftpb::ConfState::default() };
-        let snapshot = raftpb::Snapshot {
-            data: Some(Membership::initial(members.iter().cloned()).to_v2()),
-            metadata: Some(raftpb::SnapshotMetadata {
-                conf_state: Some(conf_state.clone()),
-                index: Some(last),
-                term: Some(term),
-            }),
-        };
-        snap::save(&**disk, self.snap_dir, &snapshot)?;
-        log.append_snapshot(&walpb::Snapshot {
-            index: Some(last),
-            term: Some(term),
-            conf_state: Some(conf_state),
-        });
+        let v2_store = Membership::initial(members.iter().cloned()).to_v2();
+        log_snapshot(
+            &**disk,
+            self.snap_dir,
+            &mut log,
+            (conf_state, v2_store),
+            EntryId { term, index: last },
+        )?;
         log.close()
     }
+}
+
+/// Saves the `.snap` file of a snapshot with these members, and appends its marker.
+pub(super) fn log_snapshot(
+    disk: &dyn Disk,
+    snap_dir: &Path,
+    log: &mut Wal,
+    (conf_state, v2_store): (raftpb::ConfState, Bytes),
+    at: EntryId,
+) -> wal::Result<()> {
+    let (index, term, conf_state) = (Some(at.index), Some(at.term), Some(conf_state));
+    let metadata = raftpb::SnapshotMetadata { conf_state: conf_state.clone(), index, term };
+    snap::save(disk, snap_dir, &raftpb::Snapshot { data: Some(v2_store), metadata: Some(metadata) })?;
+    log.append_snapshot(&walpb::Snapshot { index, term, conf_state });
+    Ok(())
 }
 
 /// True if the log shows that its member began without data. That of a restore has a snapshot in the first term. A log

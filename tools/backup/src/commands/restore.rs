@@ -3,7 +3,6 @@
 use std::path::Path;
 
 use cobra::{
-    complain,
     exit::{self, Failure, Outcome, write_out},
     flag::Flags,
 };
@@ -14,19 +13,14 @@ use terminal::argument;
 
 use crate::{
     candidate::age,
-    catalog::{Chain, Target, is_only_newest},
+    catalog::Target,
     error::Error,
     flags::{CHAIN, FROM},
-    label::Label,
     moment::show,
+    rebuilt::{REVISION_MARGIN, Rebuilt, Wanted},
     replay::Replayed,
     source::{Source, target},
 };
-
-/// The restored revision is this far above the highest in the store, for the writes that were never shipped.
-const REVISION_MARGIN: i64 = 1_000_000_000;
-/// The keys of only this many candidates are counted, since each takes a restore.
-const CANDIDATES_COUNTED: usize = 4;
 
 pub struct Restored {
     pub snapshot: Scratch,
@@ -60,24 +54,11 @@ pub fn restore(
     (dir, output): (&Path, &str),
     interrupt: &Interrupt,
 ) -> Result<Restored, Failure> {
-    let scratch = Scratch::new(dir).map_err(Error::from)?;
     let source = Source::open(flags.string(FROM.name), flags)?;
-    let chains = Chain::load_all(&source.archive)?;
     let (selector, checks_hash) = (flags.string(CHAIN.name), !flags.bool("skip-hash-check"));
-    let mut outcome = source.replay_among(&chains, (target, selector), checks_hash, scratch, interrupt);
-    if let Err(Error::Choice(candidates)) = &mut outcome {
-        complain!("The store holds several histories. Counting their keys; Ctrl-C skips that.");
-        for candidate in candidates.iter_mut().take(CANDIDATES_COUNTED) {
-            let replay = |scratch| {
-                source.replay_among(&chains, (target, &candidate.selector()), false, scratch, interrupt).ok()
-            };
-            candidate.keys = Scratch::new(dir)
-                .ok()
-                .and_then(replay)
-                .map(|found| found.replica.state().mvcc().keys_live() as u64);
-        }
-    }
-    let Replayed { replica, chain, time, entries, .. } = outcome?;
+    let Rebuilt { replayed, label, revision_max, hides_history } =
+        source.rebuild(Wanted { target, selector, checks_hash, dir, interrupt })?;
+    let Replayed { replica, chain, time, entries, .. } = replayed;
 
     let state = replica.state();
     let mut report = format!(
@@ -89,8 +70,7 @@ pub fn restore(
         state.leases().len(),
         age(time),
     );
-    let is_choice = !selector.is_empty() || !is_only_newest(&source.archive, &chains, chain);
-    if !is_choice {
+    if hides_history {
         report += "WARNING: the store has older data that this state does not continue, as after hosts have come back empty. \
                    A restore without a target shows it.\n";
     }
@@ -99,9 +79,8 @@ pub fn restore(
         .voters()
         .filter_map(|member| Some((member.name_or_id(), member.peer_urls.first()?.clone())))
         .collect();
-    let ahead = chains.iter().map(|chain| chain.revision() - replica.revision()).fold(0, i64::max);
-    let snapshot =
-        replica.into_labeled_snapshot(Label::new(chain, &chains, is_choice).encode()).map_err(Error::from)?;
+    let ahead = revision_max - replica.revision();
+    let snapshot = replica.into_labeled_snapshot(label).map_err(Error::from)?;
     interrupt.check().map_err(Error::from)?;
     Ok(Restored { snapshot, report, voters, bump: ahead.saturating_add(REVISION_MARGIN) })
 }

@@ -2,10 +2,10 @@
 
 use disk::{Disk, RealDisk, error::failed};
 use member::restart::Layout;
-use member::restart::recover::{self, Error, Recovered};
+use member::restart::recover::{self, Error, Prepared, Recovered};
 use messages::log::Survivor;
 use std::hash::{BuildHasher, RandomState};
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::os::unix::fs::{MetadataExt, chown, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io, thread};
@@ -20,7 +20,8 @@ pub struct Directory {
 }
 
 impl Directory {
-    fn layout(&self) -> Layout {
+    #[must_use]
+    pub fn layout(&self) -> Layout {
         let member = Path::new(&self.data).join("member");
         Layout {
             wal_dir: self.wal.as_ref().map_or_else(|| member.join("wal"), PathBuf::from),
@@ -29,12 +30,12 @@ impl Directory {
         }
     }
 
-    pub fn inspect(&self) -> Result<(Source, Survivor), String> {
+    pub(super) fn inspect(&self) -> Result<(Source, Survivor), String> {
         let survivor = self.with_large_stack(recover::inspect).map_err(|error| {
             self.explain(
                 &error,
                 "Check that you may read it. If it is damaged, name its member in --lost instead; if no other member \
-                 survives, restore a backup (docs/recovery.md).",
+                 survives, use `quorate restore` (docs/restore.md).",
             )
         })?;
         Ok((
@@ -43,14 +44,42 @@ impl Directory {
         ))
     }
 
-    pub fn recover(&self, bump: i64) -> Result<Recovered, String> {
+    pub(super) fn recover(&self, bump: i64) -> Result<Recovered, String> {
         // The standard library seeds its hash keys from the operating system.
         let random = RandomState::new().hash_one(());
+        self.replace(|disk, layout| recover::prepare(disk, layout, random, bump))
+    }
+
+    /// The file whose owner gets the new data: the old database, or else the data directory. If root has just made or
+    /// mounted that, it is the directory above.
+    fn owner(&self) -> io::Result<fs::Metadata> {
+        if let Ok(database) = fs::metadata(self.layout().backend()) {
+            return Ok(database);
+        }
+        let data = std::path::absolute(&self.data)?;
+        let own = fs::metadata(&data).map_err(|error| failed("stat", &data, error))?;
+        Ok(data.parent().filter(|_| own.uid() == 0).and_then(|above| fs::metadata(above).ok()).unwrap_or(own))
+    }
+
+    /// Puts the data that `prepare` writes in place of the old, and gives it to the member's user.
+    ///
+    /// # Errors
+    /// The text says whether anything was changed, and what to do.
+    pub fn replace(
+        &self,
+        prepare: impl FnOnce(&Arc<dyn Disk>, &Layout) -> Result<Prepared, Error> + Send,
+    ) -> Result<Recovered, String> {
         let prepared = self.with_large_stack(|disk, layout| {
-            let prepared = recover::prepare(disk, layout, random, bump)?;
-            let owner =
-                fs::metadata(layout.backend()).map_err(|error| failed("stat", &layout.backend(), error))?;
-            prepared.directories().into_iter().try_for_each(|dir| set_owner(dir, &owner))?;
+            let prepared = prepare(disk, layout)?;
+            let owner = self.owner()?;
+            // Root can use anyone's files.
+            if owner.uid() != 0 {
+                let member = Path::new(&self.data).join("member");
+                for dir in [Path::new(&self.data), &member, &layout.snap_dir, &layout.wal_dir] {
+                    hand_over_if_private(dir, &owner)?;
+                }
+                prepared.directories().into_iter().try_for_each(|dir| set_owner(dir, &owner))?;
+            }
             Ok(prepared)
         });
         let advice = "Correct that, and run the same command again. It must run as root or as the owner of the data, \
@@ -61,10 +90,13 @@ impl Directory {
     }
 
     /// An unreadable directory gives false here, and an error in [`Directory::inspect`].
+    #[must_use]
     pub fn is_unfinished(&self) -> bool {
         recover::is_unfinished(&RealDisk, &self.layout()).unwrap_or(false)
     }
 
+    /// # Errors
+    /// A file cannot be moved.
     pub fn finish(&self) -> Result<(), String> {
         recover::finish(&RealDisk, &self.layout()).map_err(|error| interrupted(&error))
     }
@@ -104,6 +136,15 @@ fn interrupted(error: &io::Error) -> String {
     format!(
         "the recovery was interrupted: {error}.\nNo data is lost. Correct that, and run the same command again."
     )
+}
+
+/// Gives a directory to `owner` if only root can write in it. A volume that is shared through its group stays as it is.
+fn hand_over_if_private(dir: &Path, owner: &fs::Metadata) -> io::Result<()> {
+    let found = fs::metadata(dir).map_err(|error| failed("stat", dir, error))?;
+    if found.uid() != 0 || found.mode() & 0o022 != 0 {
+        return Ok(());
+    }
+    chown(dir, Some(owner.uid()), Some(owner.gid())).map_err(|error| failed("chown", dir, error))
 }
 
 /// Gives a tree to the owner of the old data, so that the member can open the files that root has written.

@@ -71,7 +71,8 @@ pub fn loss(plan: &Plan) -> String {
                  is not an older copy, and that no voter was added or removed just as the members failed.\n";
     } else {
         text += &format!(
-            "May be lost: writes after revision {} that reached only {}. The survivors cannot tell whether there are any.\n",
+            "May be lost: writes after revision {} that reached only {}. The survivors cannot tell whether there are any.\n\
+             A backup may have them: `quorate restore --data-dir DIR --from BACKUP` takes whichever is newer (docs/restore.md).\n",
             survivor.revision,
             plan.labels(|row| row.last().is_none())
         );

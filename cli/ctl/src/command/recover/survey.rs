@@ -14,7 +14,9 @@ use super::plan::{Listener, Occupant, Source, has_leader};
 use crate::program;
 use crate::session::Session;
 
-async fn get(session: &Session, url: &str, path: &str) -> Result<Page, client::Error> {
+/// # Errors
+/// Nothing answers at `url`.
+pub async fn anonymous_page(session: &Session, url: &str, path: &str) -> Result<Page, client::Error> {
     let client = Client::connect(Config { login: Login::Anonymous, ..session.config_for(url) }).await?;
     http::request(&client, "GET", url, path, session.call()).await
 }
@@ -25,7 +27,7 @@ pub async fn running(session: &Session) -> Result<Vec<(Source, Survivor)>, Strin
     let request = |endpoint: &String| {
         let session = session.clone();
         let endpoint = endpoint.clone();
-        tokio::spawn(async move { get(&session, &endpoint, messages::log::PATH).await })
+        tokio::spawn(async move { anonymous_page(&session, &endpoint, messages::log::PATH).await })
     };
     let requests: Vec<_> = session.config.endpoints.iter().map(request).collect();
     let mut survivors = Vec::new();
@@ -42,7 +44,8 @@ pub async fn running(session: &Session) -> Result<Vec<(Source, Survivor)>, Strin
 }
 
 async fn explain_missing_report(session: &Session, endpoint: &str) -> String {
-    let page = get(session, endpoint, metrics::PATH).await.map(|page| page.body).unwrap_or_default();
+    let page =
+        anonymous_page(session, endpoint, metrics::PATH).await.map(|page| page.body).unwrap_or_default();
     let metrics = Metrics::parse(&page);
     if metrics.member_id().is_none() {
         return format!(
@@ -79,7 +82,7 @@ async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
     // A zero timeout would make every member look dead.
     let timeout = session.config.dial_timeout.max(std::time::Duration::from_secs(1));
     tokio::time::timeout(timeout, probe::is_listening(&url)).await.ok().filter(|listening| *listening)?;
-    let page = get(&session, &url, "/members").await.ok();
+    let page = anonymous_page(&session, &url, "/members").await.ok();
     if page.as_ref().is_some_and(|page| page.body.trim_end() == EMPTY_HOST) {
         return None;
     }

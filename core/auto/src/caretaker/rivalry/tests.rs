@@ -24,8 +24,14 @@ fn old(member_id: u64, last: u64, committed: u64) -> MemberReport {
 }
 
 fn recovered() -> MemberReport {
-    let point =
-        RecoveryPoint { cluster_id: OLD, member_id: 1, last: entry(10), old_revision: 10, revision: 100 };
+    let point = RecoveryPoint {
+        cluster_id: OLD,
+        member_id: 1,
+        last: entry(10),
+        old_revision: 10,
+        revision: 100,
+        is_choice: false,
+    };
     let lineage = Lineage { ancestors: [(OLD, Some(point))].into(), ..Lineage::default() };
     let position = Some(Position { revision: 107, ..Position::default() });
     MemberReport { cluster_id: NEW, member_id: 1, leader: 1, lineage, position, ..MemberReport::default() }

@@ -8,7 +8,7 @@
 //! does not call [`finish`], such as Go etcd, fails to open the log instead of mixing old and new files.
 
 use super::RecoveryPoint;
-use crate::restart::Layout;
+use crate::restart::{DIRECTORIES_SYNCED, Layout};
 use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
 use std::{
     io,
@@ -24,6 +24,8 @@ const ASIDE_NAME: &str = "aside-name";
 pub const RECOVERED_FROM: &str = "recovered-from";
 /// The file in `member/` with a [`RecoveryPoint`] in JSON on each line. Recoveries by earlier releases have none.
 pub const RECOVERED_AT: &str = "recovered-at";
+/// The files in `member/` that pass a verdict on the old data.
+const VERDICTS: [&str; 4] = ["cloned", "stray", "differs", "failed-read.json"];
 /// Bytes copied at a time.
 const CHUNK_BYTES: usize = 1 << 20;
 
@@ -67,6 +69,8 @@ impl Paths {
     /// Creates empty staging directories, and returns the places for the new database and log.
     pub fn begin(&self, disk: &dyn Disk) -> io::Result<Layout> {
         self.remove_staging(disk)?;
+        disk.create_dir_all(&self.layout.snap_dir)?;
+        disk.create_dir_all(&self.layout.wal_dir)?;
         // This rename proves before the commit that directories can be moved between `member` and `aside`.
         disk.create_dir_all(&self.aside.join(STAGING))?;
         rename(disk, &self.aside.join(STAGING), &self.staging)?;
@@ -83,16 +87,17 @@ impl Paths {
 
     /// Copies the old log, records the old cluster's ID, and makes the staging directories durable. Returns the
     /// directory that will keep the old data.
-    pub fn seal(&self, disk: &dyn Disk, point: &RecoveryPoint, new_cluster: u64) -> io::Result<PathBuf> {
+    pub fn seal(&self, disk: &dyn Disk, point: Option<&RecoveryPoint>, name: &str) -> io::Result<PathBuf> {
         let old_wal = self.staging.join("old/member/wal");
         disk.create_dir_all(&old_wal)?;
         for name in segments(disk, &self.layout.wal_dir)? {
             copy(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name))?;
         }
-        let added = [
-            (RECOVERED_FROM, notation::hex(point.cluster_id)),
-            (RECOVERED_AT, serde_json::to_string(point)?),
-        ];
+        let mut added = Vec::new();
+        if let Some(point) = point {
+            added.push((RECOVERED_FROM, notation::hex(point.cluster_id)));
+            added.push((RECOVERED_AT, serde_json::to_string(point)?));
+        }
         for (name, line) in added {
             let mut former = String::new();
             if disk.exists(&self.member.join(name))? {
@@ -102,8 +107,10 @@ impl Paths {
             let lines: Vec<&str> = former.lines().chain([line.as_str()]).collect();
             write(disk, &self.staging.join(name), &(lines.join("\n") + "\n"))?;
         }
-        let name = format!("before-recovery-{new_cluster:x}");
-        write(disk, &self.wal_staging.join(ASIDE_NAME), &name)?;
+        write(disk, &self.wal_staging.join(ASIDE_NAME), name)?;
+        // The directories of the member may be new too.
+        disk::ancestors::sync(disk, &self.layout.wal_dir, DIRECTORIES_SYNCED)?;
+        disk::ancestors::sync(disk, &self.layout.snap_dir, DIRECTORIES_SYNCED)?;
         let staged = old_wal.ancestors().take_while(|dir| dir.starts_with(&self.staging));
         for dir in staged.chain([&self.wal_staging, &self.layout.wal_dir, parent(&self.aside)]) {
             disk.sync_dir(dir)?;
@@ -154,6 +161,9 @@ impl Paths {
             rename(disk, &self.fence.join("wal").join(&new), &wal_dir.join(&new))?;
         }
         disk::small_file::remove(disk, &self.layout.damage_mark())?;
+        for name in VERDICTS {
+            disk::small_file::remove(disk, &self.member.join(name))?;
+        }
         rename(disk, &self.fence, &self.wal_staging)?;
         // NFS cannot remove a directory that holds an open file.
         drop(name);

@@ -83,7 +83,7 @@ fn uncommitted_entries_and_former_cluster_ids_are_kept() {
     let second = recover(&disk, &layout).unwrap();
     assert_eq!(second.revision, 7 + 2 * BUMP);
     assert_eq!(former_ids(&*disk), Some(format!("{:x}\n{:x}\n", old.cluster_id, first.cluster_id)));
-    let read_tx = read_database(&*disk, &layout.backend()).unwrap();
+    let read_tx = remains::read_database(&*disk, &layout.backend()).unwrap();
     let mut rows = read_tx.cursor(backend::Bucket::Key.name()).unwrap();
     assert_eq!(
         std::iter::from_fn(|| rows.next().unwrap()).filter(|(_, value)| value.len() > 4000).count(),
@@ -146,5 +146,38 @@ fn a_full_disk_leaves_the_old_or_the_new_data() {
         _ = recover(&(full.clone() as _), &layout);
         full.clear_faults();
         check(&(full as _), &layout, &old, &new);
+    }
+}
+
+/// Restores the member at `from` into `to`.
+fn restore(disk: &Arc<dyn Disk>, from: &Layout, to: &Layout) -> Recovered {
+    let peer_urls = vec!["http://n:2380".into()];
+    let founder =
+        Founder { name: "n".into(), peer_urls, random: 1, revision: 99, is_choice: true, label: None };
+    prepare_from(disk, to, read_member(disk, from).unwrap(), founder).unwrap().commit(&**disk).unwrap()
+}
+
+#[test]
+fn a_restore_into_an_empty_directory_can_be_repeated_after_a_crash() {
+    for wal_dir in ["member/wal", "/new-log"] {
+        let (sim, disk, from) = survivor("member/wal");
+        let to = layout(Path::new("/new"), wal_dir);
+        sim.record_crash_points(1000);
+        let new = restore(&disk, &from, &to);
+        for (seed, point) in sim.take_crash_points().into_iter().step_by(sample::size(9, 1)) {
+            for crash in [Crash::Killed, Crash::DropUnsynced, Crash::Torn { seed }] {
+                let crashed = point.fork();
+                crashed.crash(crash);
+                let crashed: Arc<dyn Disk> = Arc::new(crashed);
+                if !Wal::exists(&*crashed, &to.wal_dir).unwrap() {
+                    restore(&crashed, &from, &to);
+                }
+                let opened = open(&crashed, &to, None).unwrap();
+                assert_eq!((opened.cluster_id, opened.state.revision()), (new.cluster_id, 99));
+            }
+        }
+        sim.crash(Crash::DropUnsynced);
+        let point = read_member(&disk, &to).unwrap().recovery_point().unwrap();
+        assert_eq!((point.old_revision, point.is_choice), (7, true));
     }
 }

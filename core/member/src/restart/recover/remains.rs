@@ -1,0 +1,148 @@
+//! Reads what is left of a cluster: a stopped member's files, or a database alone. Nothing is changed.
+
+use super::{Error, POINT_KEY, RecoveryPoint, is_unfinished, survivor};
+use crate::restart::{self, Layout, choose_snapshot, consistent_index, implied_commit, restored};
+use backend::{Bucket, ReadTx, View};
+use bytes::Bytes;
+use disk::Disk;
+use messages::log::{EntryId, Survivor};
+use proto::raftpb;
+use state::State;
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use wal::Wal;
+
+/// Bytes of the old database's pages that are cached. Most pages are read once.
+const CACHE_BYTES: usize = 16 << 20;
+
+/// A database, with the whole log after it applied in memory.
+#[derive(Debug)]
+pub struct Remains {
+    /// A database alone does not tell the IDs of its cluster and its member, which are 0 then.
+    pub survivor: Survivor,
+    pub state: State,
+    view: View,
+    /// The highest term that the member has seen.
+    pub(super) term: u64,
+    /// The file on which `state` is based: the backend, or a received database that was not yet installed.
+    pub(super) database: PathBuf,
+    /// Holds the backend's file lock, which keeps the member from starting.
+    _lock: ReadTx,
+}
+
+impl Remains {
+    /// The last recovery that this data has gone through.
+    pub fn recovery_point(&self) -> Option<RecoveryPoint> {
+        serde_json::from_slice(&self.state.read_tx().get(Bucket::Meta.name(), POINT_KEY).ok()??).ok()
+    }
+
+    /// The rows of one revision, unless it is compacted or not reached.
+    pub fn write_at(&self, revision: i64) -> Option<Vec<Bytes>> {
+        if revision <= self.state.mvcc().compact_revision() || revision > self.state.revision() {
+            return None;
+        }
+        let (changes, _) = mvcc::history(&self.view, revision, revision + 1, 1).ok()?;
+        Some(changes.into_iter().map(|change| change.kv).collect())
+    }
+}
+
+/// Reads a snapshot or a database file. The checksum at a snapshot's end is left to the caller.
+pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<Remains, Error> {
+    let read_tx = read_database(disk, path)?;
+    // Any `replay_from` but 0 keeps the member rows of etcd 3.5.
+    let options = state::Options { replay_from: 1, learners_max: usize::MAX, ..Default::default() };
+    let mut state = State::open(read_tx.clone(), options)?;
+    let last = EntryId { term: state.consistent_term(), index: state.consistent_index() };
+    let survivor = Survivor { last, commit: last.index, ..survivor::from_state(&state, std::iter::empty()) };
+    // etcd 3.4 stores no term.
+    let term = last.term.max(EntryId::FIRST.term);
+    Ok(Remains { survivor, view: state.view(), state, term, database: path.to_owned(), _lock: read_tx })
+}
+
+pub(super) fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Error> {
+    bolt::Store::read(disk, path, CACHE_BYTES).map_err(|error| match error {
+        bolt::Error::Locked(_) => Error::InUse,
+        error => Error::Database(restored::Error::Database(error)),
+    })
+}
+
+pub(super) fn check_unused(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
+    if restart::damaged::is_running_on_stand_in(disk, layout) {
+        return Err(Error::InUse);
+    }
+    if is_unfinished(disk, layout)? {
+        return Err(Error::Unfinished);
+    }
+    Ok(())
+}
+
+/// Reads a stopped member. It applies entries, and needs a stack of [`state::STACK_BYTES`].
+pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Error> {
+    check_unused(&**disk, layout)?;
+    if !Wal::exists(&**disk, &layout.wal_dir)? {
+        return Err(Error::NoLog(layout.wal_dir.clone()));
+    }
+    restart::check_release(&**disk, layout)?;
+    let backend = read_database(&**disk, &layout.backend())?;
+    let (snapshot, v2_store) = choose_snapshot(disk, layout, &backend)?;
+    let mut database = layout.backend();
+    let mut read_tx = backend.clone();
+    if consistent_index(&read_tx)? < snapshot.index() {
+        database = layout.received(snapshot.index());
+        read_tx = read_database(&**disk, &database)?;
+    }
+    let wal::Replay { metadata, hard_state, mut entries, end, .. } =
+        Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
+    let options = state::Options {
+        replay_from: snapshot.index(),
+        v2_store,
+        learners_max: usize::MAX,
+        ..Default::default()
+    };
+    let mut state = State::open(read_tx, options)?;
+
+    // Go etcd may apply an entry before logging it. The log may then end early, or with entries that were overruled.
+    let applied = EntryId { term: state.consistent_term(), index: state.consistent_index() };
+    if entries.iter().any(|entry| entry.index() == applied.index && entry.term() < applied.term) {
+        entries.retain(|entry| entry.index() < applied.index);
+    }
+    let (term, index) = entries.last().map_or((snapshot.term(), snapshot.index()), |e| (e.term(), e.index()));
+    let last = EntryId { term: term.max(applied.term), index: index.max(applied.index) };
+    if hard_state.commit() > last.index {
+        let needed = hard_state.commit();
+        return Err(restart::Error::LogEndsEarly { last: last.index, needed, what: "committed", end }.into());
+    }
+
+    let commit = hard_state.commit().max(applied.index).max(implied_commit(&entries));
+    let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.index() <= commit));
+    let apply_checks = restart::checks_note::read(&**disk, layout).unwrap_or_default().checks;
+    let context = state::Context { apply_checks, ..Default::default() };
+    apply(&mut state, committed, &context)?;
+    let survivor = Survivor {
+        cluster_id: metadata.cluster_id(),
+        member_id: metadata.node_id(),
+        last,
+        commit,
+        ..survivor::from_state(&state, rest.iter().cloned())
+    };
+    apply(&mut state, rest, &context)?;
+    Ok(Remains {
+        survivor,
+        view: state.view(),
+        state,
+        term: hard_state.term().max(last.term),
+        database,
+        _lock: backend,
+    })
+}
+
+fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<(), Error> {
+    for entry in entries {
+        if let Ok(state::Reply::Deferred(ranges)) = state.apply(entry, context)?.result {
+            state.discard_deferred(&ranges);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,119 @@
+//! The command line of `quorate restore`.
+
+use std::{fmt::Display, time::Duration};
+
+use backup::flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
+use cobra::{
+    exit::{self, Failure, Outcome, write_line, write_out},
+    flag::{Flag, Flags, Kind, Values},
+    parse::Arg,
+    resolve::Invocation,
+    spec::{Command, Positional},
+};
+use ctl::Session;
+use follow::flags::{WAL_DIR, WORK_DIR};
+
+use crate::{first, host::Host, join};
+
+/// The flags that only a continuous backup can use.
+pub const OF_BACKUP: [&str; 6] =
+    [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
+
+pub static COMMAND: Command<()> = Command {
+    usage: "restore --data-dir DIR [--from SOURCE]... [options]",
+    short: "Brings a cluster back from whatever is left of it",
+    long: "Compares the sources, the data in DIR and the members that still run, and makes the newest intact one a member of a\n\
+           new cluster. It asks first, keeps the old data aside, and prints the next steps. It can be run again after a failure.\n\n\
+           A source is a continuous backup, a snapshot, a database file, or the data directory of a stopped member.\n\
+           The member's settings come from the flags, from --config-file or ETCD_* variables, or from the old data.\n",
+    example: "  quorate restore --data-dir /var/lib/etcd/default --from s3://backups/etcd --identity backup.key\n  \
+              quorate restore --data-dir /var/lib/etcd/default --join --endpoints 10.0.0.1:2379",
+    flags: &[
+        Flag::string("data-dir", "", "the member's data directory; it may be damaged, empty or missing")
+            .values(Values::Directories),
+        WAL_DIR,
+        Flag::new(
+            "from",
+            Kind::StringArray,
+            "",
+            "a source: a file, a directory, or s3://BUCKET/PREFIX; may be repeated",
+        ),
+        Flag::string("use", "", "take this source, as the table names it, in place of the newest"),
+        TO_TIME,
+        TO_REVISION,
+        CHAIN,
+        IDENTITY,
+        INSTANCE,
+        Flag::bool(
+            "skip-hash-check",
+            "do not compare a continuous backup with the hashes that it has recorded",
+        ),
+        Flag::string("name", "", "the member's name"),
+        Flag::string("peer-urls", "", "the member's advertised peer URLs"),
+        Flag::string("config-file", "", "the member's configuration file"),
+        Flag::bool("join", "make this host a member of the restored cluster at --endpoints"),
+        Flag::bool("dry-run", "show what would happen, and change nothing"),
+        Flag::bool("yes", "do not ask").short('y'),
+        Flag::bool(
+            "force",
+            "go on beside unknown processes at the old peer URLs; with --join, set newer data aside",
+        ),
+        WORK_DIR,
+    ],
+    action: Some(()),
+    positional: Positional::Exactly(0),
+    ..Command::NONE
+};
+
+/// # Errors
+/// The command refuses, or fails.
+pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    let session = Session::open(&mut run)?;
+    if session.wants_json()? {
+        return Err(bad_args("this tool prints only text"));
+    }
+    let flags = run.flags;
+    let of_first_host = ["from", "use"].into_iter().chain(OF_BACKUP).find(|name| flags.changed(name));
+    if let Some(name) = of_first_host.filter(|_| flags.bool("join")) {
+        return Err(bad_args(format!(
+            "--join takes the data of the cluster at --endpoints, and has no use for --{name}"
+        )));
+    }
+    let host = Host::from_settings(&flags)?;
+    // Every step survives a kill, so a signal ends the command at once.
+    follow::run_blocking(Duration::ZERO, move |interrupt| {
+        if host.directory.is_unfinished() && !flags.bool("dry-run") {
+            host.directory.finish().map_err(exit::with(exit::ERROR))?;
+        }
+        if flags.bool("join") {
+            join::run(host, &flags, &session)
+        } else {
+            first::run(host, &flags, &session, &interrupt)
+        }
+    })
+}
+
+pub fn bad_args(cause: impl Display) -> Failure {
+    Failure::new(exit::BAD_ARGS, cause)
+}
+
+pub fn refused(cause: impl Display) -> Failure {
+    Failure::new(exit::ERROR, format!("nothing was changed: {cause}"))
+}
+
+/// Returns false in a dry run, and fails unless the operator agrees.
+pub fn confirm(question: &str, flags: &Flags) -> Result<bool, Failure> {
+    if flags.bool("dry-run") {
+        return write_line("Dry run: nothing was changed.").map(|()| false);
+    }
+    if flags.bool("yes") {
+        return Ok(true);
+    }
+    write_out(format!("{question} [y/N] ").as_bytes())?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).map_err(refused)?;
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(true),
+        _ => Err(refused("the answer was not \"y\". In a script, add --yes")),
+    }
+}

@@ -1,0 +1,158 @@
+//! The member that this host runs, and its data directory.
+
+use std::{
+    fs::{self, File},
+    os::unix::fs::DirBuilderExt as _,
+    sync::Arc,
+    time::Duration,
+};
+
+use cobra::{
+    exit::{self, Failure, Outcome, write_line},
+    flag::Flags,
+};
+use ctl::Directory;
+use disk::{Disk, RealDisk};
+use member::restart::{
+    Layout,
+    recover::{Error, Prepared, Recovered},
+};
+use messages::log::Peer;
+use notation::{Url, os_error, parse_urls};
+use rustix::fs::{FlockOperation, flock};
+use terminal::{argument, name};
+use tokio::{runtime::Handle, time::timeout};
+
+use crate::command::{bad_args, refused};
+
+const DIR_MODE: u32 = 0o700;
+/// A connection to this host's own address needs less time.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The name and the URLs are empty while they are unknown.
+pub struct Host {
+    pub directory: Directory,
+    pub name: String,
+    /// Sorted.
+    pub peer_urls: Vec<String>,
+    pub client_urls: Vec<String>,
+}
+
+impl Host {
+    pub fn from_settings(flags: &Flags) -> Result<Host, Failure> {
+        let text = |(key, value): (std::ffi::OsString, std::ffi::OsString)| {
+            key.into_string().ok().zip(value.into_string().ok())
+        };
+        let variables: Vec<(String, String)> = std::env::vars_os().filter_map(text).collect();
+        let own = config::whereabouts(flags.string("config-file"), &variables).map_err(bad_args)?;
+        let flag_or =
+            |flag, setting| if flags.changed(flag) { flags.string(flag).to_owned() } else { setting };
+        let data = flag_or("data-dir", own.data_dir);
+        if data.is_empty() {
+            return Err(bad_args("give the member's --data-dir"));
+        }
+        Ok(Host {
+            directory: Directory {
+                data,
+                wal: Some(flag_or("wal-dir", own.wal_dir)).filter(|dir| !dir.is_empty()),
+            },
+            name: flag_or("name", own.name),
+            peer_urls: urls(&flag_or("peer-urls", own.peer_urls))?,
+            client_urls: urls(&own.client_urls)?,
+        })
+    }
+
+    /// The IDs of the old member and of its cluster, if the log still tells them.
+    pub fn old_ids(&self) -> Option<(u64, u64)> {
+        wal::find_metadata(&RealDisk, &self.directory.layout().wal_dir)
+            .map(|ids| (ids.node_id(), ids.cluster_id()))
+    }
+
+    /// Completes the settings from the old member that has this host's name, URLs, data or host name.
+    pub fn identify(&mut self, members: &[Peer]) -> Outcome {
+        let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+        let old_id = self.old_ids().map(|(member_id, _)| member_id);
+        let old = match (self.name.is_empty(), self.peer_urls.is_empty()) {
+            (false, _) => members.iter().find(|peer| peer.name == self.name),
+            (true, false) => members.iter().find(|peer| peer.peer_urls == self.peer_urls),
+            (true, true) => None,
+        };
+        let by_data = members.iter().find(|peer| Some(peer.id) == old_id);
+        let by_host = members.iter().find(|peer| peer.name == host_name.trim());
+        if let Some(old) = old.or(by_data.or(by_host).filter(|_| self.name.is_empty())) {
+            if self.name.is_empty() {
+                self.name.clone_from(&old.name);
+            }
+            if self.peer_urls.is_empty() {
+                self.peer_urls.clone_from(&old.peer_urls);
+            }
+        }
+        if self.peer_urls.is_empty() {
+            let mut text =
+                "it is not known which member this host runs. Add its name and peer URLs".to_owned();
+            text += if members.is_empty() {
+                ":\n  --name NAME --peer-urls URL"
+            } else {
+                ", such as one of these:"
+            };
+            text.extend(members.iter().map(|peer| format!("\n  {}", identity_flags(peer))));
+            return Err(refused(text));
+        }
+        Ok(())
+    }
+
+    /// Names the member for the operator. The member publishes its own name when it starts.
+    pub fn label(&self) -> String {
+        if self.name.is_empty() { "this host's member".into() } else { name(&self.name) }
+    }
+
+    /// A process without data holds no lock, but listens.
+    pub fn check_stopped(&self) -> Outcome {
+        for url in &self.peer_urls {
+            if Handle::current().block_on(timeout(DIAL_TIMEOUT, client::probe::is_listening(url))) == Ok(true)
+            {
+                return Err(refused(format!("{} is in use. Stop {} first.", name(url), self.label())));
+            }
+        }
+        Ok(())
+    }
+
+    /// Puts new data in place, and says where the old is.
+    pub fn replace_data(
+        &self,
+        prepare: impl FnOnce(&Arc<dyn Disk>, &Layout) -> Result<Prepared, Error> + Send,
+    ) -> Result<Recovered, Failure> {
+        let data = &self.directory.data;
+        let made = fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(data);
+        let dir = made
+            .and_then(|()| File::open(data))
+            .map_err(|error| refused(format!("{}: {}", argument(data), os_error(&error))))?;
+        if flock(&dir, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK) {
+            return Err(refused(format!("another restore is writing to {}", argument(data))));
+        }
+        self.check_stopped()?;
+        write_line(&format!("Writing {} ...", argument(data)))?;
+        let recovered = self.directory.replace(prepare).map_err(exit::with(exit::ERROR))?;
+        // This succeeds only if there was no old data.
+        let is_empty = ["member/wal", "member/snap", "member", ""]
+            .iter()
+            .all(|dir| fs::remove_dir(recovered.aside.join(dir)).is_ok());
+        if !is_empty {
+            write_line(&format!("The old data is in {}.", argument(recovered.aside.display().to_string())))?;
+        }
+        Ok(recovered)
+    }
+}
+
+fn urls(text: &str) -> Result<Vec<String>, Failure> {
+    let parsed = if text.is_empty() { Vec::new() } else { parse_urls(text).map_err(bad_args)? };
+    let mut urls: Vec<String> = parsed.iter().map(Url::to_string).collect();
+    urls.sort();
+    Ok(urls)
+}
+
+/// The flags that make a host this member.
+pub fn identity_flags(peer: &Peer) -> String {
+    let urls = format!("--peer-urls {}", argument(peer.peer_urls.join(",")));
+    if peer.name.is_empty() { urls } else { format!("--name {} {urls}", argument(&peer.name)) }
+}

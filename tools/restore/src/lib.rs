@@ -1,0 +1,18 @@
+//! `quorate restore`: turns whatever is left of a cluster into a member that is ready to start.
+//!
+//! It is a front door. `backup` rebuilds a state, `member::restart::recover` reads and switches the files, and `ctl` asks and
+//! changes the cluster.
+//!
+//! On the first host, `first` reads each `source`, asks who is still `running`, makes the `choice`, and prints the `report`.
+//! On the other hosts, `join` takes the data of the restored cluster. `host` is this host's member and its directory.
+
+mod choice;
+mod command;
+mod first;
+mod host;
+mod join;
+mod report;
+mod running;
+mod source;
+
+pub use command::{COMMAND, run};
