@@ -72,7 +72,7 @@ pub enum Fault {
          join it, and keeps its data. To run the copies as a cluster of their own, stop them and move their data aside; \
          on one host, run `etcdutl snapshot restore ASIDE/member/snap/db --skip-hash-check --initial-cluster-token copy \
          --data-dir DIR`; then start all. If this member has only moved, give it the cluster's token. See \
-         docs/auto-life.md#run-a-copy-of-a-cluster"
+         docs/restore.md#run-a-copy-of-a-cluster"
     )]
     Copy { original: String },
 }

@@ -11,6 +11,7 @@ mod load;
 mod quota;
 mod recover;
 mod repair;
+mod restore;
 mod secret;
 mod site;
 mod spare;

@@ -226,7 +226,7 @@ impl Lookout {
         if is_short && !hosts.is_empty() && cx.now_ms >= self.next_split_error_ms {
             self.next_split_error_ms = cx.now_ms + SPLIT_REMINDER_MS;
             log::error!(
-                "peer-urls":serde = hosts, see = "docs/auto-life.md",
+                "peer-urls":serde = hosts, see = "docs/restore.md",
                 action = "restore a backup on one host only; keep one cluster, stop the hosts of the others, and move their data away";
                 "listed hosts run separate clusters instead of joining this one; each takes writes of its own"
             );

@@ -128,7 +128,7 @@ pub(super) enum Delay {
 fn lost_data_advice(data_dir: &Path) -> String {
     format!(
         "start the members that have data; if the data of this host belongs in {}, mount its volume and restart; \
-         if all data is lost, stop this host and restore a backup on it (docs/auto-life.md)",
+         if all data is lost, stop this host and restore a backup on it (docs/restore.md)",
         data_dir.display()
     )
 }

@@ -111,7 +111,7 @@ pub(super) fn is_copy(cx: &Context, head: &RequestHead) -> bool {
             cx.identity.throttle,
             sender,
             warn!(
-                "remote-peer-id":% = hex(sender), "remote-peer-urls" = urls, see = "docs/auto-life.md";
+                "remote-peer-id":% = hex(sender), "remote-peer-urls" = urls, see = "docs/restore.md";
                 "refused a copy of a member: it has another address and another --initial-cluster-token"
             )
         );

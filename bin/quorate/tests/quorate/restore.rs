@@ -1,0 +1,59 @@
+//! `quorate restore` with files and directories. `tests/backup/disasters.py` has backups and whole clusters.
+
+use crate::{command, site::Site};
+use std::fs;
+
+#[track_caller]
+fn restore(site: &Site, line: &str, code: i32, part: &str) -> String {
+    let finished = command("quorate", site.dir(), &format!("restore {line}")).run();
+    let text = finished.stdout + &finished.stderr;
+    assert!(finished.code == Some(code) && text.contains(part), "{line}: {:?}\n{text}", finished.code);
+    text
+}
+
+#[test]
+fn the_newest_source_is_restored_once_and_only_when_it_is_safe() {
+    let mut site = Site::new(1, "");
+    // The second snapshot is newer at the same revision.
+    site.prepare(&["put key 1", "snapshot save old", "role add late", "snapshot save new"]);
+    restore(&site, "--data-dir m1 --from old", 1, "in use");
+    restore(&site, "--data-dir other --from old", 1, "still has a quorum");
+    site.kill(&[1]);
+    restore(&site, "--data-dir m1 --from old", 1, "needs no restore");
+    restore(&site, "--data-dir m1 --from old --to-revision 2", 128, "needs a continuous backup");
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    restore(&site, "--data-dir m1", 1, "no source has intact data");
+    restore(&site, "--data-dir m1 --from old", 1, "--name m1 --peer-urls unix://localhost:21");
+
+    fs::write(site.dir().join("cut"), &fs::read(site.dir().join("new")).unwrap()[..9000]).unwrap();
+    assert!(
+        restore(&site, "--data-dir m1 --from old --from cut", 1, "--use old").contains("quorate salvage cut")
+    );
+    let line = "--data-dir m1 --name m1 --from new --from old";
+    restore(&site, line, 1, "add --yes");
+    restore(&site, &format!("{line} --dry-run --yes"), 0, "nothing was changed");
+    assert!(!site.dir().join("m1").exists());
+    restore(&site, &format!("{line} --yes"), 0, "goes on at revision 1000000002");
+    restore(&site, &format!("{line} --yes"), 0, "restored already");
+    site.start(1, "");
+    site.until("role get late @1", 0, "late");
+}
+
+#[test]
+fn a_member_that_came_back_empty_does_not_pass_for_the_newest() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key precious", "snapshot save backup"]);
+    site.kill(&[1]);
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    site.start(1, "");
+    site.prepare(&["put key other", "put key more", "snapshot save unused"]);
+    site.kill(&[1]);
+    restore(&site, "--data-dir m1 --from backup --yes", 1, "different pasts");
+    let said =
+        restore(&site, "--data-dir m1 --from backup --use backup --yes", 0, "You give up other data in m1");
+    let aside =
+        said.split_whitespace().find(|word| word.starts_with("m1/aside/")).unwrap().trim_end_matches('.');
+    restore(&site, &format!("--data-dir x --name m1 --from {aside} --dry-run"), 0, "after revision 3");
+    site.start(1, "");
+    site.until("get key @1", 0, "precious");
+}
