@@ -25,7 +25,7 @@ use crate::{
     flags::IDENTITY,
     location::{self, Location},
     store::{Cause, Directory},
-    writer::{Activity, Context, Reports, Settings, Writer},
+    writer::{Activity, Context, Pace, Reports, Settings, Writer},
 };
 
 const STEP_PAUSE: Duration = Duration::from_millis(100);
@@ -48,17 +48,12 @@ struct Process {
     started: Instant,
     /// True once a store in a directory has been created. See [`Directory::create`].
     has_store: bool,
-    /// See [`Writer::pace`].
-    pace: (Duration, Duration),
+    pace: Pace,
 }
 
 pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
-    let mut process = Process {
-        reports: Arc::default(),
-        started: Instant::now(),
-        has_store: false,
-        pace: Default::default(),
-    };
+    let mut process =
+        Process { reports: Arc::default(), started: Instant::now(), has_store: false, pace: Pace::default() };
     let address = run.flags.string("listen-metrics");
     if !address.is_empty() {
         metrics_page::serve(address, process.reports.clone(), process.started)

@@ -52,6 +52,13 @@ const ACTIVITIES: [(&str, &str); 10] = [
     ("start", "opening the member and the store"),
 ];
 
+/// The reason for a failed upload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Refusal {
+    Full,
+    Other,
+}
+
 #[derive(Default)]
 pub struct Reports(Mutex<Figures>);
 
@@ -72,8 +79,8 @@ struct Figures {
     /// For each activity, the time since which its errors need a restart.
     hopeless: [Option<Duration>; ACTIVITIES.len()],
     stuck: Option<String>,
-    /// The time of the last failed upload, and whether the store was full.
-    refused: Option<(Duration, bool)>,
+    /// The time of the last failed upload, and its reason.
+    refused: Option<(Duration, Refusal)>,
 }
 
 impl Reports {
@@ -99,9 +106,9 @@ impl Reports {
         figures.stuck.take().inspect(|_| (figures.hopeless, figures.shipped) = Default::default())
     }
 
-    /// If an upload has just failed, returns whether the store was full.
-    pub(super) fn refusal(&self, now: Duration) -> Option<bool> {
-        self.figures().refused.filter(|(time, _)| now < *time + RECENT).map(|(_, is_full)| is_full)
+    /// If an upload has just failed, returns the reason.
+    pub(super) fn refusal(&self, now: Duration) -> Option<Refusal> {
+        self.figures().refused.filter(|(time, _)| now < *time + RECENT).map(|(_, refusal)| refusal)
     }
 
     pub(super) fn on_verified(&self, time: Timestamp) {
@@ -140,7 +147,11 @@ impl Reports {
         self.on_failure(activity, error, now);
         let (mut figures, at) = (self.figures(), activity as usize);
         if activity == Activity::Upload {
-            figures.refused = Some((now, error.store_cause() == Some(Cause::Full)));
+            let refusal = match error.store_cause() {
+                Some(Cause::Full) => Refusal::Full,
+                _ => Refusal::Other,
+            };
+            figures.refused = Some((now, refusal));
         }
         let stops_shipping = !matches!(activity, Activity::Hash | Activity::Retention | Activity::Note);
         figures.hopeless[at] =

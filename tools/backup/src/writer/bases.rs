@@ -1,0 +1,65 @@
+//! Takes one base at a time in the background, and paces the snapshots to spare the member.
+
+use std::{sync::Arc, time::Duration};
+
+use super::{
+    context::{Context, Job, discard},
+    descent::{self, Founding},
+    reports::Activity,
+};
+use crate::{error::Error, format::name::ChainName};
+
+/// The pause between two snapshots doubles within these bounds until a base is whole.
+const PAUSE_MIN: Duration = Duration::from_secs(5);
+const PAUSE_MAX: Duration = Duration::from_secs(600);
+
+/// The uptime from which the next snapshot may be taken, and the pause after it.
+#[derive(Clone, Copy)]
+pub struct Pace {
+    due: Duration,
+    pause: Duration,
+}
+
+impl Default for Pace {
+    fn default() -> Pace {
+        Pace { due: Duration::ZERO, pause: PAUSE_MIN }
+    }
+}
+
+#[derive(Default)]
+pub struct Bases {
+    pub pace: Pace,
+    job: Option<Job<Result<Founding, Error>>>,
+}
+
+impl Bases {
+    pub fn is_idle(&self) -> bool {
+        self.job.is_none()
+    }
+
+    pub fn start_if_due(&mut self, cx: &Arc<Context>, rival: Option<ChainName>) {
+        if self.is_idle() && cx.host.uptime() >= self.pace.due {
+            self.job = Some(Job::start(cx, move |cx| descent::found(cx, rival)));
+        }
+    }
+
+    pub fn finish(&mut self, cx: &Context) -> Option<Founding> {
+        let taken = Job::finish(&mut self.job)?;
+        self.pace.due = cx.host.uptime() + self.pace.pause;
+        // The listing comes before the snapshot, so its failure has cost the member nothing.
+        if !matches!(taken, Err(Error::Store(_))) {
+            self.pace.pause = (self.pace.pause * 2).min(PAUSE_MAX);
+        }
+        cx.check(Activity::Snapshot, taken)
+    }
+
+    pub fn cancel(&mut self, cx: &Context) {
+        if let Some(job) = self.job.take() {
+            discard(cx, job);
+        }
+    }
+
+    pub fn reset_pause(&mut self) {
+        self.pace.pause = PAUSE_MIN;
+    }
+}

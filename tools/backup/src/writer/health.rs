@@ -1,0 +1,78 @@
+//! The writer's knowledge of whether its chain can be restored. It sets the metric, and retires a chain that cannot.
+
+use std::time::Duration;
+
+use ctl::TOOL_LOGGER as LOGGER;
+
+use super::{chores::Finding, context::Context, lookout::STALE, shipper::Shipper};
+use crate::format::name::Digest;
+
+/// The metric follows the writer's chain for this long after a listing has last shown its base.
+const CONFIRMATION: Duration = Duration::from_secs(45);
+/// The next base waits this long after the previous damage, or loss. A fault that every chain has must not cause a
+/// snapshot every few seconds.
+const DAMAGE_PAUSE: Duration = Duration::from_secs(3600);
+const LOSS_PAUSE: Duration = Duration::from_secs(300);
+
+#[derive(Default)]
+pub struct Health {
+    /// See [`CONFIRMATION`].
+    confirmed_until: Duration,
+    /// The chain's last log object, and the time at which it was stored.
+    last_stored: Option<(Digest, Duration)>,
+    /// The time at which a chain was last found to be damaged, and to be incomplete.
+    last_damage: Option<Duration>,
+    last_loss: Option<Duration>,
+}
+
+impl Health {
+    pub fn on_listed(&mut self, now: Duration) {
+        self.confirmed_until = now + CONFIRMATION;
+    }
+
+    /// Returns true if the chain must be listed again: another host may have deleted it while it stood still.
+    pub fn on_tip(&mut self, tip: Digest, now: Duration) -> bool {
+        if self.last_stored.is_some_and(|(last, _)| last == tip) {
+            return false;
+        }
+        let has_stood_still = self.last_stored.is_none_or(|(_, time)| now > time + STALE);
+        if has_stood_still {
+            self.confirmed_until = now;
+        }
+        self.last_stored = Some((tip, now));
+        has_stood_still
+    }
+
+    pub fn report(&self, cx: &Context, shipper: &Shipper) {
+        let now = cx.host.uptime();
+        if !shipper.is_sound() {
+            cx.reports.on_shipped(None, now);
+        } else if cx.settings.is_write_only || now < self.confirmed_until {
+            cx.reports.on_shipped(shipper.shipped(cx.host.now()), now);
+        }
+    }
+
+    pub fn on_finding(&mut self, cx: &Context, shipper: &mut Shipper, finding: Finding) {
+        if !shipper.is_sound() {
+            return;
+        }
+        let (last, pause, reason) = match finding {
+            Finding::Sound | Finding::Unknown => return,
+            Finding::Damaged => (&mut self.last_damage, DAMAGE_PAUSE, "a verification has failed"),
+            Finding::Incomplete => {
+                (&mut self.last_loss, LOSS_PAUSE, "objects of the chain have disappeared from the store")
+            }
+        };
+        let now = cx.host.uptime();
+        let due = last.replace(now).map_or(now, |last| now.max(last + pause));
+        cx.reports.on_gap(shipper.tip(), reason);
+        shipper.condemn();
+        shipper.retire_by(due);
+        if due > now {
+            log::warn!(
+                target: LOGGER, seconds = (due - now).as_secs();
+                "the fault has come back, so the next base waits; `quorate backup new-base` ends the wait"
+            );
+        }
+    }
+}

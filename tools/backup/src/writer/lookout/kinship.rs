@@ -1,0 +1,117 @@
+//! Sorts the active lines into those of this cluster and those of others, by the member's log.
+
+use std::{collections::HashMap, time::Duration};
+
+use follow::{Lost, Probe, Tail};
+use jiff::Timestamp;
+
+use super::listing::{Listing, Scope};
+use crate::{
+    catalog::HOLE,
+    error::Error,
+    format::name::{ChainName, Note, Object},
+    writer::context::Context,
+};
+
+/// A line that was found to be of this history is checked again after this time. A check reads a whole log segment.
+const TRUST: Duration = Duration::from_secs(600);
+
+enum Kin {
+    Own,
+    Foreign,
+    /// The member's log lacks the line's last entry.
+    Unknown,
+}
+
+/// An active line beside another member of this cluster.
+#[derive(Clone, Copy)]
+pub struct Peer {
+    pub chain: ChainName,
+    pub member_id: u64,
+    /// True if the chain can be restored.
+    pub is_sound: bool,
+    /// True if the chain names one that it follows.
+    pub is_linked: bool,
+}
+
+/// The active lines that this host does not write.
+#[derive(Default)]
+pub struct Active {
+    pub peers: Vec<Peer>,
+    /// The latest time that the peers can restore. A time in the future counts only if its object has just appeared.
+    pub shipped: Option<Timestamp>,
+    pub has_foreign: bool,
+    /// The oldest foreign chain that has just got a new object.
+    pub growing: Option<ChainName>,
+    /// True if a line is of [`Kin::Unknown`].
+    pub has_unknown: bool,
+}
+
+#[derive(Default)]
+pub struct Kinship {
+    /// The writers of each chain that are known to follow this history, and until when.
+    trusted: HashMap<(ChainName, u64), Duration>,
+}
+
+impl Kinship {
+    pub fn active_lines(
+        &mut self,
+        cx: &Context,
+        listing: &Listing,
+        probe: &Probe,
+        own: Option<ChainName>,
+    ) -> Result<Active, Error> {
+        let now = cx.host.uptime();
+        let unseen = if listing.scope == Scope::Recent { None } else { listing.furthest() };
+        self.trusted.retain(|_, until| now < *until);
+        let mut active = Active::default();
+        let tips = listing.chains.values().flat_map(|watched| watched.tips.values());
+        for tip in tips.filter(|tip| now < tip.stale || unseen == Some(tip.object.chain)) {
+            let name = tip.object.chain;
+            let end = tip.object.stretch();
+            let is_own_member = end.writer == probe.member_id;
+            if is_own_member && own == Some(name) {
+                continue;
+            }
+            match self.kin(cx, tip.object, probe)? {
+                Kin::Foreign => {
+                    active.has_foreign = true;
+                    active.growing = active.growing.or(tip.is_new.then_some(name));
+                }
+                _ if is_own_member || now >= tip.stale => {}
+                Kin::Unknown => active.has_unknown = true,
+                Kin::Own => {
+                    let chain = &listing.chains[&name].chain;
+                    let is_sound = chain.base().is_ok() && chain.unsound().is_none();
+                    let is_linked = chain.notes().any(|note| matches!(note, Note::Follows(_)));
+                    active.peers.push(Peer { chain: name, member_id: end.writer, is_sound, is_linked });
+                    if is_sound && (tip.is_new || end.until.duration_since(probe.time) <= HOLE) {
+                        active.shipped = active.shipped.max(Some(end.until));
+                    }
+                }
+            }
+        }
+        Ok(active)
+    }
+
+    fn kin(&mut self, cx: &Context, tip: Object, probe: &Probe) -> Result<Kin, Error> {
+        let last = tip.stretch().last;
+        let key = (tip.chain, tip.stretch().writer);
+        if tip.chain.cluster_id != probe.cluster_id || last.index > probe.commit {
+            self.trusted.remove(&key);
+            return Ok(Kin::Foreign);
+        }
+        if self.trusted.contains_key(&key) {
+            return Ok(Kin::Own);
+        }
+        match Tail::after(&cx.log, last) {
+            Ok(_) => {
+                self.trusted.insert(key, cx.host.uptime() + TRUST);
+                Ok(Kin::Own)
+            }
+            Err(follow::Error::Lost(Lost::Diverged(_))) => Ok(Kin::Foreign),
+            Err(follow::Error::Lost(_)) => Ok(Kin::Unknown),
+            Err(error) => Err(error.into()),
+        }
+    }
+}

@@ -1,0 +1,74 @@
+//! The chains that a host watches, kept current with few requests.
+
+use std::collections::BTreeMap;
+
+use super::watched::Watched;
+use crate::{
+    catalog::{CHAINS_RECENT, Chain},
+    error::Error,
+    format::name::ChainName,
+    writer::context::Context,
+};
+
+/// The part of the store that is watched. It only grows.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub enum Scope {
+    /// Only the newest chain, which is enough to stand by.
+    #[default]
+    Newest,
+    /// The recent chains, for the first time. Only the next survey shows whether a cluster with a slow clock writes.
+    Widened,
+    Recent,
+}
+
+#[derive(Default)]
+pub struct Listing {
+    pub scope: Scope,
+    pub chains: BTreeMap<ChainName, Watched>,
+    /// Counts the surveys, which list the older abandoned chains in turn.
+    turn: usize,
+}
+
+impl Listing {
+    /// Oldest first.
+    pub fn iter(&self) -> impl Iterator<Item = &Chain> {
+        self.chains.values().map(|watched| &watched.chain)
+    }
+
+    pub fn furthest(&self) -> Option<ChainName> {
+        self.iter().max_by_key(|chain| chain.end()).map(|chain| chain.name)
+    }
+
+    pub fn refresh(&mut self, cx: &Context, own: Option<ChainName>) -> Result<(), Error> {
+        let all = cx.archive.chains()?;
+        cx.check_key(&all)?;
+        let oldest =
+            self.chains.keys().next().or(all.last()).copied().filter(|_| self.scope == Scope::Newest);
+        self.chains.retain(|name, _| all.binary_search(name).is_ok());
+        let furthest = self.furthest();
+        let now = cx.host.uptime();
+        let mut finished = 0;
+        let mut abandoned = Vec::new();
+        for (newer, name) in all.into_iter().rev().enumerate() {
+            let is_watched = finished < CHAINS_RECENT && Some(name) >= oldest || Some(name) == own;
+            if !is_watched {
+                self.chains.remove(&name);
+                continue;
+            }
+            let is_urgent = [own, furthest].contains(&Some(name));
+            match self.chains.get_mut(&name) {
+                Some(watched) if newer >= CHAINS_RECENT && !is_urgent && watched.seems_abandoned(now) => {
+                    abandoned.push(name)
+                }
+                Some(watched) => watched.refresh(cx, is_urgent)?,
+                None => _ = self.chains.insert(name, Watched::load(cx, name)?),
+            }
+            if !self.chains[&name].chain.is_unfinished() {
+                finished += 1;
+            }
+        }
+        self.turn += 1;
+        let due = self.turn.checked_rem(abandoned.len()).and_then(|at| self.chains.get_mut(&abandoned[at]));
+        due.map_or(Ok(()), |watched| watched.reload(cx).map(drop))
+    }
+}

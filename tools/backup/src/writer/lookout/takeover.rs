@@ -1,0 +1,81 @@
+//! Chooses between continuing a line and beginning a chain, once no other host writes.
+
+use ctl::TOOL_LOGGER as LOGGER;
+use follow::{Lost, Tail};
+use jiff::SignedDuration;
+use notation::hex;
+
+use super::{
+    advice::{Advice, Resumption},
+    listing::Listing,
+};
+use crate::{catalog::HOLE, error::Error, format::name::Digest, moment::show, writer::context::Context};
+
+/// A host whose log lacks the end of a line leaves it to the others for this long. A new base would leave a gap.
+const TAKEOVER: SignedDuration = SignedDuration::from_secs(50);
+/// It also waits for this many surveys. After an outage of the store or of all hosts, the others have had no time yet.
+const TAKEOVER_SURVEYS: u32 = 3;
+
+#[derive(Default)]
+pub struct Takeover {
+    /// The tip that this host cannot continue, and the surveys that have found so.
+    left: Option<(Digest, u32)>,
+}
+
+impl Takeover {
+    /// Continues the line that reaches furthest, if the member's log holds its end.
+    pub fn advise(&mut self, cx: &Context, listing: &mut Listing, may_resume: bool) -> Result<Advice, Error> {
+        let end = cx.log.end()?;
+        let probe = cx.member.probe()?;
+        end.check(&probe)?;
+        let own =
+            listing.chains.values_mut().filter(|watched| watched.chain.name.cluster_id == probe.cluster_id);
+        let lines = own.filter_map(|watched| Some((watched.chain.best_line()?, watched)));
+        let Some((known, watched)) = lines.max_by_key(|(line, _)| line.reach()) else {
+            return Ok(Advice::Found);
+        };
+        // Objects may have been deleted since they were listed, or written with earlier times.
+        if watched.reload(cx)? {
+            return Ok(Advice::Wait);
+        }
+        let chain = &watched.chain;
+        let Some(line) = chain
+            .best_line()
+            .filter(|line| !line.is_unsound && chain.lines().iter().all(|line| line.flaw.is_none()))
+        else {
+            cx.reports.on_gap(known.tip(), "the chain is damaged");
+            return Ok(Advice::Found);
+        };
+        let tip = line.tip();
+        let last = line.last();
+        if last.until.duration_since(probe.time) > HOLE {
+            log::warn!(
+                target: LOGGER, chain:% = tip.chain, time:% = show(last.until), writer:% = hex(last.writer);
+                "skewed clock: the backup ends in this machine's future"
+            );
+        }
+        let surveys = self.left.filter(|(left, _)| *left == tip.digest).map_or(0, |(_, surveys)| surveys);
+        let is_early = surveys < TAKEOVER_SURVEYS || probe.time.duration_since(last.until).abs() < TAKEOVER;
+        let anchor = line.anchors().next();
+        let reason = match anchor.map(|anchor| (anchor, anchor.stretch().last)) {
+            _ if tip.chain.key != cx.archive.keys.id() => "the keys have changed".to_owned(),
+            Some((_, start)) if start.index > probe.commit => Lost::Diverged(start.index).to_string(),
+            Some((anchor, start)) if may_resume => match Tail::after(&cx.log, start) {
+                Ok((tail, _)) => {
+                    let resumption =
+                        Resumption { line: chain.line(anchor), tail, member_id: probe.member_id };
+                    return Ok(Advice::Resume(Box::new(resumption)));
+                }
+                Err(follow::Error::Lost(Lost::Skipped(_) | Lost::Purged(_))) if is_early => {
+                    self.left = Some((tip.digest, surveys + 1));
+                    return Ok(Advice::Wait);
+                }
+                Err(follow::Error::Lost(lost)) => lost.to_string(),
+                Err(error) => return Err(error.into()),
+            },
+            _ => "the member's log does not continue it".to_owned(),
+        };
+        cx.reports.on_gap(tip, &reason);
+        Ok(Advice::Found)
+    }
+}

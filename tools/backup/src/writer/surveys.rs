@@ -1,0 +1,60 @@
+//! Runs the [`Lookout`] in the background, one survey at a time.
+
+use std::{sync::Arc, time::Duration};
+
+use super::{
+    context::{Context, Job},
+    lookout::{Advice, Lookout, Role},
+};
+use crate::{error::Error, format::name::ChainName};
+
+/// A writer lists the store less often than a standby, since it only checks its chain, and looks for a second writer.
+const STANDBY_INTERVAL: Duration = Duration::from_secs(10);
+const WRITER_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub struct Surveys {
+    /// The job takes it, and hands it back.
+    lookout: Lookout,
+    job: Option<Job<(Lookout, Result<Advice, Error>)>>,
+    due: Duration,
+    rival: Option<ChainName>,
+}
+
+impl Surveys {
+    /// See [`Lookout::rival`].
+    pub fn rival(&self) -> Option<ChainName> {
+        self.rival
+    }
+
+    pub fn request_now(&mut self) {
+        self.due = Duration::ZERO;
+    }
+
+    pub fn request_soon(&mut self, now: Duration) {
+        self.due = self.due.min(now + STANDBY_INTERVAL);
+    }
+
+    pub fn start_if_due(&mut self, cx: &Arc<Context>, role: Role) {
+        let now = cx.host.uptime();
+        if now < self.due || self.job.is_some() {
+            return;
+        }
+        self.due = match role {
+            Role::Standby { .. } => now + STANDBY_INTERVAL,
+            Role::Writer { .. } => now + WRITER_INTERVAL,
+        };
+        let mut lookout = std::mem::take(&mut self.lookout);
+        self.job = Some(Job::start(cx, move |cx| {
+            let advice = lookout.survey(cx, role);
+            (lookout, advice)
+        }));
+    }
+
+    pub fn finish(&mut self) -> Option<Result<Advice, Error>> {
+        let (lookout, advice) = Job::finish(&mut self.job)?;
+        self.rival = lookout.rival();
+        self.lookout = lookout;
+        Some(advice)
+    }
+}
