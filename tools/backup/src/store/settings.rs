@@ -186,7 +186,8 @@ impl Settings {
                 return Err("AWS_ENDPOINT_URL must be http://HOST[:PORT] or https://HOST[:PORT]".into());
             }
         };
-        let builder = AmazonS3Builder::new().with_allow_http(is_http);
+        // Not every store has `DeleteObjects`, and the responses of those that lack it differ.
+        let builder = AmazonS3Builder::new().with_allow_http(is_http).with_disable_bulk_delete(true);
         match self.get("AWS_REQUEST_CHECKSUM_CALCULATION").map(str::to_lowercase).as_deref() {
             None | Some("when_supported") => Ok(builder.with_checksum_algorithm(Checksum::SHA256)),
             Some("when_required") => Ok(builder),

@@ -91,6 +91,15 @@ fn a_put_has_a_length_and_an_optional_checksum() {
 }
 
 #[test]
+fn a_deletion_needs_no_bulk_request() {
+    let (endpoint, heads) = serve(&[(204, b""), (404, b"")], None);
+    with_bucket(&endpoint, &[], |store| store.delete("f", &["a".into(), "b".into()])).unwrap();
+    for head in heads {
+        assert!(head.starts_with("DELETE /bucket/p/f/"), "{head}");
+    }
+}
+
+#[test]
 fn a_self_signed_certificate_is_trusted_only_from_the_bundle_and_for_its_name() {
     let bundle = tempfile::NamedTempFile::new().unwrap();
     let trusted = [("AWS_CA_BUNDLE", bundle.path().to_str().unwrap())];
