@@ -194,6 +194,7 @@ fn an_emptied_cluster_is_not_taken_for_the_real_one() {
     let chains = names(&dir.join("store"));
     assert!(expect(backup("restore --output db"), 1, "revision 3, 2 keys").contains("revision 2, 1 key,"));
     assert_eq!(expect(backup("list"), 0, "several histories").matches("last of its history").count(), 2);
+    expect(backup("verify --all"), 1, "two different histories");
     expect(backup("restore --output unmeant --to-revision 1"), 0, "WARNING: the store has older data");
     expect(backup("expire --keep-for 1s --keep-chains 1 --apply"), 0, "No chain has expired");
     let said = expect(backup(&format!("restore --output db --chain {}", chains[0])), 0, " old.");

@@ -129,7 +129,7 @@ const VERIFY: Command = Command {
             IDENTITY,
             INSTANCE,
             CHAIN,
-            Flag::bool("all", "verify every chain"),
+            Flag::bool("all", "verify every chain, and that a restore needs no --chain"),
             Flag::string(
                 "max-age",
                 "",

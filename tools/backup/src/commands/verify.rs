@@ -45,14 +45,15 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     let listed = Timestamp::now();
     let verifier = Verifier { archive: &archive, chains: &chains, work_dir: &work_dir, flags, interrupt };
     let finished: Vec<&Chain> = chains.iter().filter(|chain| !chain.is_unfinished()).collect();
-    let times = if flags.bool("all") && !finished.is_empty() {
-        verifier.verify_all(&finished)?
+    let time = if flags.bool("all") && !finished.is_empty() {
+        verifier.verify_all(&finished)?;
+        // Each chain may be sound while a restore without `--chain` fails.
+        choose(&archive, &chains, Target::Latest, "")?.last().until
     } else {
-        vec![verifier.verify(selector)?]
+        verifier.verify(selector)?
     };
-    let distance = |time: &Timestamp| listed.duration_since(*time).abs();
-    match times.into_iter().min_by_key(distance).zip(age_max) {
-        Some((time, age_max)) if distance(&time) > age_max => Err(Failure::new(
+    match age_max {
+        Some(age_max) if listed.duration_since(time).abs() > age_max => Err(Failure::new(
             exit::ERROR,
             format!(
                 "the backup's newest moment is {}, and --max-age is {age_max:#}; check the writers",
@@ -64,21 +65,18 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
 }
 
 impl Verifier<'_> {
-    fn verify_all(&self, chains: &[&Chain]) -> Result<Vec<Timestamp>, Failure> {
-        let (mut times, mut codes) = (Vec::new(), Vec::new());
+    fn verify_all(&self, chains: &[&Chain]) -> Outcome {
+        let mut codes = Vec::new();
         for chain in chains {
             self.interrupt.check().map_err(Error::from)?;
-            match self.verify(&chain.name.to_string()) {
-                Ok(time) => times.push(time),
-                Err(Failure { code, message }) => {
-                    complain!("Error: {}", message.unwrap_or_default());
-                    codes.push(code);
-                }
+            if let Err(Failure { code, message }) = self.verify(&chain.name.to_string()) {
+                complain!("Error: {}", message.unwrap_or_default());
+                codes.push(code);
             }
         }
         let failure =
             |code| Failure::new(code, format!("{} of {} chains are not verified", codes.len(), chains.len()));
-        codes.iter().max().map_or(Ok(times), |code| Err(failure(*code)))
+        codes.iter().max().map_or(Ok(()), |code| Err(failure(*code)))
     }
 
     /// Returns the time of the last moment.
