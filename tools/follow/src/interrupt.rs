@@ -11,7 +11,7 @@ use std::{
 use cobra::exit::{self, Failure, Outcome};
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::Error;
+use crate::{Error, event_loop::event_loop};
 
 /// A signal this soon after the first is the same one: `timeout` sends it to its child, and then to the whole group.
 const ECHO: Duration = Duration::from_millis(300);
@@ -37,7 +37,8 @@ pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + S
         let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
         let (mut first, mut second) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
         let mut signalled = async || tokio::select! { _ = first.recv() => (), _ = second.recv() => () };
-        let (interrupt, runtime) = (Interrupt::default(), tokio::runtime::Handle::current());
+        let interrupt = Interrupt::default();
+        let runtime = event_loop().map_err(exit::with(exit::ERROR))?;
         let (seen, (done, mut outcome)) = (interrupt.clone(), tokio::sync::oneshot::channel());
         let thread = std::thread::Builder::new().stack_size(state::STACK_BYTES).spawn(move || {
             let _entered = runtime.enter();
@@ -64,4 +65,20 @@ pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + S
         }
         Err(Failure::new(exit::INTERRUPTED, Error::Interrupted))
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_job_that_outlasts_its_command_keeps_its_timers() {
+        let (sender, receiver) = std::sync::mpsc::channel();
+        let outcome = run_blocking(Duration::ZERO, move |_| {
+            sender.send(tokio::runtime::Handle::current()).unwrap();
+            Ok(())
+        });
+        assert!(outcome.is_ok());
+        receiver.recv().unwrap().block_on(async { tokio::time::sleep(Duration::ZERO).await });
+    }
 }

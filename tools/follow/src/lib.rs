@@ -6,6 +6,7 @@
 
 mod base;
 mod error;
+mod event_loop;
 pub mod flags;
 mod held;
 mod interrupt;
@@ -17,6 +18,7 @@ mod tail;
 
 pub use base::{Base, CHECKSUM_BYTES};
 pub use error::{Error, Lost};
+pub use event_loop::event_loop;
 pub use interrupt::{Interrupt, run_blocking};
 pub use member::{Hash, Member, Probe, Sink};
 pub use remote::Remote;

@@ -33,7 +33,7 @@ pub struct Cloud {
 }
 
 impl Cloud {
-    /// Opens `SCHEME://BUCKET/PREFIX`, without a request. Call this within [`follow::run_blocking`].
+    /// Opens `SCHEME://BUCKET/PREFIX`, without a request.
     pub fn open(scheme: &str, rest: &str, may_ask_instance: bool) -> Result<Cloud, String> {
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         // The text is not repeated, because it may hold a password.
@@ -61,7 +61,7 @@ impl Cloud {
             prefix,
             shown,
             secrets,
-            runtime: Handle::current(),
+            runtime: follow::event_loop().map_err(|error| error.to_string())?,
             waits_out_outages: false,
             is_confirmed: false.into(),
         })
