@@ -3,6 +3,7 @@
 mod cluster;
 mod damage;
 mod days;
+mod descent;
 mod golden;
 mod histories;
 mod memory;

@@ -26,7 +26,7 @@ use follow::Probe;
 use notation::hex;
 
 pub use bases::Pace;
-pub use context::{Context, Host, Settings, Verification};
+pub use context::{Context, Host, Recovery, Settings, Verification};
 pub use reports::{Activity, Reports};
 
 use crate::{error::Error, format::name::ChainName};

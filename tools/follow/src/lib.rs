@@ -20,7 +20,7 @@ pub use base::{Base, CHECKSUM_BYTES};
 pub use error::{Error, Lost};
 pub use event_loop::event_loop;
 pub use interrupt::{Interrupt, run_blocking};
-pub use member::{Hash, Member, Probe, Sink};
+pub use member::{Hash, Member, Probe, Sink, Witness};
 pub use remote::Remote;
 pub use replica::{Kind, Replica};
 pub use scratch::Scratch;

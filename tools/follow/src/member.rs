@@ -20,6 +20,18 @@ pub trait Member: Send + Sync {
     /// Calls `HashKV`, at the current revision if `revision` is 0. For the revision of a compaction, a member may return the
     /// hash from before that compaction. Returns `None` if the revision is compacted, or does not exist yet.
     fn hash(&self, revision: i64) -> Result<Option<Hash>, Error>;
+
+    /// Returns the other members that are seen to share this member's log. A member that does not respond is left out.
+    fn witnesses(&self) -> Vec<Witness>;
+}
+
+/// The running process of another member. A cluster cannot be restored or emptied while one of its members keeps running in it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Witness {
+    pub cluster_id: u64,
+    pub member_id: u64,
+    /// The start of the process, in milliseconds since 1970. It only identifies the process, so its clock may be wrong.
+    pub started_ms: u64,
 }
 
 /// A member's progress after a linearizable read.

@@ -1,6 +1,8 @@
 //! A real member, reached with etcdctl's connection flags.
 //!
-//! The endpoints may name the whole cluster. Only the member whose ID is in the local log is used.
+//! The endpoints may name the whole cluster. Only the member whose ID is in the local log is followed.
+
+mod peers;
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -15,7 +17,7 @@ use proto::etcdserverpb as pb;
 use state::{ApplyChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
 
-use crate::{Error, Hash, Log, Member, Probe, Sink, error::explained};
+use crate::{Error, Hash, Log, Member, Probe, Sink, Witness, error::explained};
 
 /// The longest wait for a piece of a snapshot. The member sends without a pause.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -103,6 +105,22 @@ impl Remote {
         Err(Error::Unreachable { reasons })
     }
 
+    /// A peer counts if its commit index lies between two of the local member's. A copy of a cluster lists the original's URLs.
+    fn find_witnesses(&self) -> Result<Vec<Witness>, Error> {
+        let before = self.probe()?;
+        let mut sightings = self.runtime.block_on(async {
+            let client = self.client().await?;
+            let list = client
+                .call(&method::MEMBER_LIST, self.session.call(), pb::MemberListRequest::default())
+                .await;
+            let members = list.map_err(refused("the list of members"))?.members;
+            Ok::<_, Error>(peers::sight_all(&self.session.config, &members, &before).await)
+        })?;
+        let after = self.probe()?;
+        sightings.retain(|it| it.witness.cluster_id == after.cluster_id && it.commit <= after.commit);
+        Ok(sightings.into_iter().map(|it| it.witness).collect())
+    }
+
     /// Go's checks follow from its version. Quorate announces 3.7, or the first patch of an older release, and must be asked.
     async fn apply_checks(&self, client: &Client, status: &pb::StatusResponse) -> ApplyChecks {
         let of_go = ApplyChecks::of_go(&status.version).unwrap_or_default();
@@ -155,6 +173,10 @@ impl Member for Remote {
             }
             began.ok_or_else(|| Error::Snapshot("it is empty".into()))
         })
+    }
+
+    fn witnesses(&self) -> Vec<Witness> {
+        self.find_witnesses().unwrap_or_default()
     }
 
     fn hash(&self, revision: i64) -> Result<Option<Hash>, Error> {

@@ -11,15 +11,16 @@ use std::{
 };
 
 use cobra::flag::Flags;
-use follow::flags::DATA_DIR;
+use follow::{Log, Position, Tail, flags::DATA_DIR};
 use jiff::Timestamp;
+use member::restart::recover::{RECOVERED_AT, RecoveryPoint};
 use notation::os_error;
 
 use super::exits::DAMAGED;
 use crate::{
     flags::{IDENTITY, INSTANCE},
     format::name::{Object, token},
-    writer::{Host, Settings, Verification},
+    writer::{Host, Recovery, Settings, Verification},
 };
 
 /// A verification yields the processor to the member, and is the first process that the kernel kills for memory.
@@ -47,6 +48,7 @@ fn identify(data_dir: &Path) -> Option<u64> {
 pub struct Machine {
     started: Instant,
     data_dir: PathBuf,
+    log: Log,
     verify_arguments: Vec<OsString>,
 }
 
@@ -55,8 +57,22 @@ impl Machine {
         Machine {
             started,
             data_dir: flags.string(DATA_DIR.name).into(),
+            log: follow::flags::log(flags),
             verify_arguments: verify_arguments(flags, settings),
         }
+    }
+
+    /// Finds the directory whose log holds the point's entry. A restore also sets aside data that it has not used.
+    fn recovery(&self, point: RecoveryPoint) -> Option<Recovery> {
+        let last = Position { index: point.last.index, term: point.last.term, request: 0 };
+        let is_source = |entry: &fs::DirEntry| {
+            let log = Log { dir: entry.path().join("member/wal"), ..self.log.clone() };
+            entry.file_name().to_string_lossy().starts_with("before-recovery-")
+                && log.metadata().is_ok_and(|ids| ids.cluster_id() == point.cluster_id)
+                && Tail::after(&log, last).is_ok()
+        };
+        let source = fs::read_dir(self.data_dir.join("aside")).ok()?.flatten().find(is_source)?;
+        Some(Recovery { directory: identify(&source.path())?, last, revision: point.old_revision })
     }
 }
 
@@ -75,15 +91,14 @@ impl Host for Machine {
         u32::from_be_bytes(random)
     }
 
-    fn directories(&self) -> Vec<u64> {
-        let Some(present) = identify(&self.data_dir) else { return Vec::new() };
+    fn directory(&self) -> Option<u64> {
+        identify(&self.data_dir)
+    }
+
+    fn recoveries(&self) -> Vec<Recovery> {
         // The copies of a recovery outlive the recovered data, but this file does not.
-        let was_recovered = self.data_dir.join("member/recovered-from").exists();
-        let aside = fs::read_dir(self.data_dir.join("aside")).into_iter().flatten().flatten();
-        let former = aside.filter(|entry| {
-            was_recovered && entry.file_name().to_string_lossy().starts_with("before-recovery-")
-        });
-        [present].into_iter().chain(former.filter_map(|entry| identify(&entry.path()))).collect()
+        let lines = fs::read_to_string(self.data_dir.join("member").join(RECOVERED_AT)).unwrap_or_default();
+        lines.lines().filter_map(|line| self.recovery(serde_json::from_str(line).ok()?)).collect()
     }
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {

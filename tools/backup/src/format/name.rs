@@ -114,7 +114,7 @@ pub enum Note {
     Follows(u64),
     /// The cluster was restored after the era of that chain had reached `end`. With `is_source`, it was restored from that era's history.
     Replaces { token: u64, end: End, is_source: bool },
-    /// A member with this data directory is in the cluster.
+    /// A member with this data directory is in the cluster. For another host, its running process stands for the directory.
     Directory(u64),
     /// A verification has failed, or objects have disappeared.
     Unsound(Timestamp),

@@ -6,7 +6,7 @@
 use std::{os::unix::fs::FileExt as _, path::Path, sync::Arc};
 
 use disk::sim::SimDisk;
-use follow::{ApplyChecks, Hash, Log, Probe, Replica, Scratch};
+use follow::{ApplyChecks, Hash, Log, Position, Probe, Replica, Scratch, Witness};
 use jiff::Timestamp;
 use proto::{
     Message as _, etcdserverpb as pb,
@@ -15,6 +15,8 @@ use proto::{
 };
 use seeded::Rng;
 use wal::Wal;
+
+use crate::writer::Recovery;
 
 pub const MEMBERS: usize = 3;
 const FIRST_CLUSTER_ID: u64 = 0xc1;
@@ -40,6 +42,10 @@ pub struct Node {
     pub log: Log,
     /// Changes with each new data directory.
     pub directory: u64,
+    /// Changes with each start of the member.
+    pub process: u64,
+    /// The directories that recoveries have set aside.
+    pub former: Vec<Recovery>,
     wal: Option<Wal>,
     /// The log equals the history up to this index, and ends at `last`.
     matching: u64,
@@ -84,7 +90,17 @@ impl Cluster {
         let next_request = rng.between(1 << 50, 1 << 51);
         let node = |_| {
             let log = Log { disk: Arc::new(SimDisk::new()), dir: DIR.into() };
-            Node { log, directory: 0, wal: None, matching: 0, last: 0, commit: 0, is_connected: true }
+            Node {
+                log,
+                directory: 0,
+                process: 0,
+                former: Vec::new(),
+                wal: None,
+                matching: 0,
+                last: 0,
+                commit: 0,
+                is_connected: true,
+            }
         };
         let nodes = (0..MEMBERS).map(node).collect();
         let mut cluster = Cluster {
@@ -218,6 +234,8 @@ impl Cluster {
     fn empty_log(&mut self, n: usize) {
         let node = &mut self.nodes[n];
         (node.wal, node.directory) = (None, self.rng.below(u64::MAX));
+        node.process = !node.directory;
+        node.former.clear();
         let _absent = node.log.disk.remove_dir_all(Path::new(DIR));
         node.log.disk.create_dir_all(Path::new("member")).unwrap();
         let ids = pb::Metadata { node_id: Some(n as u64 + 1), cluster_id: Some(self.id) };
@@ -279,9 +297,46 @@ impl Cluster {
             (node.matching, node.last, node.is_connected) = (index, index, false);
         }
         self.nodes[n].is_connected = true;
+        self.restart(n);
         self.write(2);
         self.must_elect = true;
         (0..MEMBERS).filter(|other| *other != n).for_each(|other| self.replace(other));
+    }
+
+    pub fn restart(&mut self, n: usize) {
+        self.nodes[n].process = self.nodes[n].process.wrapping_add(1);
+    }
+
+    /// Does what `cluster recover` does with one member's log, or with a label what `quorate restore` does.
+    pub fn recover(&mut self, n: usize, label: Option<Vec<u8>>) {
+        let kept = self.history()[..self.nodes[n].matching as usize].to_vec();
+        let replica = replay(&kept);
+        let mut former = self.nodes[n].former.clone();
+        former.push(Recovery {
+            directory: self.nodes[n].directory,
+            last: Position::of(kept.last().unwrap()),
+            revision: replica.revision(),
+        });
+        self.replica = Some(replica);
+        self.histories.push(kept);
+        self.id = self.rng.below(u64::MAX);
+        self.label = label.or(self.label.take());
+        (0..MEMBERS).for_each(|n| self.replace(n));
+        self.nodes[n].former = former;
+        self.elect();
+        // These writes stand for the bump of the revision.
+        (0..10).for_each(|_| self.write(20));
+    }
+
+    pub fn witnesses(&self, n: usize) -> Vec<Witness> {
+        let is_seen =
+            |other: &usize| *other != n && self.nodes[n].is_connected && self.nodes[*other].is_connected;
+        let witness = |other: usize| Witness {
+            cluster_id: self.id,
+            member_id: other as u64 + 1,
+            started_ms: self.nodes[other].process,
+        };
+        (0..MEMBERS).filter(is_seen).map(witness).collect()
     }
 
     pub fn probe(&mut self, n: usize, time: Timestamp) -> Option<Probe> {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use follow::{Hash, Interrupt, Member, Probe, Sink};
+use follow::{Hash, Interrupt, Member, Probe, Sink, Witness};
 use jiff::{SignedDuration, Timestamp};
 use seeded::Rng;
 
@@ -23,7 +23,7 @@ use crate::{
     replay::{Replay, Replayed},
     retention::Retention,
     store::Store,
-    writer::{Context, Host, Settings, Verification, Writer},
+    writer::{Context, Host, Recovery, Settings, Verification, Writer},
 };
 
 const STEPS_PER_SECOND: u64 = 4;
@@ -82,8 +82,12 @@ impl Host for Seat {
         random
     }
 
-    fn directories(&self) -> Vec<u64> {
-        vec![self.shared.lock().unwrap().cluster.nodes[self.n].directory]
+    fn directory(&self) -> Option<u64> {
+        Some(self.shared.lock().unwrap().cluster.nodes[self.n].directory)
+    }
+
+    fn recoveries(&self) -> Vec<Recovery> {
+        self.shared.lock().unwrap().cluster.nodes[self.n].former.clone()
     }
 
     fn spawn(&self, work: Work) {
@@ -118,6 +122,10 @@ impl Member for Seat {
             upheaval(&mut shared.cluster);
         }
         Ok(time)
+    }
+
+    fn witnesses(&self) -> Vec<Witness> {
+        self.shared.lock().unwrap().cluster.witnesses(self.n)
     }
 
     fn hash(&self, revision: i64) -> Result<Option<Hash>, follow::Error> {

@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use follow::{Log, Member};
+use follow::{Log, Member, Position};
 use jiff::{SignedDuration, Timestamp};
 
 use super::reports::{Activity, Reports};
@@ -29,14 +29,26 @@ pub trait Host: Send + Sync {
 
     fn random(&self) -> u32;
 
-    /// Numbers that identify the member's data directory, and then those from which it was recovered. A directory that is made
-    /// anew gets another number. Empty if the file system cannot tell.
-    fn directories(&self) -> Vec<u64>;
+    /// Identifies the member's data directory. A directory that is made anew gets another number. `None` if the file system cannot tell.
+    fn directory(&self) -> Option<u64>;
+
+    /// The recoveries that have led from this host's former data directories to the present one, oldest first. Reads their logs.
+    fn recoveries(&self) -> Vec<Recovery>;
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>);
 
     /// Verifies the line through `tip`, and records it in the store. Blocks.
     fn verify(&self, tip: Object) -> Verification;
+}
+
+/// The data from which a recovery has made a new cluster.
+#[derive(Clone, Copy)]
+pub struct Recovery {
+    /// See [`Host::directory`].
+    pub directory: u64,
+    pub last: Position,
+    /// The revision after `last`, without the bump.
+    pub revision: i64,
 }
 
 pub enum Verification {

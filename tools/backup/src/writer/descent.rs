@@ -3,17 +3,19 @@
 //! | evidence | shows |
 //! |---|---|
 //! | the member's log holds one of a chain's last entries | the same era |
-//! | the member has kept its data directory since that chain, and its revision has not fallen | the same era, also after a purged log or a recovery |
+//! | the member has kept its data directory since that chain, and its revision has not fallen | the same era, also after a purged log |
+//! | another member has kept running since that chain, and neither revision nor index has fallen | the same era, also on a new disk |
+//! | the member was recovered from a data directory of that era, which had all of the era's entries | the same era |
 //! | the base has the [`Label`] of a restore, and the restored cluster has ended soon after it | the same history |
 
-use follow::{Base, Probe, Tail};
+use follow::{Base, Probe, Tail, Witness};
 use jiff::{SignedDuration, Timestamp};
 
-use super::context::Context;
+use super::context::{Context, Recovery};
 use crate::{
     catalog::{Chain, Era, Line, Relation, eras, histories},
     error::Error,
-    format::name::{ChainName, End, Note},
+    format::name::{ChainName, End, Note, token},
     label::Label,
 };
 
@@ -31,80 +33,158 @@ pub struct Founding {
     pub notes: Vec<Note>,
 }
 
+/// The tokens by which a later writer recognizes this cluster. Each is stored as a [`Note::Directory`].
+#[derive(Clone, PartialEq, Eq)]
+pub struct Identity {
+    directory: Option<u64>,
+    witnesses: Vec<u64>,
+}
+
+impl Identity {
+    pub fn of_host(cx: &Context) -> Identity {
+        Identity { directory: cx.host.directory(), witnesses: Vec::new() }
+    }
+
+    /// Asks the other members too.
+    pub fn of_cluster(cx: &Context) -> Identity {
+        let identify = |Witness { cluster_id, member_id, started_ms }| {
+            token(&format!("process {cluster_id:x} {member_id:x} {started_ms}"))
+        };
+        let witnesses = cx.member.witnesses().into_iter().map(identify).collect();
+        Identity { witnesses, ..Identity::of_host(cx) }
+    }
+
+    fn tokens(&self) -> impl Iterator<Item = u64> {
+        self.directory.iter().chain(&self.witnesses).copied()
+    }
+
+    fn missing_in(&self, chain: &Chain) -> Identity {
+        let is_missing = |token: &u64| !chain.has(Note::Directory(*token));
+        Identity {
+            directory: self.directory.filter(is_missing),
+            witnesses: self.witnesses.iter().copied().filter(is_missing).collect(),
+        }
+    }
+}
+
+/// A chain begins at or after this state.
+#[derive(Clone, Copy)]
+struct Start {
+    index: u64,
+    revision: i64,
+}
+
 /// Takes a base. `rival` is a chain that this host has seen another cluster write while its own was running.
 pub fn found(cx: &Context, rival: Option<ChainName>) -> Result<Founding, Error> {
     let chains = if cx.settings.is_write_only { Vec::new() } else { Chain::load_all(&cx.archive)? };
     let eras = eras(&chains);
     let mut end = cx.log.end()?;
-    let (probe, directories) = (cx.member.probe()?, cx.host.directories());
-    let followed = followed(cx, &eras, &probe, &directories, probe.revision);
+    let probe = cx.member.probe()?;
+    let identity = Identity::of_cluster(cx);
+    let recoveries = cx.host.recoveries();
+    let start = Start { index: probe.commit, revision: probe.revision };
+    let followed = followed(cx, &eras, &probe, &identity, start);
     // The evidence must be from the log of the base.
     end.advance()?;
     let (base, tail) = Base::take(&*cx.member, &cx.log, &cx.settings.work_dir)?;
 
     let mut notes: Vec<Note> = followed.iter().filter_map(|era| era.note_for(Relation::Same)).collect();
-    let label = base
-        .label
-        .as_deref()
-        .and_then(Label::decode)
-        .filter(|_| followed.iter().all(|era| era.is_unfinished()));
+    let label = base.label.as_deref().and_then(Label::decode);
     if cx.settings.is_write_only {
-        notes.extend(directories.iter().copied().map(Note::Follows));
+        notes.extend(identity.tokens().map(Note::Follows));
+        notes.extend(recoveries.iter().map(|recovery| recovered_unseen(recovery, base.time)));
         notes.extend(label.iter().flat_map(|label| replaced_unseen(label, base.time)));
     } else {
-        notes.extend(label.iter().flat_map(|label| replaced(cx, &chains, label, rival)));
+        notes.extend(recovered(&eras, &recoveries));
+        if let Some(label) = label
+            && followed.iter().all(|era| era.is_unfinished())
+        {
+            notes.extend(replaced(cx, &chains, &label, rival));
+        }
     }
-    notes.extend(directories.first().copied().map(Note::Directory).into_iter().chain([Note::Traced]));
+    notes.extend(identity.tokens().map(Note::Directory));
+    notes.push(Note::Traced);
     let earliest = eras.last().and_then(|era| era.end.time.checked_add(SignedDuration::from_millis(1)).ok());
-    Ok(Founding {
-        started: earliest.map_or(base.time, |earliest| earliest.max(base.time)),
-        base,
-        tail,
-        notes,
-    })
+    let started = earliest.map_or(base.time, |earliest| earliest.max(base.time));
+    Ok(Founding { base, tail, started, notes })
 }
 
 /// Returns the notes that `own` lacks, or `None` if the member's log does not prove that chain to be its cluster's.
-pub fn missing_notes(cx: &Context, chains: &[&Chain], own: &Chain, probe: &Probe) -> Option<Vec<Note>> {
-    let (mut end, mut directories) = (cx.log.end().ok()?, cx.host.directories());
+pub fn missing_notes(
+    cx: &Context,
+    recent: &[&Chain],
+    own: &Chain,
+    probe: &Probe,
+    identity: &Identity,
+) -> Option<Vec<Note>> {
+    let mut end = cx.log.end().ok()?;
     let line = own.lines().into_iter().find(|line| is_in_log(cx, line, probe, &[0]))?;
-    if directories.first().is_some_and(|directory| own.has(Note::Directory(*directory))) {
-        directories.clear();
-    }
-    let eras = eras(chains.iter().copied());
-    let others = followed(cx, &eras, probe, &directories, line.first().revision)
+    let identity = identity.missing_in(own);
+    let start = Start { index: line.first().last.index, revision: line.first().revision };
+    let mut notes: Vec<Note> = followed(cx, &eras(recent.iter().copied()), probe, &identity, start)
         .into_iter()
-        .filter(|era| !era.holds(own.name));
-    let notes = others
+        .filter(|era| !era.holds(own.name))
         .filter_map(|era| era.note_for(Relation::Same))
-        .chain(directories.first().copied().map(Note::Directory));
-    end.advance().ok().map(|()| notes.collect())
+        .collect();
+    let recoveries = if identity.directory.is_some() { cx.host.recoveries() } else { Vec::new() };
+    if !recoveries.is_empty() {
+        // Any chain may hold entries that the recovery has dropped, and not only a recent one.
+        let all = Chain::load_all(&cx.archive).ok()?;
+        notes.extend(recovered(&eras(&all), &recoveries));
+    }
+    notes.extend(identity.tokens().map(Note::Directory));
+    end.advance().ok().map(|()| notes)
 }
 
-/// The eras of this cluster, for a chain that begins at `revision`.
+/// The eras of this cluster.
 fn followed<'a>(
     cx: &Context,
     eras: &'a [Era<'a>],
     probe: &Probe,
-    directories: &[u64],
-    revision: i64,
+    identity: &Identity,
+    start: Start,
 ) -> Vec<&'a Era<'a>> {
-    let has_directory =
-        |chain: &&&Chain| directories.iter().any(|directory| chain.has(Note::Directory(*directory)));
     // A directory may have been emptied in place.
-    let previous = eras
-        .iter()
-        .flat_map(|era| &era.chains)
-        .filter(has_directory)
-        .max_by_key(|chain| chain.name)
-        .filter(|chain| chain.root().is_some() && chain.revision() <= revision);
+    let previous = |token| {
+        newest_with(eras, token).filter(|chain| chain.root().is_some() && chain.revision() <= start.revision)
+    };
+    let witnessed = identity.witnesses.iter().copied().filter_map(previous);
+    let mut known: Vec<&Chain> = witnessed.filter(|chain| chain.end().index <= start.index).collect();
+    known.extend(identity.directory.and_then(previous));
     let is_followed = |era: &&Era<'_>| {
         let mut lines = era.lines();
         lines.sort_by_key(|line| line.last().last.index);
-        previous.is_some_and(|chain| era.holds(chain.name))
+        known.iter().any(|chain| era.holds(chain.name))
             || lines.iter().rev().take(LINES_SOUGHT).any(|line| is_in_log(cx, line, probe, &ANCHORS_SOUGHT))
     };
     eras.iter().filter(is_followed).collect()
+}
+
+fn newest_with<'a>(eras: &[Era<'a>], token: u64) -> Option<&'a Chain> {
+    let chains = eras.iter().flat_map(|era| era.chains.iter().copied());
+    chains.filter(|chain| chain.has(Note::Directory(token))).max_by_key(|chain| chain.name)
+}
+
+/// Follows the era from which the cluster was last recovered. If the survivor was stale, that era stays a history of its own,
+/// so that no writer deletes the dropped entries.
+fn recovered(eras: &[Era<'_>], recoveries: &[Recovery]) -> Option<Note> {
+    let (recovery, chain) =
+        recoveries.iter().rev().find_map(|it| Some((it, newest_with(eras, it.directory)?)))?;
+    let era = eras.iter().find(|era| era.holds(chain.name))?;
+    let mut stretches = era.chains.iter().flat_map(|chain| chain.logs()).map(|log| log.stretch());
+    // A log holds every committed entry whose term and index are at most those of its last.
+    let has_all = stretches.all(|shipped| {
+        shipped.last.term <= recovery.last.term
+            && shipped.last.index <= recovery.last.index
+            && shipped.revision <= recovery.revision
+    });
+    if has_all { era.note_for(Relation::Same) } else { None }
+}
+
+/// Like [`recovered`], for a writer that may not list the store. The note is void if the era goes beyond the survivor's log.
+fn recovered_unseen(recovery: &Recovery, time: Timestamp) -> Note {
+    let end = End { time, index: recovery.last.index };
+    Note::Replaces { token: recovery.directory, end, is_source: true }
 }
 
 fn is_in_log(cx: &Context, line: &Line, probe: &Probe, anchors: &[usize]) -> bool {
@@ -123,7 +203,12 @@ fn replaced(cx: &Context, chains: &[Chain], label: &Label, rival: Option<ChainNa
     let (source, others): (Vec<_>, Vec<_>) = histories(chains)
         .into_iter()
         .partition(|history| history.iter().any(|era| holds(era, label.source())));
-    if source.is_empty() || !source.iter().flatten().all(|era| has_ended(&era)) {
+    // The label stays in the database. It is no decision against an era that has begun after the restore.
+    let is_later = |era: &Era<'_>| {
+        let logs: usize = era.chains.iter().map(|chain| chain.logs().count()).sum();
+        !era.is_unfinished() && !holds(era, label.source()) && label.logs_since(era) == logs
+    };
+    if source.is_empty() || source.iter().flatten().any(|era| !has_ended(&era) || is_later(era)) {
         return Vec::new();
     }
     let passed = others

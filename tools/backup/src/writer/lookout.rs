@@ -22,7 +22,12 @@ pub use advice::{Advice, Resumption};
 pub use decision::Role;
 pub use watched::STALE;
 
-use super::{chores::Finding, context::Context, descent, reports::Activity};
+use super::{
+    chores::Finding,
+    context::Context,
+    descent::{self, Identity},
+    reports::Activity,
+};
 use crate::{
     catalog::Chain,
     error::Error,
@@ -44,8 +49,8 @@ pub struct Lookout {
     rival: Option<Rival>,
     /// The writer for which this host stands by.
     deferring_to: Option<u64>,
-    /// The chain that has got this host's notes, and the newest one at that time.
-    noted: Option<(ChainName, ChainName)>,
+    /// The chain that has got this host's notes, the newest chain at that time, and the tokens in the notes.
+    noted: Option<(ChainName, ChainName, Identity)>,
 }
 
 impl Lookout {
@@ -76,7 +81,7 @@ impl Lookout {
             Decision::Wait => Ok(Advice::Wait),
             Decision::Yield(chain) => Ok(Advice::Yield(chain)),
             Decision::StandBy(peer) => {
-                self.add_notes(cx, peer.chain, &probe);
+                self.add_notes(cx, peer.chain, &probe, &Identity::of_host(cx));
                 self.deferring_to = Some(peer.member_id);
                 if self.deferring_to != deferred_to {
                     log::info!(target: LOGGER, writer:% = hex(peer.member_id), chain:% = peer.chain; "standing by");
@@ -85,7 +90,7 @@ impl Lookout {
                 Ok(Advice::StandBy)
             }
             Decision::KeepWriting(chain) => {
-                self.add_notes(cx, chain, &probe);
+                self.add_notes(cx, chain, &probe, &Identity::of_cluster(cx));
                 Ok(self.report(chain))
             }
             Decision::TakeOver { may_resume } => self.takeover.advise(cx, &mut self.listing, may_resume),
@@ -124,13 +129,13 @@ impl Lookout {
         }
     }
 
-    /// Adds what this host knows of the descent of its cluster's present chain, again whenever another chain has appeared.
-    fn add_notes(&mut self, cx: &Context, own: ChainName, probe: &Probe) {
+    /// Adds what this host knows of the descent of its cluster's present chain, again whenever a chain or a token has appeared.
+    fn add_notes(&mut self, cx: &Context, own: ChainName, probe: &Probe, identity: &Identity) {
         let chains: Vec<&Chain> = self.listing.iter().filter(|chain| !chain.is_unfinished()).collect();
-        let state = chains.last().map(|newest| (own, newest.name));
+        let state = chains.last().map(|newest| (own, newest.name, identity.clone()));
         if state != self.noted
             && let Some(chain) = chains.iter().find(|chain| chain.name == own)
-            && let Some(notes) = descent::missing_notes(cx, &chains, chain, probe)
+            && let Some(notes) = descent::missing_notes(cx, &chains, chain, probe, identity)
             && notes.iter().all(|note| cx.check(Activity::Note, cx.archive.note(own, *note)).is_some())
         {
             self.noted = state;

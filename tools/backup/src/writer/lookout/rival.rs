@@ -15,19 +15,19 @@ pub struct Rival {
     /// The first and the last survey that has found a new object of it.
     since: Duration,
     seen: Duration,
-    /// The data directories that this host's member had then.
-    directories: Vec<u64>,
+    /// The data directory that this host's member had then.
+    directory: Option<u64>,
 }
 
 impl Rival {
     /// Takes the result of a survey: the foreign chain that has got a new object, if any.
     pub fn observe(known: Option<Rival>, chain: Option<ChainName>, cx: &Context) -> Option<Rival> {
-        let known = known.filter(|rival| rival.directories == cx.host.directories());
+        let known = known.filter(|rival| rival.directory == cx.host.directory());
         let (Some(chain), now) = (chain, cx.host.uptime()) else { return known };
         let since = known
             .filter(|rival| now < rival.seen + if rival.is_lasting() { PAUSE } else { LASTING })
             .map_or(now, |rival| rival.since);
-        Some(Rival { chain, since, seen: now, directories: cx.host.directories() })
+        Some(Rival { chain, since, seen: now, directory: cx.host.directory() })
     }
 
     pub fn is_lasting(&self) -> bool {
