@@ -4,7 +4,10 @@ mod choice;
 mod history;
 mod line;
 
-use std::collections::{BTreeMap, HashSet};
+use std::{
+    collections::{BTreeMap, HashSet},
+    thread,
+};
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -24,6 +27,8 @@ use crate::{
 pub const CHAINS_RECENT: usize = 8;
 /// A listing of a chain's end begins this early, to find the objects of a writer whose clock is behind.
 const LOOK_BACK: SignedDuration = SignedDuration::from_mins(2);
+/// Chains that are listed at a time; the default retention keeps no more.
+const LISTERS: usize = 10;
 
 #[derive(Clone, Debug)]
 pub struct Chain {
@@ -62,6 +67,20 @@ impl Chain {
     /// Loads all chains, oldest first.
     pub fn load_all(archive: &Archive) -> Result<Vec<Chain>, Error> {
         archive.chains()?.into_iter().map(|name| Chain::load(archive, name)).collect()
+    }
+
+    /// Like [`Chain::load_all`], for a caller that waits. The writer starts no threads itself, so that a seed can replay it.
+    pub fn load_concurrently(archive: &Archive) -> Result<Vec<Chain>, Error> {
+        let mut chains = Vec::new();
+        for names in archive.chains()?.chunks(LISTERS) {
+            let loaded: Result<Vec<Chain>, Error> = thread::scope(|scope| {
+                let listers: Vec<_> =
+                    names.iter().map(|name| scope.spawn(|| Chain::load(archive, *name))).collect();
+                listers.into_iter().map(|lister| lister.join().expect("a listing does not panic")).collect()
+            });
+            chains.extend(loaded?);
+        }
+        Ok(chains)
     }
 
     pub fn add(&mut self, objects: Vec<Object>) {

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, CHAINS_RECENT, Chain, Era, Flaw, HOLE, Line, Span, histories},
+    catalog::{self, Chain, Era, Flaw, Line, Span, histories},
     error::Error,
     moment::show,
     retention::last_chains,
@@ -40,55 +40,14 @@ pub struct ChainSummary {
     pub is_last: bool,
 }
 
-/// How current the chains of one cluster are.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Freshness {
-    /// The newest moment that can be restored.
-    pub newest: Option<Timestamp>,
-    /// True if the store has a chain of another cluster.
-    pub has_others: bool,
-}
-
-impl Freshness {
-    /// Lists only the ends of the newest chains. It leaves a loss in the middle of a chain to the writer, which notes it.
-    pub(crate) fn read(archive: &Archive, cluster_id: u64, now: Timestamp) -> Result<Freshness, Error> {
-        let (own, others): (Vec<_>, Vec<_>) =
-            archive.chains()?.into_iter().partition(|name| name.cluster_id == cluster_id);
-        let end = |chain: &Chain| chain.logs().map(|log| log.stretch().until).max();
-        let (mut newest, mut recent) = (None, Vec::new());
-        for mut chain in own.into_iter().rev().map(Chain::empty) {
-            if recent.len() == CHAINS_RECENT || newest.is_some_and(|time| now.duration_since(time) <= HOLE) {
-                break;
-            }
-            chain.list_base(archive)?;
-            if chain.base().is_ok() {
-                chain.list_end(archive, now)?;
-                if chain.unsound().is_none() {
-                    newest = newest.max(end(&chain));
-                    recent.push(chain);
-                }
-            }
-        }
-        if newest.is_none() {
-            // No chain is being written. The one that began last need not be the one that has ended last.
-            for mut chain in recent {
-                if let Some(time) = newest {
-                    chain.list_end(archive, time)?;
-                    newest = newest.max(end(&chain));
-                } else {
-                    newest = Chain::load(archive, chain.name)?.best_line().map(|line| line.last().until);
-                }
-            }
-        }
-        Ok(Freshness { newest, has_others: !others.is_empty() })
-    }
-}
-
 impl Inventory {
-    pub(crate) fn of(archive: &Archive, cluster_id: Option<u64>) -> Result<Inventory, Error> {
-        let (own, others): (Vec<_>, Vec<_>) =
-            archive.chains()?.into_iter().partition(|name| cluster_id.is_none_or(|id| id == name.cluster_id));
-        let chains = own.into_iter().map(|name| Chain::load(archive, name)).collect::<Result<Vec<_>, _>>()?;
+    pub(crate) fn of(
+        archive: &Archive,
+        all: Vec<Chain>,
+        cluster_id: Option<u64>,
+    ) -> Result<Inventory, Error> {
+        let (chains, others): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|chain| cluster_id.is_none_or(|id| id == chain.name.cluster_id));
         let lines: Vec<Vec<Line>> = chains.iter().map(Chain::lines).collect();
         let spans = catalog::spans(lines.iter().flatten());
         let mut histories = histories(&chains);
@@ -106,15 +65,6 @@ impl Inventory {
             other_chains: others.len(),
             later_format: archive.later_format()?,
         })
-    }
-
-    #[must_use]
-    pub fn freshness(&self, cluster_id: u64) -> Freshness {
-        let own = || self.chains.iter().filter(|chain| chain.cluster_id == cluster_id);
-        Freshness {
-            newest: own().filter_map(|chain| Some(chain.span?.until)).max(),
-            has_others: own().count() < self.chains.len() + self.other_chains,
-        }
     }
 }
 

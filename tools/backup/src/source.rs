@@ -12,9 +12,10 @@ use crate::{
     catalog::{Chain, Target, choose},
     error::Error,
     flags::{TO_REVISION, TO_TIME},
-    inventory::{Freshness, Inventory},
+    inventory::Inventory,
     location::{self, Location},
     moment,
+    prospect::Prospect,
     replay::{Replay, Replayed},
 };
 
@@ -33,12 +34,29 @@ impl Source {
 
     /// Lists the chains of one cluster, or of all. It reads only names, so it needs no key.
     pub fn inventory(&self, cluster_id: Option<u64>) -> Result<Inventory, Error> {
-        Inventory::of(&self.archive, cluster_id)
+        Inventory::of(&self.archive, Chain::load_concurrently(&self.archive)?, cluster_id)
     }
 
-    /// Like [`Inventory::freshness`], with a few requests however large the store is.
-    pub fn freshness(&self, cluster_id: u64) -> Result<Freshness, Error> {
-        Freshness::read(&self.archive, cluster_id, Timestamp::now())
+    /// Makes one request, to learn whether the store responds.
+    pub fn ping(&self) -> Result<(), Error> {
+        self.archive.chains().map(drop)
+    }
+
+    /// Lists the whole store, as a restore does.
+    pub fn prospect(&self) -> Result<Prospect, Error> {
+        let begun = Timestamp::now();
+        let chains = Chain::load_concurrently(&self.archive)?;
+        Prospect::of(&self.archive, &chains, &(begun..=Timestamp::now()))
+    }
+
+    /// Returns [`Source::inventory`] and [`Source::prospect`] from one listing. If the cluster has no chain, as after a restore,
+    /// the inventory has those of all clusters.
+    pub fn overview(&self, cluster_id: Option<u64>) -> Result<(Inventory, Result<Prospect, Error>), Error> {
+        let begun = Timestamp::now();
+        let chains = Chain::load_concurrently(&self.archive)?;
+        let prospect = Prospect::of(&self.archive, &chains, &(begun..=Timestamp::now()));
+        let cluster_id = cluster_id.filter(|id| chains.iter().any(|chain| chain.name.cluster_id == *id));
+        Ok((Inventory::of(&self.archive, chains, cluster_id)?, prospect))
     }
 
     /// Rebuilds the state at `target` in `scratch`. `selector` is the value of [`crate::flags::CHAIN`].

@@ -8,6 +8,7 @@ mod golden;
 mod histories;
 mod memory;
 mod proofs;
+mod prospects;
 mod seeds;
 mod unfinished;
 mod world;

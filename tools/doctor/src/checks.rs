@@ -1,6 +1,6 @@
 //! Turns a survey into findings. The thresholds follow `packaging/helm/alerts/alerts.yaml` where it has one.
 
-mod age;
+mod backup;
 mod choice;
 mod data;
 mod host;
@@ -53,7 +53,7 @@ const CHECKS: &[Check] = &[
     data::versions,
     security::ports,
     security::audit,
-    age::backup,
+    backup::prospect,
     host::past_damage,
 ];
 

@@ -26,8 +26,10 @@ use crate::{
 
 pub const ACCEPT: Flag =
     Flag::string("accept", "", "findings that are intended, separated by commas; they become notes");
+/// A store that responds has this many times `--command-timeout` for its listing. The chain of one day takes 18 requests.
+const LISTING_TIMEOUTS: u32 = 24;
 /// These findings describe a choice, and no failure.
-const ACCEPTABLE: [&str; 7] = [
+const ACCEPTABLE: [&str; 8] = [
     "open-client-port",
     "open-peer-port",
     "even-voters",
@@ -35,6 +37,7 @@ const ACCEPTABLE: [&str; 7] = [
     "mixed-versions",
     "no-compaction",
     "audit-gaps",
+    "backup-forked",
 ];
 
 /// The time that `--compare` gives the hashes, and again the keys. It suffices for 8 GB at 15 MB a second.
@@ -49,7 +52,11 @@ pub static COMMAND: Command<()> = Command {
     example: "  quorate doctor --backup s3://backups/etcd\n  quorate doctor --compare\n  quorate doctor --migrate\n  quorate doctor --migrate --pid $(pidof etcd)\n  \
               quorate doctor --migrate -- --config-file /etc/etcd.yaml",
     flags: &[
-        Flag::string("backup", "", "also check the age of this backup: a directory, or s3://BUCKET/PREFIX"),
+        Flag::string(
+            "backup",
+            "",
+            "also check what this backup would restore: a directory, or s3://BUCKET/PREFIX",
+        ),
         INSTANCE,
         ACCEPT,
         Flag::bool(
@@ -190,12 +197,34 @@ async fn with_progress<T>(work: impl Future<Output = T>) -> T {
     }
 }
 
+async fn read_backup(flags: &Flags, timeout: Duration) -> Result<Backup, Failure> {
+    let url = flags.string("backup");
+    let source = Source::open(url, flags)?;
+    let prospect = match ask_store(timeout, move || source.ping().map(|()| source)).await {
+        Ok(source) => ask_store(timeout.saturating_mul(LISTING_TIMEOUTS), move || source.prospect()).await,
+        Err(error) => Err(error),
+    };
+    Ok(Backup { url: url.into(), uses_instance_credentials: flags.bool(INSTANCE.name), prospect })
+}
+
+async fn ask_store<T: Send + 'static>(
+    timeout: Duration,
+    request: impl FnOnce() -> Result<T, backup::Error> + Send + 'static,
+) -> Result<T, String> {
+    match tokio::time::timeout(timeout, tokio::task::spawn_blocking(request)).await {
+        Ok(Ok(outcome)) => outcome.map_err(|error| error.to_string()),
+        Ok(Err(panic)) => Err(panic.to_string()),
+        Err(_) => Err("the store does not answer within --command-timeout".into()),
+    }
+}
+
 async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
-    let (url, timeout) = (flags.string("backup"), flags.duration("command-timeout").to_std());
+    let timeout = flags.duration("command-timeout").to_std();
     if timeout.is_zero() {
         return Err(Failure::new(exit::BAD_ARGS, "--command-timeout must be positive"));
     }
-    let source = flags.changed("backup").then(|| Source::open(url, flags)).transpose()?;
+    // The listing comes first, so that the backup of a busy cluster is not ahead of the survey.
+    let backup = if flags.changed("backup") { Some(read_backup(flags, timeout).await?) } else { None };
     let (compare_timeout, hash_bytes_max) = if flags.bool("compare") {
         (COMPARE_TIMEOUT.max(timeout / 3), u64::MAX)
     } else {
@@ -209,18 +238,7 @@ async fn examine(session: &Session, flags: &Flags) -> Result<Report, Failure> {
     if flags.bool("migrate") {
         observer.add_roles(&mut survey).await;
     }
-    if let Some(source) = source {
-        let cluster_id = survey.cluster_id.unwrap_or(0);
-        let reading = tokio::task::spawn_blocking(move || {
-            source.freshness(cluster_id).map_err(|error| error.to_string())
-        });
-        let freshness = match tokio::time::timeout(timeout, reading).await {
-            Ok(done) => done.unwrap_or_else(|error| Err(error.to_string())),
-            Err(_) => Err("the store does not answer within --command-timeout".into()),
-        };
-        survey.backup =
-            Some(Backup { url: url.into(), uses_instance_credentials: flags.bool(INSTANCE.name), freshness });
-    }
+    survey.backup = backup;
     let shell = Shell::of_caller(flags);
     let mut report =
         if flags.bool("migrate") { plan_migration(&survey, &shell) } else { diagnose(&survey, &shell) };

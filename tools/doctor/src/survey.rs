@@ -239,7 +239,7 @@ pub enum HandshakeError {
 pub struct Backup {
     pub url: String,
     pub uses_instance_credentials: bool,
-    pub freshness: Result<backup::Freshness, String>,
+    pub prospect: Result<backup::Prospect, String>,
 }
 
 /// A major and a minor version.

@@ -1,12 +1,11 @@
 //! A writer that dies during each new base leaves unfinished chains, which are all newer than the one that it writes.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
 
 use super::world::{SWITCH_LOGS_MAX, World};
 use crate::{
     catalog::{Chain, Target, histories},
     format::name::Note,
-    inventory::Freshness,
     label::Label,
     moment::show,
     retention::Retention,
@@ -46,11 +45,6 @@ fn short_label(world: &World) -> Vec<u8> {
     serde_json::json!({"source": chains[0].name.to_string(), "logs": logs, "is_choice": true})
         .to_string()
         .into()
-}
-
-fn doctors_newest(world: &World) -> Option<Timestamp> {
-    let archive = world.archive();
-    Freshness::read(&archive, archive.chains().unwrap()[0].cluster_id, world.now()).unwrap().newest
 }
 
 #[test]
@@ -118,15 +112,11 @@ fn the_doctor_finds_the_end_behind_a_short_chain_and_unfinished_ones() {
     };
     let mut world = (0..20).map(start_together).find(has_short_chain).expect("a short chain");
     world.run(450, 0);
-    world.store.content().names_listed = 0;
-    assert!(doctors_newest(&world).is_some());
-    let listed = world.store.content().names_listed;
-    assert!(listed < world.chains()[0].logs().count(), "the whole of a live chain was listed");
     litter(&mut world, 12);
     let end = world.restore(Target::Latest, "").unwrap().time;
-    assert_eq!(doctors_newest(&world), Some(end));
+    assert_eq!(world.prospect().states[0].age_seconds, world.now().duration_since(end).as_secs());
     world.run(600, 0);
-    assert_eq!(doctors_newest(&world), Some(end));
+    assert_eq!(world.prospect().states[0].age_seconds, world.now().duration_since(end).as_secs());
 }
 
 #[test]

@@ -20,6 +20,7 @@ use crate::{
     error::Error,
     format::{keys::Keys, name::Object},
     label::Label,
+    prospect::Prospect,
     replay::{Replay, Replayed},
     retention::Retention,
     store::Store,
@@ -320,6 +321,12 @@ impl World {
         self.run(10, 0);
         let mut latest = self.restore(Target::Latest, "").unwrap_or_else(|error| panic!("{error}"));
         assert_eq!(Truth::of(&mut latest.replica), Truth::of(self.shared().cluster.replica()));
+    }
+
+    /// The doctor's view, without a key.
+    pub fn prospect(&self) -> Prospect {
+        let archive = Archive { keys: Keys::default(), ..self.archive() };
+        Prospect::of(&archive, &self.chains(), &(self.now()..=self.now())).unwrap()
     }
 
     pub fn refusal(&self, target: Target) -> String {

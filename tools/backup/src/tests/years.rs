@@ -136,7 +136,12 @@ impl Years {
     /// Restores without a target, and picks any candidate if there is a choice.
     fn restore(&mut self) -> Result<Option<Replayed>, (Violation, String)> {
         let world = &self.sites[0];
-        let (outcome, was_chosen) = match world.restore(Target::Latest, "") {
+        let plain = world.restore(Target::Latest, "");
+        let prospect = world.prospect();
+        if plain.is_err() && prospect.states.len() == 1 && prospect.damage.is_none() {
+            return Err((Violation::FalselyGreen, format!("the doctor sees {prospect:?}")));
+        }
+        let (outcome, was_chosen) = match plain {
             Err(Error::Choice(offered)) if self.fault == Some(Fault::NewestWins) => {
                 (world.restore(Target::Latest, &offered[0].selector()), false)
             }

@@ -127,9 +127,11 @@ impl Monitor {
         let mut has_changed = false;
         loop {
             let depth = if self.wants_thorough.get() { Depth::Thorough } else { Depth::Quick };
+            // A listing from after the survey would be ahead of a busy cluster.
+            let backup = store.and_then(|store| store.facts());
             let pause = match observer.survey(depth).await {
                 Ok(mut survey) => {
-                    survey.backup = store.and_then(|store| store.facts(survey.cluster_id?));
+                    survey.backup = backup;
                     let pause = pause(&survey);
                     let mut report = diagnose(&survey, shell);
                     report.accept(&settings.accepted);

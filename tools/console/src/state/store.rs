@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, rc::Rc, sync::Arc, time::Duration};
 
-use backup::{Inventory, Source};
+use backup::{Inventory, Prospect, Source};
 use doctor::survey::Backup;
 use jiff::Timestamp;
 use tokio::{sync::Notify, task::spawn_blocking, time::sleep};
@@ -24,6 +24,7 @@ pub struct Listing {
     pub begun: Timestamp,
     ended: Timestamp,
     pub inventory: Result<Inventory, String>,
+    prospect: Result<Prospect, String>,
 }
 
 impl Store {
@@ -36,13 +37,17 @@ impl Store {
     pub async fn run(&self, cluster_id: impl Fn() -> Option<u64>) {
         loop {
             let (source, begun, id) = (self.source.clone(), Timestamp::now(), cluster_id());
-            let list = move || match source.inventory(id)? {
-                own if own.chains.is_empty() && own.other_chains > 0 => source.inventory(None),
-                own => Ok(own),
+            let listed = spawn_blocking(move || source.overview(id).map_err(|error| error.to_string())).await;
+            let (inventory, prospect) = match listed.unwrap_or_else(|error| Err(error.to_string())) {
+                Ok((inventory, prospect)) => (Ok(inventory), prospect.map_err(|error| error.to_string())),
+                Err(error) => (Err(error.clone()), Err(error)),
             };
-            let listed = spawn_blocking(move || list().map_err(|error| error.to_string())).await;
-            let inventory = listed.unwrap_or_else(|error| Err(error.to_string()));
-            self.listing.replace(Some(Rc::new(Listing { begun, ended: Timestamp::now(), inventory })));
+            self.listing.replace(Some(Rc::new(Listing {
+                begun,
+                ended: Timestamp::now(),
+                inventory,
+                prospect,
+            })));
             let next_id = async {
                 while cluster_id().is_none_or(|now| Some(now) == id) {
                     sleep(Duration::from_secs(1)).await;
@@ -63,20 +68,12 @@ impl Store {
     }
 
     /// The facts for the doctor. The backup counts as being as old as it was when it was listed.
-    pub fn facts(&self, cluster_id: u64) -> Option<Backup> {
+    pub fn facts(&self) -> Option<Backup> {
         let listing = self.listing.borrow().clone()?;
-        let freshness = listing.inventory.as_ref().map_err(String::clone).map(|inventory| {
-            let (found, since) =
-                (inventory.freshness(cluster_id), Timestamp::now().duration_since(listing.begun));
-            backup::Freshness {
-                newest: found.newest.and_then(|newest| newest.checked_add(since).ok()),
-                ..found
-            }
-        });
         Some(Backup {
             url: self.url.clone(),
             uses_instance_credentials: self.uses_instance_credentials,
-            freshness,
+            prospect: listing.prospect.clone(),
         })
     }
 }

@@ -3,6 +3,7 @@
 use notation::hex;
 use terminal::{argument, counted};
 
+use super::backup::restore;
 use crate::{
     report::{Finding, Report, Severity, Step, labels},
     shell::{Shell, Steps as _},
@@ -70,7 +71,9 @@ pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
         };
         let message = format!("no member answers ({})", reasons.join("; "));
         return report.add(
-            Finding::new("no-answer", Severity::Critical, message).about(all()).fix([Step::note(advice)]),
+            Finding::new("no-answer", Severity::Critical, message)
+                .about(all())
+                .fix([Step::note(advice), restore(survey, "Only if the members are gone for good")]),
         );
     }
     for endpoint in &survey.silent {
@@ -179,12 +182,12 @@ fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) ->
         format!("{running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}");
     let recover = shell.line("quorate cluster recover --dry-run", &survey.endpoints(), &[]);
     let advice =
-        "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good:";
+        "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good";
     let finding = Finding::new("quorum-lost", Severity::Critical, message).about(down.iter().copied());
-    finding
-        .figure(running as f64 - needed as f64, "voters")
-        .fix(down.iter().map(|it| revive(it)))
-        .fix([Step::offer(advice, &recover)])
+    finding.figure(running as f64 - needed as f64, "voters").fix(down.iter().map(|it| revive(it))).fix([
+        restore(survey, advice),
+        Step::offer("In that case, without any backup or snapshot:", &recover),
+    ])
 }
 
 /// Finds the members that run, but do not serve.

@@ -1,5 +1,6 @@
 //! The checks, on surveys that are built by hand.
 
+mod backups;
 mod evidence;
 mod sides;
 
@@ -11,7 +12,7 @@ use crate::{
     collect::add_notes,
     examples::*,
     report::Severity::{self, Critical, Warning},
-    survey::{Backup, Handshake, Presented},
+    survey::{Handshake, Presented},
 };
 
 const LACKS_3: &str = "etcd_network_active_peers{Remote=\"1\"} 1\n\
@@ -93,10 +94,9 @@ fn a_missing_leader_is_explained() {
     expect(&survey, &[("no-leader", Critical)]);
     [2, 3].into_iter().for_each(|id| silence(&mut survey, id));
     set_metrics(&mut survey, &[1], "etcd_network_active_peers{Remote=\"2\"} 0");
-    has(
-        &expect(&survey, &[("quorum-lost", Critical)]),
-        "cluster recover --dry-run --endpoints localhost:1\n",
-    );
+    let text = expect(&survey, &[("quorum-lost", Critical)]);
+    has(&text, "quorate restore --data-dir DIR --from SOURCE\n");
+    has(&text, "cluster recover --dry-run --endpoints localhost:1\n");
 }
 
 #[test]
@@ -322,19 +322,6 @@ fn a_port_is_open_if_nothing_guards_it() {
     let mut survey = Survey { needs_user: Some(true), ..cluster(1) };
     survey.members[0].peer_urls = vec!["http://host:2380".into()];
     expect(&survey, &[("open-peer-port", Warning)]);
-}
-
-#[test]
-fn a_backup_ages() {
-    let (old, lost) = ([("backup-old", Warning)], [("backup-old", Critical)]);
-    for (age, findings) in
-        [(Some(12), &[][..]), (Some(90), &old), (Some(9000), &lost), (None, &[("backup-missing", Critical)])]
-    {
-        let newest = age.map(|age| jiff::Timestamp::from_second(NOW - age).unwrap());
-        let freshness = Ok(backup::Freshness { newest, ..Default::default() });
-        let backup = Some(Backup { url: "/b".into(), uses_instance_credentials: false, freshness });
-        expect(&Survey { backup, ..cluster(1) }, findings);
-    }
 }
 
 #[test]

@@ -1,0 +1,143 @@
+//! Checks that a restore from the continuous backup would give the present state of this cluster.
+
+use backup::{LatestState, Prospect};
+use terminal::argument;
+
+use super::span;
+use crate::{
+    report::{Finding, Report, Severity, Step},
+    shell::{Shell, Steps as _},
+    survey::{Backup, Survey},
+};
+
+/// The ages in seconds from which a backup is a warning, and critical. A writer is at most 10 s behind, even when idle.
+const AGE_SECONDS: [i64; 2] = [60, 3600];
+
+/// The command must run beside a member, so it takes the first that shows its data directory.
+fn start_writer(survey: &Survey, shell: &Shell, backup: &Backup) -> Vec<Step> {
+    let voters = || survey.answering().filter(|(member, _)| !member.is_learner);
+    let Some((member, answer)) =
+        voters().find(|(member, _)| member.flag("data-dir").is_some()).or(voters().next())
+    else {
+        return Vec::new();
+    };
+    let directory = member.flag("data-dir").map_or_else(|| "\"$ETCD_DATA_DIR\"".into(), argument);
+    let mut words = format!("quorate backup run --data-dir {directory} --to {}", argument(&backup.url));
+    words.extend(member.flag("wal-dir").map(|path| format!(" --wal-dir {}", argument(path))));
+    words.extend(backup.uses_instance_credentials.then_some(" --instance-credentials"));
+    if backup.url.contains("://") && !backup.url.starts_with("file:") {
+        words += " --recipient \"$PUBLIC_KEY\"";
+    }
+    let advice = format!(
+        "Read the writer's log. If none runs, keep this running on the host of {} (docs/backup.md):",
+        member.label()
+    );
+    vec![shell.run(&words, &[&answer.endpoint]).only(&advice)]
+}
+
+/// Offers the restore under a condition, so that it is never pasted with the other steps.
+pub fn restore(survey: &Survey, condition: &str) -> Step {
+    let source = survey.backup.as_ref().map_or_else(|| "--from SOURCE".to_owned(), source_flags);
+    Step::offer(
+        &format!("{condition} (docs/restore.md):"),
+        &format!("quorate restore --data-dir DIR {source}"),
+    )
+}
+
+fn source_flags(backup: &Backup) -> String {
+    let credentials = if backup.uses_instance_credentials { " --instance-credentials" } else { "" };
+    format!("--from {}{credentials}", argument(&backup.url))
+}
+
+pub fn prospect(survey: &Survey, shell: &Shell, report: &mut Report) {
+    let Some(backup) = &survey.backup else { return };
+    let Prospect { states, damage } = match &backup.prospect {
+        Ok(prospect) => prospect,
+        Err(error) => return report.add(unreadable(error)),
+    };
+    if let Some(damage) = damage {
+        return report.add(damaged(backup, damage));
+    }
+    let Some(cluster_id) = survey.cluster_id else {
+        return report.skip("backup", None, "no member has given the cluster's ID");
+    };
+    let Some(own) = states.iter().position(|state| state.cluster_id == cluster_id) else {
+        return report.add(missing(survey, shell, backup, states));
+    };
+    let other = states.get(if own == 0 { 1 } else { 0 });
+    if let Some(finding) = ahead(survey, backup, states).or_else(|| Some(forked(survey, backup, other?))) {
+        report.add(finding);
+    }
+    if let Some(finding) = age(survey, shell, backup, &states[own]) {
+        report.add(finding);
+    }
+}
+
+fn unreadable(error: &str) -> Finding {
+    Finding::new("backup-unreadable", Severity::Warning, format!("cannot read the backup: {error}"))
+        .fix([Step::note("Check the URL, and this host's credentials for the store (docs/backup.md).")])
+}
+
+fn damaged(backup: &Backup, damage: &str) -> Finding {
+    let message = format!("the newest state in {} cannot be restored: {damage}", backup.url);
+    let command = format!("quorate backup new-base {}", source_flags(backup));
+    let advice = "Read the writer's log. Unless it is storing a base already, ask for one:";
+    Finding::new("backup-damaged", Severity::Critical, message).fix([Step::offer(advice, &command)])
+}
+
+fn missing(survey: &Survey, shell: &Shell, backup: &Backup, states: &[LatestState]) -> Finding {
+    let message = match states.first() {
+        None => format!("{} holds no backup of this cluster", backup.url),
+        Some(other) => format!(
+            "a restore from {} gives the cluster {:x} at revision {}, and not this one",
+            backup.url, other.cluster_id, other.revision
+        ),
+    };
+    Finding::new("backup-missing", Severity::Critical, message)
+        .fix(states.first().map(|_| restore(survey, "If this cluster has come back without its data")))
+        .fix(start_writer(survey, shell, backup))
+}
+
+/// The store is listed before the members are asked, so a cluster has reached every revision of its own backup.
+fn ahead(survey: &Survey, backup: &Backup, states: &[LatestState]) -> Option<Finding> {
+    let revision = survey.answering().filter_map(|(_, answer)| answer.last.revision()).max()?;
+    let state = states.iter().find(|state| state.revision > revision)?;
+    let message = format!(
+        "{} holds writes that this cluster lacks: {} reaches revision {}, and the members that answer have {revision}",
+        backup.url, state.chain, state.revision
+    );
+    Some(Finding::new("backup-ahead", Severity::Critical, message).fix(keep_or_drop(survey, backup)))
+}
+
+fn forked(survey: &Survey, backup: &Backup, other: &LatestState) -> Finding {
+    let message = format!(
+        "{} holds writes that this cluster may lack, as after a recovery from a stale member: it is not known to continue {}, \
+         which reaches revision {}; a restore needs --chain",
+        backup.url, other.chain, other.revision
+    );
+    Finding::new("backup-forked", Severity::Warning, message).fix(keep_or_drop(survey, backup))
+}
+
+fn keep_or_drop(survey: &Survey, backup: &Backup) -> [Step; 2] {
+    let advice = "If they are not needed, find their history, and expire it (docs/backup.md, \"Histories\"):";
+    [
+        restore(survey, "To go back to these writes, stop the members and restore"),
+        Step::offer(advice, &format!("quorate backup list {}", source_flags(backup))),
+    ]
+}
+
+fn age(survey: &Survey, shell: &Shell, backup: &Backup, own: &LatestState) -> Option<Finding> {
+    let distance = own.age_seconds.abs();
+    if distance <= AGE_SECONDS[0] {
+        return None;
+    }
+    let severity = Severity::critical_if(distance > AGE_SECONDS[1]);
+    let start = format!("the newest moment in {} is {}", backup.url, span(distance as f64));
+    let finding = if own.age_seconds > 0 {
+        Finding::new("backup-old", severity, format!("{start} old"))
+    } else {
+        Finding::new("backup-future", severity, format!("{start} in the future, so its age is unknown"))
+            .fix([Step::note("Correct the clock of this host, or of the writer's.")])
+    };
+    Some(finding.figure(distance as f64, "seconds").fix(start_writer(survey, shell, backup)))
+}
