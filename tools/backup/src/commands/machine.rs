@@ -13,8 +13,8 @@ use std::{
 use cobra::flag::Flags;
 use follow::{Log, Position, Tail, flags::DATA_DIR};
 use jiff::Timestamp;
-use member::restart::recover::{RECOVERED_AT, RecoveryPoint};
 use notation::os_error;
+use serde::Deserialize;
 
 use super::exits::DAMAGED;
 use crate::{
@@ -43,6 +43,20 @@ fn identify(data_dir: &Path) -> Option<u64> {
     let dir = fs::metadata(data_dir.join("member/snap")).ok()?;
     let created = dir.created().ok()?.duration_since(UNIX_EPOCH).ok().filter(|created| !created.is_zero())?;
     Some(token(&format!("{} {}", dir.ino(), created.as_nanos())))
+}
+
+/// A line of `member/recovered-at`, as far as the writer needs it.
+#[derive(Clone, Copy, Deserialize)]
+struct RecoveryPoint {
+    cluster_id: u64,
+    last: EntryId,
+    old_revision: i64,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+struct EntryId {
+    term: u64,
+    index: u64,
 }
 
 pub struct Machine {
@@ -97,7 +111,7 @@ impl Host for Machine {
 
     fn recoveries(&self) -> Vec<Recovery> {
         // The copies of a recovery outlive the recovered data, but this file does not.
-        let lines = fs::read_to_string(self.data_dir.join("member").join(RECOVERED_AT)).unwrap_or_default();
+        let lines = fs::read_to_string(self.data_dir.join("member/recovered-at")).unwrap_or_default();
         lines.lines().filter_map(|line| self.recovery(serde_json::from_str(line).ok()?)).collect()
     }
 
