@@ -3,10 +3,12 @@
 mod cluster;
 mod damage;
 mod days;
+mod descent;
 mod golden;
 mod histories;
 mod memory;
 mod proofs;
+mod prospects;
 mod seeds;
 mod unfinished;
 mod world;
