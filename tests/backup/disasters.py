@@ -111,7 +111,7 @@ class Disaster:
 
     def strike(self) -> None:
         for member, fate in self.fates.items():
-            if fate != "intact" or self.draw.random() < 0.4:
+            if fate != "intact" or self.draw.random() < 0.2:
                 member.kill()
         for member, fate in self.fates.items():
             if fate in ("stale", "gone"):

@@ -61,6 +61,11 @@ impl Mvcc {
         self.index.live()
     }
 
+    /// The keys that a client can read. As in Go, the row of a restore's bump counts as a live key without a name.
+    pub fn keys_of_clients(&self) -> usize {
+        self.keys_live() - usize::from(self.index.find(b"", self.revision()).is_some())
+    }
+
     /// Returns the revision at which to serve a read: `revision`, or the current one if `revision <= 0`. Rejects
     /// compacted and future revisions.
     pub fn readable(&self, revision: i64) -> Result<i64, Reject> {

@@ -23,6 +23,7 @@ pub mod lie;
 mod listed;
 pub mod liveness;
 mod machine;
+mod mistake;
 mod mode;
 mod network;
 mod operator;
@@ -47,10 +48,11 @@ mod world;
 pub use self::{
     auto::Scenario,
     exemption::Exemption,
+    mistake::Mistake,
     mode::Mode,
     plant::Bug,
     report::{Count, Measure, Report},
     simulation::fault::{Fault, Weights},
     trace::Print,
-    world::{Mistake, WorldScenario},
+    world::WorldScenario,
 };

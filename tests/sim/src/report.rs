@@ -1,6 +1,6 @@
 //! The result of a run, or the totals of many.
 
-use crate::{exemption::Exemption, lie::Lie, liveness::Ailment, simulation::fault::Fault, world::Mistake};
+use crate::{exemption::Exemption, lie::Lie, liveness::Ailment, mistake::Mistake, simulation::fault::Fault};
 use auto::StepKind;
 use std::collections::BTreeMap;
 

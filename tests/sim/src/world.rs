@@ -15,7 +15,7 @@ mod plan;
 mod scenarios;
 mod wrong;
 
-pub use self::{mistakes::Mistake, scenarios::WorldScenario};
+pub use self::scenarios::WorldScenario;
 
 use self::{calls::OpenCall, host::Host, plan::Plan};
 use crate::{

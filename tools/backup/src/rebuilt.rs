@@ -56,7 +56,7 @@ impl Source {
                         .ok()
                 };
                 let found = Scratch::new(dir).ok().and_then(replay);
-                candidate.keys = found.map(|found| found.replica.state().mvcc().keys_live() as u64);
+                candidate.keys = found.map(|found| found.replica.state().mvcc().keys_of_clients() as u64);
             }
         }
         Ok(self.describe(outcome?, &chains, selector))

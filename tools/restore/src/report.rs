@@ -23,7 +23,7 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
             facts.filter(|facts| facts.cluster_id != 0).map(|facts| hex(facts.cluster_id)),
             facts.map(|facts| format!("{}:{}", facts.last.term, facts.last.index)),
             facts.map(|_| source.revision.to_string()),
-            source.remains.as_ref().map(|it| it.state.mvcc().keys_live().to_string()),
+            source.remains.as_ref().map(|it| it.state.mvcc().keys_of_clients().to_string()),
             source.as_of.map(backup::age),
             Some(format!("{}{}", state(source), if chosen == Some(at) { ", chosen" } else { "" })),
         ];

@@ -34,7 +34,9 @@ fn the_newest_source_is_restored_once_and_only_when_it_is_safe() {
     restore(&site, &format!("{line} --dry-run --yes"), 0, "nothing was changed");
     assert!(!site.dir().join("m1").exists());
     restore(&site, &format!("{line} --yes"), 0, "goes on at revision 1000000002");
-    restore(&site, &format!("{line} --yes"), 0, "restored already");
+    let table = restore(&site, &format!("{line} --yes"), 0, "restored already");
+    let own = table.lines().find(|row| row.starts_with("m1 ")).unwrap();
+    assert_eq!(own.split_whitespace().collect::<Vec<_>>()[3..5], ["2", "1"], "the revision and the keys");
     site.start(1, "");
     site.until("role get late @1", 0, "late");
 }

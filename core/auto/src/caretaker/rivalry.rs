@@ -26,7 +26,7 @@ pub enum KeepRefusal {
     #[error("cluster {0:x} has met no rival")]
     NoRival(u64),
     #[error(
-        "cluster {0:x} has no leader; start a majority of its members first, or recover it (docs/recovery.md)"
+        "cluster {0:x} has no leader; start a majority of its members first, or recover it (docs/restore.md)"
     )]
     NoLeader(u64),
 }

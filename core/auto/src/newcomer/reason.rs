@@ -68,7 +68,7 @@ pub(super) enum Wait {
     #[error(
         "cluster {cluster_id:x} has data but no quorum (voters that answer: {answering} of {voters}, needed: {}), so this \
          host founds nothing; bring the missing members back, or if they are gone for good, begin with `quorate cluster \
-         recover {} --dry-run` (docs/recovery.md)",
+         recover {} --dry-run` (docs/restore.md)",
         quorum(*.voters),
         survivors_flag(.endpoints)
     )]

@@ -16,7 +16,7 @@ use wal::{Wal, snap};
 
 /// Ends the refusal of a damaged database.
 pub const SALVAGE_HINT: &str =
-    "If this is the only one, `quorate salvage FILE --output NEW` saves what is left; see docs/recovery.md";
+    "If this is the only one, `quorate salvage FILE --output NEW` saves what is left; see docs/restore.md";
 
 /// Why a database cannot become that of a new cluster.
 #[derive(Debug, thiserror::Error)]

@@ -11,7 +11,7 @@ pub use ledger::Ledger;
 use super::World;
 use crate::{
     backup,
-    listed::listed,
+    mistake::Mistake,
     report::Count,
     schedule::{MS, Micros, SECOND},
     simulation::{Simulation, closing::Closing, fault::Timer},
@@ -19,19 +19,6 @@ use crate::{
 use disk::sim::{Crash, SimDisk};
 use ledger::Writes;
 use member::restart::Bootstrap;
-
-listed! {
-    pub enum Mistake {
-        /// A backup is restored with the member's usual flags.
-        Restore,
-        /// The member starts empty with its usual flags, and founds the cluster again unless a peer objects.
-        Refound,
-        /// The member starts empty with `--initial-cluster-state=existing`.
-        Refill,
-        /// The members apply some writes wrongly, all in the same way.
-        SharedBug,
-    }
-}
 
 #[derive(Clone, Debug)]
 struct Backup {

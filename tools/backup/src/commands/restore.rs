@@ -66,7 +66,7 @@ pub fn restore(
         replica.revision(),
         show(time),
         argument(output),
-        state.mvcc().keys_live(),
+        state.mvcc().keys_of_clients(),
         state.leases().len(),
         age(time),
     );

@@ -8,7 +8,7 @@ use super::plan::{Plan, Row, Source, Status, place};
 use crate::{program, shell::Shell};
 
 pub const RESUMED: &str = "Finished an interrupted recovery. The old data is under aside/ in the data directory.\n\
-                           Next: start the member with its usual flags, then add the others (docs/recovery.md).";
+                           Next: start the member with its usual flags, then add the others (docs/restore.md).";
 
 fn entry(id: EntryId) -> String {
     format!("{}:{}", id.term, id.index)

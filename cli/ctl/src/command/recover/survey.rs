@@ -55,7 +55,7 @@ async fn explain_missing_report(session: &Session, endpoint: &str) -> String {
     if metrics.value("quorate_member_repairing").is_some() {
         return format!(
             "{endpoint} is damaged and waits for a repair, so it is no survivor.\nLeave it out of --endpoints, and name \
-             it in --lost. Its database may still be newer than the survivors'; see docs/recovery.md."
+             it in --lost. Its database may still be newer than the survivors'; see docs/restore.md."
         );
     }
     if metrics.has_leader() == Some(true) && metrics.value("etcd_server_is_learner") != Some(1.0) {
