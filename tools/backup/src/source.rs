@@ -1,5 +1,9 @@
 //! A backup as other tools read it: what it can restore, and the state at one of its moments.
 
+mod rebuilt;
+
+pub use rebuilt::{REVISION_MARGIN, Rebuilt, Wanted};
+
 use cobra::{
     exit::{self, Failure},
     flag::Flags,

@@ -64,10 +64,6 @@ pub fn is_one_cluster(one: &Source, other: &Source) -> bool {
     if a.cluster_id != 0 && b.cluster_id != 0 {
         return a.cluster_id == b.cluster_id;
     }
-    // A restore has replaced the members.
-    if one.is_unstarted || other.is_unstarted {
-        return (a.last, one.revision) == (b.last, other.revision);
-    }
     let has_had =
         |source: &Source, id| source.remains.as_ref().is_some_and(|it| it.state.members().is_removed(id));
     a.members.iter().any(|peer| b.peer(peer.id).is_some() || has_had(other, peer.id))

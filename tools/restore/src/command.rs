@@ -1,11 +1,11 @@
 //! The command line of `quorate restore`.
 
-use std::{fmt::Display, time::Duration};
+use std::time::Duration;
 
 use backup::flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
 use cobra::{
-    exit::{self, Failure, Outcome, write_line, write_out},
-    flag::{Flag, Flags, Kind, Values},
+    exit::{self, Outcome},
+    flag::{Flag, Kind, Values},
     parse::Arg,
     resolve::Invocation,
     spec::{Command, Positional},
@@ -13,11 +13,12 @@ use cobra::{
 use ctl::Session;
 use follow::flags::{WAL_DIR, WORK_DIR};
 
-use crate::{first, host::Host, join};
-
-/// The flags that only a continuous backup can use.
-pub const OF_BACKUP: [&str; 6] =
-    [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
+use crate::{
+    dialogue::bad_args,
+    first::{self, OF_BACKUP},
+    host::Host,
+    join,
+};
 
 pub static COMMAND: Command<()> = Command {
     usage: "restore --data-dir DIR [--from SOURCE]... [options]",
@@ -91,29 +92,4 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             first::run(host, &flags, &session, &interrupt)
         }
     })
-}
-
-pub fn bad_args(cause: impl Display) -> Failure {
-    Failure::new(exit::BAD_ARGS, cause)
-}
-
-pub fn refused(cause: impl Display) -> Failure {
-    Failure::new(exit::ERROR, format!("nothing was changed: {cause}"))
-}
-
-/// Returns false in a dry run, and fails unless the operator agrees.
-pub fn confirm(question: &str, flags: &Flags) -> Result<bool, Failure> {
-    if flags.bool("dry-run") {
-        return write_line("Dry run: nothing was changed.").map(|()| false);
-    }
-    if flags.bool("yes") {
-        return Ok(true);
-    }
-    write_out(format!("{question} [y/N] ").as_bytes())?;
-    let mut answer = String::new();
-    std::io::stdin().read_line(&mut answer).map_err(refused)?;
-    match answer.trim().to_lowercase().as_str() {
-        "y" | "yes" => Ok(true),
-        _ => Err(refused("the answer was not \"y\". In a script, add --yes")),
-    }
 }

@@ -2,7 +2,10 @@
 
 use std::hash::{BuildHasher as _, RandomState};
 
-use backup::{REVISION_MARGIN, Target, Wanted};
+use backup::{
+    REVISION_MARGIN, Target, Wanted,
+    flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
+};
 use cobra::{
     complain,
     exit::{Failure, Outcome, write_line},
@@ -15,11 +18,15 @@ use terminal::argument;
 
 use crate::{
     choice,
-    command::{OF_BACKUP, bad_args, confirm, refused},
+    dialogue::{bad_args, confirm, refused},
     host::Host,
     report, running,
     source::{Kind, Source},
 };
+
+/// The flags that only a continuous backup can use.
+pub const OF_BACKUP: [&str; 6] =
+    [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
 
 pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
     let target = backup::target(flags)?;

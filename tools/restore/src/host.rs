@@ -23,7 +23,7 @@ use rustix::fs::{FlockOperation, flock};
 use terminal::{argument, name};
 use tokio::{runtime::Handle, time::timeout};
 
-use crate::command::{bad_args, refused};
+use crate::dialogue::{bad_args, refused};
 
 const DIR_MODE: u32 = 0o700;
 /// A connection to this host's own address needs less time.

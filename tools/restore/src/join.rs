@@ -13,13 +13,13 @@ use cobra::{
 };
 use ctl::{Replacement, Session};
 use follow::Scratch;
-use member::restart::recover::{self, Remains};
+use member::restart::recover::{self, Origin, Remains};
 use proto::etcdserverpb as pb;
 use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
 
 use crate::{
-    command::{bad_args, confirm, refused},
+    dialogue::{bad_args, confirm, refused},
     host::Host,
     running,
     source::{Kind, Source},
@@ -108,7 +108,7 @@ impl Cluster<'_> {
         let Some(facts) = own.facts.as_ref().filter(|_| !own.is_blank() && !self.flags.bool("force")) else {
             return Ok(());
         };
-        let Some(point) = self.snapshot()?.remains.as_ref().and_then(Remains::recovery_point) else {
+        let Some(Origin { point, .. }) = self.snapshot()?.remains.as_ref().and_then(Remains::origin) else {
             return Ok(());
         };
         let may_be_same =

@@ -8,6 +8,7 @@
 
 mod choice;
 mod command;
+mod dialogue;
 mod first;
 mod host;
 mod join;

@@ -102,10 +102,7 @@ pub fn elsewhere(survivor: &Survivor, flags: &Flags) -> String {
 /// The voters of the old cluster, without this host's.
 fn others<'a>(host: &Host, sources: &'a [Source], at: usize) -> Vec<&'a Peer> {
     let related = sources.iter().filter(|other| is_one_cluster(&sources[at], other)).chain([&sources[at]]);
-    let newest = related
-        .filter(|source| !source.is_unstarted)
-        .flat_map(|source| &source.facts)
-        .max_by_key(|facts| facts.last);
+    let newest = related.flat_map(|source| &source.facts).max_by_key(|facts| facts.last);
     let is_own =
         |peer: &Peer| peer.peer_urls == host.peer_urls || !peer.name.is_empty() && peer.name == host.name;
     let mut others: Vec<&Peer> = newest

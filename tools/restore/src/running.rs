@@ -11,7 +11,7 @@ use terminal::name;
 use tokio::runtime::Handle;
 
 use crate::{
-    command::refused,
+    dialogue::refused,
     source::{Kind, Source},
 };
 

@@ -14,15 +14,15 @@ use follow::{Replica, Scratch};
 use jiff::Timestamp;
 use member::restart::{
     Layout, outvoted_note,
-    recover::{self, Remains},
+    recover::{self, Origin, Remains},
 };
 use messages::log::Survivor;
 use notation::os_error;
 use terminal::{argument, line};
 
-use crate::command::refused;
+use crate::dialogue::refused;
 
-/// Of equally new sources, the last kind is taken.
+/// The last kind wins among equally new sources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     Running,
@@ -68,7 +68,7 @@ pub struct Source {
     pub damage: Option<Damage>,
     /// True if a majority has contradicted this data.
     pub is_outvoted: bool,
-    /// True for the result of a restore that has never run. `facts` are then those of its source.
+    /// True for the result of a restore that has never run. `facts` are then those of its source, with the new member added.
     pub is_unstarted: bool,
     /// `None` for a running member.
     pub remains: Option<Remains>,
@@ -164,12 +164,13 @@ impl Source {
 
     /// Lets a repeated restore compare its earlier result with the other sources.
     fn notice_unstarted(&mut self) {
-        let point = self.remains.as_ref().and_then(Remains::recovery_point);
-        if let Some((facts, point)) = self.facts.as_mut().zip(point)
+        let origin = self.remains.as_ref().and_then(Remains::origin);
+        if let Some((facts, Origin { point, members })) = self.facts.as_mut().zip(origin)
             && self.damage.is_none()
             && (facts.last.index, facts.revision) == (point.last.index + 1, point.revision)
         {
             facts.cluster_id = point.cluster_id;
+            facts.members.extend(members);
             facts.last = point.last;
             facts.commit = point.last.index;
             facts.revision = point.old_revision;
@@ -199,7 +200,7 @@ impl Source {
         Ok(source)
     }
 
-    /// Rebuilds the wanted state. Of a damaged backup, it takes the latest state that works.
+    /// Rebuilds the wanted state. A damaged backup gives the latest state that works.
     pub fn backup(url: &str, wanted: Wanted<'_>, flags: &Flags) -> Result<Source, Failure> {
         let (store, mut source) = (backup::Source::open(url, flags)?, Source::new(url, Kind::Backup));
         let unusable = |error: backup::Error| refused(format!("{}: {error}", argument(url)));

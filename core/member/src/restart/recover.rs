@@ -36,8 +36,8 @@ use wal::Wal;
 /// The text with which a host without data answers on its peer port. It proves that the member at that address is lost.
 pub const EMPTY_HOST: &str = "this host is not a member of a cluster yet";
 
-/// The row of the bucket `meta` with the last [`RecoveryPoint`]. Members keep and ignore it, so every snapshot has it.
-const POINT_KEY: &[u8] = b"quorateRecoveredAt";
+/// The row of the bucket `meta` with the [`Origin`]. Members keep and ignore it, so every snapshot has it.
+const ORIGIN_KEY: &[u8] = b"quorateRecoveredAt";
 
 /// A failure to read or recover a survivor's data.
 #[derive(Debug, thiserror::Error)]
@@ -110,6 +110,14 @@ pub struct RecoveryPoint {
     /// True if the operator has knowingly given up the entries after `last`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_choice: bool,
+}
+
+/// The last recovery that a database has gone through.
+#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
+pub struct Origin {
+    pub point: RecoveryPoint,
+    /// The members of the old cluster.
+    pub members: Vec<Peer>,
 }
 
 /// New data that is durable beside the old data, but not yet in effect. The member cannot start while this exists.
@@ -189,8 +197,13 @@ pub fn prepare_from(
         if let Some(batch) = old.state.seal() {
             committer.commit(&batch)?;
         }
+        let origin = Origin { point, members: old.survivor.members.clone() };
         let mut rows = Buffer::new(committer.reader());
-        rows.put(Bucket::Meta, POINT_KEY.into(), serde_json::to_vec(&point).map_err(io::Error::from)?.into());
+        rows.put(
+            Bucket::Meta,
+            ORIGIN_KEY.into(),
+            serde_json::to_vec(&origin).map_err(io::Error::from)?.into(),
+        );
         if let Some((key, value)) = label {
             rows.put(Bucket::Meta, key, value);
         }

@@ -17,9 +17,8 @@ use crate::{
     error::Error,
     flags::{CHAIN, FROM},
     moment::show,
-    rebuilt::{REVISION_MARGIN, Rebuilt, Wanted},
     replay::Replayed,
-    source::{Source, target},
+    source::{REVISION_MARGIN, Rebuilt, Source, Wanted, target},
 };
 
 pub struct Restored {

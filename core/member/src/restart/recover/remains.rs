@@ -1,6 +1,6 @@
 //! Reads what is left of a cluster: a stopped member's files, or a database alone. Nothing is changed.
 
-use super::{Error, POINT_KEY, RecoveryPoint, is_unfinished, survivor};
+use super::{Error, ORIGIN_KEY, Origin, is_unfinished, survivor};
 use crate::restart::{self, Layout, choose_snapshot, consistent_index, implied_commit, restored};
 use backend::{Bucket, ReadTx, View};
 use bytes::Bytes;
@@ -33,9 +33,8 @@ pub struct Remains {
 }
 
 impl Remains {
-    /// The last recovery that this data has gone through.
-    pub fn recovery_point(&self) -> Option<RecoveryPoint> {
-        serde_json::from_slice(&self.state.read_tx().get(Bucket::Meta.name(), POINT_KEY).ok()??).ok()
+    pub fn origin(&self) -> Option<Origin> {
+        serde_json::from_slice(&self.state.read_tx().get(Bucket::Meta.name(), ORIGIN_KEY).ok()??).ok()
     }
 
     /// The rows of one revision, unless it is compacted or not reached.

@@ -177,7 +177,7 @@ fn a_restore_into_an_empty_directory_can_be_repeated_after_a_crash() {
             }
         }
         sim.crash(Crash::DropUnsynced);
-        let point = read_member(&disk, &to).unwrap().recovery_point().unwrap();
+        let point = read_member(&disk, &to).unwrap().origin().unwrap().point;
         assert_eq!((point.old_revision, point.is_choice), (7, true));
     }
 }

@@ -1,0 +1,33 @@
+//! Refusals, and the question before a change.
+
+use std::fmt::Display;
+
+use cobra::{
+    exit::{self, Failure, write_line, write_out},
+    flag::Flags,
+};
+
+pub fn bad_args(cause: impl Display) -> Failure {
+    Failure::new(exit::BAD_ARGS, cause)
+}
+
+pub fn refused(cause: impl Display) -> Failure {
+    Failure::new(exit::ERROR, format!("nothing was changed: {cause}"))
+}
+
+/// Returns false in a dry run, and fails unless the operator agrees.
+pub fn confirm(question: &str, flags: &Flags) -> Result<bool, Failure> {
+    if flags.bool("dry-run") {
+        return write_line("Dry run: nothing was changed.").map(|()| false);
+    }
+    if flags.bool("yes") {
+        return Ok(true);
+    }
+    write_out(format!("{question} [y/N] ").as_bytes())?;
+    let mut answer = String::new();
+    std::io::stdin().read_line(&mut answer).map_err(refused)?;
+    match answer.trim().to_lowercase().as_str() {
+        "y" | "yes" => Ok(true),
+        _ => Err(refused("the answer was not \"y\". In a script, add --yes")),
+    }
+}
