@@ -226,7 +226,7 @@ class Operator:
         first.restart()
         for name, line in lines.items():
             host = self.cluster[name]
-            if self.disaster.is_auto and not self.disaster.fates[host].startswith("damaged"):
+            if self.disaster.is_auto and (self.disaster.fates[host] == "gone" or host.running):
                 if not host.running:
                     host.start()
                 continue

@@ -183,7 +183,7 @@ pub fn next_steps(host: &Host, sources: &[Source], at: usize, flags: &Flags) -> 
     }
     let mut text = format!(
         "Next:\n  1. Start {} as usual. It serves clients at once.\n  2. On each other host, stop the member and run its line, which \
-         says when to start it.\n     Under auto, just start the hosts; only one with damaged data needs its line.\n",
+         says when to start it.\n     Never start one on its old data. Under auto, a host that is empty or still runs joins by itself.\n",
         host.label()
     );
     text.extend(
