@@ -13,6 +13,8 @@ use crate::source::{Kind, Source};
 pub enum Doubt {
     NothingIntact,
     Unrelated,
+    /// A majority has contradicted the newest source.
+    Outvoted,
     /// A damaged source may have more than the newest intact one, which has this position among the sources.
     Damaged(usize),
 }
@@ -30,7 +32,10 @@ pub fn newest(sources: &[Source], is_earlier: bool) -> Result<usize, Doubt> {
     let candidates = usable().filter(|(_, source, _)| !is_earlier || source.kind == Kind::Backup);
     let (at, best, facts) = candidates.max_by_key(rank).ok_or(Doubt::NothingIntact)?;
     let fits = |other: &Source| continues(best, other) || is_earlier && continues(other, best);
-    if best.is_outvoted || !sources.iter().all(fits) {
+    if best.is_outvoted {
+        return Err(Doubt::Outvoted);
+    }
+    if !sources.iter().all(fits) {
         return Err(Doubt::Unrelated);
     }
     // Damage to this host's own data is the usual reason for a restore.
@@ -58,7 +63,7 @@ pub fn continues(newer: &Source, older: &Source) -> bool {
         && write(newer).zip(write(older)).is_none_or(|(new, old)| new == old)
 }
 
-/// A file does not name its cluster, but lists the present and the removed members.
+/// A file does not name its cluster, but lists the present and the removed members. A salvaged one may list none.
 pub fn is_one_cluster(one: &Source, other: &Source) -> bool {
     let Some((a, b)) = one.facts.as_ref().zip(other.facts.as_ref()) else { return false };
     if a.cluster_id != 0 && b.cluster_id != 0 {
@@ -66,6 +71,7 @@ pub fn is_one_cluster(one: &Source, other: &Source) -> bool {
     }
     let has_had =
         |source: &Source, id| source.remains.as_ref().is_some_and(|it| it.state.members().is_removed(id));
-    a.members.iter().any(|peer| b.peer(peer.id).is_some() || has_had(other, peer.id))
+    std::ptr::eq(one, other)
+        || a.members.iter().any(|peer| b.peer(peer.id).is_some() || has_had(other, peer.id))
         || b.members.iter().any(|peer| has_had(one, peer.id))
 }

@@ -69,7 +69,8 @@ pub static COMMAND: Command<()> = Command {
 /// # Errors
 /// The command refuses, or fails.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    let session = Session::open(&mut run)?;
+    let mut session = Session::open(&mut run)?;
+    session.config.logger = ctl::SILENT_LOGGER;
     if session.wants_json()? {
         return Err(bad_args("this tool prints only text"));
     }

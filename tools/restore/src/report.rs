@@ -55,12 +55,15 @@ fn state(source: &Source) -> &'static str {
 
 pub fn doubt(doubt: Doubt, sources: &[Source]) -> String {
     let flag = |source: &Source| format!("\n  --use {}", argument(&source.name));
+    let flags: String = sources.iter().filter(|source| source.facts.is_some()).map(flag).collect();
     match doubt {
         Doubt::NothingIntact => {
             "no source has intact data. Name a backup or a snapshot with --from, or run this on a host that has data.".into()
         }
+        Doubt::Outvoted => {
+            format!("the newest data differs from that of its cluster's majority. Choose a source, and add its flag:{flags}")
+        }
         Doubt::Unrelated => {
-            let flags: String = sources.iter().filter(|source| source.facts.is_some()).map(flag).collect();
             format!("the data is of different clusters, or has different pasts. Choose a source, and add its flag:{flags}")
         }
         Doubt::Damaged(at) => format!(

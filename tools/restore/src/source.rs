@@ -148,6 +148,7 @@ impl Source {
                         source.fill(remains);
                         "Its database is intact, and counts without the log. If the log is elsewhere, give --wal-dir.".to_owned()
                     }
+                    Err(_) if !layout.backend().exists() => "The log alone cannot be restored.".to_owned(),
                     Err(error) if error.is_damage() => salvage(&layout.backend()),
                     Err(error) => return Err(unusable(error)),
                 };
