@@ -1,5 +1,5 @@
 # A sample for `etcd --config-file`. As it is, it runs one local member without TLS.
-# With a configuration file, all other flags and all ETCD_* variables are ignored. Unknown keys are ignored too.
+# With a configuration file, other flags and ETCD_* variables are ignored, except Quorate's own. Unknown keys are ignored too.
 
 name: a
 data-dir: a.etcd

@@ -7,6 +7,7 @@ import json
 import os
 import random
 import shutil
+import socket
 import ssl
 import subprocess
 import sys
@@ -81,9 +82,13 @@ def shown(cluster, name):
     return connection.sock.getpeercert(binary_form=True)
 
 
-def findings(cluster):
+def all_findings(cluster):
     report = json.loads(cluster.run(["quorate", "doctor", *cluster.flags(), "-w", "json"]).stdout)
-    return {one["id"]: one["message"] for one in report["findings"] if "secret" in one["id"] or "certificate" in one["id"]}
+    return {one["id"]: one for one in report["findings"]}
+
+
+def findings(cluster):
+    return {name: one["message"] for name, one in all_findings(cluster).items() if "secret" in name or "certificate" in name}
 
 
 def await_health(cluster):
@@ -173,6 +178,8 @@ def founding(cluster):
     issue(cluster, "brief", "--user", "alice", "--days", "3")
     with contextlib.closing(connect(cluster, "m2", 2379, "brief/tls")) as client:
         assert answers(client) and "the user alice at m2 expires within" in findings(cluster)["certificate-expiry"]
+    issue(cluster, "brief", "--user", "alice")
+    assert answers(connect(cluster, "m2", 2379, "brief/tls"))
     assert "for the other port" not in cluster["m2"].log.read_text()
 
     cluster["m3"].kill()
@@ -378,7 +385,113 @@ def another_password(cluster):
     assert not cluster.try_ctl("--command-timeout=1s", "get", "key")
 
 
-SCENARIOS = {one.__name__: one for one in [vectors, one_flag, founding, go_and_kubernetes, rotation, years, killed_midway, another_password]} | {
+def beside_a_file(cluster):
+    """Our flags and variables count beside a configuration file, and a misplaced key stops only a new member."""
+    new_secret(cluster, "secret")
+    write(cluster.directory / "password", f"{PASSWORD} ")
+    write(cluster.directory / "yaml", "quorate-repairs-per-hour: 7\nclient-transport-security: {quorate-secret-file: secret}")
+
+    def start(*flags):
+        variables = {"ETCD_QUORATE_CLUSTER_VERSION_MAX": "3.5", "ETCD_QUORATE_REPAIRS_PER_HOUR": "8", "ETCD_ROOT_PASSWORD_FILE": "password"}
+        return Exact(cluster.program, ["--config-file=yaml", *flags], cluster.log, variables, cluster.directory)
+
+    assert not start().is_ready(PATIENCE)
+    for flags, login in [(["--quorate-secret-file=secret"], "--secret-file=secret"), ([], f"--user=root:{PASSWORD} ")]:
+        member = start(*flags)
+        assert member.is_ready(PATIENCE) and ", 3.5." in cluster.must(["etcdctl", login, "endpoint", "status"])
+        member.kill()
+    for part in ["would admit anyone", "set quorate-secret-file at the top level", "overrides its flag or variable", "ends with white space"]:
+        assert part in cluster.log.read_text(), part
+
+
+def growing(cluster):
+    """Changes of members and reservations work at a follower, for a user who is known by a certificate."""
+    write(cluster.directory / "password", PASSWORD)
+    secret = plan(cluster, f"quorate-root-password-file={cluster.directory}/password", "strict-reconfig-check=false")
+    cluster.launch()
+    assert socket.gethostname().encode() in shown(cluster, "m1")
+    statuses = {name: json.loads(cluster.must(["etcdctl", *cluster.flags(name), "endpoint", "status", "-w=json"]))[0]["Status"] for name in cluster.members}
+    follower = cluster.flags(next(name for name, it in statuses.items() if it["leader"] != it["header"]["member_id"]))
+    until("a stop is reserved", lambda: cluster.run(["quorate", "member", "stoppable", "--dry-run", *follower]).returncode == 0)
+    member = cluster.members["m4"] = Member(cluster, 4)
+    add = ["etcdctl", *follower, "member", "add", "m4", "--learner", "--peer-urls"]
+    assert "use https://" in cluster.run([*add, member.peer_url.replace("https:", "http:")]).stderr
+    added = cluster.must([*add, member.peer_url]).split()[1]
+    give(member, secret)
+    member.set("initial-cluster-state=existing", f"initial-cluster={cluster['m1'].flags['initial-cluster']},m4={member.peer_url}")
+    member.start()
+    until("the learner votes", lambda: "promoted" in cluster.run(["etcdctl", *follower, "member", "promote", added]).stdout)
+
+
+def doctor_on_access(cluster):
+    write(cluster.directory / "password", PASSWORD)
+    secret = plan(cluster, f"quorate-root-password-file={cluster.directory}/password")
+    shifted = fake_clock(cluster)
+    cluster["m1"].variables = cluster["m2"].variables = {}
+    cluster["m1"].set(f"listen-client-urls={cluster['m1'].url},http://0.0.0.0:2389")
+    shift(cluster, -3)
+    cluster.must([*shifted, "quorate", "secret", "issue", "--secret-file=secret", "--output=app", "--user=root", "--days=1"])
+    shift(cluster, 0)
+    cluster.launch()
+    assert "open-client-port" not in all_findings(cluster)
+
+    assert not answers(connect(cluster, "m2", 2379, "app/tls"))
+    assert "the user root at m2 has expired" in findings(cluster)["certificate-expiry"]
+    for days, severity in [("1", "warning"), ("365", None)]:
+        issue(cluster, "app", "--user=root", "--days", days)
+        assert answers(connect(cluster, "m2", 2379, "app/tls"))
+        assert all_findings(cluster).get("certificate-expiry", {}).get("severity") == severity
+
+    for days, part in [(0.01, "14 minutes ahead"), (-0.01, "14 minutes behind"), (5, "ahead"), (-5, "behind"), (-500, "behind")]:
+        shift(cluster, days)
+        found = all_findings(cluster)
+        assert part in found["wrong-clock"]["message"] and found["wrong-clock"]["members"] == ["m3"], found
+        assert not any("certificate" in name for name in found), found
+    shift(cluster, 0)
+
+    both = secret + new_secret(cluster, "new")
+    for member in cluster.members.values():
+        give(member, both)
+    with contextlib.closing(connect(cluster, "m1", 2379)) as client:
+        assert answers(client) and ", 1 without a certificate" in findings(cluster)["secret-rotation"]
+
+
+def from_own_ca(cluster):
+    """Follows docs/secret.md. After each restart, every member must take a write from the application."""
+    cluster.scheme, here = "https", cluster.directory
+    members = cluster.plan(3)
+    cluster.must(["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=own", "-keyout", "own.key", "-out", "own.crt",
+                  "-addext", "subjectAltName=IP:127.0.0.1," + ",".join(f"IP:{member.host}" for member in members)])
+    for side in ["", "peer-"]:
+        shutil.copy(here / "own.crt", here / f"{side}ca.crt")
+        for member in members:
+            member.set(f"{side}trusted-ca-file={here}/{side}ca.crt", f"{side}cert-file={here}/own.crt", f"{side}key-file={here}/own.key")
+    cluster.connection = ["--cacert=ca.crt", "--cert=own.crt", "--key=own.key"]
+    cluster.launch()
+
+    def restart(member):
+        member.restart()
+        for name in cluster.members:
+            until(f"a write at {name}", lambda name=name: cluster.run(["etcdctl", *cluster.flags(name), "put", "key", "kept"]).stdout)
+
+    secret = new_secret(cluster, "secret")
+    for member in members:
+        issue(cluster, f"{member.name}-files", "--member", member.host)
+    for file in ["ca.crt", "peer-ca.crt"]:
+        write(here / file, (here / file).read_text() + (here / "m1-files" / file).read_text())
+    cluster.connection = ["--cacert=ca.crt", *issue(cluster, "app")[2:]]
+    for member in members:
+        member.set(f"peer-cert-file={here}/{member.name}-files/peer.crt", f"peer-key-file={here}/{member.name}-files/peer.key")
+        restart(member)
+    for member in members:
+        member.flags = {name: value for name, value in member.flags.items() if not name.endswith("-file")}
+        give(member, secret)
+        restart(member)
+    assert not any(answers(connect(cluster, name, port, "own")) for name in cluster.members for port in (2379, 2380))
+
+
+SCENARIOS = {one.__name__: one for one in [vectors, one_flag, founding, go_and_kubernetes, rotation, years, killed_midway, another_password,
+                                          beside_a_file, growing, doctor_on_access, from_own_ca]} | {
     f"from_{scheme}_{state}": lambda cluster, scheme=scheme, state=state: convert(cluster, scheme, state)
     for scheme in ["http", "https"] for state in ["new", "auto"]}
 

@@ -181,7 +181,7 @@ def certificate_expires(cluster: Patient) -> None:
     # A port that demands certificates is not open.
     cluster["m1"].set(f"listen-client-urls={cluster['m1'].url},https://0.0.0.0:{3000 + cluster.number}")
     cluster.launch()
-    cluster.cure("certificate-expiry", 2, lambda note: issue(cluster, Path(re.match(r"Overwrite (\S+)", note)[1]), 100))
+    cluster.cure("certificate-expiry", 1, lambda note: issue(cluster, Path(re.match(r"Overwrite (\S+)", note)[1]), 100))
     add_learner(cluster)
     cluster.cure("learner-down", 1)
 

@@ -28,7 +28,7 @@ pub use command::recover::{Directory, Listener, Occupant, anonymous_page, listen
 pub use command::replace::Replacement;
 pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
-pub use session::Session;
+pub use session::{Session, refuse_secrets};
 pub use shell::Shell;
 
 /// Runs the command given on the command line, and exits the process if it fails.

@@ -47,7 +47,7 @@ impl Session {
     pub fn open<A>(run: &mut Invocation<A>) -> Result<Session, Failure> {
         read_environment(run)?;
         let flags = &run.flags;
-        secret::refuse_as_argument(flags.string(SECRET_FILE)).map_err(exit::with(exit::BAD_ARGS))?;
+        refuse_secrets(flags)?;
         logging::install(if flags.bool("debug") { Level::Debug } else { environment_level() });
         if flags.bool("debug") {
             print_flags(run);
@@ -183,6 +183,17 @@ fn print_flags<A>(run: &Invocation<A>) {
 /// Reads the client's log level from `ETCD_CLIENT_DEBUG`.
 fn environment_level() -> Level {
     Level::parse(&std::env::var("ETCD_CLIENT_DEBUG").unwrap_or_default()).unwrap_or(Level::Info)
+}
+
+/// # Errors
+/// A flag's value contains a cluster's secret, which an error would repeat. A password may be any text.
+pub fn refuse_secrets(flags: &Flags) -> Result<(), Failure> {
+    let mut names = flags.given().filter(|name| !name.ends_with("user") && !name.ends_with("password"));
+    names
+        .try_for_each(|name| {
+            secret::refuse_as_argument(&flags.text(name)).map_err(|error| format!("--{name}: {error}"))
+        })
+        .map_err(exit::with(exit::BAD_ARGS))
 }
 
 /// Refuses TLS file flags that are explicitly set to an empty string.

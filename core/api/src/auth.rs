@@ -154,8 +154,11 @@ impl Auth {
             }
             Rpc::AuthEnable => check_go_members(env).map(|()| Request::Enable)?,
             Rpc::AuthDisable => Request::Disable,
-            // This entry would end every member of etcd before 3.4.31, again at each start.
-            Rpc::AuthStatus if env.member.state().members().version() < Some(V3_5) => {
+            // This entry would end every member of etcd before 3.4.31, again at each start. A stranger makes no entry either.
+            Rpc::AuthStatus
+                if env.member.state().members().version() < Some(V3_5)
+                    || env.caller(&call.credentials).is_ok_and(|caller| env.is_stranger(&caller)) =>
+            {
                 env.wait_for_read_index(call.id, AuthStep::Status, call.deadline);
                 return Ok(());
             }

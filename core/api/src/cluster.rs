@@ -7,10 +7,10 @@
 mod checks;
 
 use crate::{
-    auth::{access, credentials::Credentials},
+    auth::{access, credentials::Forwarded},
     continuation::ClusterStep,
     env::Env,
-    headers, metadata, peer,
+    headers, peer,
     request::Call,
     status,
     waits::{Deadline, Requester},
@@ -45,8 +45,7 @@ impl Cluster {
 
     pub fn promote(&mut self, mut call: Call, metadata: &Metadata, env: &mut Env<'_>) -> Result<(), Status> {
         let request: pb::MemberPromoteRequest = call.decode()?;
-        let token = metadata::token(metadata).and_then(|token| String::from_utf8(token.to_vec()).ok());
-        self.promote_when_applied(call.id.into(), request.id, token, env);
+        self.promote_when_applied(call.id.into(), request.id, Forwarded::of(metadata), env);
         Ok(())
     }
 
@@ -55,10 +54,10 @@ impl Cluster {
         &mut self,
         requester: Requester,
         id: u64,
-        token: Option<String>,
+        caller: Forwarded,
         env: &mut Env<'_>,
     ) {
-        let step = ClusterStep::Promote { id, token };
+        let step = ClusterStep::Promote { id, caller };
         match env.is_all_applied() {
             true => self.resume(requester, step, env),
             false => env.wait_for_apply(requester, step),
@@ -68,8 +67,8 @@ impl Cluster {
     pub fn resume(&mut self, requester: Requester, step: ClusterStep, env: &mut Env<'_>) {
         match step {
             ClusterStep::List => send_list(requester.client(), env),
-            ClusterStep::Promote { id, token } => {
-                if let Err(status) = start_promotion(requester, id, token, env) {
+            ClusterStep::Promote { id, caller } => {
+                if let Err(status) = start_promotion(requester, id, caller, env) {
                     self.finish_promotion(requester, Err(status), env);
                 }
             }
@@ -161,6 +160,7 @@ pub fn add(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::MemberAddRequest = call.decode()?;
     let peer_urls = membership::peer_urls(&request.peer_ur_ls).map_err(|_| status::bad_urls())?;
     access::check_role(Role::Root, &call.credentials, env)?;
+    checks::peer_tls(&peer_urls, env)?;
     let unix_s = (env.config.unix_origin_ms + env.now_ms) / 1000;
     let id = membership::member_id(&peer_urls, "", Some(unix_s as i64));
     let added = membership::Member { id, peer_urls, is_learner: request.is_learner, ..Default::default() };
@@ -183,14 +183,15 @@ pub fn remove(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 /// Proposes new peer URLs for a member.
 pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request: pb::MemberUpdateRequest = call.decode()?;
-    if membership::peer_urls(&request.peer_ur_ls).is_err() {
+    let Ok(peer_urls) = membership::peer_urls(&request.peer_ur_ls) else {
         let is_member = env.member.state().members().get(request.id).is_some();
         return Err(if is_member {
             status::bad_urls()
         } else {
             status::of_reject(&state::Reject::MemberNotFound)
         });
-    }
+    };
+    checks::peer_tls(&peer_urls, env)?;
     let context = membership::update_context(request.id, request.peer_ur_ls);
     let change = conf_change(ConfChangeType::ConfChangeUpdateNode, request.id, Some(context));
     propose(call.id.into(), change, ClusterStep::Update, call.deadline.client_only(), env)
@@ -199,19 +200,18 @@ pub fn update(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 fn start_promotion(
     requester: Requester,
     id: u64,
-    token: Option<String>,
+    caller: Forwarded,
     env: &mut Env<'_>,
 ) -> Result<(), Status> {
     let deadline = match requester {
         // The permission of a local client was checked when its call arrived.
         Requester::Client(_) => Deadline::NONE,
         Requester::Peer(_) => {
-            let credentials = token.clone().map(|token| Credentials::resolve_token(token.into(), env.tokens));
-            access::check_role(Role::Root, &credentials.unwrap_or_default(), env)?;
+            access::check_role(Role::Root, &caller.credentials(env.tokens), env)?;
             env.server_deadline()
         }
     };
-    let next = ClusterStep::Promote { id, token };
+    let next = ClusterStep::Promote { id, caller };
     if !env.is_leader() {
         env.forward(requester, next);
         return Ok(());

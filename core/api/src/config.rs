@@ -2,6 +2,7 @@
 
 use crate::auth::tokens;
 
+/// Many fields: plain settings.
 #[derive(Clone, Debug)]
 pub struct Config {
     pub txn_ops_max: usize,
@@ -12,6 +13,8 @@ pub struct Config {
     /// Requests of any kind that take longer are reported by [`crate::Api::take_slow`].
     pub slow_request_ms: u64,
     pub strict_reconfig_check: bool,
+    /// True if a secret guards the peer port, so that no member may get an `http` peer URL.
+    pub needs_peer_tls: bool,
     /// A peer counts as healthy for a membership change once it has been connected for this long.
     pub healthy_after_ms: u64,
     /// A stream is paused when it has more than this many unsent bytes. It resumes at half this number.

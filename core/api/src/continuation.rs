@@ -1,7 +1,7 @@
 //! The steps at which waiting calls resume, grouped by service. Steps are enum values instead of boxed closures, so
 //! most waits need no allocation.
 
-use crate::auth::credentials::Credentials;
+use crate::auth::credentials::{Credentials, Forwarded};
 use member::reader::Interest;
 use prost::Message;
 use proto::etcdserverpb::{self as pb, downgrade_request::DowngradeAction};
@@ -119,16 +119,10 @@ pub struct Grant {
 #[derive(Debug)]
 pub enum ClusterStep {
     List,
-    Add {
-        id: u64,
-    },
+    Add { id: u64 },
     Remove,
     Update,
-    /// `token` authenticates the caller to the leader if the request is forwarded.
-    Promote {
-        id: u64,
-        token: Option<String>,
-    },
+    Promote { id: u64, caller: Forwarded },
 }
 
 #[derive(Clone, Copy, Debug)]

@@ -238,8 +238,8 @@ impl Services {
             None => env.outbox.respond(id, not_found()),
             Some(Err(response)) => env.outbox.respond(id, response),
             Some(Ok(PeerRequest::Members)) => cluster::list_for_peer(id, env),
-            Some(Ok(PeerRequest::Promote { id: learner, token })) => {
-                self.cluster.promote_when_applied(id.into(), learner, token, env)
+            Some(Ok(PeerRequest::Promote { id: learner, caller })) => {
+                self.cluster.promote_when_applied(id.into(), learner, caller, env)
             }
             Some(Ok(PeerRequest::Renew { lease })) => self.leases.on_forwarded_renewal(id, lease, env),
             Some(Ok(PeerRequest::TimeToLive(request))) => {

@@ -143,12 +143,14 @@ impl Env<'_> {
         self.member.consensus().commit_max() <= self.member.applied_index()
     }
 
-    /// Refuses a write that would exceed the quota, and raises the NOSPACE alarm.
-    pub fn check_quota(&mut self, cost: u64) -> Result<(), Status> {
+    /// Refuses a write that would exceed the quota. That raises the NOSPACE alarm, unless the caller is a stranger.
+    pub fn check_quota(&mut self, call: &Call, cost: u64) -> Result<(), Status> {
         if self.member.has_room(cost) {
             return Ok(());
         }
-        self.member.raise_no_space(self.out);
+        if self.caller(&call.credentials).is_ok_and(|caller| !self.is_stranger(&caller)) {
+            self.member.raise_no_space(self.out);
+        }
         Err(status::no_space())
     }
 
@@ -161,7 +163,7 @@ impl Env<'_> {
     pub fn propose(&mut self, call: &Call, payload: Payload<'_>) -> Result<(), Status> {
         let caller = self.caller(&call.credentials).map_err(status::of_auth)?;
         self.check_size(payload)?;
-        if self.needs_foresight(payload) && self.foresee(&caller, payload).is_err() {
+        if self.needs_foresight(&caller, payload) && self.foresee(&caller, payload).is_err() {
             self.postpone(call, payload);
             return Ok(());
         }
@@ -173,7 +175,7 @@ impl Env<'_> {
     /// Queues a proposal and returns its request ID.
     pub fn propose_as(&mut self, caller: &Caller, payload: Payload<'_>) -> Result<u64, Status> {
         self.check_size(payload)?;
-        if self.needs_foresight(payload) {
+        if self.needs_foresight(caller, payload) {
             self.foresee(caller, payload)?;
         }
         self.queue_proposal(caller, payload)

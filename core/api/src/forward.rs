@@ -89,9 +89,8 @@ fn request(ticket: Ticket, next: &Continuation, urls: Vec<String>, timeout_ms: u
             let body = leasepb::LeaseInternalRequest { lease_time_to_live_request: Some(*request) };
             ("/leases/internal".to_owned(), protobuf(), body.encode_to_vec().into())
         }
-        Continuation::Cluster(ClusterStep::Promote { id, token }) => {
-            let token = token.iter().map(|token| ("Authorization", token.clone())).collect();
-            (format!("/members/promote/{id}"), token, Bytes::new())
+        Continuation::Cluster(ClusterStep::Promote { id, caller }) => {
+            (format!("/members/promote/{id}"), caller.to_headers(), Bytes::new())
         }
         other => unreachable!("the leader is not asked for {other:?}"),
     };
@@ -164,9 +163,10 @@ fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderRespons
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::auth::credentials::Forwarded;
 
     fn promote() -> Continuation {
-        Continuation::Cluster(ClusterStep::Promote { id: 9, token: Some("t".into()) })
+        Continuation::Cluster(ClusterStep::Promote { id: 9, caller: Forwarded::Token("t".into()) })
     }
 
     fn answer(status: u16, body: impl Into<Bytes>) -> ReceivedResponse {

@@ -13,7 +13,7 @@ use state::{
 
 pub fn put(call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let request = Put::read(&call.body).map_err(|error| status::undecodable(&error))?;
-    env.check_quota(state::put_cost(request.key, request.value))?;
+    env.check_quota(&call, state::put_cost(request.key, request.value))?;
     check::put(request).map_err(status::of_invalid)?;
     env.propose(&call, Payload::Put(&call.body))
 }
@@ -31,7 +31,7 @@ pub fn delete_range(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 /// A read-only transaction bypasses the log and goes to `ranges`.
 pub fn txn(mut call: Call, ranges: &mut Ranges, env: &mut Env<'_>) -> Result<(), Status> {
     let request = proto::txn::decode(call.body.clone()).map_err(|error| status::undecodable(&error))?;
-    env.check_quota(state::txn_cost(&request))?;
+    env.check_quota(&call, state::txn_cost(&request))?;
     check::txn(&request, env.config.txn_ops_max).map_err(status::of_invalid)?;
     if is_read_only(&request) {
         let serializable = is_serializable(&request);

@@ -195,7 +195,7 @@ impl Leases {
 
 pub fn grant(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     let mut request: pb::LeaseGrantRequest = call.decode()?;
-    env.check_quota(state::lease_grant_cost())?;
+    env.check_quota(&call, state::lease_grant_cost())?;
     while request.id == 0 {
         request.id = (env.member.next_id() & i64::MAX as u64) as i64;
     }

@@ -1,5 +1,6 @@
 //! The wire format of the non-raft HTTP requests between members. Status codes and texts are etcd's.
 
+use crate::auth::credentials::Forwarded;
 use call::{
     HttpRequest, HttpResponse,
     http::{json_text, method_not_allowed, plain, redirect, text_error, with_headers},
@@ -21,8 +22,7 @@ pub enum PeerRequest {
     Members,
     Promote {
         id: u64,
-        /// The token of the client whose request is forwarded.
-        token: Option<String>,
+        caller: Forwarded,
     },
     Renew {
         lease: i64,
@@ -68,7 +68,7 @@ fn promote_request(id: &str, request: &HttpRequest, cluster_id: u64) -> Result<P
         let text = format!("member {id} not found in cluster");
         return Err(with_cluster_id(text_error(404, &text), cluster_id));
     };
-    Ok(PeerRequest::Promote { id, token: header(request, "Authorization").map(str::to_owned) })
+    Ok(PeerRequest::Promote { id, caller: Forwarded::from_headers(|name| header(request, name)) })
 }
 
 fn lease_request(request: &HttpRequest) -> Result<PeerRequest, HttpResponse> {

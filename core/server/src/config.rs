@@ -61,6 +61,7 @@ impl Config {
             slow_read_ms: 100,
             slow_request_ms: 300,
             strict_reconfig_check: true,
+            needs_peer_tls: false,
             healthy_after_ms: 5000,
             backlog_bytes_max: 8 << 20,
             progress_interval_ms: 600_000,

@@ -165,6 +165,11 @@ impl Flags {
         self.entries.get(name).map(|entry| entry.flag)
     }
 
+    /// The names of the flags that were set.
+    pub fn given(&self) -> impl Iterator<Item = &'static str> {
+        self.entries.keys().copied().filter(|name| self.changed(name))
+    }
+
     #[must_use]
     pub fn lookup_short(&self, short: char) -> Option<&'static Flag> {
         self.entries.values().map(|entry| entry.flag).find(|flag| flag.short == Some(short))

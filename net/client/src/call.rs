@@ -10,20 +10,22 @@ use crate::error::Error;
 /// `DeadlineExceeded` or `Cancelled` status is treated as the call's timeout.
 const DEADLINE_SLACK: Duration = Duration::from_millis(50);
 
-/// The deadline and leader requirement of a call.
+/// The deadline of a call, and what it asks of the member.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct CallOptions {
     /// The time at which the call fails with [`Error::DeadlineExceeded`]; `None` means no deadline.
     pub deadline: Option<Instant>,
     /// If true, a member without a leader fails the call.
     pub require_leader: bool,
+    /// If true, the name in the client's certificate counts as no user, as for a call through etcd's JSON gateway.
+    pub ignores_certificate: bool,
 }
 
 impl CallOptions {
     /// Returns options with a deadline `timeout` from now.
     #[must_use]
     pub fn with_timeout(timeout: Duration) -> CallOptions {
-        CallOptions { deadline: Instant::now().checked_add(timeout), require_leader: false }
+        CallOptions { deadline: Instant::now().checked_add(timeout), ..CallOptions::default() }
     }
 
     /// Awaits the future, or fails at the deadline.

@@ -278,6 +278,9 @@ impl Client {
         }
         let metadata = request.metadata_mut();
         metadata.insert("client-api-version", AsciiMetadataValue::from_static(crate::API_VERSION));
+        if call.ignores_certificate {
+            metadata.insert("grpcgateway-accept", AsciiMetadataValue::from_static("*/*"));
+        }
         if call.require_leader {
             metadata.insert("hasleader", AsciiMetadataValue::from_static("true"));
         }

@@ -1,6 +1,6 @@
 //! Fetches a member's plain HTTP pages, which hold information that the gRPC API lacks.
 
-use std::io;
+use std::{io, time::SystemTime};
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
@@ -20,6 +20,8 @@ const RESPONSE_BYTES_MAX: u64 = 32 << 20;
 pub struct Page {
     pub status: u16,
     status_line: String,
+    /// The server's clock, rounded down to a second.
+    pub date: Option<SystemTime>,
     pub body: String,
 }
 
@@ -87,7 +89,14 @@ async fn exchange(client: &Client, endpoint: &Endpoint, address: Address, head: 
     let status_line = response.lines().next().unwrap_or_default().to_owned();
     let status = status_line.split(' ').nth(1).and_then(|code| code.parse().ok());
     match (status, response.split_once("\r\n\r\n")) {
-        (Some(status), Some((_, body))) => Ok(Page { status, status_line, body: body.to_owned() }),
+        (Some(status), Some((head, body))) => {
+            Ok(Page { status, status_line, date: date(head), body: body.to_owned() })
+        }
         _ => Err(unexpected(&status_line)),
     }
+}
+
+fn date(head: &str) -> Option<SystemTime> {
+    let mut headers = head.lines().filter_map(|line| line.split_once(':'));
+    httpdate::parse_http_date(headers.find(|(name, _)| name.eq_ignore_ascii_case("date"))?.1).ok()
 }

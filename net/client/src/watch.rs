@@ -109,7 +109,7 @@ impl Watcher {
     /// Creates a watcher whose watches fail when the server has no leader.
     #[must_use]
     pub fn new(client: &Client) -> Watcher {
-        Watcher::with_call(client, CallOptions { deadline: None, require_leader: true })
+        Watcher::with_call(client, CallOptions { require_leader: true, ..CallOptions::default() })
     }
 
     /// Creates a watcher whose watches stay open while the server has no leader.

@@ -48,8 +48,10 @@ impl<S: Read> Read for Metered<'_, S> {
 impl Session {
     /// `more` is true if application data or EOF arrived together with the end of the handshake.
     pub(crate) fn new(connection: Connection, more: bool, mut pass: Option<Pass>) -> Session {
-        if let (Some(pass), Some([leaf, ..])) = (&mut pass, connection.peer_certificates()) {
-            pass.certify(leaf);
+        match (&mut pass, connection.peer_certificates()) {
+            (Some(pass), Some([leaf, ..])) => pass.certify(leaf),
+            (Some(pass), _) => pass.leave_uncertified(),
+            (None, _) => {}
         }
         Session { connection, unflushed: 0, more, pass }
     }

@@ -5,13 +5,12 @@
 //! renewed certificate does not match the key file.
 
 use crate::{
-    KeyPairFiles, Settings, certificates,
+    KeyPairFiles, Settings, TimeLeft, Validity, certificates,
     files::{Stamp, stamps},
     x509::{Certificate, Timestamp},
 };
 use std::path::{Path, PathBuf};
 
-const DAY_SECONDS: i64 = 86_400;
 /// A warning is issued each time the remaining days of a certificate fall below one of these thresholds.
 const WARNING_DAYS: [i64; 4] = [0, 1, 7, 30];
 
@@ -60,7 +59,7 @@ enum Source {
 
 #[derive(Debug)]
 enum Content {
-    Certificate { common_name: String, not_after: Timestamp },
+    Certificate { common_name: String, validity: Validity },
     List { next_update: Result<Option<Timestamp>, String> },
 }
 
@@ -106,20 +105,15 @@ impl ExpiryMonitor {
         warnings
     }
 
-    /// Returns the whole days until each certificate file expires, negative once it has expired. Uses the dates that
-    /// the last call of `check` read.
-    pub fn days_left(&self, unix_seconds: i64) -> impl Iterator<Item = (&Path, i64)> {
+    /// Returns the time until each certificate file expires. Uses the dates that the last call of `check` read.
+    pub fn time_left(&self, unix_seconds: i64) -> impl Iterator<Item = (&Path, TimeLeft)> {
         self.files.iter().filter_map(move |file| match file.content {
-            Some(Content::Certificate { not_after, .. }) => {
-                Some((file.source.path(), days_until(not_after, unix_seconds)))
+            Some(Content::Certificate { validity, .. }) => {
+                Some((file.source.path(), validity.left(unix_seconds)))
             }
             _ => None,
         })
     }
-}
-
-fn days_until(date: Timestamp, unix_seconds: i64) -> i64 {
-    (date.0 - unix_seconds).div_euclid(DAY_SECONDS)
 }
 
 impl Source {
@@ -152,17 +146,17 @@ impl Source {
             }
         };
         let first = all.into_iter().min_by_key(|certificate| certificate.not_after)?;
-        Some(Content::Certificate { common_name: first.subject.common_name, not_after: first.not_after })
+        Some(Content::Certificate { validity: Validity::of(&first), common_name: first.subject.common_name })
     }
 }
 
 impl Content {
     fn warning(&self, unix_seconds: i64) -> Option<Warning> {
         match self {
-            Content::Certificate { common_name, not_after } => {
+            Content::Certificate { common_name, validity } => {
                 let within_days =
-                    WARNING_DAYS.into_iter().find(|days| days_until(*not_after, unix_seconds) < *days)?;
-                let (common_name, not_after) = (common_name.clone(), not_after.to_string());
+                    WARNING_DAYS.into_iter().find(|days| validity.left(unix_seconds).days < *days)?;
+                let (common_name, not_after) = (common_name.clone(), Timestamp(validity.end).to_string());
                 Some(match within_days {
                     0 => Warning::Expired { common_name, not_after },
                     _ => Warning::Expiring { within_days, common_name, not_after },

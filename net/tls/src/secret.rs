@@ -12,8 +12,8 @@ mod text;
 
 pub use authority::{Authority, Issued, Port, Request, Usage, check_host, fingerprint_in};
 pub use clients::Clients;
-pub(crate) use identity::Edition;
-pub use identity::Identity;
+pub(crate) use identity::{Edition, is_of_tool};
+pub use identity::{Identity, member_clock};
 pub use keyring::{Entry, Keyring, Secrets};
 pub use pass::{Pass, Standing};
 pub use text::{generate, refuse_as_argument};

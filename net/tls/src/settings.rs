@@ -48,6 +48,8 @@ pub struct Settings {
     pub versions: Versions,
     /// The enabled TLS 1.2 cipher suites, by Go's names. An empty list enables all supported suites.
     pub cipher_suites: Vec<String>,
+    /// Learns the dates of the clients' certificates.
+    pub expiring_clients: Option<crate::ExpiringClients>,
 }
 
 /// The enabled protocol versions; by default both TLS 1.2 and 1.3.

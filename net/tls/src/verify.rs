@@ -3,9 +3,9 @@
 //! the leaf's private key. They never use the network.
 
 use crate::{
-    Settings, Subject, certificates,
+    ExpiringClients, Settings, Subject, Validity, certificates,
     error_text::{bad_certificate, unverified},
-    secret::Identity,
+    secret::{self, Identity},
     x509::{
         self, Certificate, ChainError, Purpose, Timestamp,
         der::hex,
@@ -203,6 +203,7 @@ pub(crate) struct ClientVerifier {
     hints: Vec<DistinguishedName>,
     /// The revocation list, or the error from reading it. While it is an error, every client is refused.
     revoked: Result<RevocationList, String>,
+    expiring: Option<ExpiringClients>,
 }
 
 impl ClientVerifier {
@@ -212,7 +213,27 @@ impl ClientVerifier {
         let hints = announced.iter().map(|root| root.subject.der.clone().into()).collect();
         let revoked =
             settings.crl_file.as_deref().map_or(Ok(RevocationList::default()), certificates::revoked);
-        Ok(ClientVerifier { trust, hints, revoked })
+        Ok(ClientVerifier { trust, hints, revoked, expiring: settings.expiring_clients.clone() })
+    }
+
+    fn check(&self, leaf: &Certificate, others: &[Certificate], now: UnixTime) -> Result<(), Error> {
+        self.trust.check(leaf, others, Purpose::Client, now)?;
+        self.check_revocation(leaf, others)
+            .map_err(|reason| OtherError(Arc::new(Refused { subject: Subject::new(leaf), reason })).into())
+    }
+
+    /// Notes a certificate that is accepted, or would have been in its last second.
+    fn note_dates(&self, leaf: &Certificate, others: &[Certificate], is_accepted: bool, now: UnixTime) {
+        let Some(expiring) = &self.expiring else { return };
+        let (validity, is_of_secret) = (Validity::of(leaf), self.trust.identity.is_some());
+        // A tool with the secret is `root` too, and must not pass for a renewal of that user's files.
+        if is_of_secret && secret::is_of_tool(validity) {
+            return;
+        }
+        let end = UnixTime::since_unix_epoch(Duration::from_secs(validity.end.max(0).unsigned_abs()));
+        if is_accepted || end < now && self.check(leaf, others, end).is_ok() {
+            expiring.note(&leaf.subject.common_name, validity, is_of_secret, Timestamp::from(now).0);
+        }
     }
 
     /// Fails if any certificate that the client sent is revoked. As in etcd, only serial numbers are compared, not
@@ -242,10 +263,9 @@ impl ClientCertVerifier for ClientVerifier {
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
         let (leaf, others) = Sender::Client.parse_chain(leaf, others)?;
-        self.trust.check(&leaf, &others, Purpose::Client, now)?;
-        self.check_revocation(&leaf, &others)
-            .map_err(|reason| OtherError(Arc::new(Refused { subject: Subject::new(&leaf), reason })))?;
-        Ok(ClientCertVerified::assertion())
+        let checked = self.check(&leaf, &others, now);
+        self.note_dates(&leaf, &others, checked.is_ok(), now);
+        checked.map(|()| ClientCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -349,7 +369,8 @@ mod tests {
             common_names: vec![],
             hosts: vec![],
         };
-        (ClientVerifier { trust, hints: vec![], revoked: Ok(RevocationList::default()) }, leaf)
+        let expiring = Some(ExpiringClients::default());
+        (ClientVerifier { trust, hints: vec![], revoked: Ok(RevocationList::default()), expiring }, leaf)
     }
 
     fn refusal(verifier: &ClientVerifier, leaf: &[u8], seconds: u64) -> Option<Error> {
@@ -370,6 +391,15 @@ mod tests {
             .map(|now| refusal(&verifier, &leaf, now).map(alert));
         let expired = Some(AlertDescription::CertificateExpired);
         assert_eq!(alerts, [expired, None, None, expired]);
+    }
+
+    #[test]
+    fn only_a_trusted_certificate_is_noted_as_expired() {
+        let ((verifier, leaf), (_, forged)) = (trusted(), trusted());
+        for (leaf, noted) in [(forged, 0), (leaf, 1)] {
+            assert!(refusal(&verifier, &leaf, VALID[1] + 1).is_some());
+            assert_eq!(verifier.expiring.as_ref().unwrap().list(VALID[1] as i64 + 2).len(), noted);
+        }
     }
 
     #[test]

@@ -163,7 +163,7 @@ groups:
         annotations:
           summary: Certificate {{ $labels.file }} on {{ $labels.instance }} has {{ $value }} days left.
       - alert: EtcdCertificateExpiryImminent
-        expr: quorate_certificate_days_left{job="etcd"} < 7
+        expr: quorate_certificate_days_left{job="etcd"} < 7 unless quorate_certificate_percent_left{job="etcd"} >= 25
         labels: {severity: critical}
         annotations:
           summary: Certificate {{ $labels.file }} on {{ $labels.instance }} has {{ $value }} days left.

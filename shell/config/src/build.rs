@@ -45,6 +45,7 @@ pub(super) fn build(
         features: features(flags.gates()),
         logging,
         audit,
+        missed_protection: None,
         flags,
     }
 }

@@ -27,12 +27,14 @@ pub struct Flags {
     /// One value per flag, in the order of [`table::rows`].
     values: Vec<Value>,
     given: BTreeSet<&'static str>,
+    /// The paths of the configuration file's keys that set nothing.
+    pub(super) unknown_keys: BTreeSet<String>,
 }
 
 impl Default for Flags {
     fn default() -> Flags {
         let values = table::rows().map(|row| row.default_value()).collect();
-        Flags { values, given: BTreeSet::new() }
+        Flags { values, given: BTreeSet::new(), unknown_keys: BTreeSet::new() }
     }
 }
 

@@ -14,6 +14,7 @@ mod compaction;
 mod discovery;
 pub mod flags;
 mod invalid;
+mod misplaced;
 mod root_password;
 mod secret;
 mod security;
@@ -29,8 +30,9 @@ pub use auto::{Auto, PeerSource, bracketed, read_cluster_size};
 pub use compaction::{AutoCompaction, Compaction};
 pub use discovery::{Discovery, Service};
 pub use invalid::Invalid;
-pub use root_password::RootPassword;
-pub use secret::Secret;
+pub use misplaced::Misplaced;
+pub use root_password::{RootPassword, check_password_path};
+pub use secret::{PlainPeer, Secret};
 pub use security::{Security, TlsConfig};
 pub use source::{Inspection, Whereabouts, configure, inspect, whereabouts};
 pub use summary::log_summary;
@@ -79,6 +81,8 @@ pub struct Config {
     pub audit: Option<Audit>,
     pub auth: Auth,
     pub features: Features,
+    /// An ignored setting that was meant to keep strangers out. A member without data must not start with it.
+    pub missed_protection: Option<Misplaced>,
     /// The flags as given, for log lines. Private, so that the rest of the server uses the typed fields.
     flags: Flags,
 }

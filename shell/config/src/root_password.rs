@@ -1,6 +1,13 @@
 //! The source of the first password of `root`: a flag, or the variables that other images of etcd read.
 
-use crate::flags::environment::{ROOT_PASSWORD, ROOT_PASSWORD_FILE, Variables};
+use crate::{
+    flags::{
+        Flags,
+        environment::{ROOT_PASSWORD, ROOT_PASSWORD_FILE, Variables},
+        table,
+    },
+    secret::PASSWORD_FILE,
+};
 use std::{
     fmt,
     fs::File,
@@ -52,6 +59,22 @@ impl RootPassword {
     }
 }
 
+/// Call this before the flags and variables are logged.
+///
+/// # Errors
+/// `--quorate-root-password-file` names no file, so its value may be the password.
+pub fn check_password_path(flags: &Flags, variables: &Variables) -> Result<(), String> {
+    let variable = variables.iter().find(|(key, _)| *key == table::variable_of(PASSWORD_FILE));
+    let paths = variable.map(|(_, path)| path.as_str()).into_iter().chain([flags.text(PASSWORD_FILE)]);
+    match paths.filter(|path| !path.is_empty()).find_map(|path| Path::new(path).metadata().err()) {
+        Some(error) => Err(format!(
+            "--{PASSWORD_FILE}: {}; give the path of a file that holds the password",
+            notation::os_error(&error)
+        )),
+        None => Ok(()),
+    }
+}
+
 /// Returns the only line that is not blank. Spaces in it are part of the password.
 fn read_line(path: &Path) -> Result<String, String> {
     let mut bytes = Vec::new();
@@ -66,12 +89,11 @@ fn read_line(path: &Path) -> Result<String, String> {
     }
 }
 
-/// Names the source.
+/// Names the source. A path is left out, because it may be the password by mistake.
 impl fmt::Debug for RootPassword {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            RootPassword::Flag(path) => write!(f, "--quorate-root-password-file {}", path.display()),
-            // Its value may be the password by mistake, and is logged nowhere else.
+            RootPassword::Flag(_) => write!(f, "the file of --{PASSWORD_FILE}"),
             RootPassword::FileVariable(_) => write!(f, "the file of {ROOT_PASSWORD_FILE}"),
             RootPassword::Variable(_) => f.write_str(ROOT_PASSWORD),
         }

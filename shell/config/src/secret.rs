@@ -7,12 +7,13 @@ use crate::{
     flags::{Flags, Value},
     invalid::{Invalid, refuse},
 };
-use notation::{Scheme, Url};
+use notation::Url;
 use std::path::PathBuf;
 
-const FILE: &str = "quorate-secret-file";
+pub(super) const FILE: &str = "quorate-secret-file";
+pub(super) const PASSWORD_FILE: &str = "quorate-root-password-file";
 /// Ignoring one of these flags in silence would leave the member open.
-pub(super) const PROTECTING_FLAGS: [&str; 2] = [FILE, "quorate-root-password-file"];
+pub(super) const PROTECTING_FLAGS: [&str; 2] = [FILE, PASSWORD_FILE];
 const HOSTS: &str = "quorate-secret-hosts";
 /// For each port: the prefix of its TLS flags, and the flags of its listen URLs and its advertised URLs.
 const PORTS: [(&str, [&str; 2]); 2] = [("", ["listen-client-urls", "advertise-client-urls"]), PEER];
@@ -23,6 +24,21 @@ pub struct Secret {
     pub file: PathBuf,
     /// The hosts that a certificate lists besides those of the member's own URLs.
     pub hosts: Vec<String>,
+}
+
+/// An `http` URL among the peers of a member whose peer port the secret guards.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "--quorate-secret-file cannot protect the peer URL {0}; use https:// for every member, or see docs/secret.md to convert \
+     a running cluster"
+)]
+pub struct PlainPeer(String);
+
+impl PlainPeer {
+    /// The URLs must be normalized.
+    pub fn find(urls: impl IntoIterator<Item = String>) -> Option<PlainPeer> {
+        urls.into_iter().find(|url| url.starts_with("http:")).map(PlainPeer)
+    }
 }
 
 impl Secret {
@@ -99,11 +115,6 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
             "the members' certificates from --{FILE} have no common name; remove --peer-cert-allowed-cn"
         ));
     }
-    let mut urls = PEER.1.into_iter().flat_map(|name| flags.urls(name)).cloned().chain(peers_url(flags));
-    match urls.find(|url| url.scheme() == Scheme::Http) {
-        Some(url) => refuse(format!(
-            "--{FILE} cannot protect the peer URL {url}; use https://, or see docs/secret.md to convert a running cluster"
-        )),
-        None => Ok(()),
-    }
+    let urls = PEER.1.into_iter().flat_map(|name| flags.urls(name)).cloned().chain(peers_url(flags));
+    PlainPeer::find(urls.map(|url| url.to_string())).map_or(Ok(()), |plain| refuse(plain.to_string()))
 }

@@ -2,7 +2,7 @@
 
 use super::{Invalid, flags::Flags, secret::Secret};
 use std::path::PathBuf;
-use tls::{KeyPairFiles, Settings, Versions};
+use tls::{ExpiringClients, KeyPairFiles, Settings, Versions};
 
 #[derive(Clone, Debug)]
 pub struct Security {
@@ -25,6 +25,11 @@ pub struct TlsConfig {
 }
 
 impl Security {
+    /// True if the secret decides who may connect to the peer port. It does not during a conversion.
+    pub fn guards_peers(&self) -> bool {
+        self.secret.is_some() && self.members.settings.certificate.is_none() && !self.members.automatic
+    }
+
     pub(super) fn new(flags: &Flags) -> Security {
         let clients = Settings {
             certificate: pair(flags, "cert-file", "key-file"),
@@ -38,6 +43,7 @@ impl Security {
             crl_file: path(flags, "client-crl-file"),
             allowed_names: flags.texts("client-cert-allowed-cn").to_vec(),
             allowed_hosts: flags.texts("client-cert-allowed-hostname").to_vec(),
+            expiring_clients: Some(ExpiringClients::default()),
             ..common(flags)
         };
         let members = Settings {

@@ -1,8 +1,8 @@
-//! Reads the flags either from a configuration file alone, or from the command line and then the environment. Applies
-//! etcd's adjustments before validation.
+//! Reads etcd's flags either from a configuration file alone, or from the command line and then the environment. Quorate's
+//! own flags count in all three places. Applies etcd's adjustments before validation.
 
 use super::{
-    Config, Invalid, RootPassword,
+    Config, Invalid, Misplaced, RootPassword,
     flags::{Flags, environment, file, former, table},
     secret, validate,
 };
@@ -42,10 +42,24 @@ pub fn configure(
         Some(path) => from_file(&path, &given, variables),
         None => from_command_line(given, variables)?,
     };
-    if let Ok(Config { auth, .. }) = &mut outcome {
-        auth.root_password = auth.root_password.take().or_else(|| RootPassword::from_variables(variables));
+    if let Ok(config) = &mut outcome {
+        let password = &mut config.auth.root_password;
+        *password = password.take().or_else(|| RootPassword::from_variables(variables));
+        config.missed_protection = warn_misplaced(config, variables);
     }
     Ok(outcome)
+}
+
+/// Returns the first ignored setting for lack of which the member has no secret, or no root password.
+fn warn_misplaced(config: &Config, variables: &environment::Variables) -> Option<Misplaced> {
+    let keys = config.flags.unknown_keys.iter().filter_map(|path| Misplaced::key(path));
+    let all: Vec<Misplaced> = keys.chain(Misplaced::variables(variables)).collect();
+    all.iter().for_each(|setting| log::warn!("{setting}"));
+    all.into_iter().find(|setting| match setting.meant {
+        Some(secret::FILE) => config.security.secret.is_none(),
+        Some(secret::PASSWORD_FILE) => config.auth.root_password.is_none(),
+        _ => false,
+    })
 }
 
 /// Another process's settings, which can be read and ask for no removed feature.
@@ -64,9 +78,10 @@ pub fn inspect(
     locate: impl Fn(&str) -> String,
 ) -> Result<Inspection, Invalid> {
     if let Some(path) = file_path(&flags, variables) {
-        flags = file::parse(&read(&locate(&path)).map_err(Invalid::Flag)?)?;
+        let given =
+            std::mem::replace(&mut flags, file::parse(&read(&locate(&path)).map_err(Invalid::Flag)?)?);
+        add_own_flags(&mut flags, given, variables)?;
     } else {
-        let shadowed = |_| Invalid::Flag("a setting is given both as a flag and as a variable".into());
         environment::apply(&mut flags, variables).map_err(shadowed)?.map_err(Invalid::Flag)?;
         clear_conflicting_defaults(&mut flags);
     }
@@ -123,23 +138,41 @@ fn file_path(given: &Flags, variables: &environment::Variables) -> Option<String
     path.filter(|path| !path.is_empty())
 }
 
-/// Builds the configuration from a file. The command-line flags (`given`) are ignored, except for the two raft
+fn shadowed(_: environment::Shadowed) -> Invalid {
+    Invalid::Flag("a setting is given both as a flag and as a variable".into())
+}
+
+/// Adds Quorate's own flags and variables to the settings of a file. Returns a warning for each that the file overrides.
+fn add_own_flags(
+    file: &mut Flags,
+    mut given: Flags,
+    variables: &environment::Variables,
+) -> Result<Vec<String>, Invalid> {
+    let rows = || table::flags().filter(|row| row.is_own());
+    let own: Vec<_> =
+        variables.iter().filter(|(key, _)| rows().any(|row| row.variable() == *key)).cloned().collect();
+    environment::apply(&mut given, &own).map_err(shadowed)?.map_err(Invalid::Flag)?;
+    let mut warnings = Vec::new();
+    for name in rows().map(|row| row.name).filter(|name| given.is_given(name)) {
+        if !file.is_given(name) {
+            file.take_from(&given, name);
+        } else if file.value(name) != given.value(name) {
+            warnings.push(format!("{name} in the configuration file overrides its flag or variable"));
+        }
+    }
+    Ok(warnings)
+}
+
+/// Builds the configuration from a file. etcd's command-line flags (`given`) are ignored, except for the two raft
 /// timeouts, which have no key in the file.
 fn from_file(path: &str, given: &Flags, variables: &environment::Variables) -> Result<Config, Invalid> {
     let mut flags = file::parse(&read(path).map_err(Invalid::Flag)?)?;
-    for name in secret::PROTECTING_FLAGS {
-        let has_variable = variables.iter().any(|(key, _)| *key == table::variable_of(name));
-        if (given.is_given(name) || has_variable) && !flags.is_given(name) {
-            return Err(Invalid::Flag(format!(
-                "--{name} has no effect beside a configuration file; set {name} in {path}"
-            )));
-        }
-    }
+    let mut warnings = add_own_flags(&mut flags, given.clone(), variables)?;
     for name in RAFT_TIMEOUTS {
         flags.take_from(given, name);
     }
     raise_raft_timeouts(&mut flags);
-    let warnings = former::translate(&mut flags).map_err(Invalid::Flag)?;
+    warnings.extend(former::translate(&mut flags).map_err(Invalid::Flag)?);
     let config = validate::set_up_log(&flags).and_then(|logging| Config::new(flags, logging));
     match &config {
         Ok(config) => {
@@ -216,9 +249,9 @@ fn raise_raft_timeouts(flags: &mut Flags) {
     }
 }
 
-/// Logs the warnings about `former` settings, then those about flags that etcd 3.7 deprecates.
-fn warn_deprecated(flags: &Flags, former: &[String]) {
-    for text in former {
+/// Logs the `warnings`, then those about flags that etcd 3.7 deprecates.
+fn warn_deprecated(flags: &Flags, warnings: &[String]) {
+    for text in warnings {
         log::warn!("{text}");
     }
     for (_, text) in DEPRECATED.iter().filter(|(flag, _)| flags.is_given(flag)) {

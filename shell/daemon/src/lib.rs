@@ -66,7 +66,9 @@ fn run(arguments: Vec<String>, mut variables: Vec<(String, String)>) -> ExitCode
         write_text(&mut io::stderr(), &format!("error creating logger {error}\n"));
         return ExitCode::from(EXIT_FAILURE);
     }
-    if let Err(code) = check_architecture(&mut variables) {
+    if let Err(code) =
+        check_architecture(&mut variables).and_then(|()| refuse_secrets(&arguments, &variables))
+    {
         return code;
     }
     let command = arguments.get(1).map(String::as_str).unwrap_or_default();
@@ -91,17 +93,23 @@ fn write_text(stream: &mut impl io::Write, text: &str) {
     }
 }
 
-fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Config, ExitCode> {
-    // Arguments and the variables of flags are logged. A variable with a guessed name would leave the member open.
+/// Arguments and the variables of flags are logged. A variable with a guessed name would leave the member open.
+fn refuse_secrets(arguments: &[String], variables: &[(String, String)]) -> Result<(), ExitCode> {
     let is_setting = |key: &String| {
         key.starts_with("ETCD_QUORATE_") || flags::table::flags().any(|row| row.variable() == *key)
     };
     let refuse = |text: &String| tls::secret::refuse_as_argument(text).err();
     let in_variable = || variables.iter().find_map(|(key, value)| refuse(value).filter(|_| is_setting(key)));
-    if let Some(error) = arguments.iter().find_map(refuse).or_else(in_variable) {
-        log::warn!(error; "failed to verify flags");
-        return Err(ExitCode::from(EXIT_FAILURE));
-    }
+    arguments.iter().find_map(refuse).or_else(in_variable).map_or(Ok(()), |error| Err(refuse_flags(error)))
+}
+
+/// Reports invalid flags without logging the command line.
+fn refuse_flags(error: String) -> ExitCode {
+    log::warn!(error; "failed to verify flags");
+    ExitCode::from(EXIT_FAILURE)
+}
+
+fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Config, ExitCode> {
     let words = arguments.get(1..).unwrap_or_default();
     let parsed = flags::parse(words).map_err(|refusal| {
         if let ParseError::Invalid(text) = &refusal {
@@ -122,8 +130,11 @@ fn configure(arguments: &[String], variables: &[(String, String)]) -> Result<Con
             write_text(&mut io::stdout(), &version::report());
             return Err(ExitCode::SUCCESS);
         }
-        None => config::configure(parsed.flags, variables)
-            .map_err(|environment::Shadowed| ExitCode::from(EXIT_FAILURE))?,
+        None => {
+            config::check_password_path(&parsed.flags, variables).map_err(refuse_flags)?;
+            config::configure(parsed.flags, variables)
+                .map_err(|environment::Shadowed| ExitCode::from(EXIT_FAILURE))?
+        }
     };
     let plain = match &outcome {
         Err(error @ Invalid::Panic(_)) => Some((format!("panic: {error}\n"), EXIT_USAGE)),

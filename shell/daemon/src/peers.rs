@@ -125,7 +125,8 @@ impl Peers {
         let transport_config = transport_config(config, settings.member_id, settings.cluster_id, dialer);
         let (waker, polling) = (rpc.waker()?, Arc::new(AtomicBool::new(false)));
         let (finder, found) = mpsc::channel();
-        let start_lookups = |auto: &Auto| Lookups::start(auto, to_main_loop(finder, waker.clone()));
+        let start_lookups =
+            |auto: &Auto| Lookups::start(auto, &config.security, to_main_loop(finder, waker.clone()));
         let lookups = config.cluster.auto().map(start_lookups).transpose()?;
         let (main_loop_polls, send_and_wake) = (polling.clone(), to_main_loop(sink.clone(), waker));
         let events = Box::new(move |events| match main_loop_polls.load(SeqCst) {
@@ -149,7 +150,7 @@ impl Peers {
             polling,
             deferred: Vec::new(),
             own: settings.member_id,
-            is_guarded: config.security.members.settings.verifying_identity().is_some(),
+            is_guarded: config.security.guards_peers(),
             known: BTreeMap::new(),
             heartbeats: Heartbeats::new(config.timing.heartbeat),
         };

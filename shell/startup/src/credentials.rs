@@ -2,7 +2,7 @@
 
 use crate::{Error, is_initialized};
 use config::{Config, RootPassword};
-use std::{net::IpAddr, os::unix::fs::PermissionsExt, path::Path, sync::Arc};
+use std::{fs, net::IpAddr, os::unix::fs::PermissionsExt, path::Path, sync::Arc};
 use tls::{
     Settings,
     secret::{Identity, Keyring, Port, Usage, check_host},
@@ -37,17 +37,14 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
         // The peers' CA signs only members, so their source addresses prove nothing more.
         side.settings.check_origin = false;
     }
-    refuse_plain_members(config)?;
     Ok(Some(keyring))
 }
 
-/// A member with data ignores the list, and may be in the middle of a conversion.
-fn refuse_plain_members(config: &Config) -> Result<(), Error> {
-    let applies =
-        config.security.members.settings.verifying_identity().is_some() && !is_initialized(&config.member);
-    match config.cluster.initial.split(',').find(|entry| applies && entry.contains("=http://")) {
-        Some(entry) => Err(Error::PlainMember(entry.to_owned())),
-        None => Ok(()),
+/// A member with data still starts, since its cluster may need it.
+pub fn refuse_unprotected(config: &Config) -> Result<(), Error> {
+    match &config.missed_protection {
+        Some(setting) if !is_initialized(&config.member) => Err(Error::Unprotected(setting.clone())),
+        _ => Ok(()),
     }
 }
 
@@ -65,6 +62,7 @@ fn hosts(config: &Config, further: &[String]) -> Vec<String> {
     // Certificates name IPv6 addresses without their zone.
     let own = urls.into_iter().flatten().filter_map(|url| url.host().split('%').next());
     let mut hosts: Vec<String> = own.map(str::to_owned).chain(further.iter().cloned()).collect();
+    hosts.extend(fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()));
     hosts
         .retain(|host| check_host(host).is_ok() && !host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()));
     hosts.sort();
@@ -83,6 +81,9 @@ pub fn root_password(config: &Config) -> Result<Option<server::RootPassword>, Er
         }
         read => Some(read.map_err(Error::RootPassword)?),
     };
+    if text.as_ref().is_some_and(|text| text.trim() != text) {
+        log::warn!(source:?; "the root password begins or ends with white space, which is part of it");
+    }
     if let RootPassword::Flag(path) | RootPassword::FileVariable(path) = source {
         warn_if_public(path);
     }

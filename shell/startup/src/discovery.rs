@@ -13,7 +13,7 @@ pub mod source;
 pub use records::{SERVICES, SrvError};
 pub use service::RegistryError;
 
-use config::{Config, Discovery, PeerSource};
+use config::{Config, Discovery, PeerSource, PlainPeer};
 use initial_cluster::InitialMembers;
 
 /// Why discovery gives no initial cluster.
@@ -33,6 +33,8 @@ pub enum Error {
     Registry(RegistryError),
     #[error("discovery cluster {0} has duplicate url")]
     Duplicate(InitialMembers),
+    #[error(transparent)]
+    Plain(PlainPeer),
 }
 
 /// Sets `config.cluster.initial`. With DNS discovery, it lists all members in the SRV records; this member must be
@@ -41,6 +43,22 @@ pub enum Error {
 /// Under `auto`, the lookups come later, and this only chooses the name against which peers are verified.
 pub fn prepare(config: &mut Config) -> Result<(), Error> {
     let initialized = crate::is_initialized(&config.member);
+    find_initial(config, initialized)?;
+    // A member with data ignores the list, and may be in the middle of a conversion. An invalid list fails at a later step.
+    match config.cluster.initial_members() {
+        Ok(members) if !initialized => refuse_plain(&members, config),
+        _ => Ok(()),
+    }
+}
+
+fn refuse_plain(members: &InitialMembers, config: &Config) -> Result<(), Error> {
+    match PlainPeer::find(members.0.values().flatten().map(ToString::to_string)) {
+        Some(plain) if config.security.guards_peers() => Err(Error::Plain(plain)),
+        _ => Ok(()),
+    }
+}
+
+fn find_initial(config: &mut Config, initialized: bool) -> Result<(), Error> {
     if let Some(auto) = config.cluster.auto() {
         let settings = &mut config.security.members.settings;
         settings.server_name = match &auto.source {
@@ -93,6 +111,7 @@ pub(super) fn register(config: &Config, id: u64) -> Result<Option<InitialMembers
     })?;
 
     members.check_duplicates().map_err(|_| Error::Duplicate(members.clone()))?;
+    refuse_plain(&members, config)?;
     Ok(Some(members))
 }
 

@@ -41,10 +41,8 @@ pub enum Error {
     Tls(String),
     #[error("{0}")]
     RootPassword(String),
-    #[error(
-        "--quorate-secret-file cannot protect the peer URL {0} of --initial-cluster; use https:// for every member"
-    )]
-    PlainMember(String),
+    #[error("this new member would admit anyone: {0}")]
+    Unprotected(config::Misplaced),
 
     #[error(transparent)]
     Directory(#[from] DirError),

@@ -276,6 +276,7 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
         slow_read_ms: config.observe.slow_apply.as_millis() as u64,
         slow_request_ms: config.observe.slow_request.as_millis() as u64,
         strict_reconfig_check: config.cluster.strict_reconfig_check,
+        needs_peer_tls: config.security.guards_peers(),
         healthy_after_ms: HEALTHY_AFTER_MS,
         backlog_bytes_max: BACKLOG_BYTES_MAX,
         progress_interval_ms: config.observe.progress_notify_interval.as_millis() as u64,

@@ -153,6 +153,8 @@ families! {
     auto_steps: Labelled<Counter, 1> = labelled("quorate_auto_steps_total", "Automatic changes of the membership that this member has made.", ["step"]),
     rival_clusters: Labelled<Gauge, 0> = labelled("quorate_rival_clusters", "Other clusters that continue the data of this one after a recovery, and need an operator.", []),
     certificate_days_left: Labelled<Gauge, 1> = labelled("quorate_certificate_days_left", "Whole days until the first certificate in a file expires; negative afterwards.", ["file"]),
+    certificate_percent_left: Labelled<Gauge, 1> = labelled("quorate_certificate_percent_left", "The part of its lifetime that the first certificate in a file has left.", ["file"]),
+    secret_uncertified_connections: Labelled<Gauge, 0> = labelled("quorate_secret_uncertified_connections", "Open TLS connections of clients without a certificate, under a secret.", []),
     secret_signs: Labelled<Gauge, 1> = labelled("quorate_secret_signs", "1 for the secret that signs this member's certificates, and 0 for one that it only trusts.", ["fingerprint"]),
     secret_client_connections: Labelled<Gauge, 1> = labelled("quorate_secret_client_connections", "Open connections of clients with a certificate of this secret.", ["fingerprint"]),
     secret_file_unusable: Labelled<Gauge, 0> = labelled("quorate_secret_file_unusable", "1 while the secret file is missing or invalid, so that the next start would fail.", []),

@@ -377,6 +377,19 @@ tests:
           - exp_labels: {severity: critical, job: etcd, instance: a, file: a.crt}
             exp_annotations: {summary: "Certificate a.crt on a has -1 days left."}
 
+  - name: a certificate for one day is critical only in its last quarter
+    interval: 1m
+    input_series:
+      - {series: 'quorate_certificate_days_left{job="etcd", instance="a", file="a.crt"}', values: 0 0}
+      - {series: 'quorate_certificate_percent_left{job="etcd", instance="a", file="a.crt"}', values: 25 24}
+    alert_rule_test:
+      - {eval_time: 0m, alertname: EtcdCertificateExpiryImminent, exp_alerts: []}
+      - eval_time: 1m
+        alertname: EtcdCertificateExpiryImminent
+        exp_alerts:
+          - exp_labels: {severity: critical, job: etcd, instance: a, file: a.crt}
+            exp_annotations: {summary: "Certificate a.crt on a has 0 days left."}
+
   - name: the backup's store goes away, and then its hosts
     interval: 1m
     input_series:

@@ -2,6 +2,7 @@
 
 mod backup;
 mod choice;
+mod clock;
 mod data;
 mod host;
 mod links;
@@ -23,7 +24,9 @@ type Check = fn(&Survey, &Shell, &mut Report);
 
 /// A cause comes before its symptoms, and findings of one severity keep this order.
 const CHECKS: &[Check] = &[
+    clock::differences,
     security::certificates,
+    security::own_certificates,
     secret::files,
     secret::rotation,
     quorum::endpoints,

@@ -189,8 +189,8 @@ fn check_files(process: &Process, config: &Config, now: i64, report: &mut Report
     }
     let mut monitor = ExpiryMonitor::new([&clients, &peers]);
     monitor.check(now);
-    for (path, days) in monitor.days_left(now) {
-        if let Some(finding) = expiry(&format!("the certificate {}", path.display()), days) {
+    for (path, left) in monitor.time_left(now) {
+        if let Some(finding) = expiry(&format!("the certificate {}", path.display()), left) {
             report.add(finding.fix([Step::note("Renew it (docs/tls.md, \"Renewal\").")]));
         }
     }

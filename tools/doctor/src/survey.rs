@@ -31,8 +31,8 @@ pub struct Survey {
     pub newcomers: Vec<(String, String)>,
     /// True if a call needs a user; `None` if that is unknown.
     pub needs_user: Option<bool>,
-    /// The caller's own files of `--cert` and `--cacert`, and their whole days left.
-    pub own_certificates: Vec<(String, i64)>,
+    /// The caller's own files of `--cert` and `--cacert`, and their time left.
+    pub own_certificates: Vec<(String, tls::TimeLeft)>,
     /// [`Observer`](crate::Observer) leaves this to its caller.
     pub backup: Option<Backup>,
     /// Set if the members' data differs.
@@ -201,6 +201,8 @@ pub struct Disk<'a> {
 pub struct Variables {
     pub member_id: Option<u64>,
     pub arguments: Arguments,
+    /// The seconds by which the member's clock is at least ahead of this host's; negative if it is behind.
+    pub clock_lead: i64,
     /// On the leader: each member's ID, and the number of committed entries that its log lacks.
     pub backlogs: Vec<(u64, u64)>,
 }
@@ -222,6 +224,8 @@ pub struct Handshake {
 
 #[derive(Clone, Debug)]
 pub struct Presented {
+    /// The Unix time of the handshake.
+    pub at: i64,
     pub chain: tls::Summary,
     pub demands_certificate: bool,
 }

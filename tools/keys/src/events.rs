@@ -70,7 +70,7 @@ impl Events<'_> {
             fragment: true,
             ..WatchCreateRequest::default()
         };
-        let call = CallOptions { deadline: None, require_leader: true };
+        let call = CallOptions { require_leader: true, ..CallOptions::default() };
         let open = cluster.client.duplex(&method::WATCH, call, request(RequestUnion::CreateRequest(create)));
         let (sender, mut receiver) =
             timeout(cluster.timeout, open).await.map_err(|_| client::Error::DeadlineExceeded)??;

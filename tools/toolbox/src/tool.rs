@@ -83,7 +83,10 @@ trait AnyTree {
 
 impl<A: Copy> AnyTree for Tree<A> {
     fn run(&self, argv: &[Arg]) -> Outcome {
-        cobra::run(&self.program, argv, self.act)
+        cobra::run(&self.program, argv, |run, argv| {
+            ctl::refuse_secrets(&run.flags)?;
+            (self.act)(run, argv)
+        })
     }
 
     fn help(&self, words: &[Arg]) -> Outcome {

@@ -42,6 +42,18 @@ fn the_newest_source_is_restored_once_and_only_when_it_is_safe() {
 }
 
 #[test]
+fn a_salvaged_snapshot_is_a_source() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key precious", "snapshot save file"]);
+    site.kill(&[1]);
+    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    assert_eq!(command("quorate", site.dir(), "salvage file --output salvaged").run().code, Some(0));
+    restore(&site, "--data-dir m1 --from salvaged --peer-urls unix://localhost:21 --yes", 0, "Restored");
+    site.start(1, "");
+    site.until("get key @1", 0, "precious");
+}
+
+#[test]
 fn a_member_that_came_back_empty_does_not_pass_for_the_newest() {
     let mut site = Site::new(1, "");
     site.prepare(&["put key precious", "snapshot save backup"]);

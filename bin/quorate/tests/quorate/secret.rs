@@ -43,7 +43,9 @@ fn the_tool_replaces_only_its_own_certificates() {
 fn a_setting_that_would_not_protect_stops_the_start() {
     let site = site_with_secret();
     let secret = fs::read_to_string(site.dir().join("secret")).unwrap();
-    for (name, text) in [("empty", "\n"), ("long", &"hunter2".repeat(11)), ("yaml", "name: a")] {
+    for (name, text) in
+        [("empty", "\n"), ("long", &"hunter2".repeat(11)), ("yaml", &format!("name: {secret}"))]
+    {
         fs::write(site.dir().join(name), text).unwrap();
     }
     for (flags, cause) in [
@@ -53,7 +55,8 @@ fn a_setting_that_would_not_protect_stops_the_start() {
         ("--quorate-secret-file long", "is no secret"),
         ("--quorate-secret-file secret --listen-peer-urls http://127.0.0.1:0", "use https://"),
         ("--quorate-secret-file secret --trusted-ca-file ca", "its own CA"),
-        ("--quorate-secret-file secret --config-file yaml", "no effect beside"),
+        ("--config-file yaml", "the secret itself"),
+        ("--quorate-root-password-file hunter2", "no such file or directory; give the path"),
         ("--quorate-secret-file secret --quorate-secret-hosts a:1", "neither a DNS name"),
         (
             "--quorate-secret-file secret --initial-cluster m1=unix://localhost:21,m2=http://127.0.0.1:1",
@@ -65,6 +68,20 @@ fn a_setting_that_would_not_protect_stops_the_start() {
     ] {
         let log = site.fail_to_start(1, flags);
         assert!(log.contains(cause) && !log.contains(&secret[9..30]) && !log.contains("hunter2"), "{log}");
+    }
+}
+
+#[test]
+fn no_tool_repeats_a_secret_in_a_flag() {
+    let site = site_with_secret();
+    let secret = fs::read_to_string(site.dir().join("secret")).unwrap();
+    for (program, line) in [
+        ("etcdctl", "get a --cacert"),
+        ("quorate", "backup list --from"),
+        ("etcd", "grpc-proxy start --cert"),
+    ] {
+        let text = command(program, site.dir(), &format!("{line} {}", secret.trim())).run().stderr;
+        assert!(text.contains("the secret itself") && !text.contains(&secret[9..30]), "{text}");
     }
 }
 

@@ -7,6 +7,7 @@ use super::tokens::{Session, Tokens};
 use crate::metadata;
 use bytes::Bytes;
 use call::{HttpRequest, Metadata, Origin};
+use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use state::auth::{Auth, Caller, Refusal};
 use std::sync::Arc;
 
@@ -29,10 +30,7 @@ impl Credentials {
         if let Some(token) = metadata::token(metadata) {
             return Credentials::resolve_token(token, tokens);
         }
-        // Ignore the certificate if the call comes from a gateway: it identifies the gateway, not the client.
-        let is_direct = !metadata::is_from_gateway(metadata);
-        let name = metadata.common_name.clone().filter(|_| is_direct);
-        Credentials(name.map(|name| Box::new(Proof::Certificate(name))))
+        Credentials(certified_name(metadata).map(|name| Box::new(Proof::Certificate(name))))
     }
 
     /// Reads a plain HTTP request by the same rules as a gRPC call.
@@ -64,6 +62,57 @@ impl Credentials {
     }
 }
 
+/// The header in which a follower names a caller whose certificate it has verified. Go etcd ignores it.
+const USER_HEADER: &str = "X-Quorate-User";
+
+/// The caller of a request that a follower forwards. The leader believes its peer, as it does for a proposal.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Forwarded {
+    Anonymous,
+    Token(Box<str>),
+    User(Arc<str>),
+}
+
+impl Forwarded {
+    pub fn of(metadata: &Metadata) -> Forwarded {
+        match (metadata::token(metadata), certified_name(metadata)) {
+            (Some(token), _) => Forwarded::Token(token_text(&token).into()),
+            (None, name) => name.map_or(Forwarded::Anonymous, Forwarded::User),
+        }
+    }
+
+    pub fn to_headers(&self) -> Vec<(&'static str, String)> {
+        match self {
+            Forwarded::Anonymous => Vec::new(),
+            Forwarded::Token(token) => vec![("Authorization", token.to_string())],
+            Forwarded::User(name) => {
+                vec![(USER_HEADER, utf8_percent_encode(name, NON_ALPHANUMERIC).to_string())]
+            }
+        }
+    }
+
+    pub fn from_headers<'a>(header: impl Fn(&str) -> Option<&'a str>) -> Forwarded {
+        match (header("Authorization"), header(USER_HEADER)) {
+            (Some(token), _) => Forwarded::Token(token.into()),
+            (None, Some(name)) => Forwarded::User(percent_decode_str(name).decode_utf8_lossy().into()),
+            (None, None) => Forwarded::Anonymous,
+        }
+    }
+
+    pub fn credentials(&self, tokens: &Tokens) -> Credentials {
+        match self {
+            Forwarded::Anonymous => Credentials::default(),
+            Forwarded::Token(token) => Credentials::resolve_token(token.to_string().into(), tokens),
+            Forwarded::User(name) => Credentials(Some(Box::new(Proof::Certificate(name.clone())))),
+        }
+    }
+}
+
+/// The certificate of a call from a gateway identifies the gateway, and not the client.
+fn certified_name(metadata: &Metadata) -> Option<Arc<str>> {
+    metadata.common_name.clone().filter(|_| !metadata::is_from_gateway(metadata))
+}
+
 /// The name under which a call is counted and audited. It grants nothing, and does not count as a use of a token.
 #[derive(Clone, Debug)]
 pub enum Identity {
@@ -79,9 +128,7 @@ impl Identity {
                 None => Identity::Pending(token),
                 name => Identity::Known(name),
             },
-            None => {
-                Identity::Known(metadata.common_name.clone().filter(|_| !metadata::is_from_gateway(metadata)))
-            }
+            None => Identity::Known(certified_name(metadata)),
         }
     }
 

@@ -104,3 +104,14 @@ fn count_healthy(ids: &[u64], env: &Env<'_>) -> usize {
 fn voters(member: &Member) -> Vec<u64> {
     member.state().members().voters().map(|voter| voter.id).collect()
 }
+
+/// A host at an `http` URL would get all data without proving that it has the secret.
+pub(super) fn peer_tls(urls: &[String], env: &Env<'_>) -> Result<(), Status> {
+    if env.config.needs_peer_tls && urls.iter().any(|url| url.starts_with("http:")) {
+        return Err(status::new(
+            call::code::INVALID_ARGUMENT,
+            "etcdserver: the members' secret cannot protect the peer URL; use https://",
+        ));
+    }
+    Ok(())
+}

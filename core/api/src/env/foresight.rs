@@ -1,4 +1,5 @@
-//! Makes the checks of etcd 3.7 before a proposal, while older Go members may apply it with fewer.
+//! Makes the checks of etcd 3.7 before a proposal, while older Go members may apply it with fewer. It also makes them for a
+//! caller who is no user, so that its refused requests reach neither the log nor a backup.
 //!
 //! A member that lags may refuse wrongly, so a refused call is checked again after a read index.
 
@@ -9,22 +10,31 @@ use crate::{
     status,
 };
 use call::{CallId, Status};
-use member::proposal::{self, Payload};
+use member::proposal::{self, Payload, Refused};
 use proto::SharedWriter;
 use state::{auth::Caller, command};
 
 impl Env<'_> {
     #[inline]
-    pub(super) fn needs_foresight(&self, payload: Payload<'_>) -> bool {
+    pub(super) fn needs_foresight(&self, caller: &Caller, payload: Payload<'_>) -> bool {
         let state = self.member.state();
-        state.may_have_older_go()
-            && (state.auth().is_enabled()
-                || !state.alarms().is_empty()
-                || matches!(payload, Payload::Auth(_)))
+        if !state.may_have_older_go() {
+            return self.is_stranger(caller);
+        }
+        state.auth().is_enabled() || !state.alarms().is_empty() || matches!(payload, Payload::Auth(_))
+    }
+
+    /// True if calls need a user, and the caller has no login, or a certificate that names no user.
+    #[inline]
+    pub fn is_stranger(&self, caller: &Caller) -> bool {
+        self.is_auth_enabled() && !self.member.state().auth().has_user(&caller.name)
     }
 
     pub(super) fn foresee(&self, caller: &Caller, payload: Payload<'_>) -> Result<(), Status> {
         let data = proposal::encode(1, caller, payload, &mut SharedWriter::default());
+        if data.len() > self.member.settings().request_bytes_max {
+            return Err(status::of_refused(Refused::TooLarge));
+        }
         let request = command::read(&data).map_err(|error| status::undecodable(&error))?;
         let refusal = self.member.state().foresee_refusal(caller, &request.command);
         refusal.map_or(Ok(()), |reject| Err(status::of_reject(&reject)))
@@ -47,7 +57,9 @@ impl Env<'_> {
     pub fn propose_postponed(&mut self, id: CallId, postponed: &Postponed) {
         let payload = Payload::Field(postponed.field, &postponed.body);
         let proposed = self.caller(&postponed.credentials).map_err(status::of_auth).and_then(|caller| {
-            self.foresee(&caller, payload)?;
+            if self.member.state().may_have_older_go() || self.is_stranger(&caller) {
+                self.foresee(&caller, payload)?;
+            }
             self.queue_proposal(&caller, payload)
         });
         match proposed {

@@ -52,7 +52,7 @@ fn other_members_requests_are_read_as_etcd_reads_them() {
     let lost = "member x not found in cluster";
     for (method, target, body, answer) in [
         ("POST", "/members/promote/18446744073709551615", b"".as_slice(), {
-            "Promote { id: 18446744073709551615, token: Some(\"T\") }".to_owned()
+            "Promote { id: 18446744073709551615, caller: Token(\"T\") }".to_owned()
         }),
         ("POST", "/members/promote/x", b"", format!("404\n{TEXT}{cluster}\n{lost}\n")),
         ("POST", "/members/promote/+1", b"", {

@@ -157,7 +157,9 @@ impl Cluster {
                 let id = RequestId(self.peer_requests.len() as u64);
                 self.peer_requests.push((from, request.token));
                 let (method, path, body) = (request.method.into(), request.path, request.body);
-                let request = HttpRequest { method, path, query: String::new(), headers: Vec::new(), body };
+                let headers =
+                    request.headers.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
+                let request = HttpRequest { method, path, query: String::new(), headers, body };
                 (to, PeerEvent::Request { id, request })
             }
             Output::Response(RequestId(id), response) => {

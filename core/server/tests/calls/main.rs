@@ -1,5 +1,6 @@
 //! Client calls against a cluster in which one follower lags behind.
 
+mod access;
 mod clones;
 mod cluster;
 mod hashes;

@@ -68,6 +68,19 @@ impl Auth {
         }
     }
 
+    /// Fails if the request would be refused now for lack of a permission.
+    pub(crate) fn foresee(&self, caller: &Caller, request: &Request) -> Result<(), Refusal> {
+        match request {
+            Request::UserGet(request) if self.check_root(caller).is_err() => {
+                self.user(caller, &request.name).map(drop)
+            }
+            Request::RoleGet(request) if self.check_root(caller).is_err() => {
+                self.role(caller, &request.role).map(drop)
+            }
+            _ => self.check_request(caller, request, ApplyChecks::All),
+        }
+    }
+
     /// The checks that depend on no user or role but the caller.
     pub(crate) fn check_request(
         &self,

@@ -4,7 +4,11 @@
 //! [`Context::apply_checks`].
 
 use crate::{
-    ApplyChecks, Context, Reject, State, auth::Caller, command::Command, kv::check_revision, version::V3_7,
+    ApplyChecks, Context, Reject, State,
+    auth::{Caller, Refusal},
+    command::Command,
+    kv::check_revision,
+    version::V3_7,
 };
 use proto::etcdserverpb::{RangeRequest, TxnRequest, request_op::Request};
 
@@ -29,11 +33,13 @@ impl State {
         self.may_have_older_go() && passes(ApplyChecks::All) != passes(ApplyChecks::AnyGrant)
     }
 
-    /// The reason not to propose a command beside older Go members.
+    /// The reason not to propose a command beside older Go members, or for a caller who is no user.
     pub fn foresee_refusal(&self, caller: &Caller, command: &Command<'_>) -> Option<Reject> {
         self.refusal(caller, command, &Context::default()).or_else(|| match command {
-            Command::Auth(request) => {
-                self.auth.check_request(caller, request, ApplyChecks::All).err().map(Reject::from)
+            Command::Auth(request) => self.auth.foresee(caller, request).err().map(Reject::from),
+            // A transaction that holds only empty transactions needs no permission.
+            Command::Txn(_) if self.auth.check_authenticated(caller).is_err() => {
+                Some(Refusal::UserEmpty.into())
             }
             // The branch that will run is not known yet.
             Command::Txn(request) => past_reads(request).find_map(|range| {

@@ -14,7 +14,7 @@ use rustls::pki_types::ServerName;
 use time::{Duration, OffsetDateTime};
 
 /// A certificate begins this much before its issue, for hosts whose clocks are behind.
-const BACKDATING: Duration = Duration::DAY;
+pub(super) const BACKDATING: Duration = Duration::DAY;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Port {

@@ -1,12 +1,13 @@
 //! The certificates with which clients are connected. They do not renew themselves, so the member watches their dates.
 
+use crate::Validity;
 use std::{
     collections::BTreeMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-/// The Unix time at which a certificate expires, and its user.
-type Key = (i64, String);
+/// A certificate's dates and its user, or `None` for a client without a certificate.
+type Key = Option<(Validity, String)>;
 
 /// Counts the open connections of each certificate.
 #[derive(Clone, Debug, Default)]
@@ -21,9 +22,9 @@ impl Clients {
         self.lock().values().sum()
     }
 
-    /// Returns the Unix time and the user of the certificate that expires first.
-    pub fn first_expiry(&self) -> Option<(i64, String)> {
-        self.lock().keys().next().cloned()
+    /// Returns the dates and the user of the certificate that expires first.
+    pub fn first_expiry(&self) -> Option<(Validity, String)> {
+        self.lock().keys().flatten().next().cloned()
     }
 
     pub(super) fn count(&self, key: Key) -> Counted {

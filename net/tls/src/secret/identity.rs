@@ -3,25 +3,49 @@
 //! The first handshake of each day gets a new certificate. So renewal needs no timer, and follows any step of the clock.
 
 use super::{
-    authority::{Port, Request, Usage, fingerprint_in},
+    authority::{BACKDATING, Port, Request, Usage, fingerprint_in},
     keyring::{Entry, Keyring},
 };
-use crate::x509::{Certificate, Timestamp};
+use crate::{
+    Summary,
+    validity::{DAY_SECONDS, Validity},
+    x509::{Certificate, Timestamp},
+};
 use rustls::{
     crypto::CryptoProvider,
     pki_types::{PrivateKeyDer, UnixTime},
     sign::CertifiedKey,
 };
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, Ordering::Relaxed},
+use std::{
+    ops::RangeInclusive,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
 };
 
 /// Monitors commonly warn when a certificate has fewer than 30 days left.
 const MEMBER_DAYS: u16 = 90;
 /// A tool may keep one connection for years, and members would report its certificate as expiring.
 const TOOL_DAYS: u16 = 36_500;
-const DAY_SECONDS: u64 = 86_400;
+
+/// The Unix time at which a certificate was issued, if it was issued for this many days.
+fn issued_at(validity: Validity, days: u16) -> Option<i64> {
+    Some(validity.start + BACKDATING.whole_seconds())
+        .filter(|at| at + i64::from(days) * DAY_SECONDS == validity.end)
+}
+
+pub(crate) fn is_of_tool(validity: Validity) -> bool {
+    issued_at(validity, TOOL_DAYS).is_some()
+}
+
+/// The Unix times between which a member's clock stands, if it has just shown a certificate that it has issued itself.
+pub fn member_clock(chain: &Summary) -> Option<RangeInclusive<i64>> {
+    fingerprint_in(&chain.issuer.common_name)?;
+    let at = issued_at(Validity { start: *chain.validity.start(), end: *chain.validity.end() }, MEMBER_DAYS)?;
+    let midnight = at - at.rem_euclid(DAY_SECONDS);
+    Some(at..=midnight + DAY_SECONDS)
+}
 
 #[derive(Debug)]
 pub struct Identity {
@@ -59,7 +83,7 @@ impl Identity {
         self.keyring.refresh();
         Edition {
             generation: self.keyring.secrets().generation,
-            unix_day: UnixTime::now().as_secs() / DAY_SECONDS,
+            unix_day: UnixTime::now().as_secs() / DAY_SECONDS.unsigned_abs(),
         }
     }
 

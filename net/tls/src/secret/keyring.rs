@@ -24,6 +24,8 @@ pub struct Keyring {
     secrets: RwLock<Arc<Secrets>>,
     /// The error of the last read. The lock puts the reads in order.
     error: Mutex<Option<String>>,
+    /// The clients without a certificate. Nothing tells which secrets they trust.
+    pub uncertified: Clients,
 }
 
 /// One content of the file.
@@ -93,6 +95,7 @@ impl Keyring {
             is_followed: path.is_file(),
             secrets: RwLock::new(Arc::new(Secrets { generation: 0, entries })),
             error: Mutex::default(),
+            uncertified: Clients::default(),
         }))
     }
 

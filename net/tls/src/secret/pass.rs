@@ -5,7 +5,7 @@ use super::{
     clients::Counted,
     identity::Identity,
 };
-use crate::x509::Certificate;
+use crate::{Validity, x509::Certificate};
 use std::{
     sync::Arc,
     time::{Duration, Instant},
@@ -50,9 +50,14 @@ impl Pass {
         if let (Port::Client, Some(entry)) =
             (self.identity.port, self.identity.keyring.secrets().find(fingerprint))
         {
-            self._counted = Some(entry.clients.count((leaf.not_after.0, leaf.subject.common_name)));
+            self._counted = Some(entry.clients.count(Some((Validity::of(&leaf), leaf.subject.common_name))));
         }
         self.fingerprint = Some(fingerprint.to_owned());
+    }
+
+    /// Notes that the handshake has ended without a certificate of the client.
+    pub fn leave_uncertified(&mut self) {
+        self._counted = Some(self.identity.keyring.uncertified.count(None));
     }
 
     /// True if the client has no certificate, and now needs one. This is cheap enough for every read.

@@ -34,7 +34,8 @@ fn each_threshold_warns_once_until_the_pair_is_renewed() {
     for (path, content, days) in [(&pair.certificate, renewed, -1), (&pair.key, key + "\n", 365)] {
         fs::write(path, content).unwrap();
         assert_eq!(monitor.check(START_OF_2020 + 1), []);
-        assert_eq!(Vec::from_iter(monitor.days_left(START_OF_2020 + 1)), [(&*pair.certificate, days)]);
+        let left = monitor.time_left(START_OF_2020 + 1).map(|(path, left)| (path, left.days));
+        assert_eq!(Vec::from_iter(left), [(&*pair.certificate, days)]);
     }
 }
 

@@ -1,7 +1,7 @@
 //! Parses the YAML or JSON configuration file, whose keys are in the flag table's `yaml` column. Only types are checked
 //! here.
 //!
-//! Keys are case-insensitive, and unknown keys are ignored. Types and error texts follow etcd's Go structs: a duration
+//! Keys are case-insensitive, and unknown keys set nothing. Types and error texts follow etcd's Go structs: a duration
 //! is a number of nanoseconds, and a list of URLs is one comma-separated string.
 
 mod wrapped;
@@ -15,6 +15,7 @@ use super::{
 use crate::Invalid;
 use notation::{GoDuration, parse_urls};
 use serde_json::{Map, Number, Value as Json};
+use tls::secret::refuse_as_argument;
 
 /// Maximum size of a configuration file, in bytes. A longer file is refused.
 pub const BYTES_MAX: usize = 1 << 20;
@@ -150,10 +151,23 @@ impl Reader {
                     other => return Err(mismatch(&path, &kind_name(other), go_type)),
                 }
             } else if let Some(row) = table::rows().find(|row| row.yaml == Some(path.as_str())) {
+                refuse_as_argument(&json.to_string()).map_err(|error| format!("{path}: {error}"))?;
                 self.value(row, &path, json)?;
+            } else {
+                self.unknown(format!("{section}{key}"), json);
             }
         }
         Ok(())
+    }
+
+    fn unknown(&mut self, path: String, json: &Json) {
+        match json {
+            Json::Object(keys) => {
+                keys.iter().for_each(|(key, json)| self.unknown(format!("{path}.{key}"), json))
+            }
+            Json::Array(items) => items.iter().for_each(|json| self.unknown(path.clone(), json)),
+            _ => self.flags.unknown_keys.extend(refuse_as_argument(&path).is_ok().then_some(path)),
+        }
     }
 
     fn value(&mut self, row: &'static Row, path: &str, json: &Json) -> Result<(), String> {

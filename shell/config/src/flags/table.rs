@@ -97,7 +97,7 @@ impl Row {
     }
 
     /// True for a flag that etcd never had, whose errors need not have Go's wording.
-    pub(super) fn is_own(&self) -> bool {
+    pub(crate) fn is_own(&self) -> bool {
         self.name.starts_with("quorate-")
     }
 

@@ -89,7 +89,7 @@ fn run(
     // A failure means that the newcomer has ended.
     let send = move |input| _ = (sender.send(input), waker.wake());
     let from_source = send.clone();
-    let lookups = Lookups::start(auto, move |found| from_source(Input::Source(found)))?;
+    let lookups = Lookups::start(auto, &config.security, move |found| from_source(Input::Source(found)))?;
     let transport = Transport::start(
         peer::Config { mode: Mode::Newcomer, ..peers::transport_config(config, 0, 0, dialer.clone()) },
         std::mem::take(listeners),

@@ -9,6 +9,7 @@ use crate::{
     main_loop::defragment,
     os::{clock::Clock, init::Init, signals::Signals},
     peers::{self, Peers},
+    reports::certificates::Certificates,
     reports::{notices, slow::TurnTimer},
     start_error::StartError,
     tokens::tokens,
@@ -51,6 +52,7 @@ pub(super) fn start(
 ) -> Result<(Server, Shell), StartError> {
     let clock = Clock::start();
     let _watchdog = Init::from_environment().keep_alive()?;
+    credentials::refuse_unprotected(&config)?;
     let keyring = credentials::apply_secret(&mut config)?;
     let root_password = credentials::root_password(&config)?;
     discovery::prepare(&mut config)?;
@@ -62,7 +64,7 @@ pub(super) fn start(
     let limits = settings::limits(&config, connections_max, &budget);
     let gateway_limits = gateway::limits(&limits);
     let (mut rpc, clients) = listen(&config, limits)?;
-    let certificates = security::expiry_monitor(&members, &clients);
+    let certificates = Certificates::new(&config, security::expiry_monitor(&members, &clients), keyring);
     let disk = settings::disk(&config, failpoints::disk());
     let (opened, findings, remotes) = open(&mut config, start, &members.dialer, &disk, clock)?;
     let dropped_members = DroppedMembers::find(&opened);
@@ -97,7 +99,7 @@ pub(super) fn start(
     let extensive = config.observe.extensive_metrics;
     let metrics = Arc::new(Metrics::new(id, &config.features.gates, extensive));
     damage::recall_repair(&metrics);
-    let scraper = Scraper::start(metrics.clone(), certificates, keyring, clock, to_main.clone())?;
+    let scraper = Scraper::start(metrics.clone(), certificates, clock, to_main.clone())?;
     let profiler = Profiler::new(to_main);
     let shell = Shell {
         clients: shell::Clients::new(rpc, gateway, traces, audit),

@@ -41,9 +41,8 @@ fn no_leader_reason(report: &NoLeader) -> String {
     format!("{answering} of {voters} voters {answer}{silent}, {needed} {are} needed")
 }
 
-/// Updates the metric of days until each certificate expires, and logs the warnings that are due. Blocks while it reads
-/// the certificate files.
-pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64, metrics: &Metrics) {
+/// Logs the warnings that are due. Blocks while it reads the certificate files.
+pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64) {
     const RENEW: &str = "write a renewed certificate over the file, which needs no restart; \
                          with automatic TLS, delete the file and its key and restart";
     const REPLACE: &str = "write a current list, in PEM or DER, over the file";
@@ -68,9 +67,6 @@ pub fn certificates(monitor: &mut ExpiryMonitor, unix_seconds: i64, metrics: &Me
                 "certificate revocation list cannot be used; every certificate is refused"
             ),
         }
-    }
-    for (file, days) in monitor.days_left(unix_seconds) {
-        metrics.certificate_days_left.with([&file.to_string_lossy()]).set(days);
     }
 }
 

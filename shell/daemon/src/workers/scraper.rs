@@ -4,7 +4,7 @@
 
 use crate::{
     os::clock::Clock,
-    reports::advice,
+    reports::certificates::Certificates,
     web::http::{self, Headers},
     workers::stages::{Done, ResultSender},
 };
@@ -17,16 +17,8 @@ use std::{
         mpsc::{self, RecvTimeoutError},
     },
     thread,
-    time::Duration,
 };
 use telemetry::metrics::Metrics;
-use tls::{ExpiryMonitor, secret::Keyring};
-
-/// Certificates are checked at the start, for each scrape, and at least this often.
-const CERTIFICATE_INTERVAL: Duration = Duration::from_secs(60);
-/// A removed secret is noticed this soon, even without a new connection.
-const SECRET_INTERVAL: Duration = Duration::from_secs(1);
-const DAY_SECONDS: i64 = 86_400;
 
 #[derive(Debug)]
 struct Scrape {
@@ -43,8 +35,7 @@ pub struct Scraper {
 impl Scraper {
     pub fn start(
         metrics: Arc<Metrics>,
-        mut certificates: ExpiryMonitor,
-        keyring: Option<Arc<Keyring>>,
+        mut certificates: Certificates,
         clock: Clock,
         to_main: ResultSender,
     ) -> io::Result<Scraper> {
@@ -53,13 +44,8 @@ impl Scraper {
             .name("scrape".into())
             .spawn(move || {
                 link::lower_thread_priority();
-                let mut check_certificates = || {
-                    let now = (clock.unix_ms() / 1000) as i64;
-                    metrics.certificate_days_left.clear();
-                    advice::certificates(&mut certificates, now, &metrics);
-                    keyring.iter().for_each(|keyring| follow_secrets(keyring, now, &metrics));
-                };
-                let interval = if keyring.is_some() { SECRET_INTERVAL } else { CERTIFICATE_INTERVAL };
+                let interval = certificates.interval();
+                let mut check_certificates = || certificates.check((clock.unix_ms() / 1000) as i64, &metrics);
                 check_certificates();
                 loop {
                     let first = match queue.recv_timeout(interval) {
@@ -95,20 +81,6 @@ impl Scraper {
         let accepts_gzip = gzip::is_accepted(encodings.map(|(_, value)| &value[..]));
         // The result is ignored: the thread receives requests until this sender is dropped.
         let _ = self.requested.send(Scrape { call, headers, accepts_gzip });
-    }
-}
-
-fn follow_secrets(keyring: &Keyring, unix_seconds: i64, metrics: &Metrics) {
-    metrics.secret_file_unusable.with([]).set((!keyring.refresh()).into());
-    metrics.secret_signs.clear();
-    metrics.secret_client_connections.clear();
-    for (place, entry) in keyring.secrets().trusted().enumerate() {
-        metrics.secret_signs.with([&entry.fingerprint]).set((place == 0).into());
-        metrics.secret_client_connections.with([&entry.fingerprint]).set(entry.clients.connections() as i64);
-    }
-    if let Some((end, user)) = keyring.secrets().trusted().filter_map(|it| it.clients.first_expiry()).min() {
-        let days = (end - unix_seconds).div_euclid(DAY_SECONDS);
-        metrics.certificate_days_left.with([&format!("client:{user}")]).set(days);
     }
 }
 

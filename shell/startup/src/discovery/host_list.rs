@@ -21,14 +21,22 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Urls>, ListError> {
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
         let line = line.split('#').next().unwrap_or_default().trim();
         for entry in entries(&line.replace(QUOTES, "")) {
-            let (name, url) = parse_entry(entry).ok_or_else(|| ListError::Line {
-                number,
-                line: line.chars().take(QUOTED_CHARS_MAX).collect(),
-            })?;
+            let (name, url) =
+                parse_entry(entry).ok_or_else(|| ListError::Line { number, line: quoted(line) })?;
             hosts.entry(name.unwrap_or(&url).to_owned()).or_default().insert(url);
         }
     }
     Ok(hosts.into_values().map(Urls::from_iter).collect::<BTreeSet<_>>().into_iter().collect())
+}
+
+/// A line that looks like no address stays out of the log. The file may be that of a secret or a password by mistake.
+fn quoted(line: &str) -> String {
+    let has_port = line.split(':').skip(1).any(|rest| rest.starts_with(|it: char| it.is_ascii_digit()));
+    if (has_port || line.contains("://")) && tls::secret::refuse_as_argument(line).is_ok() {
+        line.chars().take(QUOTED_CHARS_MAX).collect()
+    } else {
+        "<hidden>".into()
+    }
 }
 
 /// Decodes UTF-8 or UTF-16. Without a byte order mark, the zero byte of the first character reveals UTF-16.
@@ -129,6 +137,9 @@ mod tests {
         ] {
             let error = parse(format!("a=http://a:1\r\n{line}\r\n").as_bytes()).expect_err(line).to_string();
             assert!(error.starts_with("line 2 ") && error.contains(line), "{error}");
+        }
+        for secret in [tls::secret::generate().unwrap(), "hunter2".into()] {
+            assert!(!parse(secret.as_bytes()).unwrap_err().to_string().contains(&secret));
         }
         let whole: Vec<u8> = "http://a:12".encode_utf16().flat_map(u16::to_le_bytes).collect();
         assert!(parse(&whole[..whole.len() - 1]).is_err());

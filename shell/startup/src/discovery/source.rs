@@ -4,7 +4,7 @@ use super::{command, host_list, list_error::ListError, size_file::SizeFile};
 use crate::discovery;
 use auto::{Addresses, Urls};
 use client::srv;
-use config::{Auto, PeerSource, bracketed};
+use config::{Auto, PeerSource, PlainPeer, Security, bracketed};
 use initial_cluster::InitialMembers;
 use notation::Url;
 use std::{
@@ -40,15 +40,26 @@ pub struct Lookups {
 
 impl Lookups {
     /// Starts the thread. It calls `deliver` with the result of each lookup, and with each new size.
-    pub fn start(auto: &Auto, mut deliver: impl FnMut(Found) + Send + 'static) -> io::Result<Lookups> {
+    pub fn start(
+        auto: &Auto,
+        security: &Security,
+        mut deliver: impl FnMut(Found) + Send + 'static,
+    ) -> io::Result<Lookups> {
         let (requests, inbox) = mpsc::sync_channel(1);
         let (source, mut size_file) = (auto.source.clone(), SizeFile::of(auto));
+        let (is_guarded, mut warned) = (security.guards_peers(), None);
         let serve = move || loop {
             if let Some(size) = size_file.as_mut().and_then(SizeFile::read_change) {
                 deliver(Found::Size(size));
             }
             match inbox.recv_timeout(SIZE_INTERVAL) {
-                Ok(()) => deliver(Found::Addresses(look_up(&source).map_err(|error| Arc::new(error) as _))),
+                Ok(()) => {
+                    let found = look_up(&source);
+                    if is_guarded && let Ok(hosts) = &found {
+                        warn_of_plain(hosts, &mut warned);
+                    }
+                    deliver(Found::Addresses(found.map_err(|error| Arc::new(error) as _)));
+                }
                 Err(RecvTimeoutError::Timeout) => {}
                 Err(RecvTimeoutError::Disconnected) => return,
             }
@@ -64,6 +75,15 @@ impl Lookups {
     pub fn request(&self) {
         _ = self.requests.try_send(());
     }
+}
+
+/// The list still counts, so that one old line does not keep a new host from joining.
+fn warn_of_plain(hosts: &[Urls], warned: &mut Option<PlainPeer>) {
+    let plain = PlainPeer::find(hosts.iter().flatten().cloned());
+    if let Some(error) = plain.as_ref().filter(|_| plain != *warned) {
+        log::warn!(error:%; "the list of hosts has an http URL");
+    }
+    *warned = plain;
 }
 
 /// A failed lookup, with the flag that names its source.

@@ -124,7 +124,7 @@ impl Feed {
         let create = request(RequestUnion::CreateRequest(create));
         let open = cluster.client.duplex(
             &method::WATCH,
-            CallOptions { deadline: None, require_leader: true },
+            CallOptions { require_leader: true, ..CallOptions::default() },
             create.clone(),
         );
         let (sender, mut receiver) =

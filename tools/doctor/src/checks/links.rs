@@ -66,9 +66,14 @@ pub fn causes(survey: &Survey, shell: &Shell, report: &mut Report) {
     }
 }
 
-/// True for a certificate that is not valid today.
+/// True for a certificate that is not valid today, or not by some host's clock.
 pub fn is_out_of_date(finding: &Finding) -> bool {
-    finding.id == "certificate-early" || finding.id == "certificate-expiry" && finding.figure < Some(0.0)
+    match finding.id {
+        "certificate-early" => true,
+        "certificate-expiry" => finding.figure < Some(0.0),
+        "wrong-clock" => finding.severity == Severity::Critical,
+        _ => false,
+    }
 }
 
 fn other_cluster(survey: &Survey, member: &Member) -> Option<Finding> {

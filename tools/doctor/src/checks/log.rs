@@ -6,6 +6,8 @@ use crate::{
     survey::{Answer, CallError, Member, Survey},
 };
 
+const LOG_IN: &str = "Give --user, or the certificate of a user.";
+
 /// The error of a member that was asked to put a request through the log, and has tried.
 fn failure(answer: &Answer) -> Option<&CallError> {
     answer.passage.as_ref()?.as_ref().err().filter(|error| !error.is_about_login())
@@ -22,6 +24,7 @@ pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
         return report.add(no_passage(survey, &failed));
     }
     report.pass("log", format!("a request went through the log on {}", names(passed)));
+    refusals(survey, report);
     for (member, error) in failed {
         if !report.names(&["member-cut-off", "member-repairing"], member) {
             let message = format!(
@@ -39,6 +42,35 @@ pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
     }
 }
 
+/// Reports the voters that turn the caller away, although another has accepted it.
+fn refusals(survey: &Survey, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        let Some(Err(error)) = &answer.passage else { continue };
+        if !error.is_about_login() || report.names(&["member-cut-off", "member-repairing"], member) {
+            continue;
+        }
+        let name = member.label();
+        let finding = if error.0.is_unknown_token() {
+            let advice = "Give all members the same --auth-token, with the same key, and check their clocks. A member that has \
+                          only just started may not know a simple token.";
+            Finding::new(
+                "token-refused",
+                Severity::Warning,
+                format!("{name} refuses a token that another member accepts"),
+            )
+            .fix([Step::note(advice)])
+        } else {
+            Finding::new(
+                "writes-unknown",
+                Severity::Warning,
+                format!("it is unknown whether writes succeed at {name}: {error}"),
+            )
+            .fix([Step::note(LOG_IN)])
+        };
+        report.add(finding.about([member]));
+    }
+}
+
 fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
     // A login goes through the log too.
     if let Some(error) = failed.first().map(|(_, error)| error.to_string()).or(survey.login_error.clone()) {
@@ -50,7 +82,7 @@ fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
             .fix([Step::note(advice)]);
     }
     let (reason, advice) = match survey.answering().find_map(|(_, it)| it.passage.as_ref()?.as_ref().err()) {
-        Some(refusal) => (refusal.to_string(), "Give --user, or the certificate of a user."),
+        Some(refusal) => (refusal.to_string(), LOG_IN),
         None => ("no voter answers".into(), "Add a voter's URL for gRPC to --endpoints."),
     };
     Finding::new(

@@ -72,7 +72,8 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
         (
             format!("{who} {}; client connections: {}", first.describe(), connections(&holders)),
             "If the old secret signs, issue the clients' files anew, and then swap the lines. If the new one signs, \
-             remove the old line once no client needs it (docs/secret.md).",
+             remove the old line once no client needs it. Clients with only a password need the new ca.crt too. Clients that \
+             are not connected now are not counted (docs/secret.md).",
         )
     } else {
         if unseen.is_empty() {
@@ -96,5 +97,12 @@ fn connections(holders: &[Holder]) -> String {
             samples.filter(|it| it.label("fingerprint") == *fingerprint).map(|it| it.value as u64).sum();
         format!("{sum} with {fingerprint}")
     };
-    holders[0].trusted.iter().map(count).collect::<Vec<_>>().join(", ")
+    let mut counts: Vec<String> = holders[0].trusted.iter().map(count).collect();
+    let uncertified = |it: &Holder| it.member.metrics()?.value("quorate_secret_uncertified_connections");
+    match holders.iter().map(uncertified).sum::<Option<f64>>() {
+        Some(0.0) => {}
+        Some(sum) => counts.push(format!("{sum} without a certificate, whose ca.crt cannot be checked")),
+        None => counts.push("an unknown number without a certificate".into()),
+    }
+    counts.join(", ")
 }

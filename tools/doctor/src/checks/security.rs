@@ -3,6 +3,7 @@
 use std::net::IpAddr;
 
 use client::endpoint::{Address, Endpoint};
+use tls::{TimeLeft, Validity, secret::member_clock};
 
 use crate::{
     report::{Finding, Report, Severity, Step},
@@ -10,21 +11,22 @@ use crate::{
     survey::{Member, Survey},
 };
 
-const DAY_SECONDS: i64 = 86_400;
-/// A certificate with fewer days left is a warning, and critical.
-const DAYS_LEFT: [i64; 2] = [30, 7];
+/// A certificate with fewer days left is critical, unless it is still fresh.
+const CRITICAL_DAYS: i64 = 7;
 
-/// Returns a finding if a certificate, which `subject` names, has too few whole days left.
-pub fn expiry(subject: &str, days: i64) -> Option<Finding> {
-    if days >= DAYS_LEFT[0] {
-        return None;
-    }
+/// Returns a finding if a certificate, which `subject` names, has too little time left.
+pub fn expiry(subject: &str, left: TimeLeft) -> Option<Finding> {
+    let days = left.is_short().then_some(left.days)?;
     let message = if days < 0 {
         format!("{subject} has expired")
     } else {
         format!("{subject} expires within {} day{}", days + 1, if days == 0 { "" } else { "s" })
     };
-    let finding = Finding::new("certificate-expiry", Severity::critical_if(days < DAYS_LEFT[1]), message);
+    let finding = Finding::new(
+        "certificate-expiry",
+        Severity::critical_if(days < CRITICAL_DAYS && left.is_overdue()),
+        message,
+    );
     Some(finding.figure(days as f64, "days"))
 }
 
@@ -34,18 +36,31 @@ fn renewal(files: &str) -> Step {
     ))
 }
 
-/// `file` is the label of the member's metric: a path, or `client:` and a user.
+/// `file` is the label of the member's metric: a path, or `client:` and a user. A client's finding is about no member,
+/// since it explains no member's failure.
 fn reported_expiry(member: &Member, file: &str, days: i64) -> Option<Finding> {
+    let percent =
+        member.metrics()?.samples("quorate_certificate_percent_left").find(|it| it.label("file") == file);
+    let left = TimeLeft { days, percent: percent.map_or(0, |it| it.value as i64) };
     let Some(user) = file.strip_prefix("client:") else {
         let path = terminal::name(file);
         return Some(
-            expiry(&format!("{}'s certificate {path}", member.label()), days)?.fix([renewal(&path)]),
+            expiry(&format!("{}'s certificate {path}", member.label()), left)?
+                .about([member])
+                .fix([renewal(&path)]),
         );
     };
     let client =
         if user.is_empty() { "a client".into() } else { format!("the user {}", terminal::name(user)) };
-    let advice = Step::note("Run `quorate secret issue` for it again, and restart it (docs/secret.md).");
-    Some(expiry(&format!("the certificate of {client} at {}", member.label()), days)?.fix([advice]))
+    let advice = Step::note(if super::secret::is_held_by(member) {
+        "Run `quorate secret issue` for it again, and restart it (docs/secret.md)."
+    } else {
+        "Give it a renewed certificate, and restart it."
+    });
+    let end = Step::note(
+        "This finding ends when it connects to that member with the new one, or has stayed away for 25 hours.",
+    );
+    Some(expiry(&format!("the certificate of {client} at {}", member.label()), left)?.fix([advice, end]))
 }
 
 pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
@@ -53,10 +68,11 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
         let name = member.label();
         let files: Vec<_> =
             member.metrics().into_iter().flat_map(|it| it.samples("quorate_certificate_days_left")).collect();
-        let mut findings: Vec<_> = files
+        files
             .iter()
             .filter_map(|it| reported_expiry(member, it.label("file"), it.value as i64))
-            .collect();
+            .for_each(|it| report.add(it));
+        let mut findings = Vec::new();
         for handshake in &member.handshakes {
             let subject = if member.id == 0 {
                 format!("the certificate at {name}")
@@ -66,6 +82,8 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
             let flag = if handshake.is_peer { "peer-cert-file" } else { "cert-file" };
             let file = member.flag(flag).map_or_else(|| format!("the file of its --{flag}"), terminal::name);
             match &handshake.outcome {
+                // The dates are those of the member's clock.
+                Ok(it) if member_clock(&it.chain).is_some() && report.names(&["wrong-clock"], member) => {}
                 Ok(it) if *it.chain.validity.start() > survey.now => {
                     let finding = Finding::new(
                         "certificate-early",
@@ -82,8 +100,11 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
                 // A member's own figures cover its ports, and name the files.
                 _ if !files.is_empty() => {}
                 Ok(it) => {
-                    let days = (it.chain.validity.end() - survey.now).div_euclid(DAY_SECONDS);
-                    findings.extend(expiry(&subject, days).map(|it| it.fix([renewal(&file)])));
+                    let validity =
+                        Validity { start: *it.chain.validity.start(), end: *it.chain.validity.end() };
+                    findings.extend(
+                        expiry(&subject, validity.left(survey.now)).map(|it| it.fix([renewal(&file)])),
+                    );
                 }
                 Err(error) if member.answer.is_some() => {
                     report.skip("certificates", Some(member), format!("{}: {error}", handshake.url))
@@ -104,11 +125,14 @@ pub fn certificates(survey: &Survey, _: &Shell, report: &mut Report) {
         }
         findings.into_iter().for_each(|finding| report.add(finding.about([member])));
     }
-    for (file, days) in &survey.own_certificates {
+}
+
+pub fn own_certificates(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (file, left) in &survey.own_certificates {
         let subject = format!("your certificate {}", terminal::name(file));
         // A bundle of CAs may hold an old one that nothing needs.
-        let matters = *days >= 0 || survey.answering().next().is_none();
-        expiry(&subject, *days).into_iter().for_each(|it| report.add_if(matters, it.fix([renewal("it")])));
+        let matters = left.days >= 0 || survey.answering().next().is_none();
+        expiry(&subject, *left).into_iter().for_each(|it| report.add_if(matters, it.fix([renewal("it")])));
     }
 }
 

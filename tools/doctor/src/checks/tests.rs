@@ -285,6 +285,7 @@ fn a_learner_is_left_alone_while_it_catches_up_or_is_managed() {
 
 fn handshake(days: i64, demands_certificate: bool) -> Vec<Handshake> {
     let outcome = Ok(Presented {
+        at: NOW,
         chain: tls::Summary {
             validity: 0..=NOW + days * 86_400,
             issuer: tls::Issuer::default(),
@@ -303,6 +304,19 @@ fn an_expired_certificate_comes_before_the_silence_that_it_causes() {
     survey.members[0].handshakes = handshake(-1, true);
     silence(&mut survey, 1);
     expect(&survey, &[("certificate-expiry", Critical), ("no-answer", Critical)]);
+}
+
+#[test]
+fn a_short_certificate_is_critical_only_late_in_its_life() {
+    for (percent, severity) in [(49, Warning), (24, Critical)] {
+        let mut survey = cluster(1);
+        let label = "{file=\"client:app\"}";
+        let text = format!(
+            "quorate_certificate_days_left{label} 0\nquorate_certificate_percent_left{label} {percent}"
+        );
+        set_metrics(&mut survey, &[1], &text);
+        has(&expect(&survey, &[("certificate-expiry", severity)]), "the user app at m1 expires within 1 day");
+    }
 }
 
 #[test]

@@ -53,12 +53,12 @@ fn settings(config: &Config) -> Settings {
     config.tls.as_ref().map(|tls| tls.connector.settings().clone()).unwrap_or_default()
 }
 
-/// Returns the caller's certificate files, and their whole days left.
-pub fn own_certificates(config: &Config, now: i64) -> Vec<(String, i64)> {
+/// Returns the caller's certificate files, and their time left.
+pub fn own_certificates(config: &Config, now: i64) -> Vec<(String, tls::TimeLeft)> {
     let Settings { certificate, ca_file, .. } = settings(config);
     let mut monitor = ExpiryMonitor::new([&Settings { certificate, ca_file, ..Settings::default() }]);
     monitor.check(now);
-    monitor.days_left(now).map(|(path, days)| (path.display().to_string(), days)).collect()
+    monitor.time_left(now).map(|(path, left)| (path.display().to_string(), left)).collect()
 }
 
 /// Shakes hands with one client URL and with each peer URL, as far as they use TLS.
@@ -103,9 +103,11 @@ async fn shake(endpoint: Endpoint, settings: Settings) -> Result<Presented, Hand
     };
     // In TLS 1.2, a server that refuses the caller's certificate fails the handshake after it has shown its own.
     match tls::Summary::of(session.peer_certificates().unwrap_or_default(), endpoint.host()) {
-        Some(chain) => {
-            Ok(Presented { chain, demands_certificate: watchful.is_asked.load(Ordering::Relaxed) })
-        }
+        Some(chain) => Ok(Presented {
+            at: jiff::Timestamp::now().as_second(),
+            chain,
+            demands_certificate: watchful.is_asked.load(Ordering::Relaxed),
+        }),
         None => Err(outcome.err().unwrap_or(Unfinished("the port shows no certificate".into()))),
     }
 }

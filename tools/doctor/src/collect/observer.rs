@@ -184,7 +184,12 @@ impl Observer {
             let call = CallOptions::with_timeout(self.options.timeout / 3);
             let has_notes = survey.members.iter().any(|member| member.is_quorate() == Some(true));
             let notes = async { if has_notes { witness.notes(call).await } else { None } };
-            let (notes, needs_user) = tokio::join!(notes, witness.needs_user(&self.probes.config, call));
+            // Go etcd logs a warning for each call whose certificate it ignores.
+            let is_logged = survey.members.iter().any(|member| member.is_quorate() == Some(false))
+                && self.config.tls.as_ref().is_some_and(|tls| tls.connector.settings().has_certificate());
+            let needs_user =
+                async { if is_logged { None } else { witness.needs_user(&self.probes.config, call).await } };
+            let (notes, needs_user) = tokio::join!(notes, needs_user);
             add_notes(survey, notes.unwrap_or_default());
             survey.needs_user = needs_user.or(self.last.needs_user);
         }

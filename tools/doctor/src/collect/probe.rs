@@ -14,6 +14,7 @@ use client::{
     metrics::{self, Metrics},
     probe::is_listening,
 };
+use jiff::Timestamp;
 use messages::{
     log::{Peer, Survivor},
     members::MemberNote,
@@ -70,6 +71,17 @@ struct RaftStatus {
 struct Progress {
     #[serde(rename = "match")]
     matched: u64,
+}
+
+fn parse<T: DeserializeOwned>(path: &str, page: &http::Page) -> Result<T, Error> {
+    serde_json::from_str(&page.body)
+        .map_err(|_| Error::Plain(format!("{path} is not etcd's (status {})", page.status)))
+}
+
+/// The seconds by which a page's date lies after the present, or before `asked`, the time of its request.
+fn clock_lead(page: &http::Page, asked: Timestamp) -> Option<i64> {
+    let date = Timestamp::try_from(page.date?).ok()?;
+    Some(date.as_second() - date.max(asked).min(Timestamp::now()).as_second())
 }
 
 fn reason(error: Error) -> String {
@@ -210,9 +222,7 @@ impl Probe {
     }
 
     async fn json<T: DeserializeOwned>(&self, path: &str, call: CallOptions) -> Result<T, Error> {
-        let page = self.page(path, call).await?;
-        serde_json::from_str(&page.body)
-            .map_err(|_| Error::Plain(format!("{path} is not etcd's (status {})", page.status)))
+        parse(path, &self.page(path, call).await?)
     }
 
     /// Runs a call. A call waits for a connection until its deadline, so `failed`, an HTTP request beside it, ends the
@@ -268,7 +278,10 @@ impl Probe {
     }
 
     async fn variables(&self, call: CallOptions) -> Result<Variables, Error> {
-        let page: VariablesPage = self.json("/debug/vars", call).await?;
+        let (path, asked) = ("/debug/vars", Timestamp::now());
+        let page = self.page(path, call).await?;
+        let clock_lead = clock_lead(&page, asked).unwrap_or(0);
+        let page: VariablesPage = parse(path, &page)?;
         let backlogs = page.raft.iter().flat_map(|raft| {
             raft.progress.iter().filter_map(|(id, progress)| {
                 Some((u64::from_str_radix(id, 16).ok()?, raft.commit.saturating_sub(progress.matched)))
@@ -276,6 +289,7 @@ impl Probe {
         });
         Ok(Variables {
             member_id: page.raft.as_ref().and_then(|raft| u64::from_str_radix(&raft.id, 16).ok()),
+            clock_lead,
             backlogs: backlogs.collect(),
             arguments: Arguments(page.cmdline.into_iter().skip(1).collect()),
         })
@@ -333,8 +347,9 @@ impl Probe {
         self.json(messages::members::PATH, call).await.ok()
     }
 
-    /// Counts one key without a token. A serializable read needs no leader.
+    /// Counts one key as nobody. A serializable read needs no leader.
     pub async fn needs_user(&self, config: &Config, call: CallOptions) -> Option<bool> {
+        let call = CallOptions { ignores_certificate: true, ..call };
         let config =
             Config { endpoints: vec![self.endpoint.clone()], login: Login::Anonymous, ..config.clone() };
         let request = pb::RangeRequest {

@@ -25,6 +25,10 @@ fn a_green_report_shows_its_evidence() {
 #[test]
 fn a_request_must_go_through_the_log() {
     let mut survey = cluster(3);
+    fail(&mut survey, &[3], &Error::of(EtcdError::InvalidToken));
+    has(&expect(&survey, &[("token-refused", Warning)]), "m3 refuses");
+    fail(&mut survey, &[3], &Error::of(EtcdError::OldAuthRevision));
+    expect(&survey, &[("writes-unknown", Warning)]);
     fail(&mut survey, &[3], &Error::DeadlineExceeded);
     has(&expect(&survey, &[("member-stalled", Critical)]), "m3 answers, but");
     fail(&mut survey, &[1, 2], &Error::DeadlineExceeded);
