@@ -212,6 +212,7 @@ const LAYERS: &[Layer] = &[
         &["follow", "cobra", "terminal", "mvcc", "backend", "bolt", "disk", "proto", "notation"],
     ),
     layer("top", "tools/top", &["ctl", "client", "cobra", "terminal", "proto", "notation", "messages"]),
+    layer("pod", "tools/pod", &["follow", "tls", "cobra", "terminal", "notation"]),
     layer("kube", "tools/kube", &[]),
     layer(
         "keys",
@@ -244,7 +245,7 @@ const LAYERS: &[Layer] = &[
         "tools/toolbox",
         &[
             "demo", "console", "doctor", "top", "keys", "backup", "restore", "trial", "salvage", "secret",
-            "daemon", "config", "proxy", "ctl", "utl", "cobra", "state",
+            "pod", "daemon", "config", "proxy", "ctl", "utl", "cobra", "state",
         ],
     ),
     layer("etcd", "bin/etcd", &["daemon", "allocator"]),

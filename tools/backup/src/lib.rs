@@ -19,6 +19,7 @@ mod commands;
 mod error;
 pub mod flags;
 mod format;
+pub mod hosts;
 mod inventory;
 mod label;
 mod location;

@@ -35,6 +35,8 @@ pub enum Error {
     /// The state machine itself has failed, and not the disk.
     #[error("cannot replay the log: {0}")]
     Unapplied(state::Error),
+    #[error("cannot use --password-file: {0}")]
+    PasswordFile(String),
     #[error("interrupted")]
     Interrupted,
 }

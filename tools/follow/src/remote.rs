@@ -5,11 +5,12 @@
 mod peers;
 
 use std::{
+    path::PathBuf,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
 
-use client::{CallOptions, Client, Code, Config, ServerStream, http, method};
+use client::{CallOptions, Client, Code, Config, Login, ServerStream, http, method};
 use ctl::Session;
 use jiff::Timestamp;
 use messages::log::Survivor;
@@ -17,7 +18,7 @@ use proto::etcdserverpb as pb;
 use state::{ApplyChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
 
-use crate::{Error, Hash, Log, Member, Probe, Sink, Witness, error::explained};
+use crate::{Error, Hash, Log, Member, Probe, Sink, Witness, error::explained, read_password};
 
 /// The longest wait for a piece of a snapshot. The member sends without a pause.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -29,6 +30,7 @@ const PROBED_KEY: &str = "health";
 
 pub struct Remote {
     session: Session,
+    password_file: Option<PathBuf>,
     log: Log,
     runtime: Handle,
     client: Mutex<Option<Client>>,
@@ -41,11 +43,26 @@ impl Remote {
     pub fn new(session: Session, log: Log) -> Remote {
         Remote {
             session,
+            password_file: None,
             log,
             runtime: Handle::current(),
             client: Mutex::new(None),
             reported_checks: Mutex::new(None),
         }
+    }
+
+    /// Makes each new connection log in with the password that the file has then.
+    #[must_use]
+    pub fn with_password_file(self, password_file: Option<PathBuf>) -> Remote {
+        Remote { password_file, ..self }
+    }
+
+    fn login(&self) -> Result<Login, Error> {
+        let mut login = self.session.config.login.clone();
+        if let (Login::Password { password, .. }, Some(path)) = (&mut login, &self.password_file) {
+            *password = read_password(path)?;
+        }
+        Ok(login)
     }
 
     fn remember(&self, client: Option<Client>) {
@@ -62,7 +79,7 @@ impl Remote {
             vec![id.as_ref().map_or_else(ToString::to_string, |id| format!("the log is of member {id:x}"))];
         let mut answers = 0;
         for endpoint in &self.session.config.endpoints {
-            match self.connect(endpoint).await {
+            match self.connect(endpoint, self.login()?).await {
                 Ok((client, found)) if id.as_ref().is_ok_and(|id| *id == found) => {
                     self.remember(Some(client.clone()));
                     return Ok(client);
@@ -86,8 +103,8 @@ impl Remote {
     }
 
     /// Returns a client of `endpoint`, and the ID of the member there.
-    async fn connect(&self, endpoint: &str) -> Result<(Client, u64), client::Error> {
-        let config = Config { logger: ctl::SILENT_LOGGER, ..self.session.config_for(endpoint) };
+    async fn connect(&self, endpoint: &str, login: Login) -> Result<(Client, u64), client::Error> {
+        let config = Config { login, logger: ctl::SILENT_LOGGER, ..self.session.config_for(endpoint) };
         let call = CallOptions::with_timeout(config.dial_timeout);
         let client = Client::connect(config).await?;
         let status = client.call(&method::STATUS, call, pb::StatusRequest {}).await?;
@@ -145,6 +162,10 @@ impl Member for Remote {
             let before = self.status(&client).await?;
             let read = pb::RangeRequest { key: PROBED_KEY.into(), count_only: true, ..Default::default() };
             let read = client.call(&method::RANGE, self.session.call(), read).await;
+            // Older releases give their status to anyone, so only this call notices a changed password.
+            if read.as_ref().is_err_and(client::Error::is_login_refused) {
+                self.remember(None);
+            }
             let revision = read.map_err(refused("a linearizable read"))?.header.unwrap_or_default().revision;
             let after = self.status(&client).await?;
             let applied = |status: &pb::StatusResponse| (status.raft_applied_index, status.raft_term);

@@ -2,10 +2,13 @@
 
 use std::time::Duration;
 
-use backup::flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
+use backup::{
+    flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
+    hosts::HOSTS,
+};
 use cobra::{
     exit::{self, Outcome},
-    flag::{Flag, Kind, Values},
+    flag::{Flag, Flags, Kind, Values},
     parse::Arg,
     resolve::Invocation,
     spec::{Command, Positional},
@@ -17,7 +20,7 @@ use crate::{
     dialogue::bad_args,
     first::{self, OF_BACKUP},
     host::Host,
-    join,
+    join, unattended,
 };
 
 pub static COMMAND: Command<()> = Command {
@@ -26,7 +29,9 @@ pub static COMMAND: Command<()> = Command {
     long: "Compares the sources, the data in DIR and the members that still run, and makes the newest intact one a member of a\n\
            new cluster. It asks first, keeps the old data aside, and prints the next steps. It can be run again after a failure.\n\n\
            A source is a continuous backup, a snapshot, a database file, or the data directory of a stopped member.\n\
-           The member's settings come from the flags, from --config-file or ETCD_* variables, or from the old data.\n",
+           The member's settings come from the flags, from --config-file or ETCD_* variables, or from the old data.\n\n\
+           With --once, it runs before each start of a member under auto, and asks nothing. The host in --on waits until each of\n\
+           --hosts answers or is named as lost. It restores only if the majority is lost, and otherwise succeeds without a change.\n",
     example: "  quorate restore --data-dir /var/lib/etcd/default --from s3://backups/etcd --identity backup.key\n  \
               quorate restore --data-dir /var/lib/etcd/default --join --endpoints 10.0.0.1:2379",
     flags: &[
@@ -60,11 +65,38 @@ pub static COMMAND: Command<()> = Command {
             "go on beside unknown processes at the old peer URLs; with --join, set newer data aside",
         ),
         WORK_DIR,
+        Flag::string(
+            "once",
+            "",
+            "run unattended, unless this file exists; create it when the request is settled",
+        ),
+        Flag::string("on", "", "with --once: the name of the only host that restores"),
+        Flag { usage: "with --once: all hosts, as NAME=URL of their --listen-metrics-urls", ..HOSTS },
+        Flag::new(
+            "lost",
+            Kind::Strings,
+            "",
+            "with --once: hosts that are gone for good, and need not answer",
+        ),
+        Flag::new("survivor", Kind::Strings, "", "with --once: stopped survivors, as NAME=TERM:INDEX"),
     ],
     action: Some(()),
     positional: Positional::Exactly(0),
     ..Command::NONE
 };
+
+/// Refuses the flags that would have no effect, with `--once` or without it.
+fn check_mode(flags: &Flags) -> Outcome {
+    let (idle, complaint): (&[&str], _) = if flags.changed("once") {
+        (&["join", "dry-run", "force", "endpoints"], "cannot be combined with")
+    } else {
+        (&["on", HOSTS.name, "lost", "survivor"], "needs")
+    };
+    match idle.iter().find(|name| flags.changed(name)) {
+        Some(name) => Err(bad_args(format!("--{name} {complaint} --once"))),
+        None => Ok(()),
+    }
+}
 
 /// # Errors
 /// The command refuses, or fails.
@@ -81,6 +113,7 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             "--join takes the data of the cluster at --endpoints, and has no use for --{name}"
         )));
     }
+    check_mode(&flags)?;
     let host = Host::from_settings(&flags)?;
     // Every step survives a kill, so a signal ends the command at once.
     follow::run_blocking(Duration::ZERO, move |interrupt| {
@@ -89,6 +122,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         }
         if flags.bool("join") {
             join::run(host, &flags, &session)
+        } else if flags.changed("once") {
+            unattended::run(&host, &flags, &session, &interrupt)
         } else {
             first::run(host, &flags, &session, &interrupt)
         }

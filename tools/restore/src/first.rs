@@ -29,19 +29,22 @@ pub const OF_BACKUP: [&str; 6] =
     [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
 
 pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
-    let target = backup::target(flags)?;
-    let is_earlier = target != Target::Latest;
-    let mut sources = read_sources(&host, target, flags, session, interrupt)?;
+    kinds_of_from(flags)?;
+    // The quick refusals come before any download. The default endpoint may belong to another cluster.
+    let mut sources = vec![Source::directory(&host.directory, Kind::Own)?];
+    if flags.changed("endpoints") || flags.changed("discovery-srv") {
+        for endpoint in &session.config.endpoints {
+            running::ask(endpoint, &mut sources, session)?;
+        }
+    }
+    sources.extend(read_from(&host, flags, interrupt)?);
     running::find(&mut sources, flags.bool("force"), session)?;
-    let named = named(&sources, is_earlier, flags)?;
-    let choice = named.map_or_else(|| choice::newest(&sources, is_earlier), Ok);
-    write_line(&report::table(&sources, choice.ok()))?;
-    let at = choice.map_err(|doubt| refused(report::doubt(doubt, &sources)))?;
+    let at = choose(&sources, flags)?;
 
     let chosen = &sources[at];
     let facts = chosen.facts.clone().expect("it is usable");
     let is_in_place = matches!(chosen.kind, Kind::Own | Kind::Running);
-    running::check_minority(&sources, &facts, is_in_place && named.is_none())?;
+    running::check_minority(&sources, &facts, is_in_place && !flags.changed("use"))?;
     if chosen.kind == Kind::Running {
         return Err(refused(report::elsewhere(&facts, flags)));
     }
@@ -58,30 +61,26 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interru
     if !flags.bool("yes") {
         check_again(&mut sources, flags, session)?;
     }
-    write(&host, sources, at, is_earlier)?;
+    write(&host, sources, at, flags)?;
     write_line(&next_steps)
 }
 
-fn read_sources(
-    host: &Host,
-    target: Target,
-    flags: &Flags,
-    session: &Session,
-    interrupt: &Interrupt,
-) -> Result<Vec<Source>, Failure> {
-    let names = flags.strings("from");
-    let kinds = names.iter().map(|name| Kind::of(name)).collect::<Result<Vec<_>, _>>()?;
-    if let Some(flag) = OF_BACKUP.iter().find(|flag| flags.changed(flag) && !kinds.contains(&Kind::Backup)) {
-        return Err(bad_args(format!("--{flag} needs a continuous backup in --from")));
+/// Classifies the values of `--from`, and checks the flags that depend on them.
+fn kinds_of_from(flags: &Flags) -> Result<Vec<Kind>, Failure> {
+    backup::target(flags)?;
+    let kinds = flags.strings("from").iter().map(|name| Kind::of(name)).collect::<Result<Vec<_>, _>>()?;
+    match OF_BACKUP.iter().find(|flag| flags.changed(flag) && !kinds.contains(&Kind::Backup)) {
+        Some(flag) => Err(bad_args(format!("--{flag} needs a continuous backup in --from"))),
+        None => Ok(kinds),
     }
-    // The quick refusals come before any download. The default endpoint may belong to another cluster.
-    let mut sources = vec![Source::directory(&host.directory, Kind::Own)?];
-    if flags.changed("endpoints") || flags.changed("discovery-srv") {
-        for endpoint in &session.config.endpoints {
-            running::ask(endpoint, &mut sources, session)?;
-        }
-    }
-    for (name, kind) in names.iter().zip(kinds).filter(|(name, _)| **name != host.directory.data) {
+}
+
+/// Reads the sources in `--from`.
+pub fn read_from(host: &Host, flags: &Flags, interrupt: &Interrupt) -> Result<Vec<Source>, Failure> {
+    let target = backup::target(flags)?;
+    let given = flags.strings("from").iter().zip(kinds_of_from(flags)?);
+    let mut sources = Vec::new();
+    for (name, kind) in given.filter(|(name, _)| **name != host.directory.data) {
         complain!("Reading {} ...", argument(name));
         sources.push(match kind {
             Kind::File => Source::file(name, &follow::flags::work_dir(flags)?)?,
@@ -94,6 +93,14 @@ fn read_sources(
         });
     }
     Ok(sources)
+}
+
+/// Prints the sources, and returns the position of the one to restore.
+pub fn choose(sources: &[Source], flags: &Flags) -> Result<usize, Failure> {
+    let is_earlier = backup::target(flags)? != Target::Latest;
+    let choice = named(sources, is_earlier, flags)?.map_or_else(|| choice::newest(sources, is_earlier), Ok);
+    write_line(&report::table(sources, choice.ok()))?;
+    choice.map_err(|doubt| refused(report::doubt(doubt, sources)))
 }
 
 /// The position of the source in `--use`.
@@ -123,7 +130,8 @@ fn check_again(sources: &mut Vec<Source>, flags: &Flags, session: &Session) -> O
     }
 }
 
-fn write(host: &Host, mut sources: Vec<Source>, at: usize, is_earlier: bool) -> Outcome {
+pub fn write(host: &Host, mut sources: Vec<Source>, at: usize, flags: &Flags) -> Outcome {
+    let is_earlier = backup::target(flags)? != Target::Latest;
     let chosen = &sources[at];
     // The chosen source comes first.
     let related =

@@ -5,6 +5,7 @@
 //!
 //! On the first host, `first` reads each `source`, asks who is still `running`, makes the `choice`, and prints the `report`.
 //! On the other hosts, `join` takes the data of the restored cluster. `host` is this host's member and its directory.
+//! `unattended` takes the first host's steps before a member's start, where nobody answers a question.
 
 mod choice;
 mod command;
@@ -15,5 +16,6 @@ mod join;
 mod report;
 mod running;
 mod source;
+mod unattended;
 
 pub use command::{COMMAND, run};

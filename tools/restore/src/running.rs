@@ -37,7 +37,7 @@ pub fn ask(endpoint: &str, sources: &mut Vec<Source>, session: &Session) -> Outc
             name(endpoint)
         )));
     };
-    if survivor.leader != 0 && is_voter(&survivor, survivor.member_id) {
+    if has_leader(&survivor) {
         return Err(has_quorum(endpoint));
     }
     if !runs(survivor.member_id, sources) {
@@ -54,6 +54,10 @@ fn has_quorum(endpoint: &str) -> Failure {
          the cluster's data, stop all members first. If members have only just failed, try again in a few seconds.",
         name(endpoint)
     ))
+}
+
+pub fn has_leader(survivor: &Survivor) -> bool {
+    survivor.leader != 0 && is_voter(survivor, survivor.member_id)
 }
 
 fn is_voter(facts: &Survivor, id: u64) -> bool {
@@ -124,15 +128,19 @@ pub fn find(sources: &mut Vec<Source>, is_forced: bool, session: &Session) -> Ou
     }))
 }
 
-/// Fails if the members that are in place form a majority. This host's own counts if `is_own_enough`.
-pub fn check_minority(sources: &[Source], cluster: &Survivor, is_own_enough: bool) -> Outcome {
-    let is_in_place = |source: &&Source| match source.kind {
+/// The members that run, or need only a start. This host's own counts if `is_own_enough`.
+pub fn in_place(sources: &[Source], is_own_enough: bool) -> impl Iterator<Item = &Survivor> {
+    let is_in_place = move |source: &&Source| match source.kind {
         Kind::Running => true,
         Kind::Own => is_own_enough && source.damage.is_none() && !source.is_unstarted && !source.is_blank(),
         _ => false,
     };
-    let in_place = sources.iter().filter(is_in_place).flat_map(|source| &source.facts);
-    let count = in_place.filter(|facts| is_voter(cluster, facts.member_id)).count();
+    sources.iter().filter(is_in_place).flat_map(|source| &source.facts)
+}
+
+/// Fails if the members that are [`in_place`] form a majority.
+pub fn check_minority(sources: &[Source], cluster: &Survivor, is_own_enough: bool) -> Outcome {
+    let count = in_place(sources, is_own_enough).filter(|facts| is_voter(cluster, facts.member_id)).count();
     let voters = cluster.members.iter().filter(|peer| peer.is_voter).count();
     if 2 * count <= voters {
         return Ok(());

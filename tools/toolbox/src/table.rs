@@ -26,6 +26,7 @@ pub fn tools() -> Vec<Tool> {
         Tool::standalone(&utl::quorate::VERIFY, utl::run),
         Tool::standalone(&salvage::COMMAND, salvage::run),
         Tool::standalone(&secret::COMMAND, secret::run),
+        Tool::standalone(&pod::COMMAND, pod::run),
         Tool::client(&doctor::COMMAND, doctor::run),
         Tool::client(&console::COMMAND, console::run),
         Tool::standalone(&demo::COMMAND, demo::run),

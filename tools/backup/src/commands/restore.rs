@@ -6,7 +6,7 @@ use cobra::{
     exit::{self, Failure, Outcome, write_out},
     flag::Flags,
 };
-use follow::{Interrupt, Scratch};
+use follow::{Interrupt, Replica, Scratch};
 use jiff::Timestamp;
 use notation::os_error;
 use terminal::argument;
@@ -15,7 +15,7 @@ use crate::{
     candidate::age,
     catalog::Target,
     error::Error,
-    flags::{CHAIN, FROM},
+    flags::{CHAIN, FROM, TO_REVISION, TO_TIME},
     moment::show,
     replay::Replayed,
     source::{REVISION_MARGIN, Rebuilt, Source, Wanted, target},
@@ -82,6 +82,26 @@ pub fn restore(
     let snapshot = replica.into_labeled_snapshot(label).map_err(Error::from)?;
     interrupt.check().map_err(Error::from)?;
     Ok(Restored { snapshot, report, voters, bump: ahead.saturating_add(REVISION_MARGIN) })
+}
+
+/// Like [`restore`], if `--from` names a snapshot or a database.
+pub fn restore_file(flags: &Flags, dir: &Path, output: &str) -> Result<Restored, Failure> {
+    let file = flags.string(FROM.name);
+    let of_backup = [TO_TIME.name, TO_REVISION.name, CHAIN.name, "skip-hash-check"];
+    if let Some(name) = of_backup.iter().find(|name| flags.changed(name)) {
+        return Err(Failure::new(exit::BAD_ARGS, format!("--{name} needs a continuous backup in --from")));
+    }
+    let replica =
+        Scratch::new(dir).and_then(|copy| Replica::open_file(Path::new(file), copy)).map_err(Error::from)?;
+    let report = format!(
+        "Restored revision {}, from {}, to {}.\nKeys: {}.\n",
+        replica.revision(),
+        argument(file),
+        argument(output),
+        replica.state().mvcc().keys_of_clients()
+    );
+    let snapshot = replica.into_snapshot().map_err(Error::from)?;
+    Ok(Restored { snapshot, report, voters: Vec::new(), bump: REVISION_MARGIN })
 }
 
 /// `voters` has the name and a peer URL of each.

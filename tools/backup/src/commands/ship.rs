@@ -83,7 +83,7 @@ pub fn run(run: &Invocation, interrupt: &Interrupt) -> Outcome {
 
 /// A mistake in the settings is an error, but a store or a member that is only away is not.
 fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Failure> {
-    let session = Session::open(&mut run)?;
+    let (session, password_file) = open_session(&mut run)?;
     let flags = &run.flags;
     follow::flags::check_data_dir(flags)?;
     let (log, settings) = (follow::flags::log(flags), settings(flags)?);
@@ -96,7 +96,7 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
         process.has_store = true;
     }
     let host = Box::new(Machine::new(flags, &settings, process.started));
-    let member = Box::new(Remote::new(session, log.clone()));
+    let member = Box::new(Remote::new(session, log.clone()).with_password_file(password_file));
     let cx = Context { host, member, log, archive, settings, reports: process.reports.clone() };
     if !cx.settings.is_write_only
         && let Err(error) = cx.archive.chains().and_then(|chains| cx.check_key(&chains))
@@ -108,6 +108,26 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
     let (is_encrypted, verifies) = (cx.archive.keys.id().is_some(), cx.settings.verifies);
     log::info!(target: LOGGER, to = flags.string("to"), encrypted = is_encrypted, verifies; "started the backup");
     Ok(Arc::new(cx))
+}
+
+/// Also returns the path in `--password-file`.
+fn open_session(run: &mut Invocation) -> Result<(Session, Option<PathBuf>), Failure> {
+    if !run.flags.changed("password-file") {
+        return Ok((Session::open(run)?, None));
+    }
+    if run.flags.changed("password") || std::env::var_os("ETCDCTL_PASSWORD").is_some() {
+        return Err(bad_args("--password-file excludes --password and ETCDCTL_PASSWORD"));
+    }
+    let path = PathBuf::from(run.flags.string("password-file"));
+    let password = follow::read_password(&path).map_err(exit::with(exit::BAD_ARGS))?;
+    // Without this flag, the session would prompt for the password.
+    let flag = run.flags.lookup("password").expect("it is a connection flag");
+    run.flags.set(flag, &password).map_err(bad_args)?;
+    let session = Session::open(run)?;
+    match &session.config.login {
+        client::Login::Password { .. } => Ok((session, Some(path))),
+        _ => Err(bad_args("--password-file needs --user")),
+    }
 }
 
 /// Returns after a signal, or when the writer is stuck.

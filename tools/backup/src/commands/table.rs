@@ -6,7 +6,10 @@ use cobra::{
 };
 use follow::flags::{DATA_DIR, WAL_DIR, WORK_DIR};
 
-use crate::flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
+use crate::{
+    flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
+    hosts::HOSTS,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -60,6 +63,11 @@ const RUN: Command = Command {
             KEEP_FOR,
             KEEP_CHAINS,
             Flag::bool("write-only", "never list, read or delete; every host then writes its own chains"),
+            Flag::string(
+                "password-file",
+                "",
+                "file with the password of --user; a changed password needs no restart",
+            ),
             Flag::bool("keep-trying", "never exit; open the member and the store again instead"),
             Flag::string("listen-metrics", "", "serve /metrics at this address, such as 127.0.0.1:2382"),
         ],
@@ -90,7 +98,8 @@ const RESTORE: Command = Command {
 
 const SEED: Command = Command {
     long: "Run this before the member, on every host under auto. The last of --hosts waits until all others run without data,\n\
-           and then restores the backup into its data directory. If any host has data, nothing is restored.\n",
+           and then restores the backup into its data directory. If any host has data, nothing is restored.\n\
+           --from may also name a snapshot file.\n",
     ..leaf(
         "seed --from URL --data-dir DIR --name NAME --peer-url URL --hosts NAME=URL,... [options]",
         "Restores a cluster under auto if all its hosts are empty",
@@ -99,13 +108,7 @@ const SEED: Command = Command {
             Flag::string("data-dir", "", "this host's data directory, which also holds its log").required(),
             Flag::string("name", "", "this host's name").required(),
             Flag::string("peer-url", "", "this host's advertised peer URL").required(),
-            Flag::new(
-                "hosts",
-                Kind::Strings,
-                "",
-                "all hosts, each with the http URL of its --listen-metrics-urls",
-            )
-            .required(),
+            HOSTS.required(),
             TO_TIME,
             TO_REVISION,
             IDENTITY,

@@ -1,0 +1,75 @@
+//! The other hosts under `auto`, as a command that runs before the member's start asks them.
+
+use std::time::Duration;
+
+use client::{CallOptions, Client, Config, metrics};
+use cobra::{
+    exit::{self, Failure},
+    flag::{Flag, Flags, Kind},
+};
+use notation::Url;
+
+/// Limits one question to a host, which is asked again after a pause.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+pub const HOSTS: Flag =
+    Flag::new("hosts", Kind::Strings, "", "all hosts, each with the http URL of its --listen-metrics-urls");
+
+pub struct ListedHost<'a> {
+    pub name: &'a str,
+    pub metrics_url: Url,
+}
+
+pub enum HostState {
+    Member,
+    /// The member waits for a repair.
+    Damaged,
+    Empty,
+    /// The host answers, but its answer proves nothing, for this reason.
+    Unclear(&'static str),
+    /// The request has failed with this error.
+    Silent(String),
+}
+
+impl<'a> ListedHost<'a> {
+    /// # Errors
+    /// An entry of `--hosts` is invalid, or `own_name` is not listed once.
+    pub fn all(flags: &'a Flags, own_name: &str) -> Result<Vec<ListedHost<'a>>, Failure> {
+        let parse = |text: &'a String| {
+            ListedHost::parse(text)
+                .ok_or_else(|| format!("--hosts: expected NAME=http://HOST:PORT, found {text:?}"))
+        };
+        let hosts: Result<Vec<_>, _> = flags.strings(HOSTS.name).iter().map(parse).collect();
+        let hosts = hosts.map_err(exit::with(exit::BAD_ARGS))?;
+        if hosts.iter().filter(|host| host.name == own_name).count() != 1 {
+            return Err(Failure::new(exit::BAD_ARGS, format!("--hosts must list {own_name:?} once")));
+        }
+        Ok(hosts)
+    }
+
+    fn parse(text: &'a str) -> Option<ListedHost<'a>> {
+        let (name, url) = text.split_once('=')?;
+        let metrics_url = Url::parse(url).ok().filter(|url| !url.scheme().is_tls())?;
+        Some(ListedHost { name, metrics_url })
+    }
+
+    pub async fn state(&self) -> HostState {
+        let url = self.metrics_url.as_str();
+        let fetch = async {
+            let client =
+                Client::connect(Config { endpoints: vec![url.to_owned()], ..Config::default() }).await?;
+            metrics::fetch(&client, url, CallOptions::with_timeout(REQUEST_TIMEOUT)).await
+        };
+        let metrics = match fetch.await {
+            Ok(metrics) => metrics,
+            Err(error) => return HostState::Silent(error.to_string()),
+        };
+        match metrics.raised("quorate_auto_waiting").next().map(|sample| sample.label("for")) {
+            _ if metrics.raised("quorate_member_repairing").next().is_some() => HostState::Damaged,
+            _ if metrics.member_id().is_some() => HostState::Member,
+            Some("spare" | "admission") => HostState::Unclear("it has found a running cluster"),
+            Some(_) => HostState::Empty,
+            None => HostState::Unclear("it is no host under auto"),
+        }
+    }
+}

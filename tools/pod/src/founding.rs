@@ -1,0 +1,41 @@
+//! `pod end-founding`: records outside the volumes that the cluster has run. Repeating it does no harm.
+
+use std::{thread, time::Duration};
+
+use cobra::{
+    complain,
+    exit::{self, Outcome, write_line},
+    flag::Flags,
+};
+use serde_json::json;
+
+use crate::api::Api;
+
+/// The pause between two requests. For this long after its first run, a cluster could be founded again.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+pub fn end(flags: &Flags) -> Outcome {
+    let api = Api::of_pod().map_err(exit::with(exit::ERROR))?;
+    retry(|| {
+        let set = api.stateful_set(flags.string("stateful-set"))?;
+        match set["status"]["readyReplicas"].as_u64().unwrap_or(0) {
+            ready if ready >= flags.uint("ready") => Ok(()),
+            ready => Err(format!("{ready} pods are ready")),
+        }
+    });
+    let patch = json!({ "data": { "ETCD_QUORATE_FOUNDING": "false" } });
+    retry(|| api.patch_config_map(flags.string("config-map"), &patch));
+    write_line("The cluster runs. Empty pods no longer found another.")
+}
+
+/// Repeats the step until it succeeds, and prints each new reason. Even a refusal may pass, since roles take effect late.
+fn retry(step: impl Fn() -> Result<(), String>) {
+    let mut reported = String::new();
+    while let Err(reason) = step() {
+        if reason != reported {
+            complain!("Founding is still allowed: {}", terminal::line(&reason));
+            reported = reason;
+        }
+        thread::sleep(RETRY_INTERVAL);
+    }
+}

@@ -1,0 +1,160 @@
+//! Asks the listed hosts until it is certain whether the cluster has lost its majority.
+
+use std::{
+    thread,
+    time::{Duration, Instant},
+};
+
+use backup::hosts::{HostState, ListedHost};
+use cobra::{complain, exit::Failure, flag::Flags};
+use ctl::{Session, anonymous_page};
+use messages::log::{self, EntryId, Peer, Survivor};
+use notation::Url;
+use tokio::runtime::Handle;
+
+use crate::{
+    dialogue::bad_args,
+    host::Host,
+    running,
+    source::{Kind, Source},
+};
+
+/// The pause between two rounds of questions.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// Silence counts only this long after the start. A new pod may lack its network at first, and DNS caches for 30 s.
+const SILENCE_MIN: Duration = Duration::from_secs(35);
+
+pub enum Need {
+    Restore,
+    /// The text is the reason.
+    Nothing(&'static str),
+}
+
+pub struct Census<'a> {
+    others: Vec<ListedHost<'a>>,
+    /// Names, or member IDs in hex.
+    lost: &'a [String],
+    /// Survivors that need not answer, with the ends of their logs.
+    stopped: Vec<(&'a str, EntryId)>,
+    /// The other hosts use the scheme and the port of this URL too.
+    peer_url: Url,
+    session: &'a Session,
+    started: Instant,
+}
+
+impl<'a> Census<'a> {
+    pub fn new(host: &Host, flags: &'a Flags, session: &'a Session) -> Result<Census<'a>, Failure> {
+        let mut others = ListedHost::all(flags, flags.string("on"))?;
+        others.retain(|other| other.name != host.name);
+        let stopped = flags.strings("survivor").iter().map(|text| {
+            parse_survivor(text)
+                .ok_or_else(|| bad_args(format!("--survivor {text:?}: write NAME=TERM:INDEX")))
+        });
+        Ok(Census {
+            others,
+            lost: flags.strings("lost"),
+            stopped: stopped.collect::<Result<_, _>>()?,
+            peer_url: Url::parse(&host.peer_urls[0]).map_err(bad_args)?,
+            session,
+            started: Instant::now(),
+        })
+    }
+
+    /// Waits for certainty, and leaves the members that run then in `sources`.
+    pub fn take(&self, sources: &mut Vec<Source>) -> Need {
+        let mut reported = Vec::new();
+        loop {
+            sources.retain(|source| source.kind != Kind::Running);
+            let members = running::known_members(sources);
+            let mut doubts = Vec::new();
+            for host in &self.others {
+                match Handle::current().block_on(self.ask(host, &members)) {
+                    Ok(Some(survivor)) if running::has_leader(&survivor) => {
+                        return Need::Nothing("the cluster has a quorum");
+                    }
+                    Ok(Some(survivor)) => sources.push(Source::running(host.name, survivor)),
+                    Ok(None) => {}
+                    Err(doubt) => doubts.push(format!("{:?}: {doubt}", host.name)),
+                }
+            }
+            if self.is_majority_in_place(sources) {
+                return Need::Nothing("the survivors are a majority");
+            }
+            if doubts.is_empty() {
+                return Need::Restore;
+            }
+            if doubts != reported {
+                complain!("Waiting until every host is accounted for. {}", doubts.join("; "));
+                reported = doubts;
+            }
+            thread::sleep(RETRY_INTERVAL);
+        }
+    }
+
+    /// Names the host whose data is newer than all that this host can read.
+    pub fn newer_host<'b>(&'b self, chosen: &'b Source) -> Option<&'b str> {
+        if chosen.kind == Kind::Running {
+            return Some(&chosen.name);
+        }
+        let own = chosen.facts.as_ref()?.last;
+        self.stopped.iter().find(|(_, last)| *last > own).map(|(name, _)| *name)
+    }
+
+    /// Returns the report of a running member, or `None` if the host has nothing to offer. The error is a doubt.
+    async fn ask(&self, host: &ListedHost<'_>, members: &[Peer]) -> Result<Option<Survivor>, String> {
+        let is_member = |word: &str| members.iter().any(|peer| peer.name == host.name && names(word, peer));
+        let mut words =
+            self.lost.iter().map(String::as_str).chain(self.stopped.iter().map(|(name, _)| *name));
+        let is_named = words.any(|word| word == host.name || is_member(word));
+        match host.state().await {
+            HostState::Member => {
+                let page = anonymous_page(self.session, host.metrics_url.as_str(), log::PATH).await;
+                let body = page.map_err(|error| error.to_string())?.body;
+                serde_json::from_str(&body)
+                    .map(Some)
+                    .map_err(|_| "it does not tell the end of its log".into())
+            }
+            HostState::Empty => Ok(None),
+            HostState::Unclear(reason) => Err(reason.into()),
+            HostState::Damaged if is_named => Ok(None),
+            HostState::Damaged => Err("it is damaged; to give up its data, name it as lost".into()),
+            HostState::Silent(_) if is_named => self.check_down(host).await.map(|()| None),
+            HostState::Silent(error) => Err(format!("{error}; if it is gone for good, name it as lost")),
+        }
+    }
+
+    /// A member that loads its database listens only on its peer port, and a firewall may leave only that port open.
+    async fn check_down(&self, host: &ListedHost<'_>) -> Result<(), String> {
+        let address = config::bracketed(host.metrics_url.host());
+        let url = self.peer_url.with_host(&address, self.peer_url.port()).to_string();
+        let peer = Peer { id: 0, name: host.name.to_owned(), peer_urls: vec![url], is_voter: false };
+        if !ctl::listeners(self.session, &[peer]).await.is_empty() {
+            Err(format!("its peer port is open, but {} does not answer", host.metrics_url))
+        } else if self.started.elapsed() < SILENCE_MIN {
+            Err(format!("it is silent, and counts as down after {} s", SILENCE_MIN.as_secs()))
+        } else {
+            Ok(())
+        }
+    }
+
+    fn is_majority_in_place(&self, sources: &[Source]) -> bool {
+        let in_place: Vec<&Survivor> = running::in_place(sources, true).collect();
+        let Some(newest) = in_place.iter().max_by_key(|facts| facts.last) else { return false };
+        let survives = |peer: &&Peer| {
+            in_place.iter().any(|facts| facts.member_id == peer.id)
+                || self.stopped.iter().any(|(word, _)| names(word, peer))
+        };
+        let voters = || newest.members.iter().filter(|peer| peer.is_voter);
+        2 * voters().filter(survives).count() > voters().count()
+    }
+}
+
+fn names(word: &str, peer: &Peer) -> bool {
+    word == peer.name || u64::from_str_radix(word, 16) == Ok(peer.id)
+}
+
+fn parse_survivor(text: &str) -> Option<(&str, EntryId)> {
+    let (name, last) = text.rsplit_once('=')?;
+    let (term, index) = last.split_once(':')?;
+    Some((name, EntryId { term: term.parse().ok()?, index: index.parse().ok()? }))
+}
