@@ -1,5 +1,5 @@
 # docs/kubernetes.md has the procedures. A value that Bitnami's chart has too has the same name there.
-# "As installed" means that an upgrade keeps what the running StatefulSet has.
+# "As installed" means that an upgrade keeps what the running release has.
 
 image:
   # Required: where you have pushed the image.
@@ -12,7 +12,7 @@ image:
   pullSecrets: []
 
 replicaCount: 3
-# Whether pods that are all empty found a new cluster. Unset: only during `helm install`, or always under `helm template`.
+# Whether pods that are all empty found a new cluster. Unset: until the cluster has first run, or always without persistence.
 founding:
 # The highest cluster version, such as "3.5", or "latest". Unset: as installed, so that Go etcd can take its data back.
 clusterVersion:
@@ -42,7 +42,8 @@ auth:
     certKeyFilename: tls.key
     caFilename: ca.crt
     # Demands a certificate from every client. That of existingSecret must then be valid for a client too.
-    enableAuthentication: false
+    # Unset: false, and an error if the installed cluster demands one.
+    enableAuthentication:
   token:
     # "simple" or "jwt". Unset: as installed, or simple for a new cluster.
     type:
@@ -70,17 +71,22 @@ backup:
 # If all pods are empty, restores the backup. It uses the claim and the Secrets of `backup`.
 restore:
   enabled: false
-  # backup.url by default.
+  # backup.url by default. It may also be a snapshot file, in the backup's claim, the last pod's volume or an extra volume.
   url: ""
   # For `quorate backup seed`, such as --to-time=… or --chain=….
   extraArgs: []
 
-# After the loss of a majority: stops all pods, and runs `quorate cluster recover` on this pod's volume.
+# After the loss of a majority: runs `quorate restore` once, at the next start of this pod. It does nothing beside a quorum.
 recover:
   pod: ""
+  # Any text, such as the date. A later recovery needs another.
+  id: ""
+  # Pods whose data is gone for good. A pod that runs on an empty volume need not be listed.
   lost: []
-  # Other survivors, as NAME=TERM:INDEX from the dry run.
+  # Other survivors that cannot run now, as NAME=TERM:INDEX. Running ones are asked.
   survivors: []
+  # Further sources, such as --from=FILE, or --from=s3://… with --identity=/key/backup.key.
+  extraArgs: []
 
 # These need Prometheus' operator. Every pod has its metrics on the port 2381.
 metrics:
@@ -92,6 +98,11 @@ autoCompactionRetention: ""
 logLevel: info
 # Any other setting of the member, as ETCD_NAME_OF_THE_FLAG. These replace the chart's own variables.
 extraEnvVars: []
+# For the members, the backup, its verification and a restore.
+extraVolumes: []
+extraVolumeMounts: []
+# A deleted pod serves while the quorum needs it, until shortly before this time is over. Then it is killed, even if it hangs.
+terminationGracePeriodSeconds: 300
 
 persistence:
   enabled: true
@@ -114,10 +125,14 @@ service:
   port: 2379
   nodePorts: {client: ""}
   annotations: {}
+# Policies add up: this one also admits what your own policies refuse. The members always reach each other.
 networkPolicy:
-  enabled: true
-  # The `from` of the rule for clients. Empty admits all.
-  clientsFrom: []
+  # Unset: true if the release has a policy, or if a list below is given.
+  enabled:
+  # The `from` of the rule for clients; [] admits all. Unset: as installed, or all.
+  clientsFrom:
+  # Rules beside DNS and the members; [] leaves egress to other policies. Unset: as installed, or everything if `enabled` is true.
+  egress:
 pdb: {create: true}
 serviceAccount: {create: true, name: "", annotations: {}}
 
@@ -126,7 +141,8 @@ serviceAccount: {create: true, name: "", annotations: {}}
 resources: {requests: {cpu: 100m, memory: 512Mi}}
 livenessProbe: {enabled: true, periodSeconds: 10, failureThreshold: 6}
 readinessProbe: {enabled: true, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 8}
-# Disable it only where the platform assigns a user: the image's own is root.
+# Disable it only where the platform assigns a user: the image's own is root. On OpenShift, a new release leaves out these IDs.
+# global.compatibility.openshift.adaptSecurityContext overrides that: "force", "disabled", or "auto" for any release on OpenShift.
 podSecurityContext:
   enabled: true
   runAsNonRoot: true
@@ -148,8 +164,15 @@ topologySpreadConstraints: []
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+# For all objects and pods, but not for the claims.
+commonLabels: {}
+commonAnnotations: {}
+# For all pods.
 podLabels: {}
 podAnnotations: {}
+# These win in the jobs' pods, for example to keep a mesh's sidecar out.
+jobPodLabels: {}
+jobPodAnnotations: {}
 
 # These cannot change after the installation. The objects are named RELEASE-etcd, or RELEASE if that contains "etcd".
 nameOverride: ""

@@ -4,6 +4,7 @@
 #   kubectl patch statefulset etcd --patch-file backup-patch.yaml
 #
 # The secret may also hold AWS_REGION, AWS_ENDPOINT_URL and, with authentication, ETCDCTL_USER and ETCDCTL_PASSWORD.
+# A pod reads them only at its start. For a password that changes, mount it, and add --password-file.
 spec:
   template:
     spec:

@@ -16,22 +16,27 @@ spec:
       app.kubernetes.io/name: etcd
   policyTypes: [Ingress]
   ingress:
-    # Without the secret, any pod that reaches the peer port can become a member.
-    - ports: [{port: 2380}]
-      from:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: etcd
-    - ports: [{port: 2379}]
-      from:
-        - podSelector: {}
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/name: etcd
-        - podSelector:
-            matchLabels: {job-name: etcd-founding}
-    # The metrics of the member and of its backup.
-    - ports: [{port: 2381}, {port: 2382}]
+    - from:
+      - podSelector: {}
+      ports:
+      - port: 2379
+        protocol: TCP
+    - ports:
+      - port: 2381
+        protocol: TCP
+      - port: 2382
+        protocol: TCP
+    - from:
+      - podSelector:
+          matchLabels:
+            app.kubernetes.io/name: etcd
+      ports:
+      - port: 2379
+        protocol: TCP
+      - port: 2380
+        protocol: TCP
+      - port: 2381
+        protocol: TCP
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -114,12 +119,12 @@ spec:
       app.kubernetes.io/name: etcd
   template:
     metadata:
+      annotations:
+        kubectl.kubernetes.io/default-container: etcd
       labels:
         app.kubernetes.io/component: etcd
         app.kubernetes.io/instance: etcd
         app.kubernetes.io/name: etcd
-      annotations:
-        kubectl.kubernetes.io/default-container: etcd
     spec:
       # A Service named etcd would add variables such as ETCD_PORT, which look like settings.
       enableServiceLinks: false
@@ -132,8 +137,7 @@ spec:
         runAsUser: 65532
         seccompProfile:
           type: RuntimeDefault
-      # This covers ETCD_QUORATE_STOP_WAIT, and a minute for the shutdown.
-      terminationGracePeriodSeconds: 604860
+      terminationGracePeriodSeconds: 300
       topologySpreadConstraints:
         - labelSelector:
             matchLabels:
@@ -153,6 +157,8 @@ spec:
             readOnlyRootFilesystem: true
           command: [/usr/local/bin/etcd]
           envFrom:
+            # The later source wins, so a stated value of `founding` overrides the record.
+            - configMapRef: {name: etcd-founded, optional: true}
             - configMapRef: {name: etcd-settings}
           env:
             - {name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
@@ -170,7 +176,7 @@ spec:
             - {name: ETCD_QUORATE_CLUSTER_SIZE_FILE, value: "/etc/quorate/size"}
             - {name: ETCD_QUORATE_PEERS_DNS, value: "http://etcd-peers.$(NAMESPACE).svc:2380"}
             - {name: ETCD_QUORATE_REPLACE_AFTER, value: "30s"}
-            - {name: ETCD_QUORATE_STOP_WAIT, value: "168h"}
+            - {name: ETCD_QUORATE_STOP_WAIT, value: "270s"}
             - name: ETCD_QUORATE_RECLAIM
               value: 5m
           ports:

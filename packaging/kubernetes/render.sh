@@ -6,9 +6,10 @@ cat <<'TEXT'
 # connect to http://etcd:2379. Traffic is not encrypted; only the NetworkPolicy protects the ports.
 # render.sh makes this file from the Helm chart.
 TEXT
-helm template etcd "$(dirname "$0")/../helm" --kube-version 1.25.0 --values - <<'VALUES' | grep -v -e '^# Source:' -e '^$'
+helm template etcd "$(dirname "$0")/../helm" --kube-version 1.25.0 --values - <<'VALUES' | grep -v -e '^# Source:' -e '^$' -e '^  namespace:'
 image: {repository: registry.example.com/quorate, tag: latest}
 auth: {rbac: {create: false}, peer: {secureTransport: false}}
+founding: true
 extraEnvVars: [{name: ETCD_QUORATE_RECLAIM, value: 5m}]
 headlessServiceName: etcd-peers
 clusterDomain: ""

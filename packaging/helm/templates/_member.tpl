@@ -5,13 +5,13 @@ ETCD_NAME: $(POD)
 ETCD_DATA_DIR: {{ .v.persistence.mountPath }}/data
 ETCD_LOG_LEVEL: {{ .v.logLevel }}
 ETCD_INITIAL_CLUSTER_STATE: auto
-ETCD_INITIAL_CLUSTER_TOKEN: {{ .v.initialClusterToken | default (.s.liveEnv).ETCD_INITIAL_CLUSTER_TOKEN | default (print .s.name ".$(NAMESPACE)") | quote }}
+ETCD_INITIAL_CLUSTER_TOKEN: {{ quote .s.token }}
 ETCD_QUORATE_CLUSTER_SIZE_FILE: /etc/quorate/size
 ETCD_QUORATE_PEERS_DNS: {{ .s.peerScheme }}://{{ $peers }}:2380
 # The only successor is the same pod with an empty volume, so a longer wait would gain nothing.
 ETCD_QUORATE_REPLACE_AFTER: 30s
-# Kubernetes cannot take a deletion back, so the wait must outlast the repair of another pod.
-ETCD_QUORATE_STOP_WAIT: 168h
+# The rest of the grace period is for the shutdown.
+ETCD_QUORATE_STOP_WAIT: {{ max (sub .s.grace 30) (div .s.grace 3) }}s
 ETCD_LISTEN_PEER_URLS: {{ .s.peerScheme }}://0.0.0.0:2380
 ETCD_LISTEN_CLIENT_URLS: {{ .s.scheme }}://0.0.0.0:2379
 ETCD_LISTEN_METRICS_URLS: http://0.0.0.0:2381
@@ -32,7 +32,7 @@ ETCD_QUORATE_SECRET_FILE: /etc/quorate/secret
 ETCD_QUORATE_SECRET_HOSTS: {{ concat $names .v.auth.secret.hosts | uniq | join "," | quote }}
 ETCD_PEER_AUTO_TLS: {{ eq .s.peers "prepare" }}
 {{- end }}
-ETCD_CLIENT_CERT_AUTH: {{ .v.auth.client.enableAuthentication }}
+ETCD_CLIENT_CERT_AUTH: {{ .v.auth.client.enableAuthentication | default false }}
 {{- if .v.auth.client.existingSecret }}
 ETCD_CERT_FILE: /etc/quorate/tls.crt
 ETCD_KEY_FILE: /etc/quorate/tls.key

@@ -1,14 +1,17 @@
 {{/* The parts that the members and the jobs share. Each takes a dict of the values, `v`, and the settings, `s`. */}}
 
+{{/* With `account`, the pod gets the token of that service account. */}}
 {{- define "quorate.pod" -}}
 # A Service named etcd would add variables such as ETCD_PORT, which look like settings.
 enableServiceLinks: false
-automountServiceAccountToken: false
-{{- if or .v.serviceAccount.create .v.serviceAccount.name .s.live }}
+automountServiceAccountToken: {{ not (empty .account) }}
+{{- if .account }}
+serviceAccountName: {{ .account }}
+{{- else if or .v.serviceAccount.create .v.serviceAccount.name .s.pod }}
 serviceAccountName: {{ .v.serviceAccount.name | default (.v.serviceAccount.create | ternary .s.name "default") }}
 {{- end }}
-{{- if .v.podSecurityContext.enabled }}
-securityContext: {{- omit .v.podSecurityContext "enabled" | toYaml | nindent 2 }}
+{{- with .s.podSecurityContext }}
+securityContext: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- with concat .v.image.pullSecrets .v.volumePermissions.image.pullSecrets ((.v.global).imagePullSecrets | default list) | uniq }}
 imagePullSecrets:
@@ -30,8 +33,8 @@ image: {{ $image }}{{ with .v.image.digest }}@{{ . }}{{ else }}:{{ .v.image.tag 
 imagePullPolicy: {{ . }}
 {{- end }}
 terminationMessagePolicy: FallbackToLogsOnError
-{{- if .v.containerSecurityContext.enabled }}
-securityContext: {{- omit .v.containerSecurityContext "enabled" | toYaml | nindent 2 }}
+{{- with .s.containerSecurityContext }}
+securityContext: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
@@ -54,7 +57,6 @@ securityContext: {{- omit .v.containerSecurityContext "enabled" | toYaml | ninde
 {{- end }}
 {{- if .s.hasPassword }}
 - {name: ETCDCTL_USER, value: root}
-- {name: ETCDCTL_PASSWORD, valueFrom: {secretKeyRef: {{ toJson .s.password }}}}
 {{- end }}
 {{- end }}
 
@@ -93,6 +95,7 @@ envFrom: [{secretRef: {name: {{ quote . }}}}]
 {{ end -}}
 volumeMounts:
   - {name: work, mountPath: /var/tmp}
+  {{- with .s.extraVolumeMounts }}{{ toYaml . | nindent 2 }}{{ end }}
   {{- if .v.backup.existingClaim }}
   - {name: store, mountPath: /backup}
   {{- end }}

@@ -3,9 +3,7 @@
 {{- if $v.pdb.create }}
 apiVersion: policy/v1
 kind: PodDisruptionBudget
-metadata:
-  name: {{ $s.name }}
-  labels: {{- toYaml $s.labels | nindent 4 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s) | nindent 2 }}
 spec:
   maxUnavailable: 1
   selector:

@@ -1,48 +1,59 @@
 {{- $s := include "quorate.settings" . | fromJson }}
 {{- $v := .Values }}
 {{- $c := dict "s" $s "v" $v.AsMap }}
-{{- /*
-Pods may found a cluster only while this ConfigMap exists. One hook creates it, a Job waits for the cluster, and another hook
-deletes it. After a failed installation, the next upgrade takes the last two steps.
-*/}}
-{{- $isOpen := or .Release.IsInstall (lookup "v1" "ConfigMap" .Release.Namespace (print $s.name "-founding")) }}
-{{- if and $isOpen $s.isConnected (kindIs "invalid" $v.founding) (not $v.restore.enabled) (not $v.recover.pod) }}
+{{- $name := print $s.name "-founded" }}
+{{- if ne $s.founding "true" }}
+# Only the Job writes here. The chart states no data, so neither an upgrade nor a rollback takes the record back.
 apiVersion: v1
 kind: ConfigMap
-metadata:
-  name: {{ $s.name }}-founding
-  annotations: {helm.sh/hook: pre-install}
-data: {ETCD_QUORATE_FOUNDING: "true"}
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" $name) | nindent 2 }}
+{{- end }}
+{{- if not $s.founding }}
 ---
+apiVersion: v1
+kind: ServiceAccount
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" $name) | nindent 2 }}
+{{- /* The members' account may be what grants the image. */}}
+{{- with and (not $v.serviceAccount.create) (lookup "v1" "ServiceAccount" $s.namespace ($v.serviceAccount.name | default "default")).imagePullSecrets }}
+imagePullSecrets: {{ toJson . }}
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" $name) | nindent 2 }}
+rules:
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [{{ $s.name }}], verbs: [get]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ $name }}], verbs: [patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" $name) | nindent 2 }}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects: [{kind: ServiceAccount, name: {{ $name }}, namespace: {{ quote $s.namespace }}}]
+---
+{{- $pod := include "quorate.foundedPod" (merge (dict "account" $name) $c) }}
 apiVersion: batch/v1
 kind: Job
-metadata:
-  name: {{ $s.name }}-founding
-  annotations:
-    helm.sh/hook: post-install,post-upgrade
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded,hook-failed
+{{- /* A Job's pod cannot be changed, so other values need another Job. */}}
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" (printf "%.48s-founded-%.6s" $s.name (sha256sum $pod))) | nindent 2 }}
 spec:
-  backoffLimit: 20
-  template:
-    spec:
-      {{- include "quorate.pod" $c | nindent 6 }}
-      restartPolicy: OnFailure
-      containers:
-        - name: wait
-          {{- include "quorate.container" $c | nindent 10 }}
-          command: [etcdctl, endpoint, health, --dial-timeout=1m, --command-timeout=1m]
-          args: ["--endpoints={{ $s.scheme }}://{{ $s.name }}.{{ $s.domain }}:{{ $s.port }}"]
-          env: {{- include "quorate.login" $c | nindent 12 }}
-          resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 500m, memory: 128Mi}}
-          volumeMounts: [{name: settings, mountPath: /etc/quorate, readOnly: true}]
-      volumes: {{- include "quorate.settingsVolume" $c | nindent 8 }}
----
-apiVersion: v1
-kind: ConfigMap
-metadata:
-  name: {{ $s.name }}-founding
-  annotations:
-    helm.sh/hook: post-install,post-upgrade
-    helm.sh/hook-weight: "1"
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  # Evictions count as failures.
+  backoffLimit: 1000
+  template: {{- nindent 4 $pod }}
+{{- end }}
+
+{{- define "quorate.foundedPod" -}}
+metadata: {{- toYaml .s.jobMetadata | nindent 2 }}
+spec:
+  {{- include "quorate.pod" . | nindent 2 }}
+  restartPolicy: OnFailure
+  containers:
+    - name: record
+      {{- include "quorate.container" . | nindent 6 }}
+      command: [quorate, pod, end-founding, --stateful-set={{ .s.name }}, --config-map={{ .s.name }}-founded]
+      {{- if not .v.readinessProbe.enabled }}
+      # A pod is ready once it has started, and every founder must start with the permission.
+      args: [--ready={{ .v.replicaCount }}]
+      {{- end }}
+      resources: {requests: {cpu: 10m, memory: 32Mi}, limits: {cpu: 500m, memory: 128Mi}}
 {{- end }}

@@ -9,9 +9,7 @@
 {{- if $v.metrics.podMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
-metadata:
-  name: {{ $s.name }}
-  labels: {{- merge dict $v.metrics.podMonitor.additionalLabels $s.labels | toYaml | nindent 4 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s "labels" $v.metrics.podMonitor.additionalLabels) | nindent 2 }}
 spec:
   selector:
     matchLabels: {{- toYaml $s.selector | nindent 6 }}
@@ -29,9 +27,7 @@ spec:
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
-metadata:
-  name: {{ $s.name }}
-  labels: {{- merge dict $v.metrics.prometheusRule.additionalLabels $s.labels | toYaml | nindent 4 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s "labels" $v.metrics.prometheusRule.additionalLabels) | nindent 2 }}
 spec:
   groups:
     {{- range $targets }}

@@ -11,15 +11,27 @@
   {{- $new := print "quorate1-" (randBytes 32 | sha256sum) }}
   {{- $_ := set $data "quorate-secret" (get $s.stored "quorate-secret" | default (printf "%s-%.8s\n" $new (sha256sum $new) | b64enc)) }}
 {{- end }}
-{{- if $data }}
+{{- /*
+A rollback would put back the password and the secret of its revision. So the Secret is a hook, which no revision holds, and which runs
+only if a key is missing. Bitnami's Secret stays in the release for one upgrade, to get the annotation without which Helm would delete it.
+*/}}
+{{- $all := merge dict $data $s.stored }}
+{{- $live := dig "metadata" "annotations" dict $s.liveSecret }}
+{{- $annotations := dict "helm.sh/resource-policy" "keep" }}
+{{- $isKept := eq (get $live "helm.sh/resource-policy") "keep" }}
+{{- $isOwn := eq (get $live "meta.helm.sh/release-name") .Release.Name }}
+{{- $isHook := and $s.isConnected (or (not $s.liveSecret) (and $isOwn $isKept)) }}
+{{- $labels := dict }}
+{{- if $isHook }}
+  {{- $owner := dict "meta.helm.sh/release-name" .Release.Name "meta.helm.sh/release-namespace" .Release.Namespace }}
+  {{- $annotations = merge $annotations (dict "helm.sh/hook" "pre-install,pre-upgrade") $owner $live }}
+  {{- $labels = merge (dict "app.kubernetes.io/managed-by" .Release.Service) (dig "metadata" "labels" dict $s.liveSecret) }}
+{{- end }}
+{{- if or (ne (toJson $all) (toJson $s.stored)) (and $isOwn (not $isKept)) }}
 apiVersion: v1
 kind: Secret
-metadata:
-  name: {{ $s.name }}
-  labels: {{- toYaml $s.labels | nindent 4 }}
-  # The claims outlive the release, and their data needs this password.
-  annotations: {helm.sh/resource-policy: keep}
-data: {{- merge $data $s.stored | toYaml | nindent 2 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s "labels" $labels "annotations" $annotations) | nindent 2 }}
+data: {{- toYaml $all | nindent 2 }}
 {{- end }}
 {{- if and $s.hasJwt (not $v.auth.token.privateKey.existingSecret) }}
 {{- $file := $v.auth.token.privateKey.filename }}
@@ -27,9 +39,7 @@ data: {{- merge $data $s.stored | toYaml | nindent 2 }}
 ---
 apiVersion: v1
 kind: Secret
-metadata:
-  name: {{ $s.name }}-jwt-token
-  labels: {{- toYaml $s.labels | nindent 4 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" (print $s.name "-jwt-token")) | nindent 2 }}
 data:
   {{ $file }}: {{ or $stored (genPrivateKey "rsa" | b64enc) }}
 {{- end }}

@@ -2,19 +2,16 @@
 {{- $v := .Values }}
 apiVersion: v1
 kind: ConfigMap
-metadata:
-  name: {{ $s.name }}-settings
-  labels: {{- toYaml $s.labels | nindent 4 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" (print $s.name "-settings")) | nindent 2 }}
 data:
   size: {{ quote $v.replicaCount }}
+  {{- with $s.founding }}
   # A pod reads this at its start. Once the cluster runs, "false" keeps empty pods from founding another.
-  ETCD_QUORATE_FOUNDING: {{ kindIs "bool" $v.founding | ternary $v.founding (not (or $s.isConnected $v.restore.enabled)) | quote }}
+  ETCD_QUORATE_FOUNDING: {{ quote . }}
+  {{- end }}
 {{- if $v.serviceAccount.create }}
 ---
 apiVersion: v1
 kind: ServiceAccount
-metadata:
-  name: {{ $v.serviceAccount.name | default $s.name }}
-  labels: {{- toYaml $s.labels | nindent 4 }}
-  annotations: {{ toJson $v.serviceAccount.annotations }}
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" $v.serviceAccount.name "annotations" $v.serviceAccount.annotations) | nindent 2 }}
 {{- end }}

@@ -1,17 +1,16 @@
 {{- $s := include "quorate.settings" . | fromJson }}
 {{- $v := .Values }}
 {{- $c := dict "s" $s "v" $v.AsMap }}
-{{- $restoring := merge (dict "reads" $v.restore.enabled) $c }}
+{{- $restores := or $v.restore.enabled $v.recover.pod }}
+{{- $restoring := merge (dict "reads" (or $v.restore.enabled (and $v.recover.pod $v.recover.extraArgs))) $c }}
 {{- $peers := printf "%s.%s" $s.headless $s.domain }}
 {{- $mount := $v.persistence.mountPath }}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata:
-  name: {{ $s.name }}
-  labels: {{- toYaml $s.labels | nindent 4 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s) | nindent 2 }}
 spec:
   # Keep this equal to the ConfigMap's size. A spare pod never becomes ready, and would block rolling updates.
-  replicas: {{ empty $v.recover.pod | ternary $v.replicaCount 0 }}
+  replicas: {{ $v.replicaCount }}
   serviceName: {{ $s.headless }}
   # The first pod cannot become ready without the others.
   podManagementPolicy: Parallel
@@ -20,13 +19,10 @@ spec:
   selector:
     matchLabels: {{- toYaml $s.selector | nindent 6 }}
   template:
-    metadata:
-      labels: {{- merge dict $s.selector (tpl (toYaml $v.podLabels) . | fromYaml) $s.labels | toYaml | nindent 8 }}
-      annotations: {{- merge (tpl (toYaml $v.podAnnotations) . | fromYaml) (dict "kubectl.kubernetes.io/default-container" "etcd") | toYaml | nindent 8 }}
+    metadata: {{- toYaml $s.memberMetadata | nindent 6 }}
     spec:
       {{- include "quorate.pod" $c | nindent 6 }}
-      # This covers ETCD_QUORATE_STOP_WAIT, and a minute for the shutdown.
-      terminationGracePeriodSeconds: 604860
+      terminationGracePeriodSeconds: {{ int $s.grace }}
       {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" $s.selector) }}
       {{- if $v.affinity }}
       affinity: {{- tpl (toYaml $v.affinity) . | nindent 8 }}
@@ -38,7 +34,7 @@ spec:
       {{- with $v.topologySpreadConstraints }}
       topologySpreadConstraints: {{- tpl (toYaml .) $ | nindent 8 }}
       {{- end }}
-      {{- if or $v.volumePermissions.enabled $v.restore.enabled }}
+      {{- if or $v.volumePermissions.enabled $restores }}
       initContainers:
         {{- if $v.volumePermissions.enabled }}
         {{- $image := $v.volumePermissions.image }}
@@ -48,40 +44,16 @@ spec:
           securityContext: {runAsUser: 0, runAsNonRoot: false}
           volumeMounts: [{name: data, mountPath: {{ $mount }}}]
         {{- end }}
-        {{- if $v.restore.enabled }}
-        # The last pod restores, because a rollout begins with it, and waits until it is ready.
-        - name: restore
-          {{- include "quorate.container" $c | nindent 10 }}
-          command:
-            - quorate
-            - backup
-            - seed
-            - {{ print "--from=" ($v.restore.url | default $v.backup.url) | quote }}
-            - --data-dir={{ $mount }}/data
-            - --name=$(POD)
-            - --peer-url={{ $s.peerScheme }}://$(POD).{{ $peers }}:2380
-            {{- range until (int $v.replicaCount) }}
-            - --hosts={{ $s.name }}-{{ . }}=http://{{ $s.name }}-{{ . }}.{{ $peers }}:2381
-            {{- end }}
-            {{- if $v.backup.identitySecret }}
-            - --identity=/key/backup.key
-            {{- end }}
-          args: {{ toJson $v.restore.extraArgs }}
-          env: {{- include "quorate.identity" $c | nindent 12 }}
-          resources: {{ toJson $v.resources }}
-          {{- include "quorate.storeAccess" $restoring | nindent 10 }}
-            - {name: data, mountPath: {{ $mount }}}
-        {{- end }}
+        {{- if $restores }}{{ include "quorate.restore" $restoring | nindent 8 }}{{ end }}
       {{- end }}
       containers:
         - name: etcd
           {{- include "quorate.container" $c | nindent 10 }}
           command: [/usr/local/bin/etcd]
           envFrom:
+            # The later source wins, so a stated value of `founding` overrides the record.
+            - configMapRef: {name: {{ $s.name }}-founded, optional: true}
             - configMapRef: {name: {{ $s.name }}-settings}
-            {{- if and $s.isConnected (kindIs "invalid" $v.founding) (not $v.restore.enabled) }}
-            - configMapRef: {name: {{ $s.name }}-founding, optional: true}
-            {{- end }}
           env:
             {{- include "quorate.identity" $c | nindent 12 }}
             {{- $variables := include "quorate.variables" $c | fromYaml }}
@@ -117,6 +89,7 @@ spec:
             - {name: data, mountPath: {{ $mount }}}
             - {name: settings, mountPath: /etc/quorate, readOnly: true}
             - {name: scratch, mountPath: /tmp}
+            {{- with $s.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
         {{- if $v.backup.url }}
         - name: backup
           {{- include "quorate.container" $c | nindent 10 }}
@@ -130,6 +103,9 @@ spec:
             - --listen-metrics=:2382
             # A container that exits would make the pod unready, and take the member from its clients.
             - --keep-trying
+            {{- if $s.hasPassword }}
+            - --password-file=/etc/quorate/password
+            {{- end }}
             {{- with $v.backup.recipient }}
             - --recipient={{ . }}
             {{- end }}
@@ -144,7 +120,8 @@ spec:
       volumes:
         {{- include "quorate.settingsVolume" $c | nindent 8 }}
         - {name: scratch, emptyDir: {}}
-        {{- if or $v.backup.url $v.restore.enabled }}{{ include "quorate.storeVolumes" $restoring | nindent 8 }}{{ end }}
+        {{- with $s.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
+        {{- if or $v.backup.url $restores }}{{ include "quorate.storeVolumes" $restoring | nindent 8 }}{{ end }}
   {{- if not $v.persistence.enabled }}
         - {name: data, emptyDir: {}}
   {{- else }}

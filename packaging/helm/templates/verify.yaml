@@ -4,9 +4,7 @@
 {{- if and $v.backup.url $v.backup.verify.enabled }}
 apiVersion: batch/v1
 kind: CronJob
-metadata:
-  name: {{ $s.name }}-verify
-  labels: {{- toYaml $s.labels | nindent 4 }}
+metadata: {{- include "quorate.metadata" (dict "s" $s "name" (print $s.name "-verify")) | nindent 2 }}
 spec:
   schedule: {{ quote $v.backup.verify.schedule }}
   concurrencyPolicy: Replace
@@ -14,6 +12,7 @@ spec:
     spec:
       backoffLimit: 2
       template:
+        metadata: {{- toYaml $s.jobMetadata | nindent 10 }}
         spec:
           {{- include "quorate.pod" $c | nindent 10 }}
           restartPolicy: Never
@@ -27,4 +26,5 @@ spec:
               resources: {{ toJson $v.resources }}
               {{- include "quorate.storeAccess" $c | nindent 14 }}
           volumes: {{- include "quorate.storeVolumes" $c | nindent 12 }}
+            {{- with $s.extraVolumes }}{{ toYaml . | nindent 12 }}{{ end }}
 {{- end }}

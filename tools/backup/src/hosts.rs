@@ -64,8 +64,11 @@ impl<'a> ListedHost<'a> {
             Ok(metrics) => metrics,
             Err(error) => return HostState::Silent(error.to_string()),
         };
+        let is_damaged = metrics
+            .raised("quorate_member_repairing")
+            .any(|sample| sample.id("member_id") == metrics.member_id());
         match metrics.raised("quorate_auto_waiting").next().map(|sample| sample.label("for")) {
-            _ if metrics.raised("quorate_member_repairing").next().is_some() => HostState::Damaged,
+            _ if is_damaged => HostState::Damaged,
             _ if metrics.member_id().is_some() => HostState::Member,
             Some("spare" | "admission") => HostState::Unclear("it has found a running cluster"),
             Some(_) => HostState::Empty,
