@@ -11,6 +11,12 @@ from release import CHART, IMAGE, PATIENCE, Release, expect, fetch, flags, run
 
 HEALING_SECONDS_MAX = 60
 BACKUP_LAG_SECONDS = 10
+PARENT_TEMPLATE = """
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: parent}
+data: {secret: "{{ with .Subcharts.etcd }}{{ include "common.names.fullname" . }}{{ end }}"}
+"""
 
 
 def run_notes(notes: str) -> str:
@@ -22,18 +28,19 @@ def run_notes(notes: str) -> str:
 
 def life(r: Release) -> None:
     with r.never_open():
-        r.say(run_notes(r.install()))
+        r.say(run_notes(r.install("podAntiAffinityPreset=hard")))
+        assert len({r.get(f"pods/my-etcd-{n}")["spec"]["nodeName"] for n in range(3)}) == 3
         console(r)
         r.ctl("put", "stays", "here")
-        with r.load("rolling upgrade"):
-            r.upgrade("autoCompactionRetention=1h")
+        with r.load("a new image"):
+            r.upgrade("image.tag=next")
         r.refuses("cannot change the password", "auth.rbac.rootPassword=other")
         r.refuses("persistence.size=8Gi", "persistence.size=9Gi")
         r.refuses("a pod is ready", "recover.pod=my-etcd-0", "recover.lost={my-etcd-1,my-etcd-2}")
         with r.load("lost volume", is_planned=False):
             begun = time.monotonic()
             r.lose_volumes(1)
-            until("the new member", lambda: fetch(r.url(1, 2381) + "/readyz") == "ok\n")
+            until("the new member", lambda: r.is_ready(1))
             assert time.monotonic() - begun < HEALING_SECONDS_MAX
         r.await_voters(3)
         with r.load("all pods deleted", is_planned=False):
@@ -93,6 +100,8 @@ def subchart(r: Release) -> None:
     (parent / "values.yaml").write_text(json.dumps({"global": {"theirs": 1}, "etcd": {
         "enabled": True, "image": {"repository": "localhost/quorate"}, "auth": {"rbac": {"rootPassword": password}, "token": {"type": "jwt"}},
         "extraEnvVars": [{"name": "ETCD_EXPERIMENTAL_BACKEND_BBOLT_FREELIST_TYPE", "value": "map"}]}}))
+    (parent / "templates").mkdir()
+    (parent / "templates/own.yaml").write_text(PARENT_TEMPLATE)
     r.login = [f"--user=root:{password}"]
 
     def deploy(count: int) -> None:
@@ -106,7 +115,10 @@ def subchart(r: Release) -> None:
             r.await_rollout()
         expect("here", r.ctl("get", "stays"))
 
+    r.helm("install", str(parent), "--set=etcd.enabled=false")
     deploy(1)
+    r.await_record()
+    assert r.get("configmaps/parent")["data"] == {"secret": "my-etcd"}
     r.ctl("put", "stays", "here")
     scale(0, 1)
     before = r.pod_ids(0), r.get("secrets/my-etcd-jwt-token")["data"]
@@ -141,7 +153,7 @@ def total_loss(r: Release) -> None:
         r.ctl("put", "time", str(last))
         time.sleep(1)
     r.lose_volumes(0, 1, 2)
-    r.await_log(0, "--quorate-founding")
+    r.await_forbidden_founding(0)
     r.upgrade("restore.enabled=true")
     r.await_voters(3)
     found = json.loads(r.ctl("get", "time", "--write-out=json"))
@@ -150,29 +162,84 @@ def total_loss(r: Release) -> None:
     assert lacking <= BACKUP_LAG_SECONDS and found["header"]["revision"] > 10**9
 
 
-def lost_majority(r: Release) -> None:
-    r.ctl("put", "stays", "here")
-    r.lose_volumes(1, 2)
+def await_outage(r: Release) -> None:
     r.await_log(1, "has data but no quorum")
     until("no ready pod", lambda: not r.get("statefulsets/my-etcd", "apis/apps/v1")["status"].get("readyReplicas"))
-    expect("my-etcd-0 has the most up-to-date log", r.kubectl(
-        "exec", "my-etcd-0", "--", "quorate", "cluster", "recover", "--dry-run", "--lost=my-etcd-1,my-etcd-2", "--force",
-        "--endpoints=http://my-etcd-0.my-etcd-headless:2381"))
-    r.upgrade("recover.pod=my-etcd-0", "recover.lost={my-etcd-1,my-etcd-2}", "--wait=legacy", "--wait-for-jobs")
-    r.upgrade("recover.pod=")
+
+
+def lost_majority(r: Release) -> None:
+    keys, old = r.ctl("get", "--prefix", ""), r.cluster_id()
+    r.lose_volumes(1, 2)
+    await_outage(r)
+    r.apply("recover.pod=my-etcd-0", "recover.id=first")
+    r.kubectl("delete", "pod", "my-etcd-0")
+    r.await_rollout()
     r.await_voters(3)
-    expect("here", r.ctl("get", "stays"))
+    recovered = r.cluster_id()
+    assert r.ctl("get", "--prefix", "") == keys and recovered != old
+    with r.load("the end of a recovery, and a rollback to it"):
+        r.upgrade()
+        r.upgrade("recover.pod=")
+        r.roll_back()
+    r.await_log(0, "this request is settled", "recover")
+    with r.load("a new request beside a quorum"):
+        r.upgrade("recover.id=second", "recover.lost={my-etcd-1,my-etcd-2}")
+    r.await_log(0, "Nothing is restored here: the", "recover")
+    assert r.cluster_id() == recovered
+
+
+def snapshot(r: Release) -> None:
+    """A snapshot file restores a cluster without volumes, and then takes the place of a survivor's data."""
+    local, remote = r.dir / "snapshot.db", "/bitnami/etcd/snapshot.db"
+    r.install()
+    r.await_record()
+    r.ctl("put", "state", "saved")
+    r.ctl("snapshot", "save", str(local))
+    r.lose_volumes(0, 1, 2)
+    r.await_forbidden_founding(2)
+    upload = f"kubectl --namespace {r.namespace} exec -i my-etcd-2 -- quorate pod receive --output {remote}"
+    expect("no intact snapshot", run("sh", "-c", f"head -c 9000 {local} | {upload}", check=False))
+    run("sh", "-c", f"{upload} <{local}")
+    r.upgrade("restore.enabled=true", f"restore.url={remote}")
+    r.await_voters(3)
+    expect("saved", r.ctl("put", "state", "later", "--prev-kv"))
+
+    r.lose_volumes(0, 1)
+    await_outage(r)
+    r.upgrade("recover.pod=my-etcd-2", f"recover.extraArgs={{--from={remote},--use={remote}}}")
+    r.await_voters(3)
+    expect("saved", r.ctl("get", "state"))
+
+
+def password(r: Release) -> None:
+    store = r.claim("store") / "etcd"
+    r.kubectl("create", "configmap", "ca", "--from-literal=ca.crt=private")
+    r.install("replicaCount=1", "backup.url=/backup/etcd", "backup.existingClaim=store")
+    until("a hash", lambda: list(store.glob("*/hash-*")))
+
+    def await_backup() -> None:
+        revision = json.loads(r.ctl("put", "more", "data", "--write-out=json"))["header"]["revision"]
+        until("the backup of a new write", lambda: f" to {revision} " in run("quorate", "backup", "list", "--from", store), PATIENCE)
+
+    run("etcdctl", r.endpoint(), *r.login, "--dial-timeout=30s", "user", "passwd", "root", "--interactive=false", text="changed\n")
+    r.kubectl("patch", "secret", "my-etcd", '--patch={"stringData":{"etcd-root-password":"changed"}}')
+    r.login = ["--user=root:changed"]
+    await_backup()
+    assert not any(status["restartCount"] for status in r.get("pods/my-etcd-0")["status"]["containerStatuses"])
+    r.upgrade("extraVolumes[0].name=ca,extraVolumes[0].configMap.name=ca", "extraVolumeMounts[0].name=ca,extraVolumeMounts[0].mountPath=/ca")
+    r.roll_back()
+    assert r.secret("etcd-root-password") == "changed"
+    await_backup()
 
 
 def tls(r: Release) -> None:
     """Client TLS from the secret, and then from another CA. The backup must reach the member under both."""
     store, secret, r.tls = r.claim("store"), r.dir / "secret", r.dir / "client"
     # The first attempt fails, so only the upgrade founds the cluster.
-    expect("INSTALLATION FAILED", r.helm("install", CHART, "--timeout=5s", *flags(IMAGE, "nodeSelector.no=where"), check=False))
-    notes = r.helm("upgrade", CHART, "--no-hooks", *flags(IMAGE, "auth.client.secureTransport=true", "backup.url=/backup/a", "backup.existingClaim=store"))
-    r.kubectl("delete", "pods", "--all")
-    r.upgrade()
-    assert "data" not in r.get("configmaps/my-etcd-founding")
+    expect("INSTALLATION FAILED", r.helm("install", CHART, "--wait", "--timeout=5s", *flags(IMAGE, "nodeSelector.no=where"), check=False))
+    notes = r.helm("upgrade", CHART, *flags(IMAGE, "auth.client.secureTransport=true", "backup.url=/backup/a", "backup.existingClaim=store"))
+    r.kubectl("delete", "pods", "--selector=app.kubernetes.io/instance=my,app.kubernetes.io/name=etcd")
+    r.await_record()
     run_notes(notes)
     secret.write_text(r.secret("quorate-secret"))
     run("quorate", "secret", "issue", "--secret-file", secret, "--user=root", "--output", r.tls)
@@ -188,3 +255,4 @@ def tls(r: Release) -> None:
     run_notes(run("helm", "get", "notes", "my", "--namespace", r.namespace))
     expect("here", r.ctl("get", "stays"))
     until("a backup", lambda: list(store.glob("b/*/hash-*")), PATIENCE)
+    r.refuses("demands a certificate", "auth.client.enableAuthentication=null")

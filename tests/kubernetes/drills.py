@@ -1,4 +1,4 @@
-"""Runs the drills on the node, each in its own namespace: drills.py AT_ONCE [DRILL...]"""
+"""Runs the drills on the nodes, each in its own namespace: drills.py AT_ONCE [DRILL...]"""
 
 import sys
 import time
@@ -6,8 +6,11 @@ import traceback
 from concurrent.futures import ThreadPoolExecutor
 
 import days
+import founding
 import manifests
 import migrations
+import outages
+import policies
 import values
 from release import Release, run
 
@@ -18,10 +21,21 @@ DRILLS = {
     "life": days.life,
     "bitnami-8": migrations.chart_8,
     "finish": migrations.finish,
+    "rendered": founding.rendered,
+    "copy": outages.copied_namespace,
+    "earlier": policies.earlier_chart,
+    "dead-node": outages.dead_node,
+    "password": days.password,
+    "snapshot": days.snapshot,
+    "grace": outages.grace,
     "subchart": days.subchart,
     "single": migrations.single,
     "tls": days.tls,
     "manifest": manifests.stateful_set,
+    "fenced": policies.fenced,
+    "inherited": policies.inherited,
+    "failed": founding.failed_installation,
+    "ephemeral": founding.without_persistence,
     "values": values.check,
     # This one stops the node's own store, so it runs alone.
     "kubeadm": manifests.kubeadm,
@@ -34,8 +48,7 @@ def passes(name: str) -> bool:
         DRILLS[name](release)
     except Exception:  # noqa: BLE001 (the other drills go on)
         release.say(f"FAILED\n{traceback.format_exc(-4)}{release.kubectl('get', 'pods', check=False)}")
-        (release.dir / "events").write_text(release.kubectl("events", check=False))
-        run("sh", "-c", 'cp -r /var/log/pods/"$1"_* "$2"', "-", release.namespace, release.dir, check=False)
+        release.keep_logs()
         return False
     finally:
         release.kubectl("delete", "namespace", release.namespace, "--wait=false", check=False)
@@ -50,6 +63,8 @@ def main(at_once: str, *chosen: str) -> None:
     shared = [name for name in names if name != "kubeadm"]
     with ThreadPoolExecutor(int(at_once)) as pool:
         failed = [name for name, passed in zip(shared, pool.map(passes, shared), strict=True) if not passed]
+    if not run("pgrep", "--full", "kubernetes/firewall.py", check=False):
+        failed.append("the firewall has ended")
     if "kubeadm" in names and not passes("kubeadm"):
         failed.append("kubeadm")
     if failed:

@@ -37,9 +37,10 @@ def there_and_back(r: Release, layout: int, *values: str) -> None:
         migrate(r, *values)
     expect("quorate_", fetch(r.url(0, 2381) + "/metrics"))
     expect(f'"etcdcluster":"{VERSIONS[layout]}', fetch(r.url(0, 2379) + "/version"))
+    # The second upgrade takes the Secret out of the release.
+    r.upgrade()
     with r.load("back to Go"):
-        r.helm("rollback", "1")
-        r.await_rollout()
+        r.roll_back("1")
     expect("go_goroutines", fetch(r.url(0, 2379) + "/metrics"))
     with r.load("our image in their chart", failed_max=GO_FAILED_MAX):
         r.helm("upgrade", their_chart(layout), "--reuse-values", f"--values=packaging/bitnami/chart-{layout}.yaml", *flags(*OUR_IMAGE))
@@ -82,12 +83,29 @@ def single(r: Release) -> None:
     expect("here", r.ctl("get", "stays"))
 
 
+def enlarge_volumes(r: Release) -> None:
+    def state() -> tuple:
+        spec = r.get("statefulsets/my-etcd", "apis/apps/v1")["spec"]
+        return spec["selector"], spec["template"], r.pod_ids(0, 1, 2), r.get("secrets/my-etcd-jwt-token")["data"]
+
+    before = state()
+    assert {"name": "ETCD_INITIAL_CLUSTER_TOKEN", "value": "my-etcd.$(NAMESPACE)"} in before[1]["spec"]["containers"][0]["env"]
+    r.refuses("--cascade=orphan", "persistence.size=9Gi")
+    with r.load("larger volumes"):
+        r.kubectl("patch", "pvc", *[f"data-my-etcd-{n}" for n in range(3)], '--patch={"spec":{"resources":{"requests":{"storage":"9Gi"}}}}')
+        r.kubectl("delete", "statefulset", "my-etcd", "--cascade=orphan")
+        r.upgrade("persistence.size=9Gi")
+    assert state() == before
+
+
 def finish(r: Release) -> None:
-    """An open cluster stays open without its values, and then gets all that a new one has."""
+    """An open cluster stays open without its values, and then gets all that a new one has. Only the release's policy grants any traffic."""
+    r.deny_all()
     install(r, 12, APISIX)
     r.ctl("put", "stays", "here")
     migrate(r, "volumePermissions.enabled=true", "volumePermissions.image.repository=localhost/pause", "--set-string=volumePermissions.image.tag=1")
     expect("Authentication Status: false", r.ctl("auth", "status"))
+    enlarge_volumes(r)
     r.refuses("from false to prepare", "auth.peer.secureTransport=true")
     with r.load("prepare the peers"):
         r.upgrade("auth.peer.secureTransport=prepare", "clusterVersion=latest")

@@ -1,12 +1,12 @@
 #!/bin/bash
 # Makes the throwaway machine a Kubernetes node, whose own store is kubeadm's static pod with our image. It changes the host
-# name, mounts and /etc, so it refuses to run anywhere else. The node has no default route.
+# name, mounts and /etc, so it refuses to run anywhere else. The node has no default route. Three more nodes come from worker.sh.
 #
 #   node.sh TAG
 set -euo pipefail
 grep -qzx container=quorate /proc/1/environ || { echo "node: this is not the machine of run.sh" >&2; exit 2; }
 tag=$1 work=/var/lib/containers address=10.88.0.1 pods=10.88.0.0/16 services=10.96.0.0/24 pki=/etc/kubernetes/pki
-VOLUMES=100
+VOLUMES=150
 mkdir -p $work/{logs,pod-logs} /var/log/pods /run/node/cni
 
 start() { setsid "$@" >"$work/logs/$1.log" 2>&1 </dev/null & }
@@ -51,8 +51,7 @@ cni = {bin_dir = "/usr/lib/cni", conf_dir = "/run/node/cni"}
 TOML
 start containerd --config /run/node/containerd.toml
 await ctr version
-for archive in "$work"/images/*.tar; do ctr --namespace k8s.io images import "$archive" >/dev/null; done
-ctr --namespace k8s.io images tag localhost/quorate{,/etcd}:"$tag" >/dev/null
+tests/kubernetes/import.sh
 
 cat >/run/node/kubeadm.yaml <<YAML
 apiVersion: kubeadm.k8s.io/v1beta4
@@ -92,11 +91,19 @@ evictionHard: {nodefs.available: 0%, imagefs.available: 0%}
 authentication: {x509: {clientCAFile: $pki/ca.crt}, webhook: {enabled: false}}
 authorization: {mode: AlwaysAllow}
 YAML
-start kubelet --kubeconfig "$KUBECONFIG" --config /run/node/kubelet.yaml --root-dir $work/kubelet --node-ip $address
+kubelet=(--kubeconfig "$KUBECONFIG" --config /run/node/kubelet.yaml --node-ip "$address" --housekeeping-interval 1m)
+add_node() {
+    setsid unshare --mount --uts --pid --kill-child tests/kubernetes/worker.sh "$@" "${kubelet[@]}" >"$work/logs/node$1.log" 2>&1 </dev/null &
+    echo $! >"$work/node$1.pid"
+}
+add_node 2
+add_node 3
+add_node 4 --register-with-taints doomed:NoSchedule
+start kubelet --root-dir $work/kubelet "${kubelet[@]}"
 await curl --fail --max-time 5 http://127.0.0.1:2381/readyz
 
 start kube-apiserver --advertise-address $address --service-cluster-ip-range $services --client-ca-file $pki/ca.crt \
-    --etcd-servers https://127.0.0.1:2379 --etcd-cafile $pki/etcd/ca.crt \
+    --authorization-mode RBAC --etcd-servers https://127.0.0.1:2379 --etcd-cafile $pki/etcd/ca.crt \
     --etcd-certfile $pki/apiserver-etcd-client.crt --etcd-keyfile $pki/apiserver-etcd-client.key \
     --tls-cert-file $pki/apiserver.crt --tls-private-key-file $pki/apiserver.key \
     --service-account-issuer https://kubernetes.default.svc --service-account-key-file $pki/sa.pub \
@@ -112,6 +119,10 @@ printf 'cluster.local in-addr.arpa {\nbind %s\nkubernetes {\nkubeconfig %s\n}\n}
 start coredns -conf /run/node/Corefile
 # The drills poll through this, which costs far less than starting kubectl.
 start kubectl proxy --port 8001
+await curl --fail http://127.0.0.1:8001/readyz
+# The firewall must see the traffic between the pods of the bridge.
+echo 1 >/proc/sys/net/bridge/bridge-nf-call-iptables
+start python3 tests/kubernetes/firewall.py
 
 {
     cat <<YAML
@@ -119,6 +130,7 @@ apiVersion: storage.k8s.io/v1
 kind: StorageClass
 metadata: {name: local, annotations: {storageclass.kubernetes.io/is-default-class: "true"}}
 provisioner: kubernetes.io/no-provisioner
+allowVolumeExpansion: true
 YAML
     for n in $(seq $VOLUMES); do
         mkdir -p "$work/volumes/v$n"
@@ -136,5 +148,5 @@ spec:
 YAML
     done
 } | kubectl create --validate=false --filename - >/dev/null
-await kubectl wait node/node --for condition=Ready --timeout 1s
+await kubectl wait node/node{,2,3,4} --for condition=Ready --timeout 1s
 echo "node: ready after $SECONDS s"

@@ -18,6 +18,7 @@ CHART = "packaging/helm"
 IMAGE = "image.repository=localhost/quorate"
 WORK = Path("/var/lib/containers")
 PATIENCE = 300
+MEMBERS = {"matchLabels": {"app.kubernetes.io/name": "etcd"}}
 
 
 def run(*command: str | Path, text: str | None = None, check: bool = True) -> str:
@@ -91,9 +92,25 @@ class Release:
         self.await_rollout()
         return notes
 
+    def apply(self, *values: str) -> str:
+        return self.helm("upgrade", CHART, "--reset-then-reuse-values", *flags(*values))
+
     def upgrade(self, *values: str) -> None:
-        self.helm("upgrade", CHART, "--reset-then-reuse-values", *flags(*values))
+        self.apply(*values)
         self.await_rollout()
+
+    def roll_back(self, *revision: str) -> None:
+        self.helm("rollback", *revision)
+        self.await_rollout()
+
+    def create(self, version: str, kind: str, name: str, **fields: dict) -> None:
+        self.kubectl("create", "--filename=-", text=json.dumps({"apiVersion": version, "kind": kind, "metadata": {"name": name}, **fields}))
+
+    def add_policy(self, name: str, spec: dict) -> None:
+        self.create("networking.k8s.io/v1", "NetworkPolicy", name, spec=spec)
+
+    def deny_all(self) -> None:
+        self.add_policy("deny", {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]})
 
     def refuses(self, part: str, *values: str) -> None:
         expect(part, self.helm("upgrade", CHART, "--reset-then-reuse-values", "--dry-run=server", *flags(*values), check=False))
@@ -120,8 +137,26 @@ class Release:
     def tool(self, pod: int, *words: str) -> str:
         return self.kubectl("exec", f"{self.name}-{pod}", "--", "quorate", *words, *self.login, check=False)
 
-    def await_log(self, pod: int, part: str) -> None:
-        until(part, lambda: part in fetch(f"http://127.0.0.1:8001/api/v1/namespaces/{self.namespace}/pods/{self.name}-{pod}/log?container=etcd"))
+    def cluster_id(self) -> int:
+        return json.loads(self.ctl("get", "any", "--write-out=json"))["header"]["cluster_id"]
+
+    def is_ready(self, pod: int) -> bool:
+        return fetch(self.url(pod, 2381) + "/readyz") == "ok\n"
+
+    def await_log(self, pod: int, part: str, container: str = "etcd") -> None:
+        url = f"http://127.0.0.1:8001/api/v1/namespaces/{self.namespace}/pods/{self.name}-{pod}/log?container={container}"
+        until(part, lambda: part in fetch(url))
+
+    def keep_logs(self) -> None:
+        (self.dir / "events").write_text(self.kubectl("events", check=False))
+        for logs in [WORK / "pod-logs", *WORK.glob("node?/pod-logs")]:
+            run("cp", "-r", *logs.glob(f"{self.namespace}_*"), self.dir, check=False)
+
+    def await_record(self) -> None:
+        until("the record of the founding", lambda: self.get(f"configmaps/{self.name}-founded").get("data"))
+
+    def await_forbidden_founding(self, pod: int) -> None:
+        until("a waiting pod", lambda: "--quorate-founding=false" in fetch(self.url(pod, 2381) + "/readyz"))
 
     def await_voters(self, count: int) -> None:
         def are_listed() -> bool:
@@ -143,14 +178,17 @@ class Release:
     def claim(self, name: str) -> Path:
         """Creates a claim, and returns its directory."""
         spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
-        self.kubectl("create", "--filename=-",
-                     text=json.dumps({"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": name}, "spec": spec}))
+        self.create("v1", "PersistentVolumeClaim", name, spec=spec)
+        return self.volume(name)
+
+    def volume(self, name: str) -> Path:
         return WORK / "volumes" / until("a volume", lambda: self.get(f"persistentvolumeclaims/{name}")["spec"].get("volumeName"))
 
     @contextlib.contextmanager
-    def load(self, step: str, is_planned: bool = True, failed_max: int = 0) -> Iterator[None]:
+    def load(self, step: str, is_planned: bool = True, failed_max: int = 0, endpoints: str = "") -> Iterator[None]:
         """Go's client makes 40 calls a second through the Service. No write may be lost, and no call may fail in a planned step."""
-        command = ["drill", self.endpoint(), *self.login, f"--round={step}", "--interval=50ms", f"--tls={self.tls or ''}"]
+        target = f"--endpoints={endpoints}" if endpoints else self.endpoint()
+        command = ["drill", target, *self.login, f"--round={step}", "--interval=50ms", f"--tls={self.tls or ''}"]
         with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as client:
             try:
                 expect("ready", client.stdout.readline())

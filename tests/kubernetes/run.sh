@@ -1,14 +1,14 @@
 #!/bin/bash
-# Tests the Helm chart and the manifests on a real Kubernetes node, in the throwaway machine of tests/packaging. It needs root,
+# Tests the Helm chart and the manifests on real Kubernetes nodes, in the throwaway machine of tests/packaging. It needs root,
 # and installs what it lacks. The logs stay in target/kubernetes/containers. Exit code 3: skipped.
 #
 #   run.sh [DRILL...]        by default all that drills.py lists
-#   run.sh up | down         starts a node and leaves it running, also for later drills; stops it
-#   run.sh in COMMAND...     runs a command on that node, in a copy of packaging/ and tests/kubernetes/
+#   run.sh up | down         starts the nodes and leaves them running, also for later drills; stops them
+#   run.sh in COMMAND...     runs a command on the first node, in a copy of packaging/ and tests/kubernetes/
 #
 #   QUORATE_PACKAGES   the output of packaging/build.sh; without it, the image is made of the programs for tests
 #   QUORATE_BITNAMI    a directory with Bitnami's own charts as 8.tgz and 12.tgz, in place of the stand-in
-#   QUORATE_AT_ONCE    how many drills run at a time (3)
+#   QUORATE_AT_ONCE    how many drills run at a time (4)
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -17,6 +17,8 @@ oracle=${QUORATE_ORACLE:-$target/oracle} programs=$target/kubernetes-node dir=$t
 shared=$dir/containers
 # The last etcd.yaml that was written by hand.
 HANDWRITTEN=10e377d3
+# A chart with a policy by default, and with hooks for the founding.
+EARLIER_CHART=b2ec7fa8
 
 inside() {
     tests/packaging/machine.sh run "$dir" env -i --chdir /var/lib/containers/source HOME=/run PYTHONDONTWRITEBYTECODE=1 \
@@ -56,6 +58,7 @@ copy_source() {
     mkdir -p "$shared/source"
     cp -r --parents -t "$shared/source" packaging tests/kubernetes tests/kit/python
     git show "$HANDWRITTEN:packaging/kubernetes/etcd.yaml" >"$shared/source/installed.yaml"
+    git archive --prefix=earlier/ $EARLIER_CHART packaging/helm | tar -x -C "$shared/source"
     rm -f "$shared"/source/*.tgz
     [ -z "${QUORATE_PACKAGES:-}" ] || cp "$QUORATE_PACKAGES"/quorate-*.tgz "$shared/source/quorate.tgz"
     [ -z "${QUORATE_BITNAMI:-}" ] || cp "$QUORATE_BITNAMI"/{8,12}.tgz "$shared/source"
@@ -106,9 +109,9 @@ case ${1:-} in
         if [ -e "$dir/unshare" ]; then
             copy_source
         else
-            trap 'down; rm -rf "$shared"/{volumes,containerd,images,bin}' EXIT
+            trap 'down; rm -rf "$shared"/{volumes,containerd,node?/containerd,images,bin}' EXIT
             up
         fi
-        inside PYTHONPATH=tests/kit/python timeout 3000 python3 -u tests/kubernetes/drills.py "${QUORATE_AT_ONCE:-3}" "$@"
+        inside PYTHONPATH=tests/kit/python timeout 3000 python3 -u tests/kubernetes/drills.py "${QUORATE_AT_ONCE:-4}" "$@"
         ;;
 esac

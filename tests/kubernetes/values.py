@@ -1,6 +1,7 @@
 """What the chart renders and refuses without a cluster."""
 
 import json
+import re
 from pathlib import Path
 
 import yaml
@@ -15,7 +16,9 @@ WRONG = [
     "autoCompactionMode=hourly", "autoCompactionRetention=1d", "disasterRecovery=true", "removeMemberOnContainerTermination=true",
     "backup.url=/elsewhere", "backup.url=/backup/a", "backup.recipient=PUBLIC_KEY", "recover.pod=other-0", "service.port=70000",
     "extraEnvVars[0].name=A,extraEnvVars[0].value=1", "volumePermissions.enabled=true", "metrics.prometheusRule.enabled=true",
-    "image.tag=3.5.21-debian-12-r5", "recover.pod=my-etcd-0,recover.lost={my-etcd-0}",
+    "image.tag=3.5.21-debian-12-r5", "recover.pod=my-etcd-0,recover.lost={my-etcd-0}", "recover.pod=my-etcd-3",
+    "terminationGracePeriodSeconds=0", "restore.enabled=true,restore.url=/elsewhere/a.db", "extraVolumes[0].name=data",
+    "global.compatibility.openshift.adaptSecurityContext=always", "networkPolicy.egress[0].ports[0].port=1,networkPolicy.enabled=false",
 ]
 
 
@@ -23,7 +26,67 @@ def render(*values: str, check: bool = True) -> str:
     return run("helm", "template", "my", CHART, *flags(IMAGE, *SECRETS, *values), check=check)
 
 
+def objects(*values: str) -> dict[str, dict]:
+    """Returns one object of each kind."""
+    return {found["kind"]: found for found in yaml.safe_load_all(render(*values)) if found}
+
+
+def check_conventions() -> None:
+    everything = [
+        "--namespace=elsewhere", "backup.url=/backup/a", "backup.existingClaim=c", "networkPolicy.enabled=true", "metrics.podMonitor.enabled=true",
+        "commonLabels.common=a", "commonAnnotations.common=a", "podLabels.pod=a", "podAnnotations.pod=a", "podLabels.mesh=in", "jobPodLabels.mesh=out",
+        "extraVolumes[0].name=ca,extraVolumes[0].configMap.name=ca", "extraVolumeMounts[0].name=ca,extraVolumeMounts[0].mountPath=/ca",
+    ]
+    for metadata in (found["metadata"] for found in yaml.safe_load_all(render(*everything)) if found):
+        assert (metadata["namespace"], metadata["labels"]["common"], metadata["annotations"]["common"]) == ("elsewhere", "a", "a"), metadata
+    found = objects(*everything) | objects(*everything, "recover.pod=my-etcd-0")
+    member, record, verify = (one["spec"]["template"] for one in [found["StatefulSet"], found["Job"], found["CronJob"]["spec"]["jobTemplate"]])
+    selector = found["StatefulSet"]["spec"]["selector"]["matchLabels"]
+    for pod in [member, record, verify]:
+        labels = pod["metadata"]["labels"]
+        assert {"common", "pod"} <= labels.keys() & pod["metadata"]["annotations"].keys()
+        assert (pod is member) == (labels["mesh"] == "in") == (selector.items() <= labels.items())
+        assert pod["spec"]["automountServiceAccountToken"] == (pod is record)
+    for spec in [member["spec"], verify["spec"]]:
+        assert {"name": "ca", "configMap": {"name": "ca"}} in spec["volumes"]
+        assert all({"name": "ca", "mountPath": "/ca"} in one["volumeMounts"] for one in spec["containers"] + spec.get("initContainers", []))
+    assert member["spec"]["terminationGracePeriodSeconds"] == 300
+
+    openshift, adapt = "--api-versions=security.openshift.io/v1", "global.compatibility.openshift.adaptSecurityContext="
+    for values in [[openshift], [adapt + "force"], [openshift, adapt + "auto", "containerSecurityContext.runAsUser=7"]]:
+        assert not re.search("(runAsUser|runAsGroup|fsGroup):", render(*everything, *values)), values
+    for values in [[adapt + "auto"], [openshift, adapt + "disabled"]]:
+        expect("runAsUser: 1001", render(*values))
+    expect("runAsUser: 1000680000", render(openshift, "podSecurityContext.runAsUser=1000680000"))
+
+
+def check_policy() -> None:
+    assert "NetworkPolicy" not in objects()
+    argo = "--api-versions=networking.k8s.io/v1/NetworkPolicy"
+    expect("set networkPolicy.enabled", render(argo, check=False))
+    assert "NetworkPolicy" not in objects(argo, "networkPolicy.enabled=false")
+    for values in [['--set-json=networkPolicy.clientsFrom=[{"podSelector": {}}]'], ["networkPolicy.enabled=true", "--set-json=networkPolicy.egress=[]"]]:
+        assert objects(argo, *values)["NetworkPolicy"]["spec"]["policyTypes"] == ["Ingress"]
+    egress = objects("networkPolicy.egress[0].ports[0].port=443")["NetworkPolicy"]["spec"]["egress"]
+    assert {port["port"] for rule in egress for port in rule["ports"]} == {53, 443, 2379, 2380, 2381}
+
+
+def check_sibling(r: Release) -> None:
+    """Our `common.names.fullname` must not replace that of a library in the same parent."""
+    parent = r.dir / "parent"
+    for chart in [parent, parent / "charts/sibling", parent / "charts/sibling/charts/common"]:
+        (chart / "templates").mkdir(parents=True)
+        (chart / "Chart.yaml").write_text(json.dumps({"apiVersion": "v2", "name": chart.name, "version": "1.0.0"}))
+    (chart / "templates/_names.tpl").write_text('{{ define "common.names.fullname" }}theirs{{ end }}')
+    (parent / "charts/sibling/templates/a.yaml").write_text('name: {{ include "common.names.fullname" . }}')
+    run("cp", "-r", CHART, parent / "charts/quorate")
+    expect("name: theirs", run("helm", "template", parent, *flags(*[f"quorate.{value}" for value in [IMAGE, *SECRETS]])))
+
+
 def check(r: Release) -> None:
+    check_conventions()
+    check_policy()
+    check_sibling(r)
     run("helm", "lint", "--strict", CHART, *flags(IMAGE, *SECRETS))
     assert run("packaging/kubernetes/render.sh") == Path("packaging/kubernetes/etcd.yaml").read_text(), "run render.sh"
     assert render() == render() and "kind: Secret" not in render() and "helm.sh/hook" not in render()
@@ -33,7 +96,7 @@ def check(r: Release) -> None:
         expect(value.rpartition("=")[0].rpartition(".")[2], error)
 
     for parent in Path("tests/kubernetes/parents").iterdir():
-        r.kubectl("create", "--dry-run=server", "--filename=-", text=render(f"--values={parent}"))
+        r.kubectl("create", "--dry-run=server", "--filename=-", text=render(f"--values={parent}", f"--namespace={r.namespace}"))
     expect('"2000000"', render("--values=tests/kubernetes/parents/mayastor.yaml"))
     assert render("extraEnvVars[0].name=ETCD_QUORATE_REPLACE_AFTER,extraEnvVars[0].value=1h").count("REPLACE_AFTER") == 1
 

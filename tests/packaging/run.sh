@@ -398,12 +398,21 @@ compose_keeps_the_old_volume() {
     compose down
     start_go
     is "$(ask get --print-value-only from)" quorate "the key after the way back"
-    inside systemctl stop go podman.socket podman.service
+    inside systemctl stop go
 
     podman run --detach --name unaware --network none --volume old_etcd_data:/bitnami/etcd "$image"
     has_warned() { podman logs unaware 2>&1 | grep "starting empty.*ETCD_DATA_DIR=/bitnami/etcd/data"; }
     eventually has_warned
     podman rm --force --time 0 unaware
+
+    # Docker gives a new volume the owner of its mount point. Podman would correct a wrong one.
+    is "$(inside stat --format %u "$(podman image mount "$image")/bitnami/etcd")" 1001 "the owner of the mount point"
+    podman image unmount "$image"
+    podman volume rm old_etcd_data
+    compose up --detach
+    eventually podman healthcheck run old_etcd_1
+    compose down
+    inside systemctl stop podman.socket podman.service
 }
 
 step the_image_runs

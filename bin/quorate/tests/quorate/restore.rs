@@ -59,3 +59,28 @@ fn a_member_that_came_back_empty_does_not_pass_for_the_newest() {
     site.start(1, "");
     site.until("get key @1", 0, "precious");
 }
+
+#[test]
+fn an_unattended_restore_acts_once_and_only_without_a_majority() {
+    let mut site = Site::new(3, "");
+    site.prepare(&["put key precious", "get key"]);
+    site.kill(&[1]);
+    let common = "--data-dir m1 --name m1 --peer-urls unix://localhost:21 --hosts m1=unix://localhost:11";
+    let all = format!("{common},m2=unix://localhost:12,m3=unix://localhost:13 --lost m2,m3");
+    restore(&site, &all, 128, "--hosts needs --once");
+    restore(&site, &format!("{all} --once a --on m4"), 128, "must list \"m4\" once");
+    restore(&site, &format!("{all} --once a --on m2"), 0, "only \"m2\" restores");
+    restore(&site, &format!("{all} --once a --on m1 --from gone"), 0, "Nothing is restored here: the");
+    site.kill(&[2, 3]);
+    restore(&site, &format!("{all} --once a --on m1"), 0, "this request is settled");
+    restore(&site, &format!("{common} --once b --on m1 --survivor m2=1:1"), 0, "survivors are a majority");
+    restore(&site, &format!("{common} --once c --on m1 --survivor learner=99:1"), 1, "has newer data");
+    restore(&site, &format!("{common} --once c --on m1"), 0, "as the new cluster");
+    // A crash before the record must not restore a second time.
+    fs::remove_file(site.dir().join("c")).unwrap();
+    assert!(
+        !restore(&site, &format!("{common} --once c --on m1"), 0, "chosen").contains("as the new cluster")
+    );
+    site.start(1, "");
+    site.until("get key @1", 0, "precious");
+}

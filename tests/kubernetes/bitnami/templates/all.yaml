@@ -11,6 +11,18 @@
 apiVersion: v1
 kind: ServiceAccount
 metadata: {name: {{ $name }}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: {{ $name }}}
+spec:
+  podSelector: {matchLabels: {{ toJson $selector }}}
+  egress: [{}]
+  ingress:
+    - ports: [{port: 2379}, {port: 2380}]
+      {{- if not $v.networkPolicy.allowExternal }}
+      from: [{podSelector: {matchLabels: {{ toJson $selector }}}}, {podSelector: {matchLabels: { {{ $name }}-client: "true"}}}]
+      {{- end }}
 {{- end }}
 {{- if $v.auth.rbac.create }}
 ---

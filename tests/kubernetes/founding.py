@@ -1,0 +1,89 @@
+"""Empty pods found a cluster until it has first run, and no longer."""
+
+from kit import until
+from release import CHART, IMAGE, Release, expect, flags, run
+
+ONE = "replicaCount=1"
+
+
+def failed_installation(r: Release) -> None:
+    hurry = ["--wait", "--timeout=4s"]
+    expect("INSTALLATION FAILED", r.helm("install", CHART, *flags(IMAGE, ONE, *hurry, "persistence.storageClass=missing"), check=False))
+    for value in ["persistence.storageClass=local", "clusterDomain=other"]:
+        r.refuses("uninstall it, delete its claims", value)
+    r.helm("uninstall")
+    right = flags(IMAGE, ONE, *hurry, "persistence.storageClass=local", f"nodeSelector.{r.namespace}=welcome")
+    expect("delete them first", r.helm("install", CHART, *right, check=False))
+    r.kubectl("delete", "pvc", "--selector=app.kubernetes.io/instance=my,app.kubernetes.io/name=etcd")
+
+    # Helm gives up, and the cluster comes up without it.
+    expect("INSTALLATION FAILED", r.helm("install", CHART, *right, check=False))
+    r.kubectl("label", "node/node2", f"{r.namespace}=welcome")
+    r.await_rollout()
+    r.await_record()
+    r.lose_volumes(0)
+    r.await_forbidden_founding(0)
+    r.apply()
+    r.helm("rollback", "1")
+    r.kubectl("delete", "pod", "my-etcd-0")
+    r.await_forbidden_founding(0)
+
+    r.apply("founding=true")
+    r.kubectl("delete", "pod", "my-etcd-0")
+    r.await_rollout()
+
+
+def without_persistence(r: Release) -> None:
+    r.install(ONE, "persistence.enabled=false")
+    r.upgrade()
+    r.ctl("put", "goes", "away")
+    r.kubectl("delete", "pod", "my-etcd-0")
+    r.await_rollout()
+    assert r.ctl("get", "goes") == ""
+
+
+def rendered(r: Release) -> None:
+    """Only `helm template | kubectl apply`, each step twice, in a namespace that denies all traffic."""
+    run("quorate", "secret", "new", "--output", r.dir / "quorate-secret")
+    r.kubectl("create", "secret", "generic", "own", f"--from-file={r.dir}/quorate-secret", "--from-literal=etcd-root-password=own")
+    r.login = ["--user=root:own"]
+    r.deny_all()
+    values = [IMAGE, "auth.rbac.existingSecret=own", "auth.secret.existingSecret=own", "networkPolicy.enabled=true"]
+
+    def apply(*more: str) -> None:
+        values.extend(more)
+        # The objects must name their namespace themselves.
+        run("kubectl", "apply", "--filename=-", text=r.helm("template", CHART, *flags(*values)))
+
+    def settle_and_repeat() -> None:
+        r.await_rollout()
+        before = r.pod_ids(0, 1, 2), r.cluster_id()
+        apply()
+        r.await_rollout()
+        assert (r.pod_ids(0, 1, 2), r.cluster_id()) == before
+
+    apply()
+    settle_and_repeat()
+    r.await_record()
+    with r.load("a new image"):
+        apply("image.tag=next")
+        settle_and_repeat()
+    keys = r.ctl("get", "--prefix", "drill/")
+
+    # The lost pods cannot come back, as if their nodes were gone.
+    r.kubectl("create", "quota", "full", "--hard=persistentvolumeclaims=1")
+    r.kubectl("delete", "pvc", "--wait=false", "data-my-etcd-1", "data-my-etcd-2")
+    r.kubectl("delete", "pod", "--grace-period=1", "my-etcd-1", "my-etcd-2")
+    apply("recover.pod=my-etcd-0", "recover.lost={my-etcd-1,my-etcd-2}")
+    r.kubectl("delete", "pod", "my-etcd-0")
+    until("the recovered member", lambda: r.is_ready(0))
+    r.kubectl("delete", "quota", "full")
+    # The controller has backed off by now, and any change wakes it.
+    r.kubectl("annotate", "statefulset/my-etcd", "woken=true")
+    settle_and_repeat()
+    assert r.ctl("get", "--prefix", "drill/") == keys
+
+    apply("recover.pod=")
+    r.lose_volumes(0, 1, 2)
+    apply()
+    r.await_forbidden_founding(0)
