@@ -27,7 +27,7 @@ pub fn newest(sources: &[Source], is_earlier: bool) -> Result<usize, Doubt> {
     let has_terms = usable().all(|(_, source, facts)| facts.last.term > 0 || source.is_blank());
     let rank = |(_, source, facts): &(usize, &Source, &Survivor)| {
         let last = if has_terms { facts.last } else { EntryId { term: 0, ..facts.last } };
-        (!source.is_blank(), last, source.kind)
+        (!source.is_blank(), last, source.damage.is_none(), source.kind)
     };
     let candidates = usable().filter(|(_, source, _)| !is_earlier || source.kind == Kind::Backup);
     let (at, best, facts) = candidates.max_by_key(rank).ok_or(Doubt::NothingIntact)?;

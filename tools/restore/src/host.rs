@@ -2,7 +2,9 @@
 
 use std::{
     fs::{self, File},
-    os::unix::fs::DirBuilderExt as _,
+    net::IpAddr,
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _},
+    path::Path,
     sync::Arc,
     time::Duration,
 };
@@ -57,7 +59,7 @@ impl Host {
                 wal: Some(flag_or("wal-dir", own.wal_dir)).filter(|dir| !dir.is_empty()),
             },
             name: flag_or("name", own.name),
-            peer_urls: urls(&flag_or("peer-urls", own.peer_urls))?,
+            peer_urls: peer_urls(&flag_or("peer-urls", own.peer_urls))?,
             client_urls: urls(&own.client_urls)?,
         })
     }
@@ -123,8 +125,12 @@ impl Host {
         prepare: impl FnOnce(&Arc<dyn Disk>, &Layout) -> Result<Prepared, Error> + Send,
     ) -> Result<Recovered, Failure> {
         let data = &self.directory.data;
-        let made = fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(data);
-        let dir = made
+        let dirs = || [data].into_iter().chain(&self.directory.wal);
+        // The member's user must be able to pass the directories above.
+        let dir = dirs()
+            .filter_map(|dir| Path::new(dir).parent())
+            .try_for_each(fs::create_dir_all)
+            .and_then(|()| fs::DirBuilder::new().recursive(true).mode(DIR_MODE).create(data))
             .and_then(|()| File::open(data))
             .map_err(|error| refused(format!("{}: {}", argument(data), os_error(&error))))?;
         if flock(&dir, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK) {
@@ -140,8 +146,24 @@ impl Host {
         if !is_empty {
             write_line(&format!("The old data is in {}.", argument(recovered.aside.display().to_string())))?;
         }
+        if fs::metadata(self.directory.layout().backend()).is_ok_and(|database| database.uid() == 0) {
+            let dirs = dirs().map(argument).collect::<Vec<_>>().join(" ");
+            write_line(&format!(
+                "The files belong to root. If the member runs as another user, first run: chown -R USER {dirs}"
+            ))?;
+        }
         Ok(recovered)
     }
+}
+
+fn peer_urls(text: &str) -> Result<Vec<String>, Failure> {
+    let is_wildcard = |url: &Url| url.host().parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
+    if text.is_empty() || parse_urls(text).is_ok_and(|urls| !urls.iter().any(is_wildcard)) {
+        return urls(text);
+    }
+    Err(bad_args(format!(
+        "the peer URLs {text:?} are of no use to other hosts; give --peer-urls such as https://10.0.0.1:2380"
+    )))
 }
 
 fn urls(text: &str) -> Result<Vec<String>, Failure> {

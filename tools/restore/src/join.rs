@@ -58,7 +58,14 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session) -> Outcome {
             host.identify(&running::known_members(std::slice::from_ref(&own)))?;
             host.check_stopped()?;
             check_place(&host, &members)?;
-            cluster.check_not_newer(&own)?;
+            cluster.check_not_newer(&own, &members)?;
+            if let Some(damage) = &own.damage {
+                write_line(&format!(
+                    "{} is damaged, and may have had later writes: {}",
+                    argument(&own.name),
+                    damage.text
+                ))?;
+            }
             let urls = name(host.peer_urls.join(","));
             write_line(&format!(
                 "{} joins the cluster {cluster_id:x}, at {urls}. Any old data is kept aside.",
@@ -104,11 +111,17 @@ impl Cluster<'_> {
     }
 
     /// Refuses to set data aside that the restore has not seen, and would have preferred.
-    fn check_not_newer(&self, own: &Source) -> Outcome {
+    fn check_not_newer(&self, own: &Source, members: &[pb::Member]) -> Outcome {
         let Some(facts) = own.facts.as_ref().filter(|_| !own.is_blank() && !self.flags.bool("force")) else {
             return Ok(());
         };
-        let Some(Origin { point, .. }) = self.snapshot()?.remains.as_ref().and_then(Remains::origin) else {
+        // The data is from this very cluster, as after an earlier attempt to join.
+        if members.iter().any(|member| facts.peer(member.id).is_some()) {
+            return Ok(());
+        }
+        let Some(Origin { point, members: old_members }) =
+            self.snapshot()?.remains.as_ref().and_then(Remains::origin)
+        else {
             return Ok(());
         };
         let may_be_same =
@@ -116,11 +129,14 @@ impl Cluster<'_> {
         // A database of etcd 3.4 has no term.
         let has_terms = point.last.term > 0 && facts.last.term > 0;
         let is_newer = if has_terms { facts.last > point.last } else { facts.last.index > point.last.index };
-        if point.is_choice || !may_be_same || !is_newer {
+        // A salvaged snapshot lists no members, and may lack any of the writes up to its end.
+        let is_fuller = old_members.is_empty() && own.revision >= point.old_revision;
+        if point.is_choice || !may_be_same || !(is_newer || is_fuller) {
             return Ok(());
         }
+        let better = if is_newer { "is newer" } else { "may be more complete" };
         Err(refused(format!(
-            "{} is newer than what was restored: it has revision {} and log index {}, against {} and {}.\nTo keep it, stop the \
+            "{} {better} than what was restored: it has revision {} and log index {}, against {} and {}.\nTo keep it, stop the \
              restored cluster, and repeat the restore on this host; that gives up the writes since the restore.\nTo set it \
              aside instead, add --force.",
             argument(&own.name),

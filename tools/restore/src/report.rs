@@ -139,6 +139,7 @@ pub fn plan(host: &Host, sources: &[Source], at: usize) -> String {
         };
         lines.push(format!("You give up {lost} in {}.", argument(&other.name)));
     }
+    lines.extend(sources.iter().filter_map(|source| caution(source, chosen)));
     if sources.iter().all(|source| source.kind != Kind::Backup) {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
     }
@@ -153,6 +154,25 @@ pub fn plan(host: &Host, sources: &[Source], at: usize) -> String {
         ));
     }
     lines.join("\n")
+}
+
+/// Says why the operator may want another choice.
+fn caution(source: &Source, chosen: &Source) -> Option<String> {
+    let name = argument(&source.name);
+    let is_passed_over =
+        chosen.kind == Kind::Own && source.facts.is_some() && source.revision < chosen.revision;
+    Some(match source.kind {
+        Kind::Own if source.damage.is_some() => format!("{name} is damaged, and may have had later writes."),
+        Kind::File if source.facts.as_ref().is_some_and(|facts| facts.members.is_empty()) => {
+            format!(
+                "{name} lists no members. If it was salvaged, it also lacks what the salvage reported as lost."
+            )
+        }
+        Kind::File | Kind::Directory | Kind::Backup if is_passed_over => {
+            format!("{name} is older, and is not used. To go back to it, add --use {name}.")
+        }
+        _ => return None,
+    })
 }
 
 /// The URL at which the other hosts can reach the restored member. Without better knowledge, it has the usual port.
@@ -186,7 +206,8 @@ pub fn next_steps(host: &Host, sources: &[Source], at: usize, flags: &Flags) -> 
     }
     let mut text = format!(
         "Next:\n  1. Start {} as usual. It serves clients at once.\n  2. On each other host, stop the member and run its line, which \
-         says when to start it.\n     Never start one on its old data. Under auto, a host that is empty or still runs joins by itself.\n",
+         says when to start it.\n     Correct the line if that host has a new address or other directories.\n     \
+         Never start one on its old data. Under auto, a host that is empty or still runs joins by itself.\n",
         host.label()
     );
     text.extend(

@@ -46,11 +46,18 @@ fn a_salvaged_snapshot_is_a_source() {
     let mut site = Site::new(1, "");
     site.prepare(&["put key precious", "snapshot save file"]);
     site.kill(&[1]);
-    fs::remove_dir_all(site.dir().join("m1")).unwrap();
+    fs::rename(site.dir().join("m1"), site.dir().join("whole")).unwrap();
     assert_eq!(command("quorate", site.dir(), "salvage file --output salvaged").run().code, Some(0));
-    restore(&site, "--data-dir m1 --from salvaged --peer-urls unix://localhost:21 --yes", 0, "Restored");
+    let line = "--data-dir m1 --from salvaged --yes --peer-urls";
+    restore(&site, &format!("{line} http://0.0.0.0:2380"), 128, "of no use to other hosts");
+    restore(&site, &format!("{line} unix://localhost:21"), 0, "If it was salvaged");
     site.start(1, "");
     site.until("get key @1", 0, "precious");
+    let join =
+        "--data-dir whole --join --dry-run --peer-urls unix://localhost:22 --endpoints unix://localhost:11";
+    restore(&site, join, 1, "than what was restored");
+    fs::write(site.dir().join("whole/member/snap/db"), [1; 9000]).unwrap();
+    restore(&site, join, 0, "may have had later writes");
 }
 
 #[test]
