@@ -47,6 +47,33 @@ fn names(dir: &Path) -> Vec<String> {
 }
 
 #[test]
+fn a_chain_that_lasted_only_a_moment_does_not_fail_the_verification() {
+    let temporary = tempfile::tempdir().expect("a directory");
+    let dir = temporary.path();
+    let _member = start(dir, "data");
+    expect(named("etcdctl", dir, "put greeting hello"), 0, "OK");
+    let [_first, mut second] = ["store", "other"].map(|store| {
+        let mut run = quorate(dir, &format!("backup run --data-dir data --to {store}"));
+        let writer = run.spawn(Stdio::null(), Stdio::null()).expect("it starts");
+        let is_listed =
+            || quorate(dir, &format!("backup list --from {store}")).run().stdout.contains("restorable");
+        wait::until(|| is_listed().then_some(()).ok_or("no chain")).expect("a chain");
+        writer
+    });
+    second.kill();
+    let chain = names(&dir.join("other")).into_iter().find(|name| name.starts_with("v1-")).expect("a chain");
+    let short = dir.join("other").join(&chain);
+    for hash in names(&short).iter().filter(|name| name.starts_with("hash-")) {
+        fs::remove_file(short.join(hash)).expect("a file");
+    }
+    fs::rename(short, dir.join("store").join(&chain)).expect("a folder");
+    let verify =
+        || Some(quorate(dir, "backup verify --from store").run()).filter(|done| done.code == Some(0));
+    let said = wait::until(|| verify().ok_or("not verified")).expect("it is verified").stdout;
+    assert!(said.contains("no hash to compare") && said.contains(": verified;"), "{said}");
+}
+
+#[test]
 fn only_the_last_host_seeds_and_never_beside_a_member() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();

@@ -113,6 +113,8 @@ impl Verifier<'_> {
             let text = format!("{name}: {restored}; not verified, since it has no hash to compare");
             return if self.flags.bool("all") {
                 write_line(&text).map(|()| time)
+            } else if let Some(twin) = self.twin_of(&line) {
+                write_line(&text).and_then(|()| self.verify(&twin))
             } else {
                 Err(Failure::new(exit::ERROR, text))
             };
@@ -134,6 +136,20 @@ impl Verifier<'_> {
             age(time)
         ))?;
         Ok(time)
+    }
+
+    /// Returns the selector of a line that ends with the same entry, was written for longer, and has a hash. Writers that
+    /// start together beside an idle cluster leave such lines.
+    fn twin_of(&self, line: &Line) -> Option<String> {
+        let is_twin = |other: &Line| {
+            other.flaw.is_none()
+                && other.chain() < line.chain()
+                && other.chain().cluster_id == line.chain().cluster_id
+                && other.last().last.agrees(line.last().last)
+                && other.last().until > line.last().until
+                && !other.hashes().is_empty()
+        };
+        self.chains.iter().flat_map(Chain::lines).find(is_twin).map(|twin| twin.chain().to_string())
     }
 
     fn replay(&self, line: &Line) -> Result<Replayed, Error> {
