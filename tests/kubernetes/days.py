@@ -7,6 +7,7 @@ import time
 from pathlib import Path
 
 from kit import until
+from outages import member_process
 from release import CHART, IMAGE, PATIENCE, Release, expect, fetch, flags, run
 
 HEALING_SECONDS_MAX = 60
@@ -28,7 +29,7 @@ def run_notes(notes: str) -> str:
 
 def life(r: Release) -> None:
     with r.never_open():
-        r.say(run_notes(r.install("podAntiAffinityPreset=hard")))
+        r.say(run_notes(r.install("--wait", "--wait-for-jobs", "podAntiAffinityPreset=hard")))
         assert len({r.get(f"pods/my-etcd-{n}")["spec"]["nodeName"] for n in range(3)}) == 3
         console(r)
         r.ctl("put", "stays", "here")
@@ -213,7 +214,6 @@ def snapshot(r: Release) -> None:
 
 def password(r: Release) -> None:
     store = r.claim("store") / "etcd"
-    r.kubectl("create", "configmap", "ca", "--from-literal=ca.crt=private")
     r.install("replicaCount=1", "backup.url=/backup/etcd", "backup.existingClaim=store")
     until("a hash", lambda: list(store.glob("*/hash-*")))
 
@@ -226,7 +226,9 @@ def password(r: Release) -> None:
     r.login = ["--user=root:changed"]
     await_backup()
     assert not any(status["restartCount"] for status in r.get("pods/my-etcd-0")["status"]["containerStatuses"])
+    r.kubectl("create", "configmap", "ca", "--from-literal=ca.crt=private")
     r.upgrade("extraVolumes[0].name=ca,extraVolumes[0].configMap.name=ca", "extraVolumeMounts[0].name=ca,extraVolumeMounts[0].mountPath=/ca")
+    assert Path(f"/proc/{member_process(r, 0)}/root/ca/ca.crt").read_text() == "private"
     r.roll_back()
     assert r.secret("etcd-root-password") == "changed"
     await_backup()
