@@ -385,6 +385,11 @@ impl Connection {
         }
     }
 
+    /// True until a gRPC client has acknowledged the GOAWAY, and its calls have ended.
+    pub(crate) fn may_get_calls(&self) -> bool {
+        matches!(&self.protocol, Protocol::Grpc(session) if !session.drained())
+    }
+
     /// The number of open calls and HTTP exchanges.
     pub(crate) fn calls(&self) -> usize {
         match &self.protocol {

@@ -301,7 +301,7 @@ impl WorkerThread {
         }
         self.drains |= drains;
         if self.drains {
-            let drained = self.worker.drain() == 0;
+            let drained = self.worker.drain();
             if self.drained.swap(drained, Relaxed) != drained {
                 self.event_queue.put(|_| ());
             }

@@ -237,7 +237,7 @@ impl Server {
             self.accepting = false;
             self.listeners.clear();
         }
-        let here = self.worker.drain() == 0;
+        let here = self.worker.drain();
         self.pool.drain() && here
     }
 }

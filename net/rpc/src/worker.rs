@@ -55,6 +55,8 @@ const SPARE_BUFFER_BYTES_MAX: usize = 64 << 10;
 const SWEEP_MAX: Duration = Duration::from_secs(1);
 /// The shortest interval between two sweeps, even with very short keepalive settings.
 const SWEEP_MIN: Duration = Duration::from_millis(20);
+/// A shutdown waits this long for clients to see its GOAWAY. That covers a distant client, and an idle one may never read.
+const GOAWAY_WAIT: Duration = Duration::from_millis(500);
 
 /// The number of low bits of [`CallId::connection`] that hold the connection's slot, its index in `connections`. The
 /// bits above hold a generation and then the worker's number.
@@ -128,7 +130,7 @@ pub(crate) struct ConnectionWorker {
     pub(crate) events: Vec<Event>,
     /// Bytes read since the last turn began.
     pub(crate) read_bytes: usize,
-    draining: bool,
+    draining_since: Option<Instant>,
     sweep_timer: SweepTimer,
 }
 
@@ -149,7 +151,7 @@ impl ConnectionWorker {
             spare: Vec::new(),
             events: Vec::new(),
             read_bytes: 0,
-            draining: false,
+            draining_since: None,
             sweep_timer,
         })
     }
@@ -253,7 +255,7 @@ impl ConnectionWorker {
         if connection.stream.has_more() {
             self.enqueue(slot);
         }
-        if self.draining {
+        if self.draining_since.is_some() {
             self.connections[slot].drain(now);
             self.schedule(slot);
         }
@@ -369,18 +371,22 @@ impl ConnectionWorker {
         }
     }
 
-    /// Starts a graceful shutdown of every connection. Returns the number of calls still open.
-    pub(crate) fn drain(&mut self) -> usize {
-        if !self.draining {
-            self.draining = true;
-            let now = Instant::now();
+    /// Starts a graceful shutdown of every connection. Returns true once no call is open, or may be on its way.
+    pub(crate) fn drain(&mut self) -> bool {
+        let now = Instant::now();
+        if self.draining_since.is_none() {
+            self.draining_since = Some(now);
             let slots: Vec<usize> = self.connections.iter().map(|(slot, _)| slot).collect();
             for slot in slots {
                 self.connections[slot].drain(now);
                 self.schedule(slot);
             }
         }
-        self.connections.iter().map(|(_, connection)| connection.calls()).sum()
+        let is_early = self.draining_since.is_some_and(|since| now < since + GOAWAY_WAIT);
+        !self
+            .connections
+            .iter()
+            .any(|(_, connection)| connection.calls() > 0 || is_early && connection.may_get_calls())
     }
 
     /// Writes the pending output of the connections in `dirty`; call once per turn. After [`BYTES_PER_FLUSH`] bytes,

@@ -22,7 +22,7 @@ pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<(
                     "peer-urls":serde = urls, error = error.as_str(), see = "docs/recovery.md";
                     "the repair of this member waits: its log does not say which member it is, and no intact member \
                      answers. It reads its files again by itself. Only if a majority is damaged or lost for good, run \
-                     `quorate cluster recover` on an intact member, or restore a backup"
+                     `quorate restore`"
                 );
             }
             thread::sleep(INTERVAL);

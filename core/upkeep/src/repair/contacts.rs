@@ -187,9 +187,7 @@ impl Contacts {
         };
         format!(
             "the other members show no intact majority with a leader ({}). An election ends this wait; otherwise start \
-             them or repair the network. Only if a majority is damaged or lost for good, compare the revisions of all \
-             members' databases with `etcdutl snapshot status`, and then run `quorate cluster recover` on an intact \
-             member, or restore a newer database or backup",
+             them or repair the network. Only if a majority is damaged or lost for good, use `quorate restore`",
             self.0.iter().map(describe).collect::<Vec<_>>().join(", ")
         )
     }

@@ -42,6 +42,18 @@ fn draining_sends_two_goaways() {
 }
 
 #[test]
+fn draining_waits_a_moment_for_a_client_that_has_not_seen_the_goaway() {
+    let echo = without_ping_limit();
+    let mut wire = Wire::handshake(echo.address, &[]);
+    wire.rest(&echo);
+    let begun = std::time::Instant::now();
+    echo.drain();
+    echo.wait("drained", |seen| seen.drained);
+    // A slow machine only lengthens the wait.
+    assert!(begun.elapsed().as_millis() >= 500);
+}
+
+#[test]
 fn connections_above_the_limit_wait() {
     let echo = Echo::with(Limits { connections_max: 1, ..limits() }, |_| {});
     let first = Wire::handshake(echo.address, &[]);
