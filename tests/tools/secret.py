@@ -401,7 +401,7 @@ def beside_a_file(cluster):
         assert member.is_ready(PATIENCE) and ", 3.5." in cluster.must(["etcdctl", login, "endpoint", "status"])
         member.kill()
     for part in ["would admit anyone", "set quorate-secret-file at the top level", "overrides its flag or variable", "ends with white space"]:
-        assert part in cluster.log.read_text(), part
+        assert part in Path(cluster.log.name).read_text(), part
 
 
 def growing(cluster):
