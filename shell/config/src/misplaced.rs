@@ -18,6 +18,8 @@ const TYPOS_MAX: usize = 2;
 pub struct Misplaced {
     name: String,
     is_variable: bool,
+    /// True for a variable without Quorate's name. A script around Go etcd may use it, so it stops no member.
+    pub(super) may_be_foreign: bool,
     /// The flag that it resembles.
     pub(super) meant: Option<&'static str>,
 }
@@ -27,9 +29,13 @@ impl Misplaced {
     pub(super) fn key(path: &str) -> Option<Misplaced> {
         let word = letters(path.rsplit('.').next()?);
         let is_branded = letters(path).contains(BRAND);
-        let without_brand = || own_flags().find(|flag| letters(flag)[BRAND.len()..] == word);
-        let meant = misspelled(&word).or_else(without_brand).or(guessed(&word).filter(|_| is_branded));
-        (is_branded || meant.is_some()).then(|| Misplaced { name: path.into(), is_variable: false, meant })
+        let meant = misspelled(&word).or(unbranded(&word)).or(guessed(&word).filter(|_| is_branded));
+        (is_branded || meant.is_some()).then(|| Misplaced {
+            name: path.into(),
+            is_variable: false,
+            may_be_foreign: false,
+            meant,
+        })
     }
 
     pub(super) fn variables(variables: &Variables) -> impl Iterator<Item = Misplaced> {
@@ -48,7 +54,14 @@ impl Misplaced {
         }
         let (word, is_branded) = (letters(name), name.starts_with("ETCD_QUORATE_"));
         let meant = misspelled(&word).or(guessed(&word).filter(|_| is_branded));
-        (is_branded || meant.is_some()).then(|| Misplaced { name: name.into(), is_variable: true, meant })
+        let may_be_foreign = meant.is_none();
+        let meant = meant.or(unbranded(&word).filter(|_| name.starts_with("ETCD_")));
+        (is_branded || meant.is_some()).then(|| Misplaced {
+            name: name.into(),
+            is_variable: true,
+            may_be_foreign,
+            meant,
+        })
     }
 }
 
@@ -65,6 +78,13 @@ fn letters(name: &str) -> String {
 fn misspelled(word: &str) -> Option<&'static str> {
     let (typos, flag) = own_flags().map(|flag| (damerau_levenshtein(&letters(flag), word), flag)).min()?;
     (typos <= TYPOS_MAX).then_some(flag)
+}
+
+/// The flag behind a name that lacks only Quorate's, or that resembles the variables of the root password.
+fn unbranded(word: &str) -> Option<&'static str> {
+    let is_near = |name: &&str| damerau_levenshtein(&letters(name), word) <= TYPOS_MAX;
+    let password = [ROOT_PASSWORD, ROOT_PASSWORD_FILE].iter().any(is_near).then_some(PASSWORD_FILE);
+    password.or_else(|| own_flags().find(|flag| letters(flag)[BRAND.len()..] == *word))
 }
 
 /// The protecting flag behind an invented name, such as `quorate-secret-path`.
@@ -102,6 +122,7 @@ mod tests {
             ("--quorate-secret: a", &[Some(FILE)]),
             ("quorate-secret-host: [a, b]", &[Some("quorate-secret-hosts")]),
             ("cluster-version-max: '3.5'", &[Some("quorate-cluster-version-max")]),
+            ("ETCD_ROOT_PASSWORD: a", &[Some(PASSWORD_FILE)]),
             ("quorate-turbo: true", &[None]),
             ("Quorate-Secret-File: a\nvault: {secret: a, password: b}\nproxy-mode: c", &[]),
         ] {
@@ -123,6 +144,11 @@ mod tests {
             ("QUORATE_SECRET_ARN", None),
         ] {
             assert_eq!(Misplaced::variable(name).map(|it| it.meant), meant, "{name}");
+        }
+        for (name, may_be_foreign) in
+            [("ETCD_ROOT_PASWORD", true), ("ETCD_SECRET_FILE", true), ("QUORATE_SECRET_FILE", false)]
+        {
+            assert_eq!(Misplaced::variable(name).unwrap().may_be_foreign, may_be_foreign, "{name}");
         }
     }
 }

@@ -91,7 +91,9 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
     if let Some(name) =
         PROTECTING_FLAGS.iter().find(|name| flags.is_given(name) && flags.text(name).is_empty())
     {
-        return refuse(format!("--{name} is empty; give a path, or leave the flag out"));
+        return refuse(format!(
+            "--{name} or its key in the configuration file is empty; give a path, or leave it out"
+        ));
     }
     if flags.text(FILE).is_empty() && given_hosts(flags).next().is_some() {
         return refuse(format!("--{HOSTS} needs --{FILE}"));

@@ -55,7 +55,7 @@ fn warn_misplaced(config: &Config, variables: &environment::Variables) -> Option
     let keys = config.flags.unknown_keys.iter().filter_map(|path| Misplaced::key(path));
     let all: Vec<Misplaced> = keys.chain(Misplaced::variables(variables)).collect();
     all.iter().for_each(|setting| log::warn!("{setting}"));
-    all.into_iter().find(|setting| match setting.meant {
+    all.into_iter().filter(|setting| !setting.may_be_foreign).find(|setting| match setting.meant {
         Some(secret::FILE) => config.security.secret.is_none(),
         Some(secret::PASSWORD_FILE) => config.auth.root_password.is_none(),
         _ => false,

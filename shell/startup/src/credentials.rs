@@ -42,10 +42,12 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
 
 /// A member with data still starts, since its cluster may need it.
 pub fn refuse_unprotected(config: &Config) -> Result<(), Error> {
-    match &config.missed_protection {
-        Some(setting) if !is_initialized(&config.member) => Err(Error::Unprotected(setting.clone())),
-        _ => Ok(()),
+    let Some(setting) = &config.missed_protection else { return Ok(()) };
+    if !is_initialized(&config.member) {
+        return Err(Error::Unprotected(setting.clone()));
     }
+    log::warn!("this member may admit anyone: {setting}");
+    Ok(())
 }
 
 /// Returns the hosts under which others may reach this member.

@@ -53,9 +53,9 @@ fn reported_expiry(member: &Member, file: &str, days: i64) -> Option<Finding> {
     let client =
         if user.is_empty() { "a client".into() } else { format!("the user {}", terminal::name(user)) };
     let advice = Step::note(if super::secret::is_held_by(member) {
-        "Run `quorate secret issue` for it again, and restart it (docs/secret.md)."
+        "Run `quorate secret issue` for that client again, and restart the client (docs/secret.md)."
     } else {
-        "Give it a renewed certificate, and restart it."
+        "Give that client a renewed certificate, and restart the client."
     });
     let end = Step::note(
         "This finding ends when it connects to that member with the new one, or has stayed away for 25 hours.",
