@@ -186,7 +186,7 @@ fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) ->
     let finding = Finding::new("quorum-lost", Severity::Critical, message).about(down.iter().copied());
     finding.figure(running as f64 - needed as f64, "voters").fix(down.iter().map(|it| revive(it))).fix([
         restore(survey, advice),
-        Step::offer("In that case, without any backup or snapshot:", &recover),
+        Step::offer("If they are gone for good, and you have no backup or snapshot:", &recover),
     ])
 }
 
