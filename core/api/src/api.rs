@@ -314,6 +314,7 @@ mod tests {
             slow_request_ms: 300,
             strict_reconfig_check: true,
             needs_peer_tls: false,
+            verifies_peers: false,
             healthy_after_ms: 5000,
             backlog_bytes_max: 1000,
             progress_interval_ms: 1000,

@@ -207,7 +207,9 @@ fn start_promotion(
         // The permission of a local client was checked when its call arrived.
         Requester::Client(_) => Deadline::NONE,
         Requester::Peer(_) => {
-            access::check_role(Role::Root, &caller.credentials(env.tokens), env)?;
+            let is_believed = env.config.verifies_peers || !matches!(caller, Forwarded::User(_));
+            let proved = if is_believed { &caller } else { &Forwarded::Anonymous };
+            access::check_role(Role::Root, &proved.credentials(env.tokens), env)?;
             env.server_deadline()
         }
     };

@@ -15,6 +15,8 @@ pub struct Config {
     pub strict_reconfig_check: bool,
     /// True if a secret guards the peer port, so that no member may get an `http` peer URL.
     pub needs_peer_tls: bool,
+    /// True if the peer port demands a certificate. Only then is a peer believed when it names its client's user.
+    pub verifies_peers: bool,
     /// A peer counts as healthy for a membership change once it has been connected for this long.
     pub healthy_after_ms: u64,
     /// A stream is paused when it has more than this many unsent bytes. It resumes at half this number.

@@ -1,8 +1,11 @@
 //! The steps at which waiting calls resume, grouped by service. Steps are enum values instead of boxed closures, so
 //! most waits need no allocation.
 
-use crate::auth::credentials::{Credentials, Forwarded};
-use member::reader::Interest;
+use crate::{
+    auth::credentials::{Credentials, Forwarded},
+    peer::leases::Renewals,
+};
+use member::{Confirmation, reader::Interest};
 use prost::Message;
 use proto::etcdserverpb::{self as pb, downgrade_request::DowngradeAction};
 use state::{Version, auth, kv::RangeStream};
@@ -75,10 +78,14 @@ pub enum FetchStep {
 
 #[derive(Debug)]
 pub enum LeaseStep {
-    /// Renew the lease. The request is either the oldest on a keep-alive stream, or was forwarded by a follower.
-    Renew {
-        lease: i64,
-    },
+    /// Try the oldest request of a keep-alive stream again.
+    Renew,
+    /// Have the leader renew the oldest requests of a stream.
+    Forward(Renewals),
+    /// Serve the renewals that a follower has forwarded.
+    RenewForPeer(Renewals, Confirmation),
+    /// Tell a follower a lease's TTL. The leadership is confirmed already.
+    ConfirmedTimeToLive(pb::LeaseTimeToLiveRequest),
     /// Check the permission to renew, once a read index has brought this follower up to date.
     CheckRenewal,
     TimeToLive(pb::LeaseTimeToLiveRequest, Credentials),

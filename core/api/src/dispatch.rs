@@ -241,10 +241,8 @@ impl Services {
             Some(Ok(PeerRequest::Promote { id: learner, caller })) => {
                 self.cluster.promote_when_applied(id.into(), learner, caller, env)
             }
-            Some(Ok(PeerRequest::Renew { lease })) => self.leases.on_forwarded_renewal(id, lease, env),
-            Some(Ok(PeerRequest::TimeToLive(request))) => {
-                lease::time_to_live_when_applied(id.into(), request, Credentials::default(), env)
-            }
+            Some(Ok(PeerRequest::Renew(renewals))) => self.leases.on_forwarded_renewals(id, renewals, env),
+            Some(Ok(PeerRequest::TimeToLive(query))) => lease::on_forwarded_time_to_live(id, query, env),
             Some(Ok(PeerRequest::HashKv { revision, rests })) => {
                 self.maintenance.hash_kv_for_peer(id, revision, rests, env)
             }

@@ -7,6 +7,7 @@
 use crate::{
     continuation::{ClusterStep, Continuation, LeaseStep},
     env::Env,
+    peer::leases::{Follower, Renewals, Renewed, TimeToLive},
     status,
     waits::{Ticket, Wait},
 };
@@ -43,6 +44,7 @@ impl Forwarder {
         if has_lessor && mem::replace(&mut self.lessor_term, status.term) != status.term {
             env.waits.restart_forwards(is_about_lease);
         }
+        let follower = Follower { id: env.member.settings().member_id, term: status.term };
         let mut local = Vec::new();
         for ticket in env.waits.take_due_forwards(env.now_ms) {
             let Some(wait) = env.waits.get(ticket) else { continue };
@@ -50,7 +52,13 @@ impl Forwarder {
                 Some(leader) if !env.is_leader() => {
                     let left_ms =
                         (wait.since_ms + env.member.settings().request_timeout_ms).saturating_sub(env.now_ms);
-                    env.outbox.requests.push(request(ticket, &wait.next, leader.peer_urls.clone(), left_ms));
+                    env.outbox.requests.push(request(
+                        ticket,
+                        &wait.next,
+                        follower,
+                        leader.peer_urls.clone(),
+                        left_ms,
+                    ));
                 }
                 Some(_) if has_lessor || !is_about_lease(wait) => local.extend(env.waits.take(ticket)),
                 _ => env.waits.schedule_forward(ticket, env.now_ms + LEADER_POLL_MS),
@@ -78,15 +86,21 @@ pub fn complete(
     Some((env.waits.take(ticket)?, response))
 }
 
-fn request(ticket: Ticket, next: &Continuation, urls: Vec<String>, timeout_ms: u64) -> Request {
+fn request(
+    ticket: Ticket,
+    next: &Continuation,
+    follower: Follower,
+    urls: Vec<String>,
+    timeout_ms: u64,
+) -> Request {
     let protobuf = || vec![("Content-Type", "application/protobuf".to_owned())];
     let (path, headers, body) = match next {
-        Continuation::Lease(LeaseStep::Renew { lease }) => {
-            let body = pb::LeaseKeepAliveRequest { id: *lease }.encode_to_vec();
+        Continuation::Lease(LeaseStep::Forward(renewals)) => {
+            let body = Renewals { follower: Some(follower), ..renewals.clone() }.encode_to_vec();
             ("/leases".to_owned(), protobuf(), body.into())
         }
         Continuation::Lease(LeaseStep::TimeToLive(request, _)) => {
-            let body = leasepb::LeaseInternalRequest { lease_time_to_live_request: Some(*request) };
+            let body = TimeToLive { request: Some(*request), follower: Some(follower) };
             ("/leases/internal".to_owned(), protobuf(), body.encode_to_vec().into())
         }
         Continuation::Cluster(ClusterStep::Promote { id, caller }) => {
@@ -108,10 +122,7 @@ fn request(ticket: Ticket, next: &Continuation, urls: Vec<String>, timeout_ms: u
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum LeaderResponse {
-    /// A `ttl` of 0 means that the lease does not exist.
-    Renewed {
-        ttl: i64,
-    },
+    Renewed(Renewed),
     /// `None` if the lease does not exist.
     TimeToLive(Option<pb::LeaseTimeToLiveResponse>),
     Promoted(Result<Vec<pb::Member>, Status>),
@@ -120,10 +131,13 @@ pub enum LeaderResponse {
 /// Returns `None` if the response is not definite and the request must be repeated.
 fn parse(next: &Continuation, answer: &ReceivedResponse) -> Option<LeaderResponse> {
     match (next, answer.status) {
-        (Continuation::Lease(LeaseStep::Renew { .. }), 404) => Some(LeaderResponse::Renewed { ttl: 0 }),
-        (Continuation::Lease(LeaseStep::Renew { lease, .. }), 200) => {
-            let response = pb::LeaseKeepAliveResponse::decode(answer.body.clone()).ok()?;
-            (response.id == *lease).then_some(LeaderResponse::Renewed { ttl: response.ttl })
+        (Continuation::Lease(LeaseStep::Forward(asked)), 404) => {
+            Some(LeaderResponse::Renewed(Renewed { lease: asked.lease, ..Renewed::default() }))
+        }
+        (Continuation::Lease(LeaseStep::Forward(asked)), 200) => {
+            let renewed = Renewed::decode(answer.body.clone()).ok()?;
+            let fits = renewed.lease == asked.lease && renewed.further.len() <= asked.further.len();
+            fits.then_some(LeaderResponse::Renewed(renewed))
         }
         (Continuation::Lease(LeaseStep::TimeToLive(..)), 404) => Some(LeaderResponse::TimeToLive(None)),
         (Continuation::Lease(LeaseStep::TimeToLive(request, _)), 200) => {
@@ -175,7 +189,9 @@ mod tests {
 
     #[test]
     fn only_definite_responses_are_parsed() {
-        let renew = Continuation::Lease(LeaseStep::Renew { lease: 7 });
+        let renew =
+            Continuation::Lease(LeaseStep::Forward(Renewals { lease: 7, follower: None, further: vec![8] }));
+        let renewed = |ttl, further: &[i64]| Renewed { lease: 7, ttl, further: further.to_vec() };
         let request = pb::LeaseTimeToLiveRequest { id: 7, keys: true };
         let time_to_live = Continuation::Lease(LeaseStep::TimeToLive(request, Default::default()));
         let kept = |id| pb::LeaseKeepAliveResponse { header: None, id, ttl: 60 }.encode_to_vec();
@@ -183,9 +199,15 @@ mod tests {
         let response = leasepb::LeaseInternalResponse { lease_time_to_live_response: Some(found.clone()) };
         let not_ready = "etcdserver: can only promote a learner member which is in sync with leader\n";
         for (next, answer, expected) in [
-            (&renew, answer(200, kept(7)), Some(LeaderResponse::Renewed { ttl: 60 })),
+            (&renew, answer(200, kept(7)), Some(LeaderResponse::Renewed(renewed(60, &[])))),
+            (
+                &renew,
+                answer(200, renewed(0, &[5]).encode_to_vec()),
+                Some(LeaderResponse::Renewed(renewed(0, &[5]))),
+            ),
+            (&renew, answer(200, renewed(60, &[5, 5]).encode_to_vec()), None),
             (&renew, answer(200, kept(8)), None),
-            (&renew, answer(404, "lease not found\n"), Some(LeaderResponse::Renewed { ttl: 0 })),
+            (&renew, answer(404, "lease not found\n"), Some(LeaderResponse::Renewed(renewed(0, &[])))),
             (&renew, answer(408, "late"), None),
             (&renew, answer(400, "not a primary lessor\n"), None),
             (
@@ -231,7 +253,7 @@ mod tests {
         assert!(waits.take_due_forwards(50).is_empty());
         assert_eq!(waits.take_due_forwards(100), [7]);
         assert!(waits.take_due_forwards(200).is_empty());
-        let request = request(7, &promote(), vec!["http://a:1".into()], 4000);
+        let request = request(7, &promote(), Follower::default(), vec!["http://a:1".into()], 4000);
         assert_eq!((request.path.as_str(), request.timeout), ("/members/promote/9", Duration::from_secs(4)));
         assert_eq!(request.headers, [("Authorization", "t".to_owned())]);
     }

@@ -5,20 +5,24 @@
 
 mod keepalive;
 
-use self::keepalive::{KeepAlive, Stream, StreamState};
+use self::keepalive::{Stream, StreamState};
 use crate::{
     auth::{access, credentials::Credentials},
     call_map::{CallMap, KeyedHash},
     continuation::LeaseStep,
     env::Env,
-    headers, peer,
+    headers,
+    peer::{
+        self,
+        leases::{Follower, Renewals, Renewed, TimeToLive},
+    },
     request::Call,
     status,
     waits::{Requester, WaitFor},
 };
 use bytes::Bytes;
-use call::{CallId, Status, peer::RequestId};
-use member::proposal::Payload;
+use call::{CallId, HttpResponse, Status, peer::RequestId};
+use member::{Confirmation, proposal::Payload};
 use proto::etcdserverpb as pb;
 use state::{auth::Access, lease::Renewal};
 use std::{
@@ -26,15 +30,22 @@ use std::{
     mem,
 };
 
+/// The owner of a renewal that has to be tried again.
+#[derive(Debug)]
+enum Waiter {
+    Stream(CallId),
+    Peer(RequestId, Renewals, Confirmation),
+}
+
 /// The renewals in progress.
 #[derive(Debug, Default)]
 pub struct Leases {
     streams: CallMap<Stream>,
     /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
-    expired: Vec<(Requester, KeepAlive)>,
+    expired: Vec<Waiter>,
     /// Renewals that wait for a confirmation of the leadership, in the order in which they began to wait.
     /// Each has the time at which its wait began.
-    unconfirmed: VecDeque<(Requester, KeepAlive, u64)>,
+    unconfirmed: VecDeque<(Waiter, Confirmation, u64)>,
 }
 
 impl Leases {
@@ -62,14 +73,19 @@ impl Leases {
         self.advance(id, env, |stream, _| stream.half_close());
     }
 
-    pub fn on_renewed_by_leader(&mut self, id: CallId, ttl: i64, env: &mut Env<'_>) {
-        self.advance(id, env, |stream, env| stream.respond(ttl, env));
+    pub fn on_renewed_by_leader(&mut self, id: CallId, renewed: &Renewed, env: &mut Env<'_>) {
+        self.advance(id, env, |stream, env| stream.on_renewed_by_leader(renewed, env));
     }
 
-    pub fn on_forwarded_renewal(&mut self, id: RequestId, lease: i64, env: &mut Env<'_>) {
+    pub fn on_forwarded_renewals(&mut self, id: RequestId, renewals: Renewals, env: &mut Env<'_>) {
+        let confirmation = if is_confirmed_by(renewals.follower, env) {
+            Confirmation::GIVEN
+        } else {
+            env.member.next_confirmation()
+        };
         match env.is_all_applied() {
-            true => self.renew_for_peer(id, KeepAlive::new(lease, env), env),
-            false => env.wait_for_apply(id, LeaseStep::Renew { lease }),
+            true => self.renew_for_peer(id, renewals, confirmation, env),
+            false => env.wait_for_apply(id, LeaseStep::RenewForPeer(renewals, confirmation)),
         }
     }
 
@@ -79,8 +95,11 @@ impl Leases {
                 WaitFor::Read => read_time_to_live(requester, request, credentials, env),
                 _ => time_to_live_when_confirmed(requester, request, credentials, env),
             },
-            (Requester::Peer(id), LeaseStep::Renew { lease }) => {
-                self.renew_for_peer(id, KeepAlive::new(lease, env), env)
+            (_, LeaseStep::ConfirmedTimeToLive(request)) => {
+                read_time_to_live(requester, request, Credentials::default(), env)
+            }
+            (Requester::Peer(id), LeaseStep::RenewForPeer(renewals, confirmation)) => {
+                self.renew_for_peer(id, renewals, confirmation, env)
             }
             _ => self.advance(requester.client(), env, |stream, _| stream.end_wait(waited_for)),
         }
@@ -88,28 +107,28 @@ impl Leases {
 
     /// Retries the renewals that wait for a confirmation or a revocation.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
-        while let Some(&(requester, request, since_ms)) = self.unconfirmed.front() {
-            if !env.member.awaits_confirmation(request.confirmation) {
-                self.unconfirmed.pop_front();
-                self.retry(requester, request, env);
-            } else if env.now_ms >= since_ms + env.member.settings().request_timeout_ms {
-                // Raft stands still. The client must try another member before its lease expires.
-                self.unconfirmed.pop_front();
-                let step = LeaseStep::Renew { lease: request.lease };
-                self.fail(requester, &step, WaitFor::Read, &status::timeout(), env);
-            } else {
+        while let Some(&(_, confirmation, since_ms)) = self.unconfirmed.front() {
+            let awaits = env.member.awaits_confirmation(confirmation);
+            if awaits && env.now_ms < since_ms + env.member.settings().request_timeout_ms {
                 break;
             }
+            let Some((waiter, ..)) = self.unconfirmed.pop_front() else { break };
+            match waiter {
+                waiter if !awaits => self.retry(waiter, env),
+                // Raft stands still. The client must try another member before its lease expires.
+                Waiter::Stream(id) => self.fail_stream(id, &status::timeout(), env),
+                Waiter::Peer(id, ..) => env.outbox.respond(id, peer::text(400, &status::timeout().message)),
+            }
         }
-        for (requester, request) in mem::take(&mut self.expired) {
-            self.retry(requester, request, env);
+        for waiter in mem::take(&mut self.expired) {
+            self.retry(waiter, env);
         }
     }
 
-    fn retry(&mut self, requester: Requester, request: KeepAlive, env: &mut Env<'_>) {
-        match requester {
-            Requester::Client(id) => self.advance(id, env, |stream, _| stream.retry()),
-            Requester::Peer(id) => self.renew_for_peer(id, request, env),
+    fn retry(&mut self, waiter: Waiter, env: &mut Env<'_>) {
+        match waiter {
+            Waiter::Stream(id) => self.advance(id, env, |stream, _| stream.retry()),
+            Waiter::Peer(id, renewals, confirmation) => self.renew_for_peer(id, renewals, confirmation, env),
         }
     }
 
@@ -129,7 +148,7 @@ impl Leases {
             (Requester::Peer(id), ..) => env.outbox.respond(id, peer::text(400, &status.message)),
             (Requester::Client(id), LeaseStep::TimeToLive(..), _) => env.fail(id, status),
             // The proposal to clear a checkpoint has ended with the leadership. The next leader gets the renewal.
-            (Requester::Client(id), LeaseStep::Renew { .. }, WaitFor::Proposal) if !env.is_leader() => {
+            (Requester::Client(id), LeaseStep::Renew, WaitFor::Proposal) if !env.is_leader() => {
                 self.advance(id, env, |stream, _| stream.retry());
             }
             (Requester::Client(id), ..) => self.fail_stream(id, status, env),
@@ -149,9 +168,9 @@ impl Leases {
         change(stream, env);
         match stream.serve(env) {
             Ok(StreamState::Open) => {}
-            Ok(StreamState::AwaitsRevocation(request)) => self.expired.push((id.into(), request)),
-            Ok(StreamState::AwaitsConfirmation(request)) => {
-                self.unconfirmed.push_back((id.into(), request, env.now_ms))
+            Ok(StreamState::AwaitsRevocation) => self.expired.push(Waiter::Stream(id)),
+            Ok(StreamState::AwaitsConfirmation(confirmation)) => {
+                self.unconfirmed.push_back((Waiter::Stream(id), confirmation, env.now_ms))
             }
             Ok(StreamState::Finished) => {
                 self.close(id);
@@ -167,30 +186,50 @@ impl Leases {
         }
     }
 
-    fn renew_for_peer(&mut self, id: RequestId, request: KeepAlive, env: &mut Env<'_>) {
-        let KeepAlive { lease, confirmation } = request;
+    fn renew_for_peer(
+        &mut self,
+        id: RequestId,
+        renewals: Renewals,
+        confirmation: Confirmation,
+        env: &mut Env<'_>,
+    ) {
         if env.member.awaits_confirmation(confirmation) {
-            return self.unconfirmed.push_back((id.into(), request, env.now_ms));
+            return self.unconfirmed.push_back((
+                Waiter::Peer(id, renewals, confirmation),
+                confirmation,
+                env.now_ms,
+            ));
         }
-        let response = match env.member.renew(lease) {
-            Renewal::Renewed { ttl } => peer::renewed(lease, ttl),
-            Renewal::NotFound => peer::text(404, "lease not found"),
+        let response = match env.member.renew(renewals.lease) {
+            Renewal::Renewed { ttl } => renew_further(&renewals, ttl, env),
+            Renewal::NotFound if renewals.further.is_empty() => peer::text(404, "lease not found"),
+            Renewal::NotFound => renew_further(&renewals, 0, env),
             Renewal::NotPrimary => peer::text(400, "not a primary lessor"),
-            Renewal::Expired => return self.expired.push((id.into(), request)),
-            Renewal::ClearCheckpoint => match env.member.clear_checkpoint(lease) {
+            Renewal::Expired => return self.expired.push(Waiter::Peer(id, renewals, confirmation)),
+            Renewal::ClearCheckpoint => match env.member.clear_checkpoint(renewals.lease) {
                 Ok(request_id) => {
-                    return env.wait_for_proposal(
-                        request_id,
-                        id,
-                        LeaseStep::Renew { lease },
-                        env.server_deadline(),
-                    );
+                    let next = LeaseStep::RenewForPeer(renewals, confirmation);
+                    return env.wait_for_proposal(request_id, id, next, env.server_deadline());
                 }
                 Err(refused) => peer::text(400, &refused.to_string()),
             },
         };
         env.outbox.respond(id, response);
     }
+}
+
+fn is_confirmed_by(follower: Option<Follower>, env: &Env<'_>) -> bool {
+    follower.is_some_and(|Follower { id, term }| env.member.is_confirmed_by(id, term))
+}
+
+/// Renews the further leases, up to the first that would have to wait. `ttl` is the result for the lease before them.
+fn renew_further(renewals: &Renewals, ttl: i64, env: &mut Env<'_>) -> HttpResponse {
+    let further = renewals.further.iter().map_while(|lease| match env.member.renew(*lease) {
+        Renewal::Renewed { ttl } => Some(ttl),
+        Renewal::NotFound => Some(0),
+        Renewal::NotPrimary | Renewal::Expired | Renewal::ClearCheckpoint => None,
+    });
+    peer::protobuf(&Renewed { lease: renewals.lease, ttl, further: further.collect() })
 }
 
 pub fn grant(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
@@ -225,9 +264,20 @@ pub fn time_to_live(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
     Ok(())
 }
 
-/// Responds once all committed entries are applied. A request forwarded by a peer needs no credentials, because that
-/// peer checks its client's permission to read the keys.
-pub fn time_to_live_when_applied(
+/// The request needs no credentials, because the peer checks its client's permission to read the keys.
+pub fn on_forwarded_time_to_live(id: RequestId, query: TimeToLive, env: &mut Env<'_>) {
+    let request = query.request.unwrap_or_default();
+    if !is_confirmed_by(query.follower, env) {
+        time_to_live_when_applied(id.into(), request, Credentials::default(), env);
+    } else if env.is_all_applied() {
+        read_time_to_live(id.into(), request, Credentials::default(), env);
+    } else {
+        env.wait_for_apply(id, LeaseStep::ConfirmedTimeToLive(request));
+    }
+}
+
+/// Responds once all committed entries are applied.
+fn time_to_live_when_applied(
     requester: Requester,
     request: pb::LeaseTimeToLiveRequest,
     credentials: Credentials,

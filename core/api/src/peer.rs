@@ -1,5 +1,7 @@
 //! The wire format of the non-raft HTTP requests between members. Status codes and texts are etcd's.
 
+pub mod leases;
+
 use crate::auth::credentials::Forwarded;
 use call::{
     HttpRequest, HttpResponse,
@@ -24,10 +26,8 @@ pub enum PeerRequest {
         id: u64,
         caller: Forwarded,
     },
-    Renew {
-        lease: i64,
-    },
-    TimeToLive(pb::LeaseTimeToLiveRequest),
+    Renew(leases::Renewals),
+    TimeToLive(leases::TimeToLive),
     /// Revision 0 means the current one.
     HashKv {
         revision: i64,
@@ -80,9 +80,8 @@ fn lease_request(request: &HttpRequest) -> Result<PeerRequest, HttpResponse> {
     }
     let body = request.body.clone();
     let parsed = match request.path.as_str() {
-        "/leases" => pb::LeaseKeepAliveRequest::decode(body).map(|r| PeerRequest::Renew { lease: r.id }),
-        _ => leasepb::LeaseInternalRequest::decode(body)
-            .map(|r| PeerRequest::TimeToLive(r.lease_time_to_live_request.unwrap_or_default())),
+        "/leases" => leases::Renewals::decode(body).map(PeerRequest::Renew),
+        _ => leases::TimeToLive::decode(body).map(PeerRequest::TimeToLive),
     };
     parsed.map_err(|_| text_error(400, "error unmarshalling request"))
 }
@@ -130,15 +129,11 @@ pub fn text(status: u16, message: &str) -> HttpResponse {
     text_error(status, message)
 }
 
-pub fn renewed(lease: i64, ttl: i64) -> HttpResponse {
-    protobuf(&pb::LeaseKeepAliveResponse { header: None, id: lease, ttl })
-}
-
 pub fn time_to_live(response: pb::LeaseTimeToLiveResponse) -> HttpResponse {
     protobuf(&leasepb::LeaseInternalResponse { lease_time_to_live_response: Some(response) })
 }
 
-fn protobuf(message: &impl Message) -> HttpResponse {
+pub fn protobuf(message: &impl Message) -> HttpResponse {
     HttpResponse {
         status: 200,
         headers: vec![("Content-Type", PROTOBUF.to_owned())],

@@ -1,6 +1,6 @@
 //! A batch: the changes that one bolt transaction commits.
 
-use crate::{Bucket, Place, rows::Segment};
+use crate::{Bucket, rows::Segment};
 use bytes::Bytes;
 
 /// Default number of changes at which a batch is sealed (closed and handed to the committer) without waiting for the
@@ -21,10 +21,6 @@ pub struct Batch {
     pub(crate) rows: Vec<Segment>,
     /// All other changes, oldest first.
     pub ops: Vec<Op>,
-    /// Pages to write again, unchanged, so that they get a checksum.
-    pub(crate) rewrites: Vec<Place>,
-    /// True if the batch contains a delete. The member seals such a batch early, unless a commit is in flight.
-    pub has_delete: bool,
 }
 
 impl Batch {
@@ -33,7 +29,6 @@ impl Batch {
     }
 
     pub fn delete(&mut self, bucket: Bucket, key: Bytes) {
-        self.has_delete = true;
         self.ops.push(Op::Delete { bucket, key });
     }
 }

@@ -1,11 +1,10 @@
 //! Buffers the changes of applied entries until the committer has made them durable.
 //!
 //! A row is encoded once, into the buffer. Changes collect in the *open* batch until the member *seals* it, together
-//! with the consistent index, and hands it to the committer. By default that happens every 100 ms, 10,000 changes or
-//! 16 MB.
+//! with the consistent index, and hands it to the committer.
 
 use crate::{
-    Batch, Bucket, Op, Place, ReadTx, Result, View,
+    Batch, Bucket, Op, ReadTx, Result, View,
     row_key::{RowKey, TOMBSTONE_BYTES},
     rows::Rows,
 };
@@ -15,6 +14,18 @@ use std::collections::VecDeque;
 /// Identifies a batch for [`Buffer::is_committed`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Ticket(u64);
+
+/// How soon a batch should be committed. The log makes every change durable, so this is never a matter of safety.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Urgency {
+    /// The batch changes only keys and leases.
+    #[default]
+    Routine,
+    /// It changes members, users, alarms or versions, which tools look up in the file of a killed member.
+    Prompt,
+    /// It removes one of those, or rows for a compaction, which waits for that.
+    Immediate,
+}
 
 /// Uncommitted changes on top of a read transaction of the last commit. The state machine owns the buffer,
 /// and reads and writes the backend only through it.
@@ -27,6 +38,7 @@ pub struct Buffer {
     read_tx: ReadTx,
     /// The batch that takes new changes.
     open: Batch,
+    urgency: Urgency,
     /// For each `meta` key, the position of its last put in `open.ops`. A further put of the key overwrites that op, so
     /// the consistent index, for example, is written only once per batch. The list has at most one item per key.
     meta_ops: Vec<usize>,
@@ -42,6 +54,7 @@ impl Buffer {
         Buffer {
             read_tx,
             open: Batch::default(),
+            urgency: Urgency::Routine,
             meta_ops: Vec::new(),
             rows: Rows::default(),
             sealed: VecDeque::new(),
@@ -59,7 +72,11 @@ impl Buffer {
         match bucket {
             Bucket::Key => panic!("rows of the key bucket are put by their revision"),
             Bucket::Meta => self.put_meta(key, value),
-            _ => self.open.put(bucket, key, value),
+            Bucket::Lease => self.open.put(bucket, key, value),
+            _ => {
+                self.urgency = self.urgency.max(Urgency::Prompt);
+                self.open.put(bucket, key, value);
+            }
         }
     }
 
@@ -73,12 +90,10 @@ impl Buffer {
             Bucket::Meta => self.forget_meta(&key),
             _ => {}
         }
+        if bucket != Bucket::Lease {
+            self.urgency = Urgency::Immediate;
+        }
         self.open.delete(bucket, key);
-    }
-
-    /// Has the committer write the pages at `places` again, which gives them a checksum. No row changes.
-    pub fn rewrite(&mut self, places: Vec<Place>) {
-        self.open.rewrites.extend(places);
     }
 
     /// A row of the `key` bucket: from memory if it is not committed yet, else from the file.
@@ -114,12 +129,12 @@ impl Buffer {
 
     /// Number of changes in the open batch.
     pub fn pending(&self) -> usize {
-        self.open.ops.len() + self.rows.open() + self.open.rewrites.len()
+        self.open.ops.len() + self.rows.open()
     }
 
-    /// True when the open batch holds a delete (etcd commits such a batch at once).
-    pub fn has_delete(&self) -> bool {
-        self.open.has_delete
+    /// How soon the open batch should be committed.
+    pub fn urgency(&self) -> Urgency {
+        self.urgency
     }
 
     /// Number of batches that are sealed and not yet committed.
@@ -146,6 +161,7 @@ impl Buffer {
         let rows = self.rows.seal();
         self.sealed.push_back(rows.len());
         self.meta_ops.clear();
+        self.urgency = Urgency::Routine;
         Some(Batch { rows, ..std::mem::take(&mut self.open) })
     }
 

@@ -83,7 +83,6 @@ impl Committer {
     ) -> Result<ReadTx> {
         let mut tx = self.store.begin();
         write(batch, &mut tx, |_, _| true)?;
-        batch.rewrites.iter().try_for_each(|place| tx.rewrite(place))?;
         tx.commit_observed(on_phase)?;
         if let Some(defragmentation) = &mut self.defragmentation {
             defragmentation.mirror(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));

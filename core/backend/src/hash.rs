@@ -38,6 +38,7 @@ pub struct FileHash {
 
 impl FileHash {
     pub fn new(read_tx: ReadTx, scope: HashScope) -> FileHash {
+        read_tx.begin_pass();
         FileHash { read_tx, scope, hash: 0, buckets_done: 0, cursor: None }
     }
 

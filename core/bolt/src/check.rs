@@ -23,7 +23,8 @@ pub fn check(commit: &Commit) -> Result<Vec<String>> {
     }
     check.tree(commit.meta.root, None, None, 0)?;
     let unreached = check.used.unmarked();
-    if let Some(free) = commit.free_pages.filter(|free| check.problems.is_empty() && *free != unreached) {
+    let free = commit.inventory.as_ref().map(|inventory| inventory.free_pages);
+    if let Some(free) = free.filter(|free| check.problems.is_empty() && *free != unreached) {
         check.report(format!("{unreached} pages are unreachable, but {free} are known as free"));
     }
     Ok(check.problems)
@@ -64,6 +65,9 @@ impl Check<'_> {
     fn page(&mut self, id: u64) -> Result<Option<Page>> {
         match self.commit.file.page(id, &self.commit.meta, Keep::No) {
             Ok(page) => {
+                if self.commit.inventory.as_ref().is_some_and(|inventory| !inventory.heads.contains(id)) {
+                    self.report(format!("page {id}: it is reachable, but not known as used"));
+                }
                 let pages = (page.bytes().len() / self.commit.meta.page_size) as u64;
                 Ok(self.mark(id, pages).then_some(page))
             }

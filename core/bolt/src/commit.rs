@@ -9,6 +9,7 @@ use crate::{
     flaw::Flaw,
     meta::Meta,
     page::{BucketRoot, BucketValue, Element, Page},
+    page_set::PageSet,
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -30,14 +31,23 @@ pub struct Bucket {
     pub page: Page,
 }
 
+/// The pages of a commit, as the scan has found them and each later commit has changed them.
+#[derive(Clone, Debug)]
+pub struct Inventory {
+    /// The first page of each branch and leaf.
+    pub heads: PageSet,
+    /// Number of pages below the high-water mark that the commit does not reach.
+    pub free_pages: u64,
+    /// Number of branches and leaves that lack a checksum.
+    pub unchecked_pages: u64,
+}
+
 #[derive(Debug)]
 pub struct Commit {
     pub file: Arc<PagedFile>,
     pub meta: Meta,
-    /// Number of pages below the high-water mark that this commit does not reach. `None` for a file opened read-only.
-    pub free_pages: Option<u64>,
-    /// Number of branches and leaves of this commit that lack a checksum. Zero for a file opened read-only.
-    pub unchecked_pages: u64,
+    /// `None` for a file opened read-only.
+    pub inventory: Option<Inventory>,
     /// Whether the top page of the tree of buckets has a checksum.
     pub has_checksum: bool,
     /// The first [`CACHED_BUCKETS_MAX`] buckets in name order, or all of them if there are fewer.
@@ -52,21 +62,13 @@ impl Commit {
     pub fn load(
         file: Arc<PagedFile>,
         meta: Meta,
-        free_pages: Option<u64>,
-        unchecked_pages: u64,
+        inventory: Option<Inventory>,
         before: Option<&Commit>,
     ) -> Result<Commit> {
         let top = file.page(meta.root, &meta, Keep::Yes)?;
         let has_checksum = top.has_checksum();
-        let mut commit = Commit {
-            file,
-            meta,
-            free_pages,
-            unchecked_pages,
-            has_checksum,
-            cached: Vec::new(),
-            all_cached: false,
-        };
+        let mut commit =
+            Commit { file, meta, inventory, has_checksum, cached: Vec::new(), all_cached: false };
         let mut cached = Vec::new();
         let mut walk = Walk::new(top);
         walk.descend(&commit, Seek::First)?;

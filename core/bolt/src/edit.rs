@@ -82,15 +82,6 @@ impl Edit {
         self.sources.node(page)
     }
 
-    /// Opens every node on the way to `key`, so that the commit writes them again.
-    pub fn open_path(&mut self, mut node: &mut Node, key: &[u8]) -> Result<()> {
-        while let Opened::Branch(branch) = self.open(node)? {
-            let index = self.child_for(branch, key);
-            node = &mut branch.children[index].node;
-        }
-        Ok(())
-    }
-
     /// The node of an inline bucket's page.
     pub fn open_inline(&mut self, page: &Page) -> Node {
         self.sources.node(page)

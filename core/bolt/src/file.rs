@@ -6,6 +6,7 @@ use crate::{
     flaw::Flaw,
     meta::Meta,
     page::{Header, PAGE_BYTES_MAX, PAGE_HEADER, Page},
+    read_ahead::ReadAhead,
 };
 use disk::File;
 use std::{io::ErrorKind, sync::Arc};
@@ -22,7 +23,7 @@ const WITHOUT_WAITING_BYTES_MAX: usize = 128 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     Yes,
-    /// The page is not cached. This suits walks over the whole file.
+    /// The page is not cached, and the kernel loads its surroundings. This suits walks over the whole file.
     No,
 }
 
@@ -31,6 +32,7 @@ pub struct PagedFile {
     pub file: Arc<dyn File>,
     pub page_size: usize,
     pub cache: PageCache,
+    pub read_ahead: ReadAhead,
 }
 
 pub fn corrupt(page: u64, reason: Flaw) -> Error {
@@ -38,6 +40,15 @@ pub fn corrupt(page: u64, reason: Flaw) -> Error {
 }
 
 impl PagedFile {
+    pub fn new(file: Arc<dyn File>, page_size: usize, cache_bytes: usize) -> PagedFile {
+        PagedFile { file, page_size, cache: PageCache::new(cache_bytes), read_ahead: ReadAhead::default() }
+    }
+
+    /// Announces that a walk will read `len` bytes from the start of page `id`.
+    pub fn expect(&self, id: u64, len: usize) {
+        self.read_ahead.load(&*self.file, id * self.page_size as u64, len as u64);
+    }
+
     /// Reads a branch or leaf page with its overflow pages. The page belongs to the commit `meta`.
     pub fn page(&self, id: u64, meta: &Meta, keep: Keep) -> Result<Page> {
         check_number(id, meta.high_water)?;
@@ -45,6 +56,9 @@ impl PagedFile {
             return Ok(page);
         }
         let page = self.read_page(id, meta, |bytes, len| {
+            if keep == Keep::No {
+                self.expect(id, len);
+            }
             let skip = bytes.len();
             bytes.resize(len, 0);
             self.read_exact(&mut bytes[skip..], id, skip)

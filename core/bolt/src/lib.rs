@@ -18,21 +18,20 @@ mod image;
 pub mod loose;
 mod meta;
 mod page;
+mod page_set;
 mod placement;
 mod read;
-
+mod read_ahead;
 mod runs;
 mod scan;
 mod store;
+mod stretch;
 
 pub use check::PROBLEMS_MAX;
 pub use flaw::Flaw;
 pub use image::Image;
 pub use page::KEY_MAX;
-pub use read::{
-    Cursor, ReadTx,
-    scrub::{Place, Slice},
-};
+pub use read::{Cursor, ReadTx, scrub::Slice};
 pub use store::{
     Store,
     defragment::{Copied, Defragmentation, Progress, ReplacedFile},

@@ -9,7 +9,6 @@ pub use crate::{
 
 use crate::{
     Error, Options, Result,
-    cache::PageCache,
     file::{Keep, PagedFile},
     meta::NO_FREELIST,
     page::{Header, PAGE_HEADER},
@@ -40,7 +39,7 @@ impl Pages {
         let high_water = bytes / page_size as u64;
         let bounds =
             Meta { page_size, root: 0, sequence: 0, freelist: NO_FREELIST, high_water, txid: u64::MAX };
-        Ok(Pages { file: PagedFile { file, page_size, cache: PageCache::new(0) }, bounds, meta })
+        Ok(Pages { file: PagedFile::new(file, page_size, 0), bounds, meta })
     }
 
     pub fn ids(&self) -> Range<u64> {

@@ -61,6 +61,12 @@ impl ReadTx {
         )
     }
 
+    /// Announces that cursors are going to read much of the file, which may have left the kernel's cache. It is then
+    /// loaded in large pieces. Call this once for a job, and not for each of its slices.
+    pub fn begin_pass(&self) {
+        self.commit.file.read_ahead.begin_pass();
+    }
+
     /// A cursor before the first key of a bucket. If the bucket does not exist, the cursor yields no rows.
     pub fn cursor(&self, bucket: &[u8]) -> Result<Cursor> {
         let walk = match self.commit.bucket(bucket)? {
@@ -104,7 +110,8 @@ impl ReadTx {
     /// see them. For a file opened with [`crate::Store::read`], the free pages are unknown, and this returns the full
     /// size.
     pub fn size_in_use(&self) -> u64 {
-        self.size() - self.commit.free_pages.unwrap_or(0) * self.commit.meta.page_size as u64
+        let free_pages = self.commit.inventory.as_ref().map_or(0, |inventory| inventory.free_pages);
+        self.size() - free_pages * self.commit.meta.page_size as u64
     }
 
     /// Whether a build with page checksums made this commit. Go and earlier builds leave the root page without one.
@@ -115,7 +122,7 @@ impl ReadTx {
     /// Number of branches and leaves that lack a checksum. For a file opened with [`crate::Store::read`], the number is
     /// unknown, and this returns zero.
     pub fn unchecked_pages(&self) -> u64 {
-        self.commit.unchecked_pages
+        self.commit.inventory.as_ref().map_or(0, |inventory| inventory.unchecked_pages)
     }
 
     pub fn page_size(&self) -> usize {
@@ -125,6 +132,7 @@ impl ReadTx {
     /// Starts streaming this commit's image: both meta pages as bbolt's `WriteTo` writes them (meta 0 with this txid,
     /// meta 1 with txid - 1), then the other pages unchanged.
     pub fn image(&self) -> Image {
+        self.begin_pass();
         Image::new(self.commit.clone())
     }
 

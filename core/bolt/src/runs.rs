@@ -40,8 +40,6 @@ pub struct Run {
     first: u64,
     page_size: usize,
     bytes: Bytes,
-    /// Whether the kernel's cache is bypassed.
-    is_from_disk: bool,
 }
 
 impl Run {
@@ -65,9 +63,7 @@ impl Run {
             let mut bytes = self.bytes[start..].to_vec();
             let read = bytes.len();
             bytes.resize(len, 0);
-            if self.is_from_disk {
-                file.file.uncache_range(id * self.page_size as u64 + read as u64, (len - read) as u64);
-            }
+            file.expect(id, len);
             file.read_exact(&mut bytes[read..], id, read)?;
             bytes.into()
         };
@@ -86,15 +82,9 @@ impl RunReader {
         let (first, last) = (run[0], run[run.len() - 1]);
         let mut bytes = self.spare.pop().unwrap_or_default();
         bytes.resize((last - first + 1) as usize * file.page_size, 0);
+        file.expect(first, bytes.len());
         file.read_exact(&mut bytes, first, 0)?;
-        Ok(Run { first, page_size: file.page_size, bytes: bytes.freeze(), is_from_disk: false })
-    }
-
-    /// Like [`RunReader::read`], but first evicts the pages from the kernel's cache, which would hide damage.
-    pub fn read_from_disk(&mut self, file: &PagedFile, run: &[u64]) -> Result<Run> {
-        let (first, last, page_size) = (run[0], run[run.len() - 1], file.page_size as u64);
-        file.file.uncache_range(first * page_size, (last - first + 1) * page_size);
-        Ok(Run { is_from_disk: true, ..self.read(file, run)? })
+        Ok(Run { first, page_size: file.page_size, bytes: bytes.freeze() })
     }
 
     /// Recycles the buffer of a run, unless a page still refers to it.
@@ -134,6 +124,8 @@ impl Sweep<'_> {
         }
         let children: Vec<u64> = (0..page.count()).map(|index| page.child(index).1).collect();
         children.iter().try_for_each(|id| check_number(*id, self.meta.high_water))?;
+        // Nothing is served until a sweep has ended, so the device gets many requests at once.
+        children.iter().for_each(|id| self.file.expect(*id, self.meta.page_size));
         for run in runs(&children, self.meta.page_size) {
             let pages = reader.read(self.file, run)?;
             for id in run {

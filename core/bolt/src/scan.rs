@@ -11,6 +11,7 @@ use crate::{
     freelist::{Extent, FreePages},
     meta::{Meta, NO_FREELIST},
     page::{BucketRoot, BucketValue, FREELIST_FLAG, Header, PAGE_HEADER, Page},
+    page_set::PageSet,
     runs::{RunReader, Sweep, runs},
 };
 
@@ -26,6 +27,8 @@ pub struct Scanned {
     pub freelist: Option<Extent>,
     /// Number of branches and leaves that lack a checksum.
     pub unchecked_pages: u64,
+    /// The first page of each branch and leaf.
+    pub heads: PageSet,
 }
 
 /// The contents of a stored freelist are ignored, because a wrong entry would let a commit overwrite a page in use.
@@ -39,8 +42,16 @@ pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> R
     }
     check_number(meta.root, meta.high_water)?;
     let skipped_bucket = visitor.as_ref().map(|visitor| visitor.bucket);
-    let mut scan =
-        Scan { file, meta, used, unchecked_pages: 0, below: vec![meta.root], skipped_bucket, found: None };
+    let mut scan = Scan {
+        file,
+        meta,
+        used,
+        heads: PageSet::default(),
+        unchecked_pages: 0,
+        below: vec![meta.root],
+        skipped_bucket,
+        found: None,
+    };
     scan.levels()?;
     if let (Some(visitor), Some(root)) = (visitor, scan.found.take()) {
         let top = match root {
@@ -53,7 +64,7 @@ pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> R
         };
         Sweep { file, meta, row: visitor.row, page: &mut |id, page| scan.count(id, page) }.below(&top)?;
     }
-    Ok(Scanned { free: scan.used.free(), freelist, unchecked_pages: scan.unchecked_pages })
+    Ok(Scanned { free: scan.used.free(), freelist, unchecked_pages: scan.unchecked_pages, heads: scan.heads })
 }
 
 fn freelist_extent(file: &PagedFile, meta: &Meta) -> Result<Option<Extent>> {
@@ -75,6 +86,7 @@ struct Scan<'a> {
     file: &'a PagedFile,
     meta: &'a Meta,
     used: Used,
+    heads: PageSet,
     unchecked_pages: u64,
     /// Pages of the next level.
     below: Vec<u64>,
@@ -106,6 +118,7 @@ impl Scan<'_> {
     }
 
     fn count(&mut self, id: u64, page: &Page) -> Result<()> {
+        self.heads.insert(id);
         self.unchecked_pages += u64::from(page.lacks_checksum());
         self.used.mark(id, (page.bytes().len() / self.meta.page_size) as u64)
     }
@@ -171,7 +184,7 @@ impl Used {
         Ok(())
     }
 
-    pub fn is_marked(&self, id: u64) -> bool {
+    fn is_marked(&self, id: u64) -> bool {
         self.words[(id / 64) as usize] & (1 << (id % 64)) != 0
     }
 

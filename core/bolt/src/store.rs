@@ -9,8 +9,7 @@ pub mod write;
 
 use crate::{
     Error, Options, ReadTx, Result,
-    cache::PageCache,
-    commit::Commit,
+    commit::{Commit, Inventory},
     file::PagedFile,
     flaw::Flaw,
     freelist::{Extent, FreePages},
@@ -97,13 +96,10 @@ impl Store {
             file.sync_data()?;
             disk.sync_dir(parent(path))?;
         }
-        let cache = PageCache::new(options.cache_bytes);
-        let file = Arc::new(PagedFile { file, page_size: meta.page_size, cache });
-        if visitor.is_some() {
-            file.file.expect_reads();
-        }
-        let Scanned { free, freelist, unchecked_pages } = scan(&file, &meta, visitor)?;
-        let commit = Arc::new(Commit::load(file, meta, Some(free.count()), unchecked_pages, None)?);
+        let file = Arc::new(PagedFile::new(file, meta.page_size, options.cache_bytes));
+        let Scanned { free, freelist, unchecked_pages, heads } = scan(&file, &meta, visitor)?;
+        let inventory = Inventory { heads, free_pages: free.count(), unchecked_pages };
+        let commit = Arc::new(Commit::load(file, meta, Some(inventory), None)?);
         let path = path.to_owned();
         Ok(Store {
             disk,
@@ -126,9 +122,8 @@ impl Store {
             return Err(Error::Locked(path.display().to_string()));
         }
         let (meta, _) = checked_meta(&*file)?;
-        let cache = PageCache::new(cache_bytes);
-        let file = Arc::new(PagedFile { file, page_size: meta.page_size, cache });
-        Ok(ReadTx { commit: Arc::new(Commit::load(file, meta, None, 0, None)?) })
+        let file = Arc::new(PagedFile::new(file, meta.page_size, cache_bytes));
+        Ok(ReadTx { commit: Arc::new(Commit::load(file, meta, None, None)?) })
     }
 
     /// A reader of the last commit.
@@ -139,8 +134,8 @@ impl Store {
     /// Commits the current tree once more, so that both meta pages name it. A file with one damaged meta page opens at
     /// the other, so call this after a commit that replaying the log would not repeat.
     pub fn repeat_commit(&mut self) -> Result<()> {
-        let Commit { meta, unchecked_pages, .. } = *self.commit;
-        self.attempt(|store| store.write(meta.root, meta.high_water, Vec::new(), Vec::new(), unchecked_pages))
+        let meta = self.commit.meta;
+        self.attempt(|store| store.write(meta.root, meta.high_water, Vec::new(), Vec::new(), 0))
     }
 
     /// Makes freed pages reusable once the last reader that could reach them has been dropped.
@@ -194,7 +189,7 @@ impl Store {
         high_water: u64,
         mut pages: Vec<(u64, Page)>,
         mut freed: Vec<Extent>,
-        unchecked_pages: u64,
+        freed_unchecked: u64,
     ) -> Result<()> {
         let base = self.commit.clone();
         let file = &base.file;
@@ -213,12 +208,15 @@ impl Store {
         file.write_at(&meta.encode(meta.slot()), meta.slot())?;
         self.sync(file)?;
 
+        let mut inventory = base.inventory.clone().expect("a store has scanned its file");
+        freed.iter().for_each(|extent| inventory.heads.remove(extent.start));
         for (id, page) in &pages {
+            inventory.heads.insert(*id);
             file.cache.insert_written(*id, page);
         }
-        let freed_pages: u64 = freed.iter().map(|extent| extent.len).sum();
-        let free_pages = Some(self.free.count() + freed_pages);
-        let next = Commit::load(file.clone(), meta, free_pages, unchecked_pages, Some(&base))?;
+        inventory.free_pages = self.free.count() + freed.iter().map(|extent| extent.len).sum::<u64>();
+        inventory.unchecked_pages = inventory.unchecked_pages.saturating_sub(freed_unchecked);
+        let next = Commit::load(file.clone(), meta, Some(inventory), Some(&base))?;
         self.former.push(Arc::downgrade(&base));
         self.commit = Arc::new(next);
         drop(base);

@@ -22,6 +22,10 @@ pub use real::RealDisk;
 /// Bytes that background work frees at a time. A sync of the log may have to wait for one such step.
 pub const BACKGROUND_STEP_BYTES: u64 = 4 << 20;
 
+/// The bytes that a cloud volume counts as one operation. Work on a whole file reads and writes in such pieces: smaller
+/// ones waste operations, and a sync of the log would wait behind larger ones.
+pub const PIECE_BYTES: u64 = 256 << 10;
+
 /// Bytes per call of [`rewrite`].
 const REWRITE_STEP_BYTES: u64 = 1 << 20;
 
@@ -84,10 +88,6 @@ pub trait Disk: Send + Sync + Debug {
     fn remove_dir_all(&self, path: &Path) -> io::Result<()>;
     /// Makes creations, renames and removals in `dir` durable.
     fn sync_dir(&self, dir: &Path) -> io::Result<()>;
-    /// False if syncs do nothing. Work that only makes them quicker is then skipped.
-    fn is_durable(&self) -> bool {
-        true
-    }
     /// Measures the file system that holds `path`. Returns `None` if it has no known size.
     fn space(&self, _path: &Path) -> Option<Space> {
         None
@@ -108,6 +108,10 @@ pub trait File: Send + Sync + Debug {
     fn read_cached_at(&self, _buf: &mut [u8], _offset: u64) -> bool {
         false
     }
+    /// Like [`File::read_at`], but bypasses the kernel's page cache. Returns `None` if that is not possible.
+    fn read_device_at(&self, _buf: &mut [u8], _offset: u64) -> io::Result<Option<usize>> {
+        Ok(None)
+    }
     /// Writes all of `buf` at `offset`, growing the file (zero-filled) if needed.
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()>;
     /// `fdatasync`: data and length durable on return.
@@ -125,11 +129,16 @@ pub trait File: Send + Sync + Debug {
     fn is_used_elsewhere(&self) -> bool {
         false
     }
-    /// Advises the kernel that the whole file will be read, in any order.
-    fn expect_reads(&self) {}
+    /// True if a sync costs less for bytes that replace written zeroes than for bytes in space that is only allocated.
+    fn gains_from_zeroing(&self) -> bool {
+        true
+    }
+    /// Has the kernel start to load `len` bytes from `offset` into its page cache. It may load no more than one request to
+    /// the device holds.
+    fn prefetch(&self, _offset: u64, _len: u64) {}
     /// Advises the kernel to evict the file from its page cache. Unsynced pages stay.
     fn uncache(&self) -> io::Result<()>;
-    /// Like [`File::uncache`], for `len` bytes from `offset`, so that the next read of them goes to the device.
+    /// Like [`File::uncache`], for `len` bytes from `offset`. Bytes that were cached in one unit with others may stay.
     fn uncache_range(&self, _offset: u64, _len: u64) {}
     /// Takes a lock without waiting; returns false if another open file description holds a conflicting one. The lock
     /// is released when the last `Arc` of this file is dropped.

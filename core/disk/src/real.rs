@@ -10,7 +10,10 @@ use nix::{
     errno::Errno,
     fcntl::{FallocateFlags, FcntlArg, Flock, FlockArg, PosixFadviseAdvice, fallocate, fcntl, posix_fadvise},
     libc,
-    sys::statvfs::{fstatvfs, statvfs},
+    sys::{
+        statfs::{BTRFS_SUPER_MAGIC, FsType, TMPFS_MAGIC, fstatfs},
+        statvfs::{fstatvfs, statvfs},
+    },
 };
 use rustix::io::{ReadWriteFlags, preadv2};
 use std::{
@@ -31,6 +34,13 @@ const DIR_MODE: u32 = 0o700;
 
 /// Bytes per unit of `st_blocks`, a file's allocated size. It does not depend on the file system's block size.
 const STAT_BLOCK_BYTES: u64 = 512;
+
+/// A direct read needs its buffer, offset and length aligned to the device's sectors, which have at most this size.
+const DIRECT_ALIGN_BYTES: usize = 4096;
+
+const ZFS_MAGIC: FsType = FsType(0x2fc1_2fc1);
+/// These file systems never overwrite in place, or have no device.
+const NO_GAIN_FROM_ZEROING: [FsType; 3] = [BTRFS_SUPER_MAGIC, ZFS_MAGIC, TMPFS_MAGIC];
 
 /// The operating system's file tree.
 #[derive(Debug, Default)]
@@ -149,6 +159,26 @@ impl File for RealFile {
         preadv2(&self.file, &mut [io::IoSliceMut::new(buf)], offset, ReadWriteFlags::NOWAIT) == Ok(buf.len())
     }
 
+    fn read_device_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        // `O_DIRECT` would apply to all users of a descriptor, so this read opens its own.
+        let direct = fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(self.link());
+        let Ok(direct) = direct else { return Ok(None) };
+        let skip = offset as usize % DIRECT_ALIGN_BYTES;
+        let len = (skip + buf.len()).next_multiple_of(DIRECT_ALIGN_BYTES);
+        let mut memory = vec![0u8; len + DIRECT_ALIGN_BYTES];
+        let start = memory.as_ptr().align_offset(DIRECT_ALIGN_BYTES);
+        let aligned = &mut memory[start..start + len];
+        let expected = self.len()?.saturating_sub(offset).min(buf.len() as u64) as usize;
+        match direct.read_at(aligned, offset - skip as u64) {
+            Ok(read) if read >= skip + expected => {
+                buf[..expected].copy_from_slice(&aligned[skip..skip + expected]);
+                Ok(Some(expected))
+            }
+            Err(error) if error.raw_os_error() == Some(libc::EIO) => Err(self.error(READ, error)),
+            _ => Ok(None),
+        }
+    }
+
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         self.file.write_all_at(buf, offset).map_err(|error| self.error("write", error))
     }
@@ -191,9 +221,12 @@ impl File for RealFile {
         !self.metadata().is_ok_and(|metadata| metadata.nlink() == 0) || !self.is_open_only_here()
     }
 
-    fn expect_reads(&self) {
-        // If the file system rejects the advice, reads are only slower.
-        let _ = posix_fadvise(&self.file, 0, 0, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
+    fn gains_from_zeroing(&self) -> bool {
+        fstatfs(&self.file).is_ok_and(|found| !NO_GAIN_FROM_ZEROING.contains(&found.filesystem_type()))
+    }
+
+    fn prefetch(&self, offset: u64, len: u64) {
+        self.advise(offset, len, PosixFadviseAdvice::POSIX_FADV_WILLNEED);
     }
 
     fn uncache(&self) -> io::Result<()> {
@@ -202,10 +235,7 @@ impl File for RealFile {
     }
 
     fn uncache_range(&self, offset: u64, len: u64) {
-        if let (Ok(offset), Ok(len)) = (offset.try_into(), len.try_into()) {
-            // If the advice is refused, the next read comes from the cache, which is still correct.
-            let _ = posix_fadvise(&self.file, offset, len, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
-        }
+        self.advise(offset, len, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
     }
 
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
@@ -222,8 +252,20 @@ impl RealFile {
     /// defragmented databases are renamed while they are open.
     #[cold]
     fn error(&self, operation: &'static str, cause: impl Into<io::Error>) -> io::Error {
-        let current = fs::read_link(format!("/proc/self/fd/{}", self.file.as_raw_fd()));
+        let current = fs::read_link(self.link());
         failed(operation, current.as_ref().unwrap_or(&self.opened_as))(cause.into())
+    }
+
+    /// A path that leads to this file, also after it was renamed or removed.
+    fn link(&self) -> String {
+        format!("/proc/self/fd/{}", self.file.as_raw_fd())
+    }
+
+    /// Advice that is refused only costs time.
+    fn advise(&self, offset: u64, len: u64, advice: PosixFadviseAdvice) {
+        if let (Ok(offset), Ok(len)) = (offset.try_into(), len.try_into()) {
+            _ = posix_fadvise(&self.file, offset, len, advice);
+        }
     }
 
     fn metadata(&self) -> io::Result<fs::Metadata> {
@@ -299,6 +341,22 @@ mod tests {
         assert!(file.is_used_elsewhere());
         drop(backup);
         assert!(!file.is_used_elsewhere());
+    }
+
+    #[test]
+    fn a_read_of_the_device_needs_no_alignment() {
+        // The directory for temporary files may be in memory, and refuse direct reads.
+        let dir = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
+        let path = dir.path().join("file");
+        let file = RealDisk.open(&path, OpenMode::Create).unwrap();
+        let bytes: Vec<u8> = (0..10_000).map(|at| (at % 251) as u8).collect();
+        file.write_at(&bytes, 0).unwrap();
+        let is_possible = fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(&path).is_ok();
+        for (offset, len) in [(0, 4096), (1000, 5000), (9000, 2000)] {
+            let mut buf = vec![0; len];
+            let read = file.read_device_at(&mut buf, offset as u64).unwrap().map(|count| &buf[..count]);
+            assert_eq!(read, is_possible.then(|| &bytes[offset..bytes.len().min(offset + len)]));
+        }
     }
 
     /// The kernel answers a read of a process's unmapped memory with `EIO`, as it does for a bad sector.

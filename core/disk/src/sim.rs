@@ -92,6 +92,21 @@ impl SimDisk {
         Ok(())
     }
 
+    /// Changes bytes on the device, while the page cache goes on showing the old ones.
+    pub fn rot(&self, path: &Path, offset: u64, bytes: &[u8]) -> io::Result<()> {
+        let mut state = self.lock();
+        let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
+        state.tree.file(inode).durable.apply(&Change::write(bytes, offset));
+        Ok(())
+    }
+
+    /// The offset and length of each [`File::prefetch`] of a file since the last call.
+    pub fn take_prefetched(&self, path: &Path) -> io::Result<Vec<(u64, u64)>> {
+        let mut state = self.lock();
+        let inode = state.tree.find(path)?.ok_or(io::ErrorKind::NotFound)?;
+        Ok(std::mem::take(&mut state.tree.file(inode).prefetched))
+    }
+
     /// Makes these calls of `read_at` fail with `EIO`, counted from the next one. No stored byte is lost.
     pub fn fail_reads(&self, calls: std::ops::Range<u64>) {
         self.lock().calls.failing_reads = calls;
@@ -337,6 +352,18 @@ impl File for SimFile {
             return Err(error::failed(error::READ, Path::new("a sector"), io::Error::from_raw_os_error(EIO)));
         }
         Ok(count)
+    }
+
+    fn read_device_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        // This read meets the same faults as any other.
+        self.read_at(buf, offset)?;
+        Ok(Some(self.disk.lock().file(self)?.stored().read_at(buf, offset)))
+    }
+
+    fn prefetch(&self, offset: u64, len: u64) {
+        if let Ok(file) = self.disk.lock().file(self) {
+            file.prefetched.push((offset, len));
+        }
     }
 
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {

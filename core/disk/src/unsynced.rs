@@ -18,10 +18,6 @@ impl Disk for UnsyncedDisk {
         Ok(())
     }
 
-    fn is_durable(&self) -> bool {
-        false
-    }
-
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
         self.0.create_dir_all(path)
     }
@@ -60,12 +56,20 @@ impl File for UnsyncedFile {
         Ok(())
     }
 
+    fn gains_from_zeroing(&self) -> bool {
+        false
+    }
+
     fn read_at(&self, buf: &mut [u8], offset: u64) -> io::Result<usize> {
         self.0.read_at(buf, offset)
     }
 
     fn read_cached_at(&self, buf: &mut [u8], offset: u64) -> bool {
         self.0.read_cached_at(buf, offset)
+    }
+
+    fn read_device_at(&self, buf: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        self.0.read_device_at(buf, offset)
     }
 
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
@@ -88,8 +92,8 @@ impl File for UnsyncedFile {
         self.0.is_used_elsewhere()
     }
 
-    fn expect_reads(&self) {
-        self.0.expect_reads()
+    fn prefetch(&self, offset: u64, len: u64) {
+        self.0.prefetch(offset, len)
     }
 
     fn uncache(&self) -> io::Result<()> {

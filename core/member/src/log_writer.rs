@@ -47,18 +47,7 @@ impl LogWriter {
         LogWriter { disk, wal, snap_dir }
     }
 
-    /// The segment file a background thread should make ready (see [`wal::prepare_segment`]).
-    pub fn wants_segment(&self) -> Option<PathBuf> {
-        self.wal.wants_segment()
-    }
-
-    /// Tells the log whether the next segment was preallocated. After a failure, usually a full disk, the log continues
-    /// without a preallocated segment.
-    pub fn segment_prepared(&mut self, ready: bool) {
-        if ready { self.wal.segment_ready() } else { self.wal.segment_failed() }
-    }
-
-    /// Syncs the log and removes the preallocated segment. No preallocation may be in progress.
+    /// Syncs the log, and releases it.
     pub fn close(mut self) -> wal::Result<()> {
         // Damage to the last write can then be told from a torn write.
         self.wal.append_sync_point();

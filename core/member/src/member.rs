@@ -103,6 +103,7 @@ impl Member {
         // A stall of half an election timeout may be enough to lose the leadership. The followers' election timers
         // start at the last heartbeat, which was sent before the stall began.
         consensus.detect_stalls(settings.election_ms / 2);
+        consensus.node_mut().set_election_timeout_ms(settings.election_ms);
         Member {
             proposer: Proposer::new(settings.member_id, start_unix_ms),
             space: Space::new(settings.quota_bytes, settings.free_bytes_min),

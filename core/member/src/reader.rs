@@ -3,7 +3,7 @@
 //! The `etcd` program calls [`run_slice`] on reader threads, and the simulation calls [`run`]. A job's `tag` is copied
 //! into its result, so that the main loop can find the call that waits for it.
 
-use backend::{FileHash, HashScope, Place, ReadTx, Slice, View};
+use backend::{FileHash, HashScope, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
     Census, Change, CompactionRead, HashKv, HashWork, UsageWalk,
@@ -62,10 +62,10 @@ pub enum ReadJob {
         connection: u64,
         image: Box<ImageReader>,
     },
-    /// Verifies about `bytes` of pages on the disk, for the background pass.
+    /// Verifies about `bytes` on the device from the page `from` on, for the background pass.
     Scrub {
         read_tx: ReadTx,
-        from: Place,
+        from: u64,
         bytes: u64,
     },
     /// Advances a census by about `bytes` of rows.
@@ -328,7 +328,7 @@ pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::
             }
             ReadDone::Image { tag, image, chunks }
         }
-        ReadJob::Scrub { read_tx, from, bytes } => ReadDone::Scrub(read_tx.scrub(&from, bytes)?),
+        ReadJob::Scrub { read_tx, from, bytes } => ReadDone::Scrub(read_tx.scrub(from, bytes)?),
         ReadJob::Census { read_tx, mut census, bytes } => {
             census.read_slice(&read_tx, bytes).map_err(fault)?;
             ReadDone::Census(census)

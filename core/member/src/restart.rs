@@ -66,6 +66,8 @@ impl Layout {
         installing: Option<u64>,
     ) -> wal::Result<Vec<String>> {
         let mut gone = wal::purge(disk, &self.wal_dir, "wal", wals_max)?;
+        // Each torn write leaves a copy of its segment, which only serves a diagnosis.
+        gone.extend(wal::purge(disk, &self.wal_dir, "wal.broken", 1)?);
         gone.extend(wal::purge(disk, &self.snap_dir, "snap", snapshots_max)?);
         let spared = installing.map(|index| format!("{index:016x}.snap.db"));
         gone.extend(wal::purge_except(disk, &self.snap_dir, "snap.db", snapshots_max, spared.as_deref())?);

@@ -43,6 +43,9 @@ impl Census {
 
     /// Reads about `bytes` of further rows.
     pub fn read_slice(&mut self, read_tx: &ReadTx, bytes: u64) -> Result<(), Error> {
+        if self.next.is_empty() {
+            read_tx.begin_pass();
+        }
         let mut cursor = read_tx.cursor(Bucket::Key.name())?;
         cursor.seek(&self.next)?;
         let end = self.all_bytes + bytes;

@@ -140,6 +140,9 @@ impl UsageWalk {
             self.result = Some(std::mem::take(&mut self.tally).finish(self.limit));
             return Ok(());
         };
+        if self.read_bytes == 0 {
+            view.read_tx.begin_pass();
+        }
         let mut rows = view.rows(next.main, next.sub)?;
         let end = self.read_bytes + SLICE_BYTES_MAX as u64;
         while let Some((at, row)) = rows.next()?.filter(|(at, _)| at.main <= self.revision) {

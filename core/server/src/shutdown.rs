@@ -2,7 +2,7 @@
 //! with the applied entries. Each step may take one request timeout.
 
 use api::connected::Connected;
-use member::Member;
+use member::{Member, raft::Reluctance};
 use notation::{GoDuration, hex};
 use std::time::Duration;
 
@@ -84,9 +84,13 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
         );
         return None;
     }
-    let willing: Vec<u64> =
-        voters.iter().copied().filter(|id| !member.consensus().node().is_reluctant(*id)).collect();
-    let Some(transferee) = peers.longest_active(&willing).or_else(|| peers.longest_active(&voters)) else {
+    let among = |reluctance| {
+        let has_it = |id: &u64| member.consensus().node().reluctance_of(*id) == reluctance;
+        peers.longest_active(&voters.iter().copied().filter(has_it).collect::<Vec<_>>())
+    };
+    let Some(transferee) =
+        [Reluctance::None, Reluctance::Avoids, Reluctance::Unfit].into_iter().find_map(among)
+    else {
         log::warn!("local-member-id":% = local, error = "etcdserver: unhealthy cluster"; "leadership transfer failed");
         return None;
     };

@@ -38,7 +38,7 @@ impl Timers {
             advance_until_ms: config.advance_first_election.then_some(now_ms + ADVANCE_WINDOW_MS),
             leaderless_since_ms: None,
             purge_interval_ms: config.purge_interval_ms,
-            next_purge_ms: now_ms + config.purge_interval_ms,
+            next_purge_ms: now_ms,
         }
     }
 
@@ -78,7 +78,7 @@ impl Timers {
         due
     }
 
-    /// Returns true once in each purge interval.
+    /// Returns true at the start, which may be all that a failing member reaches, and then once in each purge interval.
     pub fn take_purge(&mut self, now_ms: u64) -> bool {
         let due = now_ms >= self.next_purge_ms;
         if due {
@@ -108,6 +108,12 @@ mod tests {
         assert_eq!([1, 2, 2].map(|peers| early.take_advance(peers, false, 100)), [0, 8, 0]);
         assert_eq!(timers().take_advance(2, true, 100), 0);
         assert_eq!(timers().take_advance(2, false, 5000), 0);
+    }
+
+    #[test]
+    fn the_first_purge_does_not_wait() {
+        let mut timers = timers();
+        assert_eq!([0, 29_999, 30_000].map(|now| timers.take_purge(now)), [true, false, true]);
     }
 
     #[test]

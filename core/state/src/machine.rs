@@ -67,11 +67,6 @@ impl State {
         self.store.buffer.pending()
     }
 
-    /// True when the open batch holds a delete: etcd commits such a batch at the end of the apply turn.
-    pub fn buffer_has_delete(&self) -> bool {
-        self.store.buffer.has_delete()
-    }
-
     /// A read transaction on the database file as of the last commit. It does not see buffered changes.
     pub fn read_tx(&self) -> &ReadTx {
         self.store.buffer.read_tx()
@@ -89,11 +84,6 @@ impl State {
     /// Switches reads to `read_tx`, a read transaction on the defragmented file. The contents are unchanged.
     pub fn defragmented(&mut self, read_tx: ReadTx) {
         self.store.buffer.defragmented(read_tx);
-    }
-
-    /// See [`Buffer::rewrite`].
-    pub fn rewrite_pages(&mut self, places: Vec<backend::Place>) {
-        self.store.buffer.rewrite(places);
     }
 
     /// Identifies the open batch for [`State::is_committed`].

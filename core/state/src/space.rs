@@ -54,6 +54,8 @@ pub struct Space {
     free_bytes_min: u64,
     alarm_in_flight: bool,
     is_defragmenting: bool,
+    /// See [`Space::want_copy`].
+    wants_copy: bool,
     /// The start of the last automatic defragmentation, and the pause that follows it.
     last_defragmentation: (u64, u64),
     /// The bytes that the last defragmentation has left free, and that another one would not remove either.
@@ -69,6 +71,7 @@ impl Space {
             free_bytes_min,
             alarm_in_flight: false,
             is_defragmenting: false,
+            wants_copy: false,
             last_defragmentation: (0, 0),
             leftover_bytes: 0,
             refill_from: None,
@@ -90,13 +93,18 @@ impl Space {
         self.alarm_in_flight = false;
     }
 
+    /// Makes one defragmentation worthwhile, however little of the file is free.
+    pub fn want_copy(&mut self) {
+        self.wants_copy = true;
+    }
+
     /// True if the caller must defragment now: enough of the file is free and stays so, and enough time has passed since
     /// the last defragmentation. Call this regularly, also if nothing is committed.
     #[inline]
     pub fn begin_defragmentation(&mut self, file: FileState, now_ms: u64) -> bool {
         let FileState { size, used, .. } = file;
         let is_urgent = self.is_urgent(file);
-        let worthwhile = is_urgent || size - used > self.free_bytes_min.max(size / 3);
+        let worthwhile = is_urgent || self.wants_copy || size - used > self.free_bytes_min.max(size / 3);
         let (started_ms, pause_ms) = self.last_defragmentation;
         let due_ms = started_ms + if is_urgent { pause_ms / NEARLY_FULL_SPEEDUP } else { pause_ms };
         if !worthwhile || file.is_changing || self.is_defragmenting || now_ms < due_ms {
@@ -104,7 +112,8 @@ impl Space {
             return false;
         }
         // The quota applies to the file's size, so a file near the quota does not wait.
-        let may_wait = !is_urgent && used > LARGE_BYTES && self.has_room(LARGE_BYTES, size);
+        let may_wait =
+            !is_urgent && !self.wants_copy && used > LARGE_BYTES && self.has_room(LARGE_BYTES, size);
         if may_wait && self.may_refill(size - used, now_ms) {
             return false;
         }
@@ -116,6 +125,7 @@ impl Space {
     /// Records that a defragmentation has ended. `leftover_bytes` are free in the new file; 0 after a failure.
     pub fn end_defragmentation(&mut self, leftover_bytes: u64) {
         (self.is_defragmenting, self.leftover_bytes) = (false, leftover_bytes);
+        self.wants_copy = false;
     }
 
     /// True if the file is nearly full, and a defragmentation would make much room or let an alarm end.

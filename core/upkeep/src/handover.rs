@@ -1,9 +1,10 @@
-//! Makes a member with a poor disk or outvoted data give up the leadership, and leave the next elections to others.
+//! Makes a member with a poor disk or outvoted data give up the leadership, and leave the next elections to others. A
+//! member with `--quorate-avoid-leading` does so too, but is not unfit: it raises no alert, and relieves an unfit leader.
 //!
 //! A leader hands over only to a voter that is caught up and reports no such trouble itself. So it stays while all disks
 //! are slow. Times are counted in ticks, which a pause of the whole process does not advance.
 
-use member::Member;
+use member::{Member, raft::Reluctance};
 use notation::hex;
 use std::fmt;
 
@@ -13,7 +14,7 @@ const OUTRUN_TIMEOUTS: u64 = 3;
 const DATABASE_TIMEOUTS: u64 = 3;
 /// A batch may take as long as this many syncs of the log, since the two often share a disk.
 const SYNCS_PER_BATCH: u64 = 4;
-/// Election timeouts for which a leader with a hanging database or a full disk waits to hear whether the others have one too.
+/// Election timeouts for which a leader waits to hear whether the others are reluctant too. A slow log does not wait.
 const HEARING_TIMEOUTS: u64 = 2;
 /// A reason still keeps a member from leading for this many election timeouts after it was last seen.
 const MEMORY_TIMEOUTS: u64 = 5;
@@ -63,7 +64,11 @@ struct Trouble {
 
 #[derive(Debug, Default)]
 pub struct Handover {
+    /// The member's reluctance while it has no trouble.
+    configured: Reluctance,
     now: u64,
+    /// The last tick at which the member did not lead.
+    last_followed: u64,
     trouble: Option<Trouble>,
     next_attempt: u64,
     /// The voter of the last attempt. The next attempt prefers another.
@@ -72,31 +77,58 @@ pub struct Handover {
 }
 
 impl Handover {
+    pub fn new(avoids_leading: bool, member: &mut Member) -> Handover {
+        let configured = if avoids_leading { Reluctance::Avoids } else { Reluctance::None };
+        member.node_mut().set_reluctance(configured);
+        Handover { configured, ..Handover::default() }
+    }
+
     pub fn tick(&mut self, member: &mut Member, is_disk_nearly_full: bool, is_outvoted: bool) {
         self.now += 1;
         let (now, timeout) = (self.now, member.consensus().node().election_ticks() as u64);
         let of_disk = diagnose(member, timeout).or(is_disk_nearly_full.then_some(Reason::FullDisk));
         let reason = if is_outvoted { Some(Reason::Outvoted) } else { of_disk };
         self.remember(reason, timeout, member);
-        member.node_mut().set_reluctant(self.trouble.is_some());
+        member.node_mut().set_reluctance(self.trouble.map_or(self.configured, |_| Reluctance::Unfit));
 
-        let Some(trouble) = self.trouble.filter(|_| reason.is_some()) else { return };
-        let hearing = if trouble.reason == Reason::SlowLog { 0 } else { HEARING_TIMEOUTS * timeout };
-        let consensus = member.consensus();
-        let is_due = now >= self.next_attempt.max(trouble.first_seen + hearing);
-        if !is_due || !consensus.is_leader() || consensus.node().transferee().is_some() {
-            return;
+        let id = member.settings().member_id;
+        if !member.consensus().is_leader() {
+            self.last_followed = now;
+        } else if let Some(trouble) = self.trouble.filter(|_| reason.is_some()) {
+            let hearing = if trouble.reason == Reason::SlowLog { 0 } else { HEARING_TIMEOUTS * timeout };
+            let Some(successor) = self.attempt(trouble.first_seen + hearing, Reluctance::Avoids, member)
+            else {
+                return;
+            };
+            let cause = if is_outvoted { "data" } else { "disk" };
+            log::warn!(
+                "local-member-id":% = hex(id), "transferee-member-id":% = hex(successor),
+                reason:% = trouble.reason; "handing over the leadership because of this member's {cause}"
+            );
+            self.attempts += 1;
+        } else if self.configured == Reluctance::Avoids
+            && let Some(successor) =
+                self.attempt(self.last_followed + HEARING_TIMEOUTS * timeout, Reluctance::None, member)
+        {
+            log::info!(
+                "local-member-id":% = hex(id), "transferee-member-id":% = hex(successor);
+                "handing over the leadership because of --quorate-avoid-leading"
+            );
         }
-        let successors = consensus.node().successors();
-        let Some(&successor) = successors.iter().min_by_key(|id| **id == self.last_successor) else { return };
-        let cause = if is_outvoted { "data" } else { "disk" };
-        log::warn!(
-            "local-member-id":% = hex(member.settings().member_id), "transferee-member-id":% = hex(successor),
-            reason:% = trouble.reason; "handing over the leadership because of this member's {cause}"
-        );
-        (self.next_attempt, self.last_successor) = (now + RETRY_TIMEOUTS * timeout, successor);
-        self.attempts += 1;
+    }
+
+    /// From the tick `due` on, begins a transfer if a voter can take over. Returns that voter.
+    fn attempt(&mut self, due: u64, reluctance_max: Reluctance, member: &mut Member) -> Option<u64> {
+        let node = member.consensus().node();
+        if self.now < due.max(self.next_attempt) || node.transferee().is_some() {
+            return None;
+        }
+        let successor =
+            node.successors(reluctance_max).into_iter().min_by_key(|id| *id == self.last_successor)?;
+        self.next_attempt = self.now + RETRY_TIMEOUTS * node.election_ticks() as u64;
+        self.last_successor = successor;
         member.transfer_leader(successor);
+        Some(successor)
     }
 
     fn remember(&mut self, reason: Option<Reason>, timeout: u64, member: &Member) {
@@ -120,7 +152,7 @@ impl Handover {
         self.trouble.map(|trouble| trouble.reason)
     }
 
-    /// The hand-overs begun since the process started.
+    /// The hand-overs that trouble has begun since the process started.
     pub fn attempts(&self) -> u64 {
         self.attempts
     }

@@ -5,6 +5,7 @@
 //! leader stays.
 
 use crate::{Context, Outputs, Response, status};
+use member::raft::Reluctance;
 use notation::hex;
 use std::collections::BTreeSet;
 
@@ -78,7 +79,9 @@ impl LateLeader {
         {
             return;
         }
-        let Some(successor) = node.successors().into_iter().find(|id| node.is_well_connected(*id)) else {
+        let Some(successor) =
+            node.successors(Reluctance::None).into_iter().find(|id| node.is_well_connected(*id))
+        else {
             return;
         };
         log::warn!(

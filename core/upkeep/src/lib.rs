@@ -57,6 +57,8 @@ pub struct Config {
     /// `None` disables the background pass over the database.
     pub scrub: Option<ScrubConfig>,
     pub space: SpaceConfig,
+    /// `--quorate-avoid-leading`.
+    pub avoids_leading: bool,
 }
 
 /// Work and news for the driver.
@@ -130,7 +132,7 @@ impl Upkeep {
             read_again_unix_ms,
             late_leader: LateLeader::default(),
             scrub: Scrub::new(config.scrub),
-            handover: Handover::default(),
+            handover: Handover::new(config.avoids_leading, member),
             space: Space::new(config.space),
             out,
         }

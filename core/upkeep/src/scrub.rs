@@ -1,25 +1,22 @@
-//! The background pass over the database. It finds damage in pages that nobody reads, and gives a checksum to the pages
-//! that Go or an earlier build wrote.
+//! The background pass over the database. It finds damage in pages that nobody reads. Pages that Go or an earlier build
+//! wrote have no checksum, so it has such a file defragmented.
 //!
 //! A pass is a series of slices. A reader thread reads each from the newest commit, so no commit is held for long, and
 //! the file may be replaced in between. A damaged page fails that read, which is a fault like any other failed read.
-//! Opening a file verifies all its pages, so a start counts as a pass.
 //!
-//! Invariant: at most one slice is being read or rewritten.
+//! Invariant: at most one slice is being read.
 
 use crate::Context;
-use backend::{Place, Slice};
+use backend::Slice;
 use member::{Member, reader::ReadJob};
+use state::space::{NEARLY_FULL_PERCENT, reaches};
 
-/// Default bytes of a slice. At one slice per heartbeat, a file of Go's gets its checksums at about 10 MB a second.
-const SLICE_BYTES: u64 = 1 << 20;
 /// The share of the time that the slices of a pass may take. On a slow disk, the pass then lasts longer than planned.
 const BUSY_PERCENT_MAX: u64 = 10;
 /// A slower slice has met a stall, which must not postpone the next one for long.
 const BYTES_PER_MS_MIN: u64 = 1000;
-/// Pages are rewritten only while the file stays below this percentage of the quota. A rewritten page needs new space
-/// until the readers of the old one have finished, and that must not raise the NOSPACE alarm.
-const QUOTA_PERCENT_MAX: u64 = 90;
+/// With checksums, a file can take this many times the space, if every page was full. That must not raise the NOSPACE alarm.
+const GROWTH_MAX: u64 = 2;
 
 #[derive(Clone, Copy, Debug)]
 pub struct ScrubConfig {
@@ -30,7 +27,7 @@ pub struct ScrubConfig {
 
 impl ScrubConfig {
     pub fn every(interval_ms: u64) -> ScrubConfig {
-        ScrubConfig { interval_ms, slice_bytes: SLICE_BYTES }
+        ScrubConfig { interval_ms, slice_bytes: disk::PIECE_BYTES }
     }
 }
 
@@ -40,8 +37,8 @@ enum Step {
     Idle,
     Reading,
     Read(Slice),
-    /// The pass continues at this place.
-    Paused(Place),
+    /// The pass continues at this page.
+    Paused(u64),
 }
 
 #[derive(Debug, Default)]
@@ -53,13 +50,13 @@ pub struct Scrub {
     started_ms: u64,
     /// The duration of the last slice.
     took_ms: u64,
-    /// When the last pass ended. `None` before the first tick.
+    /// When the last pass that read the device ended, or else the time of the first tick.
     completed_ms: Option<u64>,
     now_ms: u64,
-    /// The count of committed batches at which the last slice is rewritten.
-    rewritten_at: u64,
-    /// The number of pages without a checksum when the last pass started.
-    unchecked_at_start: u64,
+    /// True if a slice of this pass could not bypass the kernel's cache.
+    has_read_cache: bool,
+    /// The number of pages without a checksum, if a defragmentation was asked for since this pass began.
+    unchecked_pages: u64,
 }
 
 impl Scrub {
@@ -67,7 +64,7 @@ impl Scrub {
         Scrub { config, ..Scrub::default() }
     }
 
-    /// The time since a pass or the start last verified all pages.
+    /// The time since a pass last verified all pages on the device, or else since the start.
     pub fn age_ms(&self) -> u64 {
         self.completed_ms.map_or(0, |completed_ms| self.now_ms - completed_ms)
     }
@@ -85,54 +82,53 @@ impl Scrub {
             self.due_ms = cx.now_ms + self.config.map_or(0, |config| config.interval_ms / 2);
         }
         let Some(config) = self.config else { return };
-        if let Step::Read(slice) = &mut self.step {
-            let slice = std::mem::take(slice);
+        if let Step::Read(slice) = self.step {
             self.finish_slice(slice, config, cx);
         }
-        if cx.member.batches_committed() < self.rewritten_at {
-            return;
-        }
-        let read_tx = cx.member.state().read_tx();
-        let (is_due, unchecked) = (cx.now_ms >= self.due_ms, read_tx.unchecked_pages());
-        let is_urgent = unchecked > 0 && may_rewrite(cx.member, config.slice_bytes);
-        let from = match &self.step {
-            // A pass that has converted nothing is not repeated early.
-            Step::Idle if is_due || (is_urgent && unchecked != self.unchecked_at_start) => {
-                (self.started_ms, self.unchecked_at_start) = (cx.now_ms, unchecked);
-                Place::default()
+        self.add_checksums(cx.member);
+        let from = match self.step {
+            Step::Idle if cx.now_ms >= self.due_ms => {
+                (self.started_ms, self.has_read_cache, self.unchecked_pages) = (cx.now_ms, false, 0);
+                0
             }
-            Step::Paused(place) if is_due || is_urgent => place.clone(),
+            Step::Paused(page) if cx.now_ms >= self.due_ms => page,
             _ => return,
         };
-        cx.jobs.reads.push(ReadJob::Scrub { read_tx: read_tx.clone(), from, bytes: config.slice_bytes });
+        let read_tx = cx.member.state().read_tx().clone();
+        cx.jobs.reads.push(ReadJob::Scrub { read_tx, from, bytes: config.slice_bytes });
         (self.step, self.due_ms) = (Step::Reading, cx.now_ms);
     }
 
-    fn finish_slice(&mut self, slice: Slice, config: ScrubConfig, cx: &mut Context<'_>) {
-        if !slice.unchecked.is_empty() && may_rewrite(cx.member, slice.bytes) {
-            self.rewritten_at = cx.member.rewrite_pages(slice.unchecked, cx.jobs);
+    fn finish_slice(&mut self, slice: Slice, config: ScrubConfig, cx: &Context<'_>) {
+        self.has_read_cache |= slice.is_from_cache;
+        if let Some(page) = slice.next {
+            let share = slice.bytes as f64 / cx.member.state().read_tx().size() as f64;
+            let planned_ms = (share.min(1.0) * (config.interval_ms / 2) as f64) as u64;
+            self.due_ms += planned_ms.max(self.took_ms * 100 / BUSY_PERCENT_MAX);
+            self.step = Step::Paused(page);
+            return;
         }
-        match slice.next {
-            Some(place) => {
-                let share = slice.bytes as f64 / cx.member.state().read_tx().size_in_use() as f64;
-                let planned_ms = (share.min(1.0) * (config.interval_ms / 2) as f64) as u64;
-                self.due_ms += planned_ms.max(self.took_ms * 100 / BUSY_PERCENT_MAX);
-                self.step = Step::Paused(place);
-            }
-            None => {
-                (self.completed_ms, self.due_ms) = (Some(cx.now_ms), self.started_ms + config.interval_ms);
-                self.step = Step::Idle;
-            }
+        (self.step, self.due_ms) = (Step::Idle, self.started_ms + config.interval_ms);
+        if self.has_read_cache {
+            log::warn!(see = "docs/errors.md"; "could not read the database from the device; verified only the kernel's cache");
+        } else {
+            self.completed_ms = Some(cx.now_ms);
         }
     }
-}
 
-/// Whether `bytes` of pages may be written again now. They may take twice the space, if each has to be split.
-///
-/// Go may leave a database that is ahead of its log, and a start accepts that only if Go made the last commit. A member
-/// that has published its attributes has a log that covers its database.
-fn may_rewrite(member: &Member, bytes: u64) -> bool {
-    let size = member.state().read_tx().size() + 2 * bytes;
-    member.is_published()
-        && member.settings().quota_bytes.is_none_or(|quota| size <= quota / 100 * QUOTA_PERCENT_MAX)
+    /// Asks for a defragmentation once for each file that lacks checksums. If it fails, the next pass asks again.
+    ///
+    /// Go may leave a database that is ahead of its log, and a start accepts that only if Go made the last commit. A member
+    /// that has published its attributes has a log that covers its database.
+    fn add_checksums(&mut self, member: &mut Member) {
+        let (read_tx, quota) = (member.state().read_tx(), member.settings().quota_bytes);
+        if !member.is_published() || reaches(GROWTH_MAX * read_tx.size_in_use(), NEARLY_FULL_PERCENT, quota) {
+            return;
+        }
+        let before = std::mem::replace(&mut self.unchecked_pages, read_tx.unchecked_pages());
+        if self.unchecked_pages > before {
+            log::info!(pages = self.unchecked_pages; "the database has pages without a checksum; a defragmentation will add them");
+            member.want_defragmentation();
+        }
+    }
 }

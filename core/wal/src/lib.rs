@@ -37,7 +37,7 @@ pub use purge::{purge, purge_except};
 pub use records::{Record, find_metadata, visit_records};
 pub use remains::Remains;
 pub use replay::Replay;
-pub use segment::{DAMAGED_DIR, SEGMENT_BYTES, prepare_segment, prepare_segment_sized};
+pub use segment::{DAMAGED_DIR, SEGMENT_BYTES};
 pub use writer::Wal;
 
 /// Why a log could not be created, opened or written. Every variant is fatal: the process must stop using the log.

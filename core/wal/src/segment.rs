@@ -1,7 +1,7 @@
 //! Names, selects and preallocates segment files.
 
 use crate::{Error, Result};
-use disk::{Disk, File, OpenMode};
+use disk::{Disk, File};
 use std::{fmt, io, path::Path};
 
 /// The size in bytes to which a segment is preallocated. Once a segment holds this much, the log starts a new one.
@@ -92,62 +92,6 @@ pub(crate) fn check_sequence(segments: &[SegmentName]) -> Result<()> {
         )));
     }
     Ok(())
-}
-
-/// Creates or truncates `path`, fills it with [`SEGMENT_BYTES`] of zeroes, and syncs it. This is slow, so call it on a
-/// background thread. The log also works without prepared segments.
-///
-/// Each megabyte is synced on its own, so that the log's syncs never queue behind a whole segment of zeroes. `pause` is
-/// then called with the share of the segment that this step wrote.
-///
-/// # Errors
-/// Any I/O error, including a full disk. The file is then removed.
-pub fn prepare_segment(disk: &dyn Disk, path: &Path, pause: impl Fn(f64)) -> Result<()> {
-    prepare(disk, path, SEGMENT_BYTES, &|file| {
-        // Evicting each step lets the kernel use the same memory for the next one.
-        file.sync_data()
-            .and_then(|()| file.uncache())
-            .map(|()| pause(CHUNK_BYTES as f64 / SEGMENT_BYTES as f64))
-    })
-}
-
-/// [`prepare_segment`] in one step, for a log with segments of `bytes` ([`Wal::create_sized`](crate::Wal::create_sized)).
-///
-/// # Errors
-/// As [`prepare_segment`].
-pub fn prepare_segment_sized(disk: &dyn Disk, path: &Path, bytes: u64) -> Result<()> {
-    prepare(disk, path, bytes, &|_| Ok(()))
-}
-
-type AfterChunk<'a> = &'a dyn Fn(&dyn File) -> io::Result<()>;
-
-fn prepare(disk: &dyn Disk, path: &Path, bytes: u64, after_chunk: AfterChunk) -> Result<()> {
-    let file = disk.open(path, OpenMode::Truncate)?;
-    let outcome =
-        if disk.is_durable() { fill_with_zeroes(&*file, bytes, after_chunk) } else { file.allocate(bytes) };
-    if outcome.is_err() {
-        // Remove the partly written file, so that its space is free for other writers.
-        disk.remove_file(path)?;
-    }
-    Ok(outcome?)
-}
-
-fn fill_with_zeroes(file: &dyn File, bytes: u64, after_chunk: AfterChunk) -> io::Result<()> {
-    file.allocate(bytes)?;
-    // Write real zeroes as well. `fallocate` leaves the extents marked as unwritten, and the file system must update
-    // that mark on the first write to them, which slows each fdatasync.
-    let zeroes = vec![0; CHUNK_BYTES];
-    let mut offset = 0;
-    while offset < bytes {
-        let count = (bytes - offset).min(CHUNK_BYTES as u64);
-        file.write_at(&zeroes[..count as usize], offset)?;
-        offset += count;
-        after_chunk(file)?;
-    }
-    file.sync_data()?;
-    // Evict the zeroes from the page cache. The kernel caches them in units of up to a megabyte, and would count a
-    // whole unit as written each time a small append is synced.
-    file.uncache()
 }
 
 /// Preallocates the file to `bytes` if the disk has the space. Otherwise the file grows as it is written, and shares

@@ -1,10 +1,9 @@
 //! The open log: appending, syncing, and *cutting* (ending a full segment and starting the next).
 //!
-//! Zero-filling the file for the next segment takes tens of milliseconds, so the caller does it in the background
-//! ([`Wal::wants_segment`]). The log creates that file itself only if no prepared file is ready. After a failed write
-//! or sync, every later [`Wal::sync`] fails.
+//! After a failed write or sync, every later [`Wal::sync`] fails.
 
 mod create;
+mod zeroing;
 
 use crate::{
     Error, Result,
@@ -23,9 +22,10 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use zeroing::{PAGE_BYTES, Zeroing};
 
-/// The usual size of a page of the kernel's page cache, in bytes.
-const PAGE_BYTES: u64 = 4096;
+/// The names that Go etcd gives a segment until its first records are durable. Only the first is used here.
+const TEMPORARY_NAMES: [&str; 2] = ["0.tmp", "1.tmp"];
 
 /// An open log, positioned for appending.
 #[derive(Debug)]
@@ -44,28 +44,11 @@ pub struct Wal {
     segments: Vec<Segment>,
     /// The offset in the last segment at which the pending bytes will be written.
     offset: u64,
-    /// Whether anything was written since the last fdatasync.
-    unsynced: bool,
-    spare: Spare,
+    /// The value of `offset` at the last fdatasync.
+    synced_offset: u64,
+    zeroing: Zeroing,
     /// The first failure, after which the state on disk is unknown.
     failure: Option<(io::ErrorKind, String)>,
-}
-
-/// The file that becomes the next segment. Its name alternates between `0.tmp` and `1.tmp`, so that the file being
-/// prepared is never the one that was just put to use.
-#[derive(Debug, Default)]
-struct Spare {
-    /// The number in the file's name: 0 or 1.
-    number: u8,
-    ready: bool,
-    /// Preparation failed; it is retried after the next cut.
-    failed: bool,
-}
-
-impl Spare {
-    fn path(dir: &Path, number: u8) -> PathBuf {
-        dir.join(format!("{number}.tmp"))
-    }
 }
 
 impl Wal {
@@ -109,8 +92,7 @@ impl Wal {
             segments.push(lock(&*disk, &dir.join(name.to_string()), name)?);
         }
         // Remove an earlier process's spare segments, which may occupy the last free space on the disk.
-        for number in 0..=1 {
-            let path = Spare::path(dir, number);
+        for path in TEMPORARY_NAMES.map(|name| dir.join(name)) {
             if disk.exists(&path)? {
                 disk.remove_file(&path)?;
             }
@@ -133,6 +115,7 @@ impl Wal {
         last.file.sync_data().inspect_err(|_| _ = last.file.uncache())?;
         disk.sync_dir(dir)?;
         disk::ancestors::sync(&*disk, dir, 1)?;
+        let zeroing = Zeroing::new(&*last.file, offset)?;
         let wal = Wal {
             disk,
             dir: dir.to_path_buf(),
@@ -143,8 +126,8 @@ impl Wal {
             encoder: Encoder::new(crc),
             segments,
             offset,
-            unsynced: false,
-            spare: Spare::default(),
+            synced_offset: offset,
+            zeroing,
             failure: None,
         };
         Ok((wal, replayer.replay))
@@ -182,7 +165,7 @@ impl Wal {
 
     /// Records that everything appended so far is durable. Does nothing if that is not so.
     pub fn append_sync_point(&mut self) {
-        if !self.unsynced && self.encoder.pending().is_empty() {
+        if self.is_synced() {
             self.encoder.sync_point(self.offset);
         }
     }
@@ -233,25 +216,6 @@ impl Wal {
         outcome
     }
 
-    /// The path that a background job should pass to [`prepare_segment`], if a spare segment is needed. Report the
-    /// job's result with [`Wal::segment_ready`] or [`Wal::segment_failed`].
-    ///
-    /// [`prepare_segment`]: crate::prepare_segment
-    pub fn wants_segment(&self) -> Option<PathBuf> {
-        let wanted = !self.spare.ready && !self.spare.failed;
-        wanted.then(|| Spare::path(&self.dir, self.spare.number))
-    }
-
-    /// Tells the log that the file of `wants_segment` is ready to be renamed into place.
-    pub fn segment_ready(&mut self) {
-        self.spare.ready = true;
-    }
-
-    /// Reports that the spare segment could not be prepared. The log then creates the next segment when it needs one.
-    pub fn segment_failed(&mut self) {
-        self.spare.failed = true;
-    }
-
     /// Unlocks old segments so that they can be purged. The last segment that begins below `index` stays locked, as do
     /// all newer ones.
     ///
@@ -264,13 +228,13 @@ impl Wal {
         Ok(())
     }
 
-    /// Syncs the log and removes the spare segment. The caller must first wait for any job that is preparing a spare.
+    /// Syncs the log, and releases its locks.
     pub fn close(mut self) -> Result<()> {
-        self.sync()?;
-        if self.spare.ready {
-            self.disk.remove_file(&Spare::path(&self.dir, self.spare.number))?;
-        }
-        Ok(())
+        self.sync()
+    }
+
+    fn is_synced(&self) -> bool {
+        self.synced_offset == self.offset && self.encoder.pending().is_empty()
     }
 
     fn tail(&self) -> &Segment {
@@ -308,31 +272,36 @@ impl Wal {
         }
         self.tail().file.write_at(self.encoder.pending(), self.offset)?;
         self.offset = end;
-        self.unsynced = true;
         self.encoder.clear();
         Ok(())
     }
 
     fn write_and_sync(&mut self) -> Result<()> {
         self.write()?;
-        if self.unsynced {
-            self.tail().file.sync_data()?;
-            self.unsynced = false;
+        if self.synced_offset < self.offset {
+            let file = self.tail().file.clone();
+            self.zeroing.before_sync(&*file, self.synced_offset..self.offset)?;
+            file.sync_data()?;
+            self.synced_offset = self.offset;
+            self.zeroing.after_sync(&*file);
         }
         if self.offset >= self.segment_bytes { self.cut() } else { Ok(()) }
     }
 
     /// Truncates the current segment to its exact length and starts the next.
     fn cut(&mut self) -> Result<()> {
-        assert!(self.encoder.pending().is_empty() && !self.unsynced, "a segment is cut after a sync");
+        assert!(self.is_synced(), "a segment is cut after a sync");
         let old = self.tail();
-        if old.file.len()? != self.offset {
-            old.file.set_len(self.offset)?;
+        let is_longer = old.file.len()? != self.offset;
+        // XFS allocates ahead when a file grows, and keeps that space until a truncation, even to the same length.
+        old.file.set_len(self.offset)?;
+        if is_longer {
             old.file.sync_data()?;
         }
         let name = SegmentName { seq: old.name.seq + 1, index: self.last_index + 1 };
-        let spare = self.take_spare()?;
-        let new = lock(&*self.disk, &spare, name)?;
+        let temporary = self.dir.join(TEMPORARY_NAMES[0]);
+        segment::reserve(&*self.disk.open(&temporary, OpenMode::Truncate)?, self.segment_bytes)?;
+        let new = lock(&*self.disk, &temporary, name)?;
 
         self.encoder.crc_mark();
         self.encoder.bytes(Kind::Metadata, &self.metadata);
@@ -342,30 +311,16 @@ impl Wal {
         new.file.write_at(self.encoder.pending(), 0)?;
         new.file.sync_data()?;
         self.offset = self.encoder.pending().len() as u64;
+        self.synced_offset = self.offset;
+        self.zeroing = Zeroing::new(&*new.file, self.offset)?;
         self.encoder.clear();
 
         let path = self.dir.join(name.to_string());
-        self.disk.rename(&spare, &path)?;
+        self.disk.rename(&temporary, &path)?;
         self.disk.sync_dir(&self.dir)?;
         self.segments.push(new);
         log::info!(path:% = path.display(); "created a new WAL segment");
         Ok(())
-    }
-
-    /// Returns the path of the file for the next segment: the spare, if it is ready. Otherwise the background job may
-    /// still be writing the spare, so a new file is created under the other of the names `0.tmp` and `1.tmp`. The new
-    /// file is preallocated but not zero-filled, to keep the pause short.
-    fn take_spare(&mut self) -> Result<PathBuf> {
-        let other = self.spare.number ^ 1;
-        if self.spare.ready {
-            let path = Spare::path(&self.dir, self.spare.number);
-            self.spare = Spare { number: other, ..Spare::default() };
-            return Ok(path);
-        }
-        self.spare.failed = false;
-        let path = Spare::path(&self.dir, other);
-        segment::reserve(&*self.disk.open(&path, OpenMode::Truncate)?, self.segment_bytes)?;
-        Ok(path)
     }
 }
 

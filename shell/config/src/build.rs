@@ -109,6 +109,7 @@ fn timing(flags: &Flags) -> Timing {
         election_ticks: u32::try_from(ticks).expect("an election timeout of at most 50 s has few ticks"),
         initial_election_tick_advance: flags.bool("initial-election-tick-advance"),
         pre_vote: flags.bool("pre-vote"),
+        avoids_leading: flags.bool("quorate-avoid-leading"),
         peer_read_timeout: flags.duration("raft-read-timeout").to_std(),
         peer_write_timeout: flags.duration("raft-write-timeout").to_std(),
     }
@@ -152,7 +153,9 @@ fn storage(flags: &Flags) -> Storage {
         quota_bytes: u64::try_from(quota).ok(),
         quota_reported: quota,
         no_fsync: flags.bool("unsafe-no-fsync"),
-        batch_interval: duration_or(flags, "backend-batch-interval", BATCH_INTERVAL_DEFAULT),
+        batch_interval: Some(flags.duration("backend-batch-interval"))
+            .filter(|given| given.0 != 0)
+            .map(|given| given.to_std()),
         batch_changes_max: match flags.int("backend-batch-limit") {
             0 => backend::BATCH_CHANGES_MAX,
             given => usize::try_from(given).unwrap_or(0).max(1),

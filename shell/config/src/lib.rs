@@ -48,7 +48,6 @@ const CATCHUP_ENTRIES_DEFAULT: u64 = 5_000;
 const QUOTA_BYTES_DEFAULT: u64 = 2 << 30;
 const QUOTA_BYTES_RECOMMENDED_MAX: i64 = 8 << 30;
 const REQUEST_BYTES_RECOMMENDED_MAX: u64 = 10 << 20;
-const BATCH_INTERVAL_DEFAULT: Duration = Duration::from_millis(100);
 const COMPACTION_BATCH_DEFAULT: usize = 1_000;
 const COMPACTION_SLEEP_DEFAULT: Duration = Duration::from_millis(10);
 const PROGRESS_INTERVAL_DEFAULT: Duration = Duration::from_secs(600);
@@ -210,6 +209,7 @@ pub struct Timing {
     pub election_ticks: u32,
     pub initial_election_tick_advance: bool,
     pub pre_vote: bool,
+    pub avoids_leading: bool,
     /// A peer connection is closed when reading makes no progress for this long.
     pub peer_read_timeout: Duration,
     /// A peer connection is closed when writing makes no progress for this long.
@@ -287,8 +287,8 @@ pub struct Storage {
     /// The quota in status responses and the log; negative for no quota.
     pub quota_reported: i64,
     pub no_fsync: bool,
-    /// The longest time that applied changes wait before they are committed to the database file.
-    pub batch_interval: Duration,
+    /// The longest time that applied changes wait before they are committed to the database file, if it is given.
+    pub batch_interval: Option<Duration>,
     pub batch_changes_max: usize,
     /// `--memory-mlock`: cache the whole database and prevent swapping.
     pub locked: bool,

@@ -141,6 +141,7 @@ pub fn server_config(
                 compaction_ms: config.corruption.compaction.and_then(positive_ms),
             },
             findings: Findings::default(),
+            avoids_leading: config.timing.avoids_leading,
             scrub: positive_ms(config.storage.scrub_interval).map(upkeep::ScrubConfig::every),
             space: upkeep::SpaceConfig {
                 disarm_after_ms: config.storage.disarms.then_some(DISARM_AFTER_MS),
@@ -251,7 +252,7 @@ fn member_settings(config: &Config, member_id: u64, cluster_id: u64) -> Settings
         request_bytes_max: config.limits.request_bytes_max,
         entry_keys_max: ENTRY_KEYS_MAX,
         compaction_pause_ms: config.compaction.sleep_interval.as_millis() as u64,
-        batch_interval_ms: config.storage.batch_interval.as_millis() as u64,
+        batch_interval_ms: config.storage.batch_interval.map(|interval| interval.as_millis() as u64),
         batch_changes_max: config.storage.batch_changes_max,
         batch_bytes_max: sizes.batch,
         downgrade_check_ms: config.cluster.downgrade_check.map(|interval| interval.as_millis() as u64),
@@ -277,6 +278,7 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
         slow_request_ms: config.observe.slow_request.as_millis() as u64,
         strict_reconfig_check: config.cluster.strict_reconfig_check,
         needs_peer_tls: config.security.guards_peers(),
+        verifies_peers: verifies_peers(config),
         healthy_after_ms: HEALTHY_AFTER_MS,
         backlog_bytes_max: BACKLOG_BYTES_MAX,
         progress_interval_ms: config.observe.progress_notify_interval.as_millis() as u64,
@@ -285,6 +287,14 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
         reported_quota: config.storage.quota_reported,
         version: config.cluster.release.to_string(),
     }
+}
+
+/// True if every caller of the peer port has shown a certificate.
+fn verifies_peers(config: &Config) -> bool {
+    let tls = &config.security.members.settings;
+    let demands_certificates = config.security.guards_peers()
+        || tls.certificate.is_some() && (tls.client_cert_auth || tls.ca_file.is_some());
+    demands_certificates && config.listen.peer_urls.iter().all(|url| url.scheme().is_tls())
 }
 
 /// Runs `work` on a new thread. At startup, that thread builds the key index while the caller reads the database.

@@ -164,7 +164,7 @@ families! {
     strangers: Labelled<Gauge, 0> = labelled("quorate_unknown_callers", "Members that this cluster has never had, and that keep calling with its cluster ID.", []),
     last_failed_read: Labelled<Gauge, 0> = labelled("quorate_last_failed_read_timestamp_seconds", "When this process found its files intact after a failed read, in seconds since 1970; 0 if no read had failed.", []),
     db_unchecked_pages: Labelled<Gauge, 0> = labelled("quorate_db_pages_without_checksum", "Database pages that Go etcd or an earlier release wrote, and in which damage can go unnoticed.", []),
-    db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "Time since a background pass or the start finished verifying all database pages.", []),
+    db_verified_age: Labelled<Gauge, 0> = labelled("quorate_db_verified_age_seconds", "Time since a background pass finished verifying all database pages on the device, or else since the start.", []),
     audit_lines_dropped: Labelled<Counter, 0> = labelled("quorate_audit_lines_dropped_total", "Audit lines dropped because the file was slow or could not be written.", []),
     log_lines_dropped: Labelled<Counter, 0> = labelled("quorate_log_lines_dropped_total", "Log lines dropped because an output was blocked.", []),
     proposals_repeated: Labelled<Counter, 0> = labelled("quorate_proposals_repeated_total", "Writes that were proposed again because a change of leader had lost them.", []),

@@ -30,6 +30,8 @@ pub struct Features {
     pub space: upkeep::SpaceConfig,
     /// The changes at which a batch is full. With a few, the backlog of a hung database fills within seconds.
     pub batch_changes_max: Option<usize>,
+    /// True if about half of the members have `--quorate-avoid-leading`.
+    pub some_avoid_leading: bool,
 }
 
 /// The settings that differ between seeds and machines.
@@ -126,6 +128,7 @@ impl Boot {
                 },
                 corruption_checks: self.corruption_checks,
                 findings: Default::default(),
+                avoids_leading: self.features.some_avoid_leading && (member_id >> 8).is_multiple_of(2),
                 space: self.features.space,
             },
             caretaker: self.caretaker.clone(),

@@ -41,8 +41,6 @@ pub enum Due {
     Commit,
     /// The read job with this number finishes.
     Read(u64),
-    /// The preallocation of the next log segment finishes.
-    Segment,
     Purge {
         installing: Option<u64>,
     },
@@ -56,7 +54,6 @@ impl Due {
             Due::Log => "log",
             Due::Commit => "commit",
             Due::Read(_) => "read",
-            Due::Segment => "segment",
             Due::Purge { .. } => "purge",
             Due::Peer(_) => "event of the transport",
         }
@@ -207,7 +204,7 @@ impl Process {
             client_events: Vec::new(),
             peer_events: Vec::from_iter(removed),
             results: VecDeque::new(),
-            log: LogStage::new(disk.clone(), writer, layout.segment_bytes, promise),
+            log: LogStage::new(writer, promise),
             commit: CommitStage::new(disk.clone(), layout, boot::bolt_options(), opened.committer),
             read: ReadStage::default(),
             files,
@@ -258,7 +255,6 @@ impl Process {
             Due::Log => host.results.push_back(JobResult::Logged(host.log.end()?)),
             Due::Commit => host.results.extend(host.commit.end()?),
             Due::Read(number) => host.results.push_back(JobResult::Read(host.read.end(number)?)),
-            Due::Segment => host.log.prepared(),
             Due::Purge { installing } => host.commit.purge(installing)?,
             Due::Peer(event) => host.peer_events.push(event),
         }
@@ -318,9 +314,6 @@ impl Process {
     fn start_jobs(&mut self, cx: &mut Cx<'_>) -> Result<(), Fault> {
         if let Some(duration) = self.host.log.begin(cx.draw)? {
             cx.after(duration, Due::Log);
-        }
-        if let Some(duration) = self.host.log.prepare(cx.draw) {
-            cx.after(duration, Due::Segment);
         }
         if let Some(duration) = self.host.commit.begin(cx.draw)? {
             cx.after(duration, Due::Commit);

@@ -20,7 +20,6 @@ use seeded::Rng;
 use server::JobResult;
 use std::{
     collections::{BTreeMap, VecDeque},
-    path::PathBuf,
     sync::Arc,
 };
 
@@ -67,12 +66,9 @@ enum Log {
 
 #[derive(Debug)]
 pub struct LogStage {
-    disk: Arc<dyn Disk>,
     writer: LogWriter,
-    segment_bytes: u64,
     queue: Vec<LogJob>,
     running: Option<Log>,
-    preparing: Option<PathBuf>,
     /// Extra latency for the next write.
     hang: Micros,
     pub pace: Pace,
@@ -80,18 +76,8 @@ pub struct LogStage {
 }
 
 impl LogStage {
-    pub fn new(disk: Arc<dyn Disk>, writer: LogWriter, segment_bytes: u64, promise: Promise) -> LogStage {
-        LogStage {
-            disk,
-            writer,
-            segment_bytes,
-            queue: Vec::new(),
-            running: None,
-            preparing: None,
-            hang: 0,
-            pace: Pace::Fast,
-            promise,
-        }
+    pub fn new(writer: LogWriter, promise: Promise) -> LogStage {
+        LogStage { writer, queue: Vec::new(), running: None, hang: 0, pace: Pace::Fast, promise }
     }
 
     pub fn queue(&mut self, job: LogJob) {
@@ -135,23 +121,6 @@ impl LogStage {
         let done = self.writer.handle(jobs)?;
         self.promise = after;
         Ok(done)
-    }
-
-    /// Starts to preallocate the next segment, if one is needed, and returns the duration.
-    pub fn prepare(&mut self, draw: &mut Rng) -> Option<Micros> {
-        let wanted = self.writer.wants_segment()?;
-        if self.preparing.as_ref() == Some(&wanted) {
-            return None;
-        }
-        self.preparing = Some(wanted);
-        Some(draw.between(MS, 80 * MS))
-    }
-
-    /// Finishes the preallocation that [`LogStage::prepare`] started.
-    pub fn prepared(&mut self) {
-        let path = self.preparing.take().expect("a segment was being prepared");
-        let made = wal::prepare_segment_sized(&*self.disk, &path, self.segment_bytes);
-        self.writer.segment_prepared(made.is_ok());
     }
 }
 

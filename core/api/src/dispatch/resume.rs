@@ -199,8 +199,8 @@ impl Services {
             return;
         };
         match (response, next) {
-            (LeaderResponse::Renewed { ttl }, _) => {
-                self.leases.on_renewed_by_leader(requester.client(), ttl, env)
+            (LeaderResponse::Renewed(renewed), _) => {
+                self.leases.on_renewed_by_leader(requester.client(), &renewed, env)
             }
             (
                 LeaderResponse::TimeToLive(found),
@@ -216,7 +216,7 @@ impl Services {
     /// Serves a request locally instead of forwarding it, because this member has become the leader meanwhile.
     fn serve_as_leader(&mut self, wait: Wait, env: &mut Env<'_>) {
         // A renewal need not wait for unapplied entries here. Its keep-alive stream does that when necessary.
-        if env.is_all_applied() || matches!(wait.next, Continuation::Lease(LeaseStep::Renew { .. })) {
+        if env.is_all_applied() || matches!(wait.next, Continuation::Lease(LeaseStep::Forward(_))) {
             self.resume(Wait { timing: env.timer.current, ..wait }, env);
         } else {
             env.wait_for_apply(wait.requester, wait.next);

@@ -2,12 +2,15 @@
 //!
 //! The oldest request may have to wait for a confirmation of the leadership, for a read index, for entries to be applied,
 //! for a checkpoint to be cleared or for the leader's response. After a wait it is tried again from the start.
+//! A follower forwards the requests behind the oldest along with it, so that they share one round trip.
 
 use crate::{
     auth::{access, credentials::Credentials},
     continuation::LeaseStep,
     env::Env,
-    headers, status,
+    headers,
+    peer::leases::{FURTHER_MAX, Renewals, Renewed},
+    status,
     waits::WaitFor,
 };
 use bytes::Bytes;
@@ -25,17 +28,15 @@ const QUEUED_MAX: usize = 100_000;
 /// A queue with room for at most this many requests (1 KiB) is not charged to the memory budget.
 const UNCHARGED_MAX: usize = 64;
 
+/// A follower forwards this many times as many requests as the leader has last answered. Go answers only one, and so is
+/// spared long lists.
+const FORWARD_GROWTH: usize = 64;
+
 /// A request to renew a lease.
 #[derive(Clone, Copy, Debug)]
-pub struct KeepAlive {
-    pub lease: i64,
-    pub confirmation: Confirmation,
-}
-
-impl KeepAlive {
-    pub fn new(lease: i64, env: &Env<'_>) -> KeepAlive {
-        KeepAlive { lease, confirmation: env.member.next_confirmation() }
-    }
+struct KeepAlive {
+    lease: i64,
+    confirmation: Confirmation,
 }
 
 #[derive(Debug)]
@@ -49,6 +50,8 @@ pub struct Stream {
     /// The memory of a long queue.
     charge: Option<Charge>,
     oldest: Progress,
+    /// The number of requests that may be forwarded along with the oldest.
+    further_max: usize,
 }
 
 /// The progress of a stream's oldest request.
@@ -61,14 +64,16 @@ struct Progress {
     header: Option<(HeaderFields, i64)>,
     has_waited_for_apply: bool,
     has_read_index: bool,
+    /// The length of the queue when the read index was requested. That index is too old for later requests.
+    queued_at_read: Option<usize>,
 }
 
 pub enum StreamState {
     Open,
     /// The lease of the oldest request has expired. Call [`Stream::retry`] after the next turn.
-    AwaitsRevocation(KeepAlive),
+    AwaitsRevocation,
     /// Call [`Stream::retry`] once the oldest request no longer awaits its confirmation.
-    AwaitsConfirmation(KeepAlive),
+    AwaitsConfirmation(Confirmation),
     /// The client has closed its side, and all its requests are answered.
     Finished,
 }
@@ -83,6 +88,7 @@ impl Stream {
             queue: VecDeque::new(),
             charge: None,
             oldest: Progress::default(),
+            further_max: FURTHER_MAX,
         }
     }
 
@@ -96,7 +102,7 @@ impl Stream {
         if 1 + self.queue.len() >= QUEUED_MAX {
             return Err(status::too_many_requests());
         }
-        let request = KeepAlive::new(request.id, env);
+        let request = KeepAlive { lease: request.id, confirmation: env.member.next_confirmation() };
         match self.oldest.request {
             None => self.oldest.request = Some(request),
             Some(_) => self.queue.push_back(request),
@@ -125,8 +131,17 @@ impl Stream {
         self.retry();
     }
 
+    pub fn on_renewed_by_leader(&mut self, renewed: &Renewed, env: &mut Env<'_>) {
+        let header = self.oldest.header;
+        for ttl in [renewed.ttl].iter().chain(&renewed.further) {
+            self.oldest.header = header;
+            self.respond(*ttl, env);
+        }
+        self.further_max = FURTHER_MAX.min(FORWARD_GROWTH * (1 + renewed.further.len()));
+    }
+
     /// Answers the oldest request. A `ttl` of 0 means that the lease does not exist.
-    pub fn respond(&mut self, ttl: i64, env: &mut Env<'_>) {
+    fn respond(&mut self, ttl: i64, env: &mut Env<'_>) {
         let Some(KeepAlive { lease, .. }) = self.oldest.request else { return };
         let header = mem::take(&mut self.oldest).header;
         self.oldest.request = self.queue.pop_front();
@@ -144,7 +159,7 @@ impl Stream {
     /// Answers requests in order until a request has to wait.
     pub fn serve(&mut self, env: &mut Env<'_>) -> Result<StreamState, Status> {
         while !self.oldest.is_waiting {
-            let Some(request @ KeepAlive { lease, confirmation }) = self.oldest.request else {
+            let Some(KeepAlive { lease, confirmation }) = self.oldest.request else {
                 return Ok(if self.is_half_closed { StreamState::Finished } else { StreamState::Open });
             };
             self.oldest
@@ -152,20 +167,20 @@ impl Stream {
                 .get_or_insert_with(|| (headers::fields(env.member), env.member.state().revision()));
             self.oldest.is_waiting = true;
             if env.member.awaits_confirmation(confirmation) {
-                return Ok(StreamState::AwaitsConfirmation(request));
+                return Ok(StreamState::AwaitsConfirmation(confirmation));
             }
-            if self.wait_if_stale(lease, env) {
+            if self.wait_if_stale(env) {
                 break;
             }
             access::check_leased_keys(&self.credentials, Access::Write, Some(lease), env)?;
-            let next = LeaseStep::Renew { lease };
+            let next = LeaseStep::Renew;
             match env.member.renew(lease) {
                 Renewal::Renewed { ttl } => self.respond(ttl, env),
                 Renewal::NotFound if self.is_caught_up(env) => self.respond(0, env),
                 // The grant may be committed but not applied yet.
                 Renewal::NotFound => env.wait_for_apply(self.id, next),
-                Renewal::NotPrimary => env.forward(self.id, next),
-                Renewal::Expired => return Ok(StreamState::AwaitsRevocation(request)),
+                Renewal::NotPrimary => self.forward(lease, env),
+                Renewal::Expired => return Ok(StreamState::AwaitsRevocation),
                 Renewal::ClearCheckpoint => {
                     let request_id = env.member.clear_checkpoint(lease).map_err(status::of_refused)?;
                     env.wait_for_proposal(request_id, self.id, next, env.server_deadline());
@@ -175,16 +190,30 @@ impl Stream {
         Ok(StreamState::Open)
     }
 
+    /// Forwards the oldest request, and the next ones up to the first that is not known to be permitted.
+    fn forward(&mut self, lease: i64, env: &mut Env<'_>) {
+        let count = self.further_max.min(self.oldest.queued_at_read.unwrap_or(usize::MAX));
+        let is_permitted = |lease: &i64| {
+            access::check_leased_keys(&self.credentials, Access::Write, Some(*lease), env).is_ok()
+        };
+        let further =
+            self.queue.iter().take(count).map(|request| request.lease).take_while(is_permitted).collect();
+        // All responses share this header, so it must not be older than any of the requests.
+        self.oldest.header = Some((headers::fields(env.member), env.member.state().revision()));
+        env.forward(self.id, LeaseStep::Forward(Renewals { lease, follower: None, further }));
+    }
+
     /// Starts a wait, and returns true, if the local state may be too old to decide the oldest request.
-    fn wait_if_stale(&self, lease: i64, env: &mut Env<'_>) -> bool {
+    fn wait_if_stale(&mut self, env: &mut Env<'_>) -> bool {
         let (is_leader, has_read_index) = (env.is_leader(), self.oldest.has_read_index);
         let needs_current_keys = |env: &mut Env<'_>| access::is_restricted_user(&self.credentials, env);
         if is_leader
             && !self.is_caught_up(env)
             && (!env.config.renews_before_apply || needs_current_keys(env))
         {
-            env.wait_for_apply(self.id, LeaseStep::Renew { lease });
+            env.wait_for_apply(self.id, LeaseStep::Renew);
         } else if !is_leader && !has_read_index && needs_current_keys(env) {
+            self.oldest.queued_at_read = Some(self.queue.len());
             env.wait_for_read_index(self.id, LeaseStep::CheckRenewal, env.server_deadline());
         } else {
             return false;

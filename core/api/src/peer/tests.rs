@@ -60,13 +60,18 @@ fn other_members_requests_are_read_as_etcd_reads_them() {
         }),
         ("GET", "/members/promote/1", b"", method("POST")),
         ("POST", "/members", b"", method("GET")),
-        ("POST", "/leases", keep_alive, "Renew { lease: 7 }".to_owned()),
-        ("POST", "/leases", b"", "Renew { lease: 0 }".to_owned()),
+        (
+            "POST",
+            "/leases",
+            keep_alive,
+            "Renew(Renewals { lease: 7, follower: None, further: [] })".to_owned(),
+        ),
+        ("POST", "/leases", b"", "Renew(Renewals { lease: 0, follower: None, further: [] })".to_owned()),
         ("POST", "/leases", b"\x08", error(400, "", "error unmarshalling request")),
         ("POST", "/leases", &[0; 65_537], error(413, "", "request body too large")),
         ("GET", "/leases", b"", error(405, "", "Method Not Allowed")),
         ("POST", "/leases/internal", time_to_live, {
-            "TimeToLive(LeaseTimeToLiveRequest { id: 7, keys: true })".to_owned()
+            "TimeToLive(TimeToLive { request: Some(LeaseTimeToLiveRequest { id: 7, keys: true }), follower: None })".to_owned()
         }),
         ("POST", "/leases/other", b"", "unknown".to_owned()),
         ("GET", "/members", b"", "Members".to_owned()),

@@ -110,6 +110,7 @@ impl Defragmentation {
         let mut name = store.path.clone().into_os_string();
         name.push(TARGET_SUFFIX);
         let target = PathBuf::from(name);
+        store.reader().begin_pass();
         let copy = create(store, &target, reserve_space);
         Defragmentation {
             disk: store.disk.clone(),

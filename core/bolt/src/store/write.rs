@@ -3,7 +3,7 @@
 //! It keeps in memory only the nodes on the paths to changed keys, and writes nothing before `commit`.
 
 use crate::{
-    Error, Place, Result, Store,
+    Error, Result, Store,
     commit::Bucket,
     edit::{
         Edit,
@@ -89,17 +89,6 @@ impl<'a> WriteTx<'a> {
         let tree = &mut self.trees[index];
         tree.changed |= self.edit.delete(&mut tree.root, key)?;
         Ok(())
-    }
-
-    /// Writes the pages on the way to `place` again, which gives them a checksum. No key or value changes.
-    pub fn rewrite(&mut self, place: &Place) -> Result<()> {
-        if place.bucket.is_empty() {
-            return self.edit.open_path(&mut self.root, &place.key);
-        }
-        let Some(index) = self.tree(&place.bucket)? else { return Ok(()) };
-        let tree = &mut self.trees[index];
-        tree.changed = true;
-        self.edit.open_path(&mut tree.root, &place.key)
     }
 
     /// Returns the key's value, or `None` if the key or the bucket does not exist.
@@ -188,6 +177,5 @@ fn write_out(
     if unchanged {
         return Ok(());
     }
-    let unchecked_pages = edit.base.unchecked_pages.saturating_sub(edit.freed_unchecked);
-    store.write(root, high_water, pages, edit.freed, unchecked_pages)
+    store.write(root, high_water, pages, edit.freed, edit.freed_unchecked)
 }

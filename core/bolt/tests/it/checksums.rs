@@ -3,9 +3,9 @@ use crate::{
     golden::{FILES, disk_with, load},
     history::{Model, PAGE_SIZE, PATH, assert_consistent, content, key, open, open_reading},
 };
-use bolt::{Error, Place, ReadTx, Result, Store};
+use bolt::{Error, ReadTx, Result, Store};
 use disk::{
-    Disk, OpenMode, RealDisk,
+    Disk, OpenMode, PIECE_BYTES, RealDisk,
     sim::{SECTOR_BYTES, SimDisk},
 };
 use std::path::Path;
@@ -18,17 +18,13 @@ pub fn image(reader: &ReadTx) -> Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// Runs a whole pass, and rewrites the pages without a checksum. Returns the bytes that it read.
-pub fn scrub(store: &mut Store, slice_bytes: u64) -> Result<u64> {
-    let (mut next, mut bytes) = (Some(Place::default()), 0);
+/// Runs a whole pass, and returns the number of its slices.
+pub fn scrub(store: &Store, slice_bytes: u64) -> Result<u64> {
+    let (mut next, mut slices) = (Some(0), 0);
     while let Some(from) = next {
-        let slice = store.reader().scrub(&from, slice_bytes)?;
-        let mut tx = store.begin();
-        slice.unchecked.iter().try_for_each(|place| tx.rewrite(place))?;
-        tx.commit()?;
-        (next, bytes) = (slice.next, bytes + slice.bytes);
+        (next, slices) = (store.reader().scrub(from, slice_bytes)?.next, slices + 1);
     }
-    Ok(bytes)
+    Ok(slices)
 }
 
 fn put(store: &mut Store, bucket: &[u8], rows: impl IntoIterator<Item = (u16, usize)>, byte: u8) {
@@ -114,7 +110,7 @@ fn an_open_file_never_returns_damage() {
         overwrite(&disk, Path::new(PATH), at, &new);
         let is_damaged = in_use[at / PAGE_SIZE];
         assert_eq!(is_corrupt(image(&reader)), is_damaged, "at {at}");
-        assert_eq!(is_corrupt(reader.scrub(&Place::default(), u64::MAX)), is_damaged, "at {at}");
+        assert_eq!(is_corrupt(reader.scrub(0, u64::MAX)), is_damaged, "at {at}");
         assert_eq!(!reader.check().unwrap().is_empty(), is_damaged, "at {at}");
         for (bucket, rows) in &model {
             let _ = reader.for_each(bucket, |key, value| assert_eq!(rows[key], value));
@@ -137,7 +133,7 @@ fn in_a_value(bytes: &[u8]) -> usize {
 fn the_cache_hides_no_damage_from_a_pass_or_an_image() {
     let Sample { bytes, model, .. } = sample();
     let disk = disk_with(&bytes);
-    let mut store = open(&disk, 1 << 20).unwrap();
+    let store = open(&disk, 1 << 20).unwrap();
     // Only lookups fill the cache.
     let look_up_all = || {
         for (bucket, rows) in &model {
@@ -150,7 +146,7 @@ fn the_cache_hides_no_damage_from_a_pass_or_an_image() {
     overwrite(&disk, Path::new(PATH), in_a_value(&bytes), &[8]);
     look_up_all();
     assert!(is_corrupt(image(&store.reader())));
-    assert!(is_corrupt(scrub(&mut store, 1)));
+    assert!(is_corrupt(scrub(&store, 1)));
 }
 
 #[test]
@@ -229,35 +225,72 @@ fn a_shortened_or_zeroed_file_is_invalid() {
     assert!(content(&emptied).is_empty() && !emptied.is_last_commit_checksummed());
 }
 
+/// A file whose leaves are scattered.
+fn aged(disk: &SimDisk) -> Store {
+    let mut store = open(disk, 0).unwrap();
+    for round in 0..12 {
+        put(
+            &mut store,
+            b"key",
+            (0..200).map(|n| ((n * 101 + round * 37) % 1000, 300 * (1 + n as usize % 6))),
+            7,
+        );
+    }
+    store
+}
+
 #[test]
-fn a_pass_reads_each_page_once_whatever_its_slices() {
-    let mut store = open(&SimDisk::new(), 0).unwrap();
-    put(&mut store, b"key", (0..3000).map(|number| (number, 30)), 7);
-    put(&mut store, b"meta", (0..100).map(|number| (number, 700)), 7);
-    let pages = store.reader().size_in_use() - 2 * PAGE_SIZE as u64;
-    for slice_bytes in [0, 3000, 50_000, u64::MAX] {
-        assert_eq!(scrub(&mut store, slice_bytes).unwrap(), pages, "slices of {slice_bytes}");
+fn a_pass_over_an_aged_file_needs_one_slice_for_each_piece() {
+    let store = aged(&SimDisk::new());
+    assert!(scrub(&store, PIECE_BYTES).unwrap() <= store.reader().size().div_ceil(PIECE_BYTES));
+}
+
+#[test]
+fn each_reading_of_the_whole_file_loads_each_piece_once() {
+    let disk = SimDisk::new();
+    let size = aged(&disk).reader().size();
+    let pieces: Vec<_> = (0..size).step_by(PIECE_BYTES as usize).map(|at| (at, PIECE_BYTES)).collect();
+    assert!(pieces.len() > 3);
+    let loaded = || {
+        let mut loaded = disk.take_prefetched(Path::new(PATH)).unwrap();
+        loaded.sort_unstable();
+        loaded
+    };
+    loaded();
+    let reader = open(&disk, 0).unwrap().reader();
+    assert_eq!(loaded(), pieces, "a start");
+    image(&reader).unwrap();
+    assert_eq!(loaded(), pieces, "a snapshot");
+    reader.begin_pass();
+    content(&reader);
+    assert_eq!(loaded(), pieces, "cursors");
+}
+
+#[test]
+fn a_pass_fails_only_at_a_bad_sector_in_use() {
+    let Sample { bytes, in_use, .. } = sample();
+    for page in 2..bytes.len() / PAGE_SIZE {
+        let disk = disk_with(&bytes);
+        let store = open(&disk, 0).unwrap();
+        disk.make_unreadable(Path::new(PATH), (page * PAGE_SIZE) as u64).unwrap();
+        assert_eq!(scrub(&store, 5000).is_err(), in_use.get(page) == Some(&true), "page {page}");
     }
 }
 
 #[test]
-fn a_pass_gives_checksums_to_the_pages_of_go() {
-    for (name, slice_bytes) in FILES[1..].iter().flat_map(|name| [(name, 1), (name, 20_000)]) {
+fn a_defragmentation_gives_checksums_to_the_pages_of_go() {
+    for name in &FILES[1..] {
         let disk = disk_with(&load(name));
         let mut store = open(&disk, 0).unwrap();
         let before = store.reader();
-        let (model, size) = (content(&before), before.size());
-        let unchecked = before.scrub(&Place::default(), u64::MAX).unwrap().unchecked.len() as u64;
-        assert!(!before.is_last_commit_checksummed() && unchecked > 0, "{name}");
-        assert_eq!(before.unchecked_pages(), unchecked, "{name}");
-        drop(before);
-        scrub(&mut store, slice_bytes).unwrap();
+        assert!(!before.is_last_commit_checksummed() && before.unchecked_pages() > 0, "{name}");
+        scrub(&store, 20_000).unwrap();
+        assert!(store.defragment().unwrap());
         assert_eq!(store.reader().unchecked_pages(), 0, "{name}");
         drop(store);
         let after = open(&disk, 0).unwrap().reader();
         assert!(after.is_last_commit_checksummed() && after.unchecked_pages() == 0, "{name}");
-        assert_eq!(content(&after), model, "{name}");
+        assert_eq!(content(&after), content(&before), "{name}");
         assert_consistent(&after);
-        assert!(after.size() <= size + slice_bytes + 8 * after.page_size() as u64, "{name}");
     }
 }

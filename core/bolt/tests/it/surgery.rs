@@ -45,7 +45,8 @@ fn a_mended_file_opens_without_the_cleared_rows() {
         let mut cursor = mended.reader().cursor(b"key").unwrap();
         cursor.seek_last().unwrap();
         assert_eq!(cursor.next().unwrap().map(|(key, _)| key.to_vec()).as_ref(), rows.keys().last());
-        scrub(&mut mended, u64::MAX).unwrap();
+        scrub(&mended, u64::MAX).unwrap();
+        mended.defragment().unwrap();
         assert_consistent(&mended.reader());
         assert!(lost > 0 && content(&mended.reader()) == expected && mended.reader().unchecked_pages() == 0);
     }

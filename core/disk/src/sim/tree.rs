@@ -36,6 +36,8 @@ pub(super) struct FileNode {
     pub(super) unsynced: VecDeque<Change>,
     /// The offsets of sectors that cannot be read.
     pub(super) bad_sectors: Vec<u64>,
+    /// The offset and length of each [`crate::File::prefetch`].
+    pub(super) prefetched: Vec<(u64, u64)>,
     /// Number of open handles.
     pub(super) handles: u32,
     /// The locks that are held, by handle.
@@ -87,8 +89,14 @@ impl FileNode {
 
     /// Forgets the bytes that a failed sync has left in the cache.
     pub(super) fn uncache(&mut self) {
-        self.live = self.durable.clone();
-        self.unsynced.iter().for_each(|change| self.live.apply(change));
+        self.live = self.stored();
+    }
+
+    /// The bytes that the device has once the unsynced changes have reached it.
+    pub(super) fn stored(&self) -> Content {
+        let mut stored = self.durable.clone();
+        self.unsynced.iter().for_each(|change| stored.apply(change));
+        stored
     }
 
     pub(super) fn try_lock(&mut self, handle: u64, kind: LockKind) -> bool {

@@ -9,10 +9,21 @@
 
 use super::Member;
 use crate::outputs::Outputs;
-use backend::{Abandoned, Batch, Place, ReadTx};
+use backend::{Abandoned, Batch, ReadTx, Urgency};
 use proto::etcdserverpb::AlarmType;
 use state::space::FileState;
 use std::collections::VecDeque;
+
+/// The default time between two commits. The value is etcd's.
+const INTERVAL_MS: u64 = 100;
+
+/// That time for a *light* batch. Every commit writes several branches and syncs twice, however little has changed.
+const LIGHT_INTERVAL_MS: u64 = 1000;
+
+/// A batch is light below this size of its entries, and this number of changes. A larger one would keep a small volume
+/// busy for so long that the log's syncs wait.
+const LIGHT_BYTES: usize = 128 << 10;
+const LIGHT_CHANGES: usize = 256;
 
 /// Maximum number of batches in flight. Applying pauses when it is reached.
 const IN_FLIGHT_MAX: u64 = 10;
@@ -116,10 +127,9 @@ impl Member {
         self.batches.sealed
     }
 
-    /// Gives the pages at `places` a checksum. Returns the count of batches, like [`Member::force_commit`].
-    pub fn rewrite_pages(&mut self, places: Vec<Place>, out: &mut Outputs) -> u64 {
-        self.state.rewrite_pages(places);
-        self.force_commit(out)
+    /// Has the database defragmented once, as soon as the usual pause allows.
+    pub fn want_defragmentation(&mut self) {
+        self.space.want_copy();
     }
 
     /// Batches committed so far.
@@ -171,19 +181,27 @@ impl Member {
 
     /// The time at which to seal a partly filled batch.
     pub(super) fn seal_due_ms(&self) -> Option<u64> {
-        let due_ms = self.batches.last_seal_ms + self.settings.batch_interval_ms;
         let may_be = self.state.buffer_pending() > 0 && self.batches.in_flight() < IN_FLIGHT_PARTIAL;
-        may_be.then_some(due_ms)
+        may_be.then(|| self.batches.last_seal_ms + self.batch_interval_ms())
     }
 
-    /// Seals the open batch if it is due, or if it contains a delete and the committer is idle.
+    fn batch_interval_ms(&self) -> u64 {
+        let is_light = self.batches.open_bytes < LIGHT_BYTES
+            && self.state.buffer_pending() < LIGHT_CHANGES
+            && self.state.buffer().urgency() == Urgency::Routine
+            // The quota sees only committed changes.
+            && self.space.has_room(2 * LIGHT_BYTES as u64, self.state.read_tx().size());
+        self.settings.batch_interval_ms.unwrap_or(if is_light { LIGHT_INTERVAL_MS } else { INTERVAL_MS })
+    }
+
+    /// Seals the open batch if it is due, or if it should not wait and the committer is idle.
     pub(super) fn backend_duties(&mut self, out: &mut Outputs) {
         if self.snapshots.installing() {
             return;
         }
         let Some(due_ms) = self.seal_due_ms() else { return };
         let idle = self.batches.in_flight() == 0;
-        if self.now_ms >= due_ms || (idle && self.state.buffer_has_delete()) {
+        if self.now_ms >= due_ms || (idle && self.state.buffer().urgency() == Urgency::Immediate) {
             self.seal(out);
         }
     }

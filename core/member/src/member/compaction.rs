@@ -12,6 +12,7 @@ use crate::{
     outputs::{Notice, Outputs},
     reader::ReadJob,
 };
+use backend::Urgency;
 use mvcc::{CompactionRead, CompactionStep};
 use state::{Reject, Reply};
 use std::collections::VecDeque;
@@ -94,7 +95,8 @@ impl Member {
     pub(super) fn compaction_walked(&mut self, read: CompactionRead, out: &mut Outputs) {
         let reading = self.compaction.reading.take();
         let step = self.state.compaction_walked(read);
-        self.compaction.deleting.push_back(self.batches.sealed() + u64::from(self.state.buffer_has_delete()));
+        let has_deleted = self.state.buffer().urgency() == Urgency::Immediate;
+        self.compaction.deleting.push_back(self.batches.sealed() + u64::from(has_deleted));
         if self.compaction.deleting.len() == READS_AHEAD_MAX {
             self.compaction.needs_batch = self.compaction.deleting.pop_front();
         }

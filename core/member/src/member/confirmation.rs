@@ -3,6 +3,9 @@
 //! A later leader restarts every TTL after its election. A renewal therefore holds if a read round that began after the
 //! request's arrival succeeds. All requests that arrive before a round begins share it. Unlike a linearizable read, a
 //! confirmation does not wait for entries to be applied.
+//!
+//! A follower that forwards a request names the term in which it was after the request's arrival. If it and the leader of
+//! that term are a majority, that is the same proof, and saves the round.
 
 use super::Member;
 use crate::consensus::Turn;
@@ -10,6 +13,11 @@ use crate::consensus::Turn;
 /// Identifies the first round that begins after a request has arrived.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Confirmation(u64);
+
+impl Confirmation {
+    /// For a request that needs no round.
+    pub const GIVEN: Confirmation = Confirmation(0);
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
@@ -54,6 +62,12 @@ impl Member {
     /// Returns the confirmation that a request needs if it arrives now.
     pub fn next_confirmation(&self) -> Confirmation {
         Confirmation(self.expiry.confirmations.begun + 1)
+    }
+
+    /// True if a request that `follower` has forwarded in `term` needs no round.
+    pub fn is_confirmed_by(&self, follower: u64, term: u64) -> bool {
+        let node = self.consensus.node();
+        node.status().term == term && node.is_majority_with(follower)
     }
 
     /// True if a renewal has to wait before it calls [`Member::renew`]. Starts a round if necessary. Ask again after

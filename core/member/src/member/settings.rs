@@ -35,7 +35,8 @@ pub struct Settings {
     pub entry_keys_max: usize,
     pub compaction_pause_ms: u64,
     /// A backend batch is sealed after this long, or once it has `batch_changes_max` changes or `batch_bytes_max` bytes of entries.
-    pub batch_interval_ms: u64,
+    /// With `None`, the time follows the load.
+    pub batch_interval_ms: Option<u64>,
     pub batch_changes_max: usize,
     pub batch_bytes_max: usize,
     /// Interval at which the leader checks whether a downgrade has finished. `None` disables the check.

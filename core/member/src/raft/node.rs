@@ -14,6 +14,7 @@ mod repair;
 mod slow_log;
 
 pub use conflict::Conflict;
+pub use election::Reluctance;
 pub use repair::LostEntries;
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
@@ -424,6 +425,7 @@ impl Node {
             }
         }
         self.election.announce(&mut output.messages);
+        self.election.announce(&mut after_sync);
         self.lateness.announce(&mut output.messages);
         let hard_state = ready.hs().map(convert::hard_state_out);
         let sync = ready.must_sync();

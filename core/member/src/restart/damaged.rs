@@ -68,9 +68,7 @@ pub fn open_without_data(
     (member_id, cluster_id): (u64, u64),
 ) -> Result<Opened, Error> {
     let first = InitialLog { member_id, cluster_id, ..InitialLog::default() };
-    let mut opened = create(disk, &stand_in(layout), empty_database(disk, layout)?, options, first)?;
-    // The stand-in's log never needs a second segment.
-    opened.wal.segment_failed();
+    let opened = create(disk, &stand_in(layout), empty_database(disk, layout)?, options, first)?;
     Ok(Opened { restarted: true, ..opened })
 }
 

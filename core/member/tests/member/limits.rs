@@ -115,7 +115,7 @@ fn a_corrupt_member_is_named_in_an_alarm() {
 /// The test revokes a lease because that deletes a backend row. Deleting a key would only add a tombstone row.
 #[test]
 fn a_deleted_row_is_committed_at_once_if_nothing_else_is() {
-    let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = 3_600_000;
+    let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = Some(3_600_000);
     let mut world = World::open_with(Arc::new(SimDisk::new()), 0, bolt::Options::default(), an_hour).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));
     world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 9, ttl: 60 })).unwrap();

@@ -23,17 +23,43 @@ fn committed(world: &World) -> u64 {
 #[test]
 fn changes_are_committed_after_as_long_or_as_many_as_the_settings_say() {
     let mut many =
-        started(|settings| (settings.batch_interval_ms, settings.batch_changes_max) = (HOUR_MS, 1));
+        started(|settings| (settings.batch_interval_ms, settings.batch_changes_max) = (Some(HOUR_MS), 1));
     many.put("k", 0);
     assert_eq!(committed(&many), many.member.applied_index());
 
-    let mut long = started(|settings| settings.batch_interval_ms = HOUR_MS);
+    let mut long = started(|settings| settings.batch_interval_ms = Some(HOUR_MS));
     let before = committed(&long);
     (0..20).for_each(|n| long.put(&format!("k{n}"), 0));
     assert_eq!(committed(&long), before);
     long.now_ms += HOUR_MS;
     long.turn();
     assert_eq!(committed(&long), long.member.applied_index());
+}
+
+#[test]
+fn by_default_only_a_light_batch_waits_for_a_second() {
+    let light: fn(&mut World) = |world| {
+        world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 7, ttl: 60 })).unwrap();
+        world.put("k", 7);
+        world.call(Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id: 7 })).unwrap();
+    };
+    let large: fn(&mut World) = |world| world.put(&"k".repeat(130 << 10), 0);
+    for (load, quota_bytes, waits) in
+        [(light, None, true), (large, None, false), (light, Some(200 << 10), false)]
+    {
+        let mut world = started(|settings| {
+            (settings.batch_interval_ms, settings.quota_bytes) = (None, quota_bytes);
+            settings.request_bytes_max = 1 << 20;
+        });
+        world.idle(3000);
+        world.put("first", 0);
+        let (before, since_ms) = (committed(&world), world.now_ms);
+        assert_eq!(before, world.member.applied_index(), "a change after a pause does not wait");
+        load(&mut world);
+        world.until(|world| committed(world) > before);
+        assert_eq!(world.now_ms - since_ms > 800, waits);
+        assert!(world.now_ms - since_ms < 1200);
+    }
 }
 
 /// Without backend commits, applying pauses and the backlog grows.
@@ -114,7 +140,7 @@ fn a_slow_disk_gets_fewer_batches_and_then_fewer_writes() {
 #[test]
 fn a_batch_is_full_with_16_mb_too() {
     let mut world = started(|settings| {
-        (settings.batch_interval_ms, settings.snapshot_entries) = (HOUR_MS, u64::MAX);
+        (settings.batch_interval_ms, settings.snapshot_entries) = (Some(HOUR_MS), u64::MAX);
         settings.log_bytes_max = 1 << 30;
     });
     assert_eq!(batches_of_a_slow_disk(&mut world, 1 << 19).len(), 1);

@@ -309,6 +309,9 @@ impl CompactionRead {
 
     /// Returns true after the last row up to the revision.
     fn walk_all(&mut self, hasher: &mut RowHasher) -> Result<bool, Error> {
+        if self.walk.next == Revision::default() {
+            self.read_tx.begin_pass();
+        }
         let mut cursor = self.read_tx.cursor(Bucket::Key.name())?;
         cursor.seek(&self.walk.next.row_key())?;
         let mut bytes = 0;

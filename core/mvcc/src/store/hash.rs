@@ -146,6 +146,9 @@ impl HashWork {
     /// Reads about `bytes` of rows. Returns the hash after the last slice.
     pub fn read_slice(&mut self, mut bytes: usize) -> Result<Option<HashKv>, Error> {
         let RowHasher { compacted: compact_revision, revision: hash_revision, .. } = self.hasher;
+        if self.rows.is_none() {
+            self.view.read_tx.begin_pass();
+        }
         let mut rows =
             self.rows.take().map_or_else(|| self.view.rows(self.collects_from.unwrap_or(0), 0), Ok)?;
         while let Some((row, value)) = rows.next()?.filter(|(row, _)| row.main <= hash_revision) {

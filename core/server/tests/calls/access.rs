@@ -83,11 +83,20 @@ fn a_member_that_lags_behind_a_disabling_refuses_nobody() {
 
 #[test]
 fn a_follower_forwards_the_promotion_of_a_user_with_a_certificate() {
-    let mut cluster = guarded(|_| {});
+    let mut cluster = guarded(|config| config.api.verifies_peers = true);
     let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
     let call =
         cluster.send(FOLLOWER, ADMIN, "MemberPromote", pb::MemberPromoteRequest { id }.encode_to_vec());
     assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: can only promote a learner member");
+}
+
+#[test]
+fn a_peer_without_a_certificate_cannot_name_a_user() {
+    let mut cluster = guarded(|_| {});
+    let id = cluster.processes[FOLLOWER].server.member().settings().member_id;
+    let call =
+        cluster.send(FOLLOWER, ADMIN, "MemberPromote", pb::MemberPromoteRequest { id }.encode_to_vec());
+    assert_eq!(cluster.response::<()>(call).unwrap_err(), "etcdserver: request timed out");
 }
 
 #[test]

@@ -59,8 +59,8 @@ pub struct Cluster {
     pub follower_is_cut_off: bool,
     /// Raft messages to [`LEADER`] are lost.
     pub leader_is_cut_off: bool,
-    /// The number of messages that each call has received.
-    pub message_counts: HashMap<CallId, usize>,
+    /// The messages that each call has received.
+    pub messages: HashMap<CallId, Vec<Vec<u8>>>,
     /// The data of the entry that was replicated last.
     pub last_entry: Vec<u8>,
     /// The time that passes before each turn.
@@ -133,8 +133,8 @@ impl Cluster {
             driver.now_ms += self.turn_ms;
             *exit = server.turn(driver).unwrap();
             driver.responses.drain(|id, word, body| {
-                *self.message_counts.entry(id).or_default() +=
-                    usize::from(!matches!(word, ResponsePart::Fail(_)));
+                let message = (!matches!(word, ResponsePart::Fail(_))).then(|| body.to_vec());
+                self.messages.entry(id).or_default().extend(message);
                 self.responses.entry(id).or_insert(match word {
                     ResponsePart::Fail(status) => Err(status.message),
                     _ => Ok(Bytes::copy_from_slice(body)),

@@ -4,7 +4,7 @@ use crate::{
     cluster::{Cluster, FOLLOWER, LEADER, Process},
     hosts::Hosts,
 };
-use call::{Event, ResponsePart};
+use call::{CallId, Event, ResponsePart};
 use proto::{Message, etcdserverpb as pb};
 use server::PeerEvent;
 
@@ -63,7 +63,7 @@ fn a_replaced_leader_does_not_report_a_live_lease_as_missing() {
 }
 
 #[test]
-fn a_leader_answers_only_once_a_majority_has_responded() {
+fn a_leader_answers_only_on_the_word_of_a_majority() {
     let time_to_live = pb::LeaseTimeToLiveRequest { id: LEASE, keys: false }.encode_to_vec();
     for (method, body) in [("LeaseKeepAlive", keep_alive()), ("LeaseTimeToLive", time_to_live)] {
         for to in [LEADER, THIRD] {
@@ -71,7 +71,8 @@ fn a_leader_answers_only_once_a_majority_has_responded() {
             cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
             cluster.leader_is_cut_off = true;
             let call = cluster.send(to, "root", method, body.clone());
-            assert_eq!(cluster.message_counts.get(&call), None, "{method} to {to}");
+            // A follower that forwards the request makes a majority with the leader.
+            assert_eq!(cluster.messages.contains_key(&call), to == THIRD, "{method} to {to}");
             cluster.leader_is_cut_off = false;
             // Both responses have the TTL in the same field.
             assert!(cluster.response::<pb::LeaseKeepAliveResponse>(call).unwrap().ttl > 0);
@@ -81,15 +82,45 @@ fn a_leader_answers_only_once_a_majority_has_responded() {
 
 /// `Cluster::run` has too few turns for a round per request.
 #[test]
-fn a_burst_of_renewals_shares_a_confirmation() {
+fn a_burst_of_renewals_shares_its_round_trips() {
     const BURST: usize = 3000;
-    let mut cluster = Cluster::start();
-    cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
-    let id = cluster.send(LEADER, "root", "LeaseKeepAlive", keep_alive());
-    let burst = (0..BURST).map(|_| Event::Message { id, body: keep_alive().into() });
-    cluster.processes[LEADER].driver.client_events.extend(burst);
+    for to in [LEADER, FOLLOWER] {
+        let mut cluster = Cluster::start();
+        cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
+        let id = cluster.send(to, "root", "LeaseKeepAlive", keep_alive());
+        let expected: Vec<_> = [(8, 0), (LEASE, 100), (9, 0)].into_iter().cycle().take(BURST).collect();
+        renew_at_once(&mut cluster, to, id, expected.iter().map(|(lease, _)| *lease));
+        assert!(renewals(&cluster, id)[1..] == expected);
+    }
+}
+
+pub fn renew_at_once(cluster: &mut Cluster, to: usize, id: CallId, leases: impl Iterator<Item = i64>) {
+    let bodies = leases.map(|id| pb::LeaseKeepAliveRequest { id }.encode_to_vec().into());
+    cluster.processes[to].driver.client_events.extend(bodies.map(|body| Event::Message { id, body }));
     cluster.run();
-    assert_eq!(cluster.message_counts[&id], 1 + BURST);
+}
+
+/// The lease and the TTL of each response.
+pub fn renewals(cluster: &Cluster, id: CallId) -> Vec<(i64, i64)> {
+    let responses =
+        cluster.messages[&id].iter().map(|body| pb::LeaseKeepAliveResponse::decode(&body[..]).unwrap());
+    responses
+        .inspect(|response| assert!(response.header.is_some()))
+        .map(|response| (response.id, response.ttl))
+        .collect()
+}
+
+#[test]
+fn only_a_voter_in_the_same_term_confirms_a_leader_and_only_of_up_to_three() {
+    for (names, is_majority) in [("abc", true), ("abcde", false)] {
+        let hosts = Hosts::found(names, |_| {});
+        let [leader, follower] = [0, 1].map(|host| hosts.all[host].member());
+        let (id, term) = (follower.settings().member_id, leader.consensus().status().term);
+        assert_eq!(leader.is_confirmed_by(id, term), is_majority);
+        for (id, term) in [(id, term + 1), (id + 1, term), (leader.settings().member_id, term)] {
+            assert!(!leader.is_confirmed_by(id, term) && !follower.is_confirmed_by(id, term));
+        }
+    }
 }
 
 /// A Go leader that is cut off renews leases for up to two election timeouts.

@@ -1,6 +1,7 @@
 //! Client calls against a cluster in which one follower lags behind.
 
 mod access;
+mod avoid_leading;
 mod clones;
 mod cluster;
 mod hashes;
@@ -109,6 +110,22 @@ fn a_renewal_is_checked_against_the_current_keys() {
     let call = |key| call_lagging_follower::<pb::LeaseKeepAliveResponse>(key, "LeaseKeepAlive", &request);
     assert_eq!(call("own").unwrap().ttl, 100);
     assert_eq!(call("secret").unwrap_err(), DENIED);
+}
+
+#[test]
+fn a_forbidden_renewal_is_not_forwarded_along_with_others() {
+    let mut cluster = cluster_with_users();
+    cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: 8, ttl: 100 });
+    cluster.write("Put", &pb::PutRequest { key: "secret".into(), lease: 8, ..Default::default() });
+    let call = cluster.send(
+        FOLLOWER,
+        "alice",
+        "LeaseKeepAlive",
+        pb::LeaseKeepAliveRequest { id: LEASE }.encode_to_vec(),
+    );
+    leases::renew_at_once(&mut cluster, FOLLOWER, call, [LEASE; 100].into_iter().chain([8, LEASE]));
+    cluster.run();
+    assert_eq!(leases::renewals(&cluster, call), [(LEASE, 100); 101]);
 }
 
 /// Go members would read a `range_end` that is present but empty as "every key from here on".

@@ -18,7 +18,7 @@ fn across_election<M: Message + Default>(method: &str, request: &impl Message) -
         let begun_ms = cluster.processes[to].driver.now_ms;
         cluster.leader_is_cut_off = true;
         let call = cluster.send(to, "root", method, request.encode_to_vec());
-        assert_eq!(cluster.message_counts.get(&call), None, "{method} to {to} does not wait");
+        assert_eq!(cluster.messages.get(&call), None, "{method} to {to} does not wait");
         let successor = cluster.processes[FOLLOWER].server.member().settings().member_id;
         cluster.processes[LEADER].server.member_mut().transfer_leader(successor);
         cluster.run();

@@ -32,7 +32,7 @@ fn a_queued_read_is_skipped_once_its_client_has_gone() {
     };
     assert_eq!(driver.job_results.iter().filter_map(is_skipped).collect::<Vec<_>>(), [true, false]);
     cluster.run();
-    assert_eq!(ids.map(|id| cluster.message_counts.contains_key(&id)), [false, true]);
+    assert_eq!(ids.map(|id| cluster.messages.contains_key(&id)), [false, true]);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn a_hash_ends_with_its_client_and_lets_the_next_one_begin() {
             "{rpc:?}"
         );
         cluster.run();
-        assert_eq!(ids.map(|id| cluster.message_counts.contains_key(&id)), [false, true]);
+        assert_eq!(ids.map(|id| cluster.messages.contains_key(&id)), [false, true]);
     }
 }
 

@@ -20,7 +20,7 @@ const INTERVAL_MS: u64 = 60_000;
 const SCRUB: Option<ScrubConfig> = Some(ScrubConfig { interval_ms: INTERVAL_MS, slice_bytes: 1 });
 
 struct Process {
-    disk: Arc<dyn Disk>,
+    disk: SimDisk,
     server: Server,
     driver: InlineDriver,
 }
@@ -32,7 +32,8 @@ fn layout() -> Layout {
 impl Process {
     /// Starts a member that was restored from a database of Go's.
     fn start(scrub: Option<ScrubConfig>, quota_bytes: Option<u64>) -> Process {
-        let (disk, layout): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), layout());
+        let device = SimDisk::new();
+        let (disk, layout): (Arc<dyn Disk>, _) = (Arc::new(device.clone()), layout());
         disk.create_dir_all(&layout.snap_dir).unwrap();
         disk.open(&layout.backend(), OpenMode::Create).unwrap().write_at(FROM_GO, 0).unwrap();
         let peer_urls = vec!["http://a.example:2380".into()];
@@ -46,7 +47,7 @@ impl Process {
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
         (config.upkeep.scrub, config.member.quota_bytes) = (scrub, quota_bytes);
         let server = Server::new(config, opened.log, opened.state, 1).unwrap();
-        Process { disk, server, driver: InlineDriver::new(opened.committer, 1) }
+        Process { disk: device, server, driver: InlineDriver::new(opened.committer, 1) }
     }
 
     fn run(&mut self, ms: u64) -> Result<(), Fault> {
@@ -64,7 +65,7 @@ impl Process {
         self.server.member().state().read_tx().clone()
     }
 
-    /// Flips a bit in every copy of the last row of the `key` bucket. The member has that row's page in its cache.
+    /// Flips a bit in every copy of the last row of the `key` bucket. The member and the kernel keep the right page in their caches.
     fn damage(&self) {
         let mut rows = self.read_tx().cursor(Bucket::Key.name()).unwrap();
         rows.seek_last().unwrap();
@@ -74,7 +75,9 @@ impl Process {
         let mut bytes = vec![0; self.read_tx().size() as usize];
         file.read_at(&mut bytes, 0).unwrap();
         for (at, _) in bytes.windows(row.len()).enumerate().filter(|(_, window)| *window == row) {
-            file.write_at(&[row[row.len() - 1] ^ 1], (at + row.len() - 1) as u64).unwrap();
+            self.disk
+                .rot(&layout().backend(), (at + row.len() - 1) as u64, &[row[row.len() - 1] ^ 1])
+                .unwrap();
         }
     }
 }
@@ -95,7 +98,7 @@ fn pages_of_go_get_a_checksum_soon_and_nothing_else_changes() {
 
 #[test]
 fn no_page_is_rewritten_near_the_quota() {
-    let quota_bytes = Process::start(None, None).read_tx().size() * 21 / 20;
+    let quota_bytes = Process::start(None, None).read_tx().size_in_use() * 2;
     let [with, without] = [SCRUB, None].map(|scrub| {
         let mut process = Process::start(scrub, Some(quota_bytes));
         process.run(2 * INTERVAL_MS).unwrap();

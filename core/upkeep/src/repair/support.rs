@@ -90,9 +90,9 @@ impl Support {
         }
         report.next_wish_ms = at_ms + cx.member.settings().election_ms / 2;
         let node = cx.member.consensus().node();
-        if let Some(successor) =
-            query.successor.filter(|id| node.transferee().is_none() && node.successors().contains(id))
-        {
+        if let Some(successor) = query.successor.filter(|id| {
+            node.transferee().is_none() && node.successors(member::raft::Reluctance::Avoids).contains(id)
+        }) {
             log::error!(
                 name, "transferee-member-id":% = notation::hex(successor), see = "docs/recovery.md";
                 "a damaged member has found that the others contradict this member's data; handing over the leadership"

@@ -4,12 +4,12 @@
 //! All of this happens inside the log's directory. That directory may be a mount point or a link, its parent may be
 //! read-only, and its other files may belong to someone else.
 
-use super::{Spare, Wal, lock};
+use super::{Wal, Zeroing, lock};
 use crate::{
     Result,
     decoder::Segment,
     encoder::{Encoder, Kind},
-    segment::{SEGMENT_BYTES, SegmentName, prepare_segment_sized},
+    segment::{SEGMENT_BYTES, SegmentName, reserve},
     segment_names,
 };
 use bytes::Bytes;
@@ -63,10 +63,10 @@ impl Wal {
             state: raftpb::HardState::default(),
             last_index: 0,
             encoder,
+            zeroing: Zeroing::new(&*first.file, offset)?,
             segments: vec![first],
             offset,
-            unsynced: false,
-            spare: Spare::default(),
+            synced_offset: offset,
             failure: None,
         })
     }
@@ -83,18 +83,12 @@ fn refuse_existing(disk: &dyn Disk, dir: &Path) -> Result<()> {
 fn write_first(disk: &dyn Disk, dir: &Path, records: &[u8], segment_bytes: u64) -> Result<Segment> {
     disk.create_dir_all(dir)?;
     let temporary = dir.join(format!("{FIRST}.tmp"));
-    let claim = || {
-        disk.open(&temporary, OpenMode::Create)?;
-        lock(disk, &temporary, FIRST)
-    };
+    disk.open(&temporary, OpenMode::Create)?;
     // Lock the file before emptying it, because another process may have been given the same directory.
-    let mut first = claim()?;
-    if let Err(error) = prepare_segment_sized(disk, &temporary, segment_bytes) {
-        log::warn!(path:% = temporary.display(), error:% = error; "failed to prepare the first WAL segment");
-        drop(first);
-        first = claim()?;
-    }
+    let first = lock(disk, &temporary, FIRST)?;
     let publish = || -> Result<()> {
+        first.file.set_len(0)?;
+        reserve(&*first.file, segment_bytes)?;
         first.file.write_at(records, 0)?;
         first.file.sync_data()?;
         refuse_existing(disk, dir)?;

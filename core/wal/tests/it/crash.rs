@@ -4,7 +4,7 @@ use super::*;
 use disk::sim::{Crash, Fault, FaultOn, SimDisk};
 use proptest::prelude::*;
 use proto::raftpb::HardState;
-use wal::{Error, PENDING_MAX_BYTES, Wal, prepare_segment_sized};
+use wal::{Error, PENDING_MAX_BYTES, Wal};
 
 const SEGMENT: u64 = 8192;
 const DIR: &str = "member/wal";
@@ -29,8 +29,6 @@ enum Step {
     },
     State,
     Sync,
-    /// The background job prepares a spare segment.
-    Prepare,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -46,7 +44,6 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         6 => (back, data).prop_map(|(back, data)| Step::Entry { back, data }),
         2 => Just(Step::State),
         3 => Just(Step::Sync),
-        1 => Just(Step::Prepare),
     ];
     prop::collection::vec(step, 1..50)
 }
@@ -90,12 +87,6 @@ fn play(disk: &SimDisk, steps: &[Step]) -> Run {
                 let began = disk.changes();
                 wal.sync().unwrap();
                 run.syncs.push((began, disk.changes(), run.models.len() - 1));
-            }
-            Step::Prepare => {
-                if let Some(path) = wal.wants_segment() {
-                    prepare_segment_sized(disk, &path, SEGMENT).unwrap();
-                    wal.segment_ready();
-                }
             }
         }
     }

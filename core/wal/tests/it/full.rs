@@ -2,7 +2,7 @@
 
 use super::*;
 use disk::sim::{Crash, SimDisk};
-use wal::{Wal, prepare_segment_sized};
+use wal::Wal;
 
 const SEGMENT: u64 = 16384;
 const BLOCK: u64 = 4096;
@@ -14,12 +14,6 @@ fn fill(disk: &SimDisk) -> u64 {
     let mut run = || -> wal::Result<()> {
         let mut wal = Wal::create_sized(Arc::new(disk.clone()), Path::new(DIR), &metadata(), SEGMENT)?;
         loop {
-            if let Some(path) = wal.wants_segment() {
-                match prepare_segment_sized(disk, &path, SEGMENT) {
-                    Ok(()) => wal.segment_ready(),
-                    Err(_) => wal.segment_failed(),
-                }
-            }
             wal.append_entry(&entry(1, synced + 1, vec![7; 900]));
             wal.sync()?;
             synced += 1;

@@ -58,31 +58,27 @@ fn read_only(dir: &Path, from: &walpb::Snapshot) -> wal::Replay {
     Wal::read(&RealDisk, dir, from).unwrap()
 }
 
-/// Running the operations in `steps.txt` on our log gives Go's files, byte for byte, with and without prepared
-/// segments.
+/// Running the operations in `steps.txt` on our log gives Go's files, byte for byte.
 #[test]
 fn same_records_same_bytes() {
-    for prepared in [false, true] {
-        let temporary = scratch();
-        let dir = temporary.path();
-        play(dir, prepared);
-        for part in ["wal", "snap"] {
-            let theirs = golden("steps-3.7.1").join(part);
-            let names = RealDisk.list(&theirs).unwrap();
-            let ours: Vec<_> = RealDisk.list(&dir.join(part)).unwrap();
-            assert_eq!(ours, names);
-            for name in names {
-                let same =
-                    read(&RealDisk, &theirs.join(&name)) == read(&RealDisk, &dir.join(part).join(&name));
-                assert!(same, "{part}/{name}");
-            }
+    let temporary = scratch();
+    let dir = temporary.path();
+    play(dir);
+    for part in ["wal", "snap"] {
+        let theirs = golden("steps-3.7.1").join(part);
+        let names = RealDisk.list(&theirs).unwrap();
+        let ours: Vec<_> = RealDisk.list(&dir.join(part)).unwrap();
+        assert_eq!(ours, names);
+        for name in names {
+            let same = read(&RealDisk, &theirs.join(&name)) == read(&RealDisk, &dir.join(part).join(&name));
+            assert!(same, "{part}/{name}");
         }
     }
 }
 
 const SMALL_SEGMENT: u64 = 4096;
 
-fn play(dir: &Path, prepared: bool) {
+fn play(dir: &Path) {
     RealDisk.create_dir_all(&dir.join("snap")).unwrap();
     let steps = String::from_utf8(read(&RealDisk, &golden("steps.txt"))).unwrap();
     let mut log = None;
@@ -108,13 +104,7 @@ fn play(dir: &Path, prepared: bool) {
                 wal.append_snapshot(&walpb::Snapshot { index, term, conf_state: Some(conf_state) });
             }
             "save" => {}
-            "sync" => {
-                if let (true, Some(path)) = (prepared, wal.wants_segment()) {
-                    wal::prepare_segment_sized(&RealDisk, &path, SMALL_SEGMENT).unwrap();
-                    wal.segment_ready();
-                }
-                wal.sync().unwrap();
-            }
+            "sync" => wal.sync().unwrap(),
             _ => panic!("unknown step {line}"),
         }
     }

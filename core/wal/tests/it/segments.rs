@@ -3,7 +3,7 @@
 use super::*;
 use disk::LockKind;
 use proto::raftpb::HardState;
-use wal::{Error, Wal, prepare_segment_sized, purge};
+use wal::{Error, Wal, purge};
 
 const SEGMENT: u64 = 8192;
 
@@ -67,34 +67,29 @@ fn full_segments_are_cut_at_their_exact_length() {
 }
 
 #[test]
-fn the_spare_alternates_and_is_taken_only_when_ready() {
+fn the_spare_segments_of_another_process_are_removed() {
     let temporary = scratch();
     let dir = temporary.path().join("wal");
-    let mut wal = Wal::create_sized(real(), &dir, &metadata(), SEGMENT).unwrap();
-    let mut index = 0;
-    let mut cut = |wal: &mut Wal| {
-        index += 1;
-        wal.append_entry(&entry(1, index, vec![1; SEGMENT as usize]));
-        wal.sync().unwrap();
-    };
-    let wanted = wal.wants_segment().unwrap();
-    assert_eq!(wanted, dir.join("0.tmp"));
-    // A cut happens while the background job is still writing; it must not take the job's file.
-    write(&RealDisk, &wanted, b"half zeroed");
-    cut(&mut wal);
-    assert_eq!(read(&RealDisk, &wanted), b"half zeroed");
-    assert_eq!(wal.wants_segment(), Some(wanted.clone()));
-    prepare_segment_sized(&RealDisk, &wanted, SEGMENT).unwrap();
-    wal.segment_ready();
-    assert_eq!(wal.wants_segment(), None);
-    cut(&mut wal);
-    assert_eq!(wal.wants_segment(), Some(dir.join("1.tmp")));
-    prepare_segment_sized(&RealDisk, &dir.join("1.tmp"), SEGMENT).unwrap();
-    wal.segment_ready();
-    wal.close().unwrap();
-    assert!(names(&dir).iter().all(|name| name.ends_with(".wal")), "closing removes the spare");
-    let (_, replay) = Wal::open_sized(real(), &dir, &snapshot(0, 0), SEGMENT).unwrap();
-    assert_eq!(replay.entries.len(), 2);
+    full(&dir, 1).close().unwrap();
+    ["0.tmp", "1.tmp"].iter().for_each(|spare| write(&RealDisk, &dir.join(spare), b"half zeroed"));
+    Wal::open_sized(real(), &dir, &snapshot(0, 0), SEGMENT).unwrap();
+    assert_eq!(names(&dir), [name(0, 0), name(1, 6)]);
+}
+
+#[test]
+fn only_small_writes_zero_ahead_and_only_once_for_a_piece() {
+    for (entry_bytes, pieces) in [(10, 0), (10_000, 4), (40_000, 0)] {
+        let (disk, dir) = (disk::sim::SimDisk::new(), Path::new("wal"));
+        let mut wal = Wal::create_sized(Arc::new(disk.clone()), dir, &metadata(), 4 << 20).unwrap();
+        let entries: Vec<_> = (1..=90).map(|index| entry(1, index, vec![1; entry_bytes])).collect();
+        let before = disk.changes();
+        for entry in &entries {
+            wal.append_entry(entry);
+            wal.sync().unwrap();
+        }
+        assert_eq!(disk.changes() - before, 2 * 90 + pieces, "a write and a sync for {entry_bytes} bytes");
+        assert!(Wal::read(&disk, dir, &snapshot(0, 0)).unwrap().entries == entries);
+    }
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Threads for blocking disk work, called stages: `wal` writes the log, `wal-prepare` preallocates segments, purges
+//! Threads for blocking disk work, called stages: `wal` writes the log, `purge` deletes
 //! old files and measures free space, and `commit` writes the database.
 //!
 //! Only `wal` accesses the open segment, and only `commit` the write transaction. Each thread has a job channel. All
@@ -22,21 +22,10 @@ use member::{
 use state::State;
 use std::{
     io,
-    path::PathBuf,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-        mpsc,
-    },
+    sync::{Arc, mpsc},
     thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
-
-/// The pauses in zeroing a segment add up to the time that the log took to fill the last one, divided by this. The disk
-/// then has no burst of writes, and the segment is ready in time unless the write rate multiplies.
-const ZEROING_PAUSE_DIVISOR: u32 = 4;
-/// Upper bound on the sum of those pauses.
-const ZEROING_PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// A result that a worker thread sends to the main loop.
 #[derive(Debug)]
@@ -123,35 +112,19 @@ impl ResultSender {
     }
 }
 
-/// A background job for the thread `wal-prepare`.
+/// A background job for the thread `purge`.
 #[derive(Debug)]
 enum FileJob {
-    /// Preallocate the next WAL segment.
-    Segment(PathBuf),
     MeasureDisks,
-    Purge {
-        wals_max: usize,
-        snapshots_max: usize,
-        installing: Option<u64>,
-    },
-}
-
-/// Input for the thread `wal`. `Segment` reports whether preallocation succeeded.
-#[derive(Debug)]
-enum LogWork {
-    Job(Box<LogJob>),
-    Segment { ready: bool },
-    Stop,
+    Purge { wals_max: usize, snapshots_max: usize, installing: Option<u64> },
 }
 
 /// Handles to the stage threads, which end with [`Stages::stop`].
 #[derive(Debug)]
 pub struct Stages {
-    log: mpsc::Sender<LogWork>,
+    log: mpsc::Sender<LogJob>,
     commit: mpsc::Sender<commit::Work>,
     file_jobs: mpsc::Sender<FileJob>,
-    /// Makes a running preallocation skip its pauses.
-    stopping: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -165,30 +138,26 @@ impl Stages {
         let (log, log_queue) = mpsc::channel();
         let (commit, commit_queue) = mpsc::channel();
         let (file_jobs, file_queue) = mpsc::channel();
-        let (prepared, layout, file_sender) = (log.clone(), backend.layout.clone(), to_main.clone());
-        let stopping = Arc::new(AtomicBool::new(false));
-        let hurry = stopping.clone();
-        // `Stages::stop` does not join `wal-prepare`. A running preallocation (64 MB of zeroes) still finishes first,
-        // because the thread `wal` waits for it in `close_log`.
+        let (layout, file_sender) = (backend.layout.clone(), to_main.clone());
+        // `Stages::stop` does not join `purge`, which may end anywhere.
         thread::Builder::new()
-            .name("wal-prepare".into())
-            .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &prepared, &file_sender, &hurry))
-            .map_err(notation::os_context("start thread wal-prepare"))?;
-        let segments = file_jobs.clone();
+            .name("purge".into())
+            .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &file_sender))
+            .map_err(notation::os_context("start thread purge"))?;
         let (log_sender, commit_sender) = (to_main.clone(), to_main.clone());
         let log_thread = thread::Builder::new()
             .name("wal".into())
-            .spawn(move || write_log(writer, &log_queue, &segments, &log_sender))
+            .spawn(move || write_log(writer, &log_queue, &log_sender))
             .map_err(notation::os_context("start thread wal"))?;
         let commit_thread = thread::Builder::new()
             .name("commit".into())
             .spawn(move || commit::run(backend, &commit_queue, &commit_sender))
             .map_err(notation::os_context("start thread commit"))?;
-        Ok(Stages { log, commit, file_jobs, stopping, threads: vec![log_thread, commit_thread] })
+        Ok(Stages { log, commit, file_jobs, threads: vec![log_thread, commit_thread] })
     }
 
     pub fn log(&self, job: LogJob) {
-        let _ = self.log.send(LogWork::Job(Box::new(job)));
+        let _ = self.log.send(job);
     }
 
     /// Deletes the oldest WAL segments and snapshot files beyond these limits.
@@ -216,8 +185,7 @@ impl Stages {
 
     /// Lets the threads finish what is queued and waits for them.
     pub fn stop(self) {
-        self.stopping.store(true, Relaxed);
-        let _ = self.log.send(LogWork::Stop);
+        drop(self.log);
         let _ = self.commit.send(commit::Work::Stop);
         for thread in self.threads {
             let _ = thread.join();
@@ -225,35 +193,9 @@ impl Stages {
     }
 }
 
-fn run_file_jobs(
-    disk: &dyn Disk,
-    layout: &Layout,
-    queue: &mpsc::Receiver<FileJob>,
-    prepared: &mpsc::Sender<LogWork>,
-    to_main: &ResultSender,
-    stopping: &AtomicBool,
-) {
-    let mut last_segment = Instant::now();
+fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJob>, to_main: &ResultSender) {
     while let Ok(file_job) = queue.recv() {
         match file_job {
-            FileJob::Segment(path) => {
-                let pauses = (last_segment.elapsed() / ZEROING_PAUSE_DIVISOR).min(ZEROING_PAUSE_MAX);
-                last_segment = Instant::now();
-                let outcome = wal::prepare_segment(disk, &path, |share| {
-                    if !stopping.load(Relaxed) {
-                        thread::sleep(pauses.mul_f64(share));
-                    }
-                });
-                if let Err(error) = &outcome {
-                    log::error!(
-                        size = wal::SEGMENT_BYTES, error:% = error;
-                        "failed to preallocate space when creating a new WAL"
-                    );
-                }
-                if prepared.send(LogWork::Segment { ready: outcome.is_ok() }).is_err() {
-                    return;
-                }
-            }
             FileJob::MeasureDisks => to_main.send(Done::DiskSpace(upkeep::DiskSpace::measure(disk, layout))),
             FileJob::Purge { wals_max, snapshots_max, installing } => {
                 match layout.purge(disk, wals_max, snapshots_max, installing) {
@@ -267,40 +209,14 @@ fn run_file_jobs(
 
 /// The loop of the thread `wal`. It uses group commit: the jobs that arrive during one sync are written together and
 /// share the next sync. The thread never delays a job to wait for more.
-fn write_log(
-    mut writer: LogWriter,
-    queue: &mpsc::Receiver<LogWork>,
-    file_jobs: &mpsc::Sender<FileJob>,
-    to_main: &ResultSender,
-) {
-    let mut requested: Option<PathBuf> = None;
-    loop {
-        if let Some(path) = writer.wants_segment()
-            && requested.as_ref() != Some(&path)
-        {
-            requested = Some(path.clone());
-            let _ = file_jobs.send(FileJob::Segment(path));
-        }
-        let Ok(first) = queue.recv() else { return };
-        let mut jobs = Vec::new();
-        let mut stop = false;
-        for work in std::iter::once(first).chain(queue.try_iter()) {
-            match work {
-                LogWork::Job(job) => jobs.push(*job),
-                LogWork::Segment { ready } => {
-                    writer.segment_prepared(ready);
-                    requested = None;
-                }
-                LogWork::Stop => stop = true,
-            }
-        }
-        if !jobs.is_empty() {
-            let (done, took) = handle(&mut writer, jobs).unwrap_or_else(|fault| logging::fault::die(&fault));
-            to_main.send(Done::Log { done, took });
-        }
-        if stop {
-            return close_log(writer, queue, requested.is_some());
-        }
+fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogJob>, to_main: &ResultSender) {
+    while let Ok(first) = queue.recv() {
+        let jobs = std::iter::once(first).chain(queue.try_iter()).collect();
+        let (done, took) = handle(&mut writer, jobs).unwrap_or_else(|fault| logging::fault::die(&fault));
+        to_main.send(Done::Log { done, took });
+    }
+    if let Err(fault) = writer.close() {
+        logging::fault::die(&fault);
     }
 }
 
@@ -321,16 +237,4 @@ fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone
         done,
         LogTiming { records: now.records - before.records, bytes: now.bytes, write, sync, saved, encode },
     ))
-}
-
-/// Closes the WAL. If a segment is being preallocated, waits for that first, so that closing can remove the unused
-/// file.
-fn close_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogWork>, preparing: bool) {
-    let outcome = |work| if let LogWork::Segment { ready } = work { Some(ready) } else { None };
-    if preparing && let Some(ready) = queue.iter().find_map(outcome) {
-        writer.segment_prepared(ready);
-    }
-    if let Err(fault) = writer.close() {
-        logging::fault::die(&fault);
-    }
 }

@@ -80,7 +80,10 @@ impl Plan {
             watch_pause: watcher::PAUSE_MAX,
             reconfigures,
             compacts,
-            features: Features::default(),
+            features: Features {
+                some_avoid_leading: snapshot_entries.is_multiple_of(7),
+                ..Features::default()
+            },
             scenario: None,
             lies: Vec::new(),
             damages_majority: false,
@@ -163,6 +166,7 @@ impl Plan {
     /// Lets the run start with a script. A script needs no other faults, and most need three members.
     pub fn add_scenario(&mut self, scenario: WorldScenario) {
         self.scenario = Some(scenario);
+        self.features.some_avoid_leading = false;
         self.initial_members = 3;
         self.filled = 0;
         self.reconfigures = false;

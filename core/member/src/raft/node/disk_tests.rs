@@ -209,21 +209,25 @@ fn a_hung_log_holds_back_a_voter_that_needs_a_snapshot_unless_all_logs_hang() {
 #[test]
 fn a_reluctant_or_lagging_voter_is_no_successor() {
     let mut group = Group::new(5, 0);
-    group.node(2).set_reluctant(true);
+    group.node(2).set_reluctance(Reluctance::Unfit);
     group.host(3).sync_ticks = HANGS;
     group.write(1);
     group.pass(1);
-    assert_eq!(group.node(1).successors(), [4, 5]);
-    group.node(2).set_reluctant(false);
+    assert_eq!(group.node(1).successors(Reluctance::Avoids), [4, 5]);
+    group.node(2).set_reluctance(Reluctance::None);
     group.pass(1);
-    assert_eq!(group.node(1).successors(), [2, 4, 5]);
+    assert_eq!(group.node(1).successors(Reluctance::Avoids), [2, 4, 5]);
+    group.node(2).set_reluctance(Reluctance::Avoids);
+    group.pass(1);
+    assert_eq!(group.node(1).successors(Reluctance::None), [4, 5]);
+    assert_eq!(group.node(1).successors(Reluctance::Avoids), [4, 5, 2]);
 }
 
 #[test]
 fn a_reluctant_voter_wins_only_if_no_other_can() {
     for (seed, has_longest_log) in (0..20).flat_map(|seed| [(seed, false), (seed, true)]) {
         let mut group = Group::new(3, seed);
-        group.node(2).set_reluctant(true);
+        group.node(2).set_reluctance([Reluctance::Avoids, Reluctance::Unfit][seed as usize % 2]);
         group.host(3).is_down = has_longest_log;
         group.write(1);
         (group.host(1).is_down, group.host(3).is_down) = (true, false);
@@ -277,4 +281,25 @@ fn a_minority_that_is_refused_does_not_depose_the_leader() {
     group.settle();
     group.pass(3 * TIMEOUT);
     assert!(group.hosts.iter().all(|host| (host.node.status().leader, host.node.status().term) == (1, 1)));
+}
+
+#[test]
+fn the_shorter_timeout_succeeds_a_dead_leader_unless_its_log_is_shorter() {
+    let distant: [fn(&mut Node); 2] =
+        [|node| node.set_election_timeout_ms(4000), |node| node.set_reluctance(Reluctance::Avoids)];
+    for (make_distant, order) in distant.into_iter().flat_map(|make| [(make, [2, 3]), (make, [3, 2])]) {
+        for near_lags in [false, true] {
+            let mut group = Group::new(3, 0);
+            (1..=3).for_each(|id| group.node(id).set_election_timeout_ms(1000));
+            make_distant(group.node(2));
+            group.host(3).is_down = near_lags;
+            group.write(1);
+            (1..=3).for_each(|id| group.host(id).is_down = id == 1);
+            for id in order {
+                group.node(id).peer_died(1);
+                group.settle();
+            }
+            assert_eq!(group.leader(), Some((if near_lags { 2 } else { 3 }, 2)), "{order:?}");
+        }
+    }
 }

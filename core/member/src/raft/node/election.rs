@@ -7,10 +7,11 @@
 //! **A dead leader.** A follower with proof that its leader's process has ended forgets that leader and asks for
 //! pre-votes at once. Members that still hear the leader ignore it, so the election needs a majority with such proof. No
 //! read depends on a leader's lease. All followers learn of the death together, so each gives way to a rival with a
-//! longer log, or with an equal log and a lower ID.
+//! longer log. Between equal logs, the shorter election timeout decides, and then the lower ID. A request for a pre-vote
+//! has that timeout in `reject_hint`.
 //!
 //! **Reluctance.** A member that would be a poor leader campaigns only after the others have had their chance. Its
-//! heartbeat responses say so in `reject_hint`, which other builds and Go ignore there.
+//! heartbeat responses have its [`Reluctance`] in `reject_hint`. Go ignores that field in both messages.
 
 use super::{Node, NodeConfig};
 use proto::raftpb;
@@ -19,17 +20,47 @@ use raft::{
     eraftpb::{Message, MessageType},
 };
 use seeded::Xorshift;
-use std::{
-    cmp::Reverse,
-    collections::{BTreeMap, BTreeSet},
-};
+use std::{cmp::Reverse, collections::BTreeMap};
 
-/// A reluctant member waits this many election timeouts longer than the others.
-const RELUCTANT_TIMEOUTS: usize = 2;
 /// Slow syncs lengthen the election timeout by at most this many times its configured value.
 const SLOW_TIMEOUTS_MAX: usize = 5;
-/// The `reject_hint` of a reluctant member's heartbeat response.
-const RELUCTANT: u64 = 1;
+
+/// How strongly a member prefers that another one leads.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Reluctance {
+    #[default]
+    None,
+    /// The operator prefers the others.
+    Avoids,
+    /// Its disk or its data is in trouble.
+    Unfit,
+}
+
+impl Reluctance {
+    /// The election timeouts that the member waits longer than others.
+    fn timeouts(self) -> usize {
+        match self {
+            Reluctance::None => 0,
+            Reluctance::Avoids => 1,
+            Reluctance::Unfit => 2,
+        }
+    }
+
+    fn to_hint(self) -> u64 {
+        match self {
+            Reluctance::None => 0,
+            Reluctance::Unfit => 1,
+            Reluctance::Avoids => 2,
+        }
+    }
+
+    fn from_hint(hint: u64) -> Reluctance {
+        [Reluctance::Avoids, Reluctance::Unfit]
+            .into_iter()
+            .find(|known| known.to_hint() == hint)
+            .unwrap_or_default()
+    }
+}
 
 #[derive(Debug)]
 pub struct Election {
@@ -47,8 +78,10 @@ pub struct Election {
     succession_ticks: usize,
     /// The ticks for which the node neither campaigns nor votes. See [`Node::postpone_elections`].
     postponed_ticks: usize,
-    is_reluctant: bool,
-    reluctant_peers: BTreeSet<u64>,
+    /// The configured election timeout in milliseconds, since the members' ticks may differ. 0 if it is unknown.
+    timeout_ms: u64,
+    reluctance: Reluctance,
+    reluctance_of_peers: BTreeMap<u64, Reluctance>,
 }
 
 impl Election {
@@ -61,8 +94,9 @@ impl Election {
             recent_requests: BTreeMap::new(),
             succession_ticks: 0,
             postponed_ticks: 0,
-            is_reluctant: false,
-            reluctant_peers: BTreeSet::new(),
+            timeout_ms: 0,
+            reluctance: Reluctance::None,
+            reluctance_of_peers: BTreeMap::new(),
         }
     }
 
@@ -72,13 +106,19 @@ impl Election {
         self.recent_requests.retain(|_, (_, is_old)| !std::mem::replace(is_old, true));
     }
 
-    /// Marks a reluctant member's heartbeat responses.
+    /// Adds this member's reluctance and timeout to the messages that carry them.
     pub fn announce(&self, messages: &mut [raftpb::Message]) {
-        if self.is_reluctant {
-            let responses =
-                messages.iter_mut().filter(|m| m.r#type() == raftpb::MessageType::MsgHeartbeatResp);
-            responses.for_each(|response| response.reject_hint = Some(RELUCTANT));
+        for message in messages {
+            message.reject_hint = Some(match message.r#type() {
+                raftpb::MessageType::MsgHeartbeatResp => self.reluctance.to_hint(),
+                raftpb::MessageType::MsgPreVote => self.announced_timeout_ms(),
+                _ => continue,
+            });
         }
+    }
+
+    fn announced_timeout_ms(&self) -> u64 {
+        if self.reluctance == Reluctance::None { self.timeout_ms } else { u64::MAX }
     }
 }
 
@@ -94,29 +134,35 @@ impl Node {
         self.election.postponed_ticks = ticks;
     }
 
-    pub fn set_reluctant(&mut self, is_reluctant: bool) {
-        self.election.is_reluctant = is_reluctant;
+    /// Sets the timeout by which rivals are compared after a leader's death.
+    pub fn set_election_timeout_ms(&mut self, timeout_ms: u64) {
+        self.election.timeout_ms = timeout_ms;
     }
 
-    /// True if `peer` has told this leader that it would be a poor leader.
-    pub fn is_reluctant(&self, peer: u64) -> bool {
-        self.election.reluctant_peers.contains(&peer)
+    pub fn set_reluctance(&mut self, reluctance: Reluctance) {
+        self.election.reluctance = reluctance;
     }
 
-    /// The voters that could take over from this leader at once, the longest log first.
-    pub fn successors(&self) -> Vec<u64> {
+    /// The reluctance that `peer` has last reported to this leader.
+    pub fn reluctance_of(&self, peer: u64) -> Reluctance {
+        self.election.reluctance_of_peers.get(&peer).copied().unwrap_or_default()
+    }
+
+    /// The voters that could take over from this leader at once: the least reluctant first, and then the longest log.
+    pub fn successors(&self, reluctance_max: Reluctance) -> Vec<u64> {
         let raft = &self.raw.raft;
         let is_voter = |id: u64| id != raft.id && raft.prs().conf().voters().contains(id);
         let fit = raft.prs().iter().filter(|(id, peer)| {
             is_voter(**id)
-                && !self.is_reluctant(**id)
+                && self.reluctance_of(**id) <= reluctance_max
                 && peer.recent_active
                 && peer.state == ProgressState::Replicate
                 && peer.matched >= raft.raft_log.committed
         });
-        let mut fit: Vec<_> = fit.map(|(id, peer)| (Reverse(peer.matched), *id)).collect();
+        let mut fit: Vec<_> =
+            fit.map(|(id, peer)| (self.reluctance_of(*id), Reverse(peer.matched), *id)).collect();
         fit.sort_unstable();
-        fit.into_iter().map(|(_, id)| id).collect()
+        fit.into_iter().map(|(.., id)| id).collect()
     }
 
     /// Takes proof that the process of `peer` has ended. Without pre-votes nothing happens, because one mistaken
@@ -132,7 +178,8 @@ impl Node {
         );
         raft.leader_id = INVALID_ID;
         self.election.succession_ticks = self.election.ticks;
-        if self.raw.raft.promotable() && self.may_campaign() && !self.election.is_reluctant {
+        if self.raw.raft.promotable() && self.may_campaign() && self.election.reluctance != Reluctance::Unfit
+        {
             self.campaign();
         }
         for (request, _) in std::mem::take(&mut self.election.recent_requests).into_values() {
@@ -164,10 +211,11 @@ impl Node {
         }
         let is_member = || raft.prs().get(message.from).is_some();
         match message.msg_type {
-            MessageType::MsgHeartbeatResponse if message.reject_hint == RELUCTANT && is_member() => {
-                self.election.reluctant_peers.insert(message.from);
+            MessageType::MsgHeartbeatResponse if is_member() => {
+                self.election
+                    .reluctance_of_peers
+                    .insert(message.from, Reluctance::from_hint(message.reject_hint));
             }
-            MessageType::MsgHeartbeatResponse => _ = self.election.reluctant_peers.remove(&message.from),
             MessageType::MsgRequestVoteResponse if self.is_syncing_own_vote(message.term) && is_member() => {
                 self.election.early_votes.insert(message.from, message.clone());
                 return false;
@@ -221,8 +269,11 @@ impl Node {
     /// Ends this node's own campaign if the rival comes first.
     fn gives_way_to(&mut self, request: &Message) -> bool {
         let raft = &mut self.raw.raft;
-        let own = (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse(raft.id));
-        let gives_way = (request.log_term, request.index, Reverse(request.from)) > own;
+        let own_ms = self.election.announced_timeout_ms();
+        // A rival that names no timeout compares only the IDs, and both must come to the same result.
+        let rival_ms = if request.reject_hint == 0 { own_ms } else { request.reject_hint };
+        let own = (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse((own_ms, raft.id)));
+        let gives_way = (request.log_term, request.index, Reverse((rival_ms, request.from))) > own;
         if gives_way {
             raft.become_follower(raft.term, INVALID_ID);
         }
@@ -242,7 +293,7 @@ impl Node {
         let ticks = self.election.ticks;
         // A voter may have to finish another sync before it can begin that of its vote.
         let for_voters = if is_leaderless { 2 * self.sync_ticks() as usize } else { 0 };
-        let for_others = if self.election.is_reluctant { RELUCTANT_TIMEOUTS * ticks } else { 0 };
+        let for_others = self.election.reluctance.timeouts() * ticks;
         let raft = &mut self.raw.raft;
         let timeout =
             raft.randomized_election_timeout() + for_voters.min(SLOW_TIMEOUTS_MAX * ticks) + for_others;

@@ -39,11 +39,7 @@ impl Node {
     fn confirm_read(&mut self, peer: u64, context: &Bytes) -> bool {
         let raft = &self.raw.raft;
         // An entry of this term is committed, so the term is durable, and the response need not wait for the log.
-        let confirms = raft.state == StateRole::Leader
-            && ![INVALID_ID, raft.id].contains(&peer)
-            && raft.commit_to_current_term()
-            && !self.leads_as_removed()
-            && raft.prs().has_quorum(&[raft.id, peer].into_iter().collect());
+        let confirms = self.is_majority_with(peer);
         if confirms {
             self.released.push(Message {
                 term: Some(raft.term),
@@ -52,6 +48,16 @@ impl Node {
             });
         }
         confirms
+    }
+
+    /// True if this node leads, has committed an entry of its term, and is a majority together with `peer`.
+    pub fn is_majority_with(&self, peer: u64) -> bool {
+        let raft = &self.raw.raft;
+        raft.state == StateRole::Leader
+            && ![INVALID_ID, raft.id].contains(&peer)
+            && raft.commit_to_current_term()
+            && !self.leads_as_removed()
+            && raft.prs().has_quorum(&[raft.id, peer].into_iter().collect())
     }
 
     /// Takes the current leader's response, unless raft could learn a higher commit index from it.

@@ -19,9 +19,11 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// The longest pause between two defragmentation chunks. It is also the fixed pause between two steps of freeing the
-/// old database file.
+/// The pause between two steps of freeing the old database file. A chunk counts for at most this long in the rest after it.
 const PAUSE_MAX: Duration = Duration::from_millis(100);
+
+/// Nobody waits for an automatic defragmentation, so it rests this many times as long as it works.
+const AUTOMATIC_REST_FACTOR: u32 = 4;
 
 /// The committer, and the settings needed to reopen it on a received database.
 #[derive(Debug)]
@@ -72,8 +74,9 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
             Err(RecvTimeoutError::Disconnected) => return,
         }
         if due.is_some_and(|due| Instant::now() >= due) {
+            let rest_factor = if is_automatic { AUTOMATIC_REST_FACTOR } else { 1 };
             let next = defragmenting_since
-                .and_then(|started| defragment_chunk(&mut backend.committer, started, to_main));
+                .and_then(|started| defragment_chunk(&mut backend.committer, started, rest_factor, to_main));
             defragmenting_since = defragmenting_since.filter(|_| next.is_some());
             let more = backend.committer.shrink_replaced_file();
             due = next.or_else(|| more.then(|| Instant::now() + PAUSE_MAX));
@@ -113,11 +116,18 @@ fn install(backend: Backend, job: InstallJob, to_main: &ResultSender) -> Backend
 }
 
 /// Copies one chunk. Returns the time at which the next chunk is due, or `None` if the defragmentation has ended. The
-/// pause between chunks leaves time for other work. It is as long as this chunk took, but at most [`PAUSE_MAX`].
-fn defragment_chunk(committer: &mut Committer, started: Instant, to_main: &ResultSender) -> Option<Instant> {
+/// rest between chunks leaves the volume to the clients. It is `rest_factor` times as long as this chunk took.
+fn defragment_chunk(
+    committer: &mut Committer,
+    started: Instant,
+    rest_factor: u32,
+    to_main: &ResultSender,
+) -> Option<Instant> {
     let chunk_start = Instant::now();
     let end = committer.defragment_step().unwrap_or_else(|error| damage::stop(error));
-    let Some(end) = end else { return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX)) };
+    let Some(end) = end else {
+        return Some(Instant::now() + chunk_start.elapsed().min(PAUSE_MAX) * rest_factor);
+    };
 
     to_main.send(Done::Defragmented { read_tx: end, took: started.elapsed() });
     None

@@ -1,0 +1,56 @@
+//! A set of page IDs whose copies share their unchanged parts, so that each commit can have its own.
+
+use std::sync::Arc;
+
+/// Words in a part. With pages of 4 KiB, a part of 1 KiB covers 32 MiB of the file.
+const WORDS: usize = 128;
+const PART_PAGES: u64 = WORDS as u64 * 64;
+
+#[derive(Clone, Debug, Default)]
+pub struct PageSet {
+    parts: Vec<Arc<[u64; WORDS]>>,
+}
+
+/// The part, the word in it, and the bit in that.
+fn position(id: u64) -> (usize, usize, u64) {
+    ((id / PART_PAGES) as usize, (id % PART_PAGES / 64) as usize, 1 << (id % 64))
+}
+
+impl PageSet {
+    pub fn contains(&self, id: u64) -> bool {
+        let (part, word, bit) = position(id);
+        self.parts.get(part).is_some_and(|words| words[word] & bit != 0)
+    }
+
+    pub fn insert(&mut self, id: u64) {
+        let (part, word, bit) = position(id);
+        if part >= self.parts.len() {
+            self.parts.resize(part + 1, Arc::new([0; WORDS]));
+        }
+        Arc::make_mut(&mut self.parts[part])[word] |= bit;
+    }
+
+    pub fn remove(&mut self, id: u64) {
+        let (part, word, bit) = position(id);
+        if let Some(words) = self.parts.get_mut(part) {
+            Arc::make_mut(words)[word] &= !bit;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_keeps_its_pages() {
+        let mut set = PageSet::default();
+        [3, 2 * PART_PAGES].into_iter().for_each(|id| set.insert(id));
+        let copy = set.clone();
+        set.remove(3);
+        set.insert(PART_PAGES + 64);
+        let ids = |set: &PageSet| (0..4 * PART_PAGES).filter(|id| set.contains(*id)).collect::<Vec<_>>();
+        assert_eq!(ids(&copy), [3, 2 * PART_PAGES]);
+        assert_eq!(ids(&set), [PART_PAGES + 64, 2 * PART_PAGES]);
+    }
+}
