@@ -47,7 +47,7 @@ impl LogWriter {
         LogWriter { disk, wal, snap_dir }
     }
 
-    /// Syncs the log, and releases it.
+    /// Syncs the log, and removes the spare segment.
     pub fn close(mut self) -> wal::Result<()> {
         // Damage to the last write can then be told from a torn write.
         self.wal.append_sync_point();
@@ -100,6 +100,7 @@ impl LogWriter {
         let Pending { persisted, saved } = pending;
         let mut done = Vec::new();
         self.wal.sync()?;
+        self.wal.reserve_spare();
         if let Some(index) = saved {
             self.wal.release_to(index)?;
             done.push(LogDone::SnapshotSaved { index });

@@ -47,6 +47,8 @@ pub struct Wal {
     /// The value of `offset` at the last fdatasync.
     synced_offset: u64,
     zeroing: Zeroing,
+    /// True until [`Wal::reserve_spare`] has been tried for the next segment.
+    wants_spare: bool,
     /// The first failure, after which the state on disk is unknown.
     failure: Option<(io::ErrorKind, String)>,
 }
@@ -92,11 +94,7 @@ impl Wal {
             segments.push(lock(&*disk, &dir.join(name.to_string()), name)?);
         }
         // Remove an earlier process's spare segments, which may occupy the last free space on the disk.
-        for path in TEMPORARY_NAMES.map(|name| dir.join(name)) {
-            if disk.exists(&path)? {
-                disk.remove_file(&path)?;
-            }
-        }
+        remove_spares(&*disk, dir)?;
         let mut replayer = Replayer::new(snapshot);
         let crc = replayer.read(&segments)?;
         replayer.check()?;
@@ -128,6 +126,7 @@ impl Wal {
             offset,
             synced_offset: offset,
             zeroing,
+            wants_spare: true,
             failure: None,
         };
         Ok((wal, replayer.replay))
@@ -228,9 +227,30 @@ impl Wal {
         Ok(())
     }
 
-    /// Syncs the log, and releases its locks.
+    /// Allocates the space of the next segment, once for each. The next start frees it, and so has room on a disk that has
+    /// filled up meanwhile. The log also works without it.
+    pub fn reserve_spare(&mut self) {
+        if !std::mem::take(&mut self.wants_spare) {
+            return;
+        }
+        let path = self.dir.join(TEMPORARY_NAMES[0]);
+        if let Err(error) =
+            self.disk.open(&path, OpenMode::Truncate).and_then(|file| file.allocate(self.segment_bytes))
+        {
+            log::error!(size = self.segment_bytes, error:%; "failed to preallocate space when creating a new WAL");
+            _ = self.disk.remove_file(&path);
+        }
+    }
+
+    /// For a log that will never fill its segment.
+    pub fn forgo_spare(&mut self) {
+        self.wants_spare = false;
+    }
+
+    /// Syncs the log, and removes the spare segment.
     pub fn close(mut self) -> Result<()> {
-        self.sync()
+        self.sync()?;
+        Ok(remove_spares(&*self.disk, &self.dir)?)
     }
 
     fn is_synced(&self) -> bool {
@@ -300,7 +320,8 @@ impl Wal {
         }
         let name = SegmentName { seq: old.name.seq + 1, index: self.last_index + 1 };
         let temporary = self.dir.join(TEMPORARY_NAMES[0]);
-        segment::reserve(&*self.disk.open(&temporary, OpenMode::Truncate)?, self.segment_bytes)?;
+        // A file of this name is the spare, which holds only zeroes.
+        segment::reserve(&*self.disk.open(&temporary, OpenMode::Create)?, self.segment_bytes)?;
         let new = lock(&*self.disk, &temporary, name)?;
 
         self.encoder.crc_mark();
@@ -319,9 +340,19 @@ impl Wal {
         self.disk.rename(&temporary, &path)?;
         self.disk.sync_dir(&self.dir)?;
         self.segments.push(new);
+        self.wants_spare = true;
         log::info!(path:% = path.display(); "created a new WAL segment");
         Ok(())
     }
+}
+
+fn remove_spares(disk: &dyn Disk, dir: &Path) -> io::Result<()> {
+    for path in TEMPORARY_NAMES.map(|name| dir.join(name)) {
+        if disk.exists(&path)? {
+            disk.remove_file(&path)?;
+        }
+    }
+    Ok(())
 }
 
 /// Opens and locks the segment `name`, whose file may still be at a temporary `path`.

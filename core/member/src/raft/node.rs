@@ -8,6 +8,7 @@ mod conflict;
 mod election;
 mod lateness;
 mod pace;
+mod probes;
 mod proposals;
 mod reads;
 mod repair;
@@ -207,19 +208,6 @@ impl Node {
         self.redraw_election_timeout();
     }
 
-    /// Switches peers that have not responded for an election timeout to probing. Otherwise hundreds of messages of a
-    /// megabyte each could be in flight to them.
-    fn probe_inactive_peers(&mut self) {
-        let raft = &self.raw.raft;
-        // Run just before the raft crate resets `recent_active`.
-        if raft.election_elapsed + 1 < self.election_ticks() {
-            return;
-        }
-        let silent = raft.prs().iter().filter(|(id, peer)| **id != raft.id && !peer.recent_active);
-        let silent: Vec<u64> = silent.map(|(id, _)| *id).collect();
-        silent.into_iter().for_each(|id| self.raw.report_unreachable(id));
-    }
-
     /// Handles a peer's message. Refused messages and responses from unknown members change nothing.
     pub fn step(&mut self, message: &raftpb::Message) -> Result<(), convert::Refused> {
         if self.step_read(message) {
@@ -254,7 +242,11 @@ impl Node {
         }
         self.adopt_commit_of_candidate(&mut message);
         self.overlap_next_append(&mut message);
+        let repeated_probe = self.repeats_probe(&message).then_some(self.raw.raft.msgs.len());
         self.step_validated(message);
+        if let Some(position) = repeated_probe {
+            self.shorten_probe(position);
+        }
         self.redraw_election_timeout();
         Ok(())
     }

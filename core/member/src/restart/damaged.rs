@@ -68,7 +68,8 @@ pub fn open_without_data(
     (member_id, cluster_id): (u64, u64),
 ) -> Result<Opened, Error> {
     let first = InitialLog { member_id, cluster_id, ..InitialLog::default() };
-    let opened = create(disk, &stand_in(layout), empty_database(disk, layout)?, options, first)?;
+    let mut opened = create(disk, &stand_in(layout), empty_database(disk, layout)?, options, first)?;
+    opened.wal.forgo_spare();
     Ok(Opened { restarted: true, ..opened })
 }
 

@@ -4,7 +4,7 @@
 //! All of this happens inside the log's directory. That directory may be a mount point or a link, its parent may be
 //! read-only, and its other files may belong to someone else.
 
-use super::{Wal, Zeroing, lock};
+use super::{Wal, Zeroing, lock, remove_spares};
 use crate::{
     Result,
     decoder::Segment,
@@ -67,6 +67,7 @@ impl Wal {
             segments: vec![first],
             offset,
             synced_offset: offset,
+            wants_spare: true,
             failure: None,
         })
     }
@@ -92,6 +93,7 @@ fn write_first(disk: &dyn Disk, dir: &Path, records: &[u8], segment_bytes: u64) 
         first.file.write_at(records, 0)?;
         first.file.sync_data()?;
         refuse_existing(disk, dir)?;
+        remove_spares(disk, dir)?;
         Ok(disk.rename(&temporary, &dir.join(FIRST.to_string()))?)
     };
     publish().inspect_err(|_| {

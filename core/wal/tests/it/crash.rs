@@ -29,6 +29,7 @@ enum Step {
     },
     State,
     Sync,
+    ReserveSpare,
 }
 
 fn steps() -> impl Strategy<Value = Vec<Step>> {
@@ -44,6 +45,7 @@ fn steps() -> impl Strategy<Value = Vec<Step>> {
         6 => (back, data).prop_map(|(back, data)| Step::Entry { back, data }),
         2 => Just(Step::State),
         3 => Just(Step::Sync),
+        1 => Just(Step::ReserveSpare),
     ];
     prop::collection::vec(step, 1..50)
 }
@@ -83,6 +85,7 @@ fn play(disk: &SimDisk, steps: &[Step]) -> Run {
                 wal.append_state(&model.state);
                 run.models.push(model);
             }
+            Step::ReserveSpare => wal.reserve_spare(),
             Step::Sync => {
                 let began = disk.changes();
                 wal.sync().unwrap();

@@ -14,6 +14,7 @@ fn fill(disk: &SimDisk) -> u64 {
     let mut run = || -> wal::Result<()> {
         let mut wal = Wal::create_sized(Arc::new(disk.clone()), Path::new(DIR), &metadata(), SEGMENT)?;
         loop {
+            wal.reserve_spare();
             wal.append_entry(&entry(1, synced + 1, vec![7; 900]));
             wal.sync()?;
             synced += 1;

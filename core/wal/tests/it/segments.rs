@@ -67,10 +67,14 @@ fn full_segments_are_cut_at_their_exact_length() {
 }
 
 #[test]
-fn the_spare_segments_of_another_process_are_removed() {
+fn a_spare_is_removed_by_closing_and_by_the_next_start() {
     let temporary = scratch();
     let dir = temporary.path().join("wal");
-    full(&dir, 1).close().unwrap();
+    let mut wal = full(&dir, 1);
+    wal.reserve_spare();
+    assert_eq!(read(&RealDisk, &dir.join("0.tmp")), [0; SEGMENT as usize]);
+    wal.close().unwrap();
+    assert_eq!(names(&dir).len(), 2);
     ["0.tmp", "1.tmp"].iter().for_each(|spare| write(&RealDisk, &dir.join(spare), b"half zeroed"));
     Wal::open_sized(real(), &dir, &snapshot(0, 0), SEGMENT).unwrap();
     assert_eq!(names(&dir), [name(0, 0), name(1, 6)]);

@@ -14,6 +14,8 @@ struct Host {
     queued: Option<u64>,
     applied: u64,
     is_down: bool,
+    /// The size of all entries that were delivered here.
+    received_bytes: usize,
 }
 
 impl Host {
@@ -56,7 +58,15 @@ impl Group {
                 NodeConfig { id, election_ticks: TIMEOUT as usize, pre_vote: true, seed: seed * 16 + id * 2 };
             let conf_state = raftpb::ConfState::simple((1..=voters).collect(), vec![]);
             let node = Node::new(&config, NodeLog { conf_state, ..NodeLog::default() }).unwrap();
-            Host { node, sync_ticks: 0, syncing: None, queued: None, applied: 0, is_down: false }
+            Host {
+                node,
+                sync_ticks: 0,
+                syncing: None,
+                queued: None,
+                applied: 0,
+                is_down: false,
+                received_bytes: 0,
+            }
         };
         let mut group = Group { hosts: (1..=voters).map(host).collect(), now: 0 };
         group.node(1).campaign();
@@ -81,7 +91,10 @@ impl Group {
                 return;
             }
             sent.retain(|message| !self.host(message.to()).is_down);
-            sent.iter().for_each(|message| self.node(message.to()).step(message).unwrap());
+            for message in sent {
+                self.host(message.to()).received_bytes += message.entry_bytes();
+                self.node(message.to()).step(&message).unwrap();
+            }
         }
         panic!("the nodes find no rest");
     }
@@ -302,4 +315,17 @@ fn the_shorter_timeout_succeeds_a_dead_leader_unless_its_log_is_shorter() {
             assert_eq!(group.leader(), Some((if near_lags { 2 } else { 3 }, 2)), "{order:?}");
         }
     }
+}
+
+#[test]
+fn a_follower_that_answers_a_probe_late_gets_its_entries_about_once() {
+    const BYTES: usize = 3_000_000;
+    let mut group = Group::new(3, 0);
+    group.host(3).is_down = true;
+    assert!(group.node(1).propose(vec![Bytes::from(vec![0; BYTES / 300]); 300]));
+    group.pass(3 * TIMEOUT);
+    (group.host(3).is_down, group.host(3).sync_ticks) = (false, 8);
+    group.pass(5 * TIMEOUT);
+    assert_eq!(group.host(3).applied, 301);
+    assert!(group.host(3).received_bytes < BYTES * 11 / 10, "{}", group.host(3).received_bytes);
 }
