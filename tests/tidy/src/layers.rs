@@ -291,7 +291,8 @@ const LAYERS: &[Layer] = &[
     ),
     layer("cluster", "tests/cluster", &["arguments", "kit", "seeded", "client", "proto", "history"]),
     layer("hostile", "tests/hostile", &["arguments", "kit", "link", "tls", "proto"]),
-    layer("bench", "bench", &["arguments", "kit", "notation", "seeded", "link", "tls", "proto"]),
+    layer("hosts", "tests/hosts", &["arguments", "kit", "seeded"]),
+    layer("bench", "bench", &["arguments", "kit", "hosts", "notation", "seeded", "link", "tls", "proto"]),
     layer("tidy", "tests/tidy", &[]),
 ];
 
