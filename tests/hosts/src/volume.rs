@@ -88,17 +88,19 @@ impl Volume {
         self.mount()
     }
 
-    /// From now on, no flush completes. Send SIGKILL to the members, and then call [`Volume::restore_power`]; a member
-    /// that waits for a flush cannot exit before that.
+    /// From now on, no flush completes. Send SIGKILL to the members, and then call [`Volume::drain`].
     pub fn cut_power(&self) {
         self.device.cut();
     }
 
-    /// Calls `wait_for_exits`, drops a random part of the unflushed sectors, and mounts the volume again. Returns the
-    /// number of bytes dropped.
-    pub fn restore_power(&mut self, rng: &mut Rng, wait_for_exits: impl FnOnce()) -> io::Result<usize> {
+    /// Completes all requests without a lasting effect, so that killed members can exit.
+    pub fn drain(&self) {
         self.device.drain();
-        wait_for_exits();
+    }
+
+    /// Drops a random part of the unflushed sectors, mounts the volume again, and returns the number of bytes dropped.
+    /// Drain all volumes first: a mount can wait for other loop devices.
+    pub fn restore_power(&mut self, rng: &mut Rng) -> io::Result<usize> {
         self.unmount()?;
         let dropped = self.device.restore(rng);
         self.mount().map(|()| dropped)

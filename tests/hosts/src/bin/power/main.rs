@@ -7,7 +7,7 @@ mod writer;
 
 use arguments::{Arguments, Syntax};
 use hosts::{FileSystem, Volume, gateway};
-use kit::{Cluster, Setup, Signal, Timing};
+use kit::{Cluster, Member, Setup, Signal, Timing};
 use seeded::Rng;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -138,14 +138,16 @@ impl Drill {
     }
 
     fn check(&mut self) -> io::Result<()> {
-        let health = self.cluster.wait_healthy();
-        for member in &self.cluster.members {
-            if REPAIR_MESSAGES.iter().any(|message| member.has_logged(message)) {
+        let has_repair = |member: &Member| REPAIR_MESSAGES.iter().any(|message| member.has_logged(message));
+        for member in &mut self.cluster.members {
+            member.wait_for(|member| {
+                let has_settled =
+                    has_repair(member) || member.endpoint()?.request("GET /health")?.status == 200;
+                has_settled.then_some(()).ok_or(io::Error::other("it is not healthy"))
+            })?;
+            if has_repair(member) {
                 return Err(io::Error::other(format!("a repair has begun; see {}", member.log.display())));
             }
-        }
-        health?;
-        for member in &self.cluster.members {
             let mut connection = member.endpoint()?.connect()?;
             let checked = self.writers.iter_mut().try_for_each(|writer| writer.check(&mut connection));
             checked.map_err(|error| io::Error::other(format!("{error}; see {}", member.log.display())))?;
@@ -180,8 +182,8 @@ fn cut(cluster: &mut Cluster, volumes: &mut [Volume], rng: &mut Rng) -> io::Resu
             None => member.signal(Signal::SIGKILL).map(|()| 0).map_err(io::Error::from),
         });
     }
-    for (member, volume) in cluster.members.iter_mut().zip(volumes) {
-        outcomes.push(volume.restore_power(&mut rng.fork(), || member.kill()));
-    }
+    volumes.iter().for_each(Volume::drain);
+    cluster.members.iter_mut().for_each(Member::kill);
+    outcomes.extend(volumes.iter_mut().map(|volume| volume.restore_power(&mut rng.fork())));
     outcomes.into_iter().sum()
 }
