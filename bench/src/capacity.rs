@@ -1,113 +1,141 @@
-//! Finds the largest Kubernetes cluster whose load a server holds.
+//! Finds the highest rates that a server holds for a Kubernetes cluster of a fixed size.
 //!
-//! Each *step* runs the load of [`crate::kubernetes`] on fresh members. The sizes come from a fixed ladder, so that runs can
-//! be compared step by step. A *search* makes short steps. The *confirmation* then makes long ones, downwards from the
-//! result of the searches, until one holds.
+//! All runs of a server use the same members. A *search* makes short *steps*, whose rates come from a fixed ladder, so that
+//! servers can be compared step by step. The *confirmation* then makes long runs, downwards from the result of the
+//! searches, until one holds.
 
 mod chart;
+mod results;
 
-pub use chart::draw;
-
-use crate::kubernetes::{self, Model};
+use crate::kubernetes::{Cluster, Model, Outcome};
 use crate::process::Setup;
-use crate::report::{self, Better, Figure, Figures, median};
-use std::collections::BTreeMap;
-use std::io;
-use std::time::Duration;
+use crate::report::{self, Better, Figure, Figures};
+use results::{Capacity, Results};
+use std::{fs, io, path::PathBuf, time::Duration};
 
 /// A step holds if 99 % of its writes, and of its gets, take less than this many milliseconds.
 const LIMIT_MS: f64 = 100.0;
 /// The ladder has this many rungs for each factor of ten, so each is 12 % above the last.
 const RUNGS_PER_DECADE: f64 = 20.0;
-/// The rungs of 100, of 2,000 and of a million nodes.
-const LOWEST: u32 = 40;
-const FIRST: u32 = 66;
+/// The rungs of the rates 0.05, 1 and 100.
+const LOWEST: u32 = 54;
+const FIRST: u32 = 80;
 const HIGHEST: u32 = 120;
-/// The first search doubles the size until a step fails. A later one begins at the last result, with shorter strides.
-const STRIDES: [u32; 2] = [6, 1];
+/// A search doubles the rate until a step fails. If it begins at a given rate or at the last result, its strides are shorter.
+const STRIDES: [u32; 2] = [6, 2];
 
-/// The searches for one server.
-#[derive(Debug, Default)]
-pub struct Capacity {
-    /// The 99th percentiles of each rung's steps in milliseconds: the worse of writes and gets.
-    latencies: BTreeMap<u32, Vec<f64>>,
-    /// The result of each search. `None` if even the lowest rung failed.
-    results: Vec<Option<u32>>,
-    confirmed: Option<u32>,
+#[derive(Debug)]
+pub struct Server {
+    pub name: String,
+    /// The rate at which the search begins, or the confirmation if there is no search.
+    pub first_rate: Option<f64>,
+}
+
+#[derive(Debug)]
+pub struct Plan {
+    pub model: Model,
+    /// The server of `--ours` or `--one`, and that of `--go`.
+    pub servers: [Server; 2],
+    pub searches: usize,
+    pub step: Duration,
+    pub confirmation: Option<Duration>,
+    pub chart: PathBuf,
+    pub results_file: Option<PathBuf>,
 }
 
 /// Rounds to two digits.
-fn nodes(rung: u32) -> f64 {
+fn rate(rung: u32) -> f64 {
     let exact = 10_f64.powf(f64::from(rung) / RUNGS_PER_DECADE);
     let unit = 10_f64.powf((exact * 1.001).log10().floor() - 1.0);
-    (exact / unit).round() * unit
+    (exact / unit).round() * unit / 10_f64.powf(f64::from(FIRST) / RUNGS_PER_DECADE)
 }
 
-impl Capacity {
-    /// Makes one search, with steps of `length`.
-    pub fn measure(&mut self, setup: &Setup, length: Duration) -> io::Result<Figures> {
-        let last = self.results.last().copied().flatten();
-        let found = search(last.unwrap_or(FIRST), STRIDES[usize::from(last.is_some())], |rung| {
-            let (holds, latency_ms) =
-                step(setup, &Model::for_capacity(nodes(rung) as usize, length), length)?;
-            self.latencies.entry(rung).or_default().push(latency_ms);
-            Ok(holds)
-        })?;
-        self.results.push(found);
-        Ok(vec![Figure { name: "nodes", value: found.map_or(0.0, nodes), better: Better::Higher }])
-    }
+/// `first`, and then the rates of the ladder below it.
+fn downwards(first: f64) -> impl Iterator<Item = f64> {
+    std::iter::once(first).chain((LOWEST..=HIGHEST).rev().map(rate).filter(move |rate| *rate < first))
+}
 
-    /// Finds the most nodes that hold for `length`.
-    pub fn confirm(&mut self, setup: &Setup, length: Duration) -> io::Result<Figures> {
-        let searched = self.step_down(|rung| {
-            Ok(step(setup, &Model::for_confirmation(nodes(rung) as usize, length), length)?.0)
-        })?;
-        Ok(vec![
-            Figure { name: "nodes", value: self.nodes(), better: Better::Higher },
-            Figure {
-                name: "% of the searches' result",
-                value: searched.map_or(0.0, |rung| 100.0 * self.nodes() / nodes(rung)),
-                better: Better::Neither,
-            },
-        ])
-    }
-
-    /// Starts at the median of the searches, and returns that rung.
-    fn step_down(&mut self, mut holds: impl FnMut(u32) -> io::Result<bool>) -> io::Result<Option<u32>> {
-        self.results.sort_unstable();
-        let searched = self.results[self.results.len() / 2];
-        for rung in (LOWEST..=searched.unwrap_or(0)).rev() {
-            if holds(rung)? {
-                self.confirmed = Some(rung);
-                break;
-            }
+impl Plan {
+    /// Searches and confirms the rate of one server, and adds it to `results`.
+    pub fn measure(&self, setup: &Setup, server: &Server, results: &mut Results) -> io::Result<Figures> {
+        if let Some(file) = &self.results_file {
+            *results = results::read(file)
+                .map_err(|error| io::Error::other(format!("--results {}: {error}", file.display())))?;
         }
-        Ok(searched)
+        let (name, first) = (&server.name, server.first_rate.unwrap_or(1.0));
+        let length = self.confirmation.unwrap_or(self.step);
+        let mut cluster = Cluster::fill(setup, &self.model.for_confirmation(first, length), length, false)?;
+        let mut held =
+            if self.searches == 0 { Some(first) } else { self.search(&mut cluster, server, results)? };
+        let searched = if self.searches == 0 { f64::NAN } else { held.unwrap_or_default() };
+        if self.confirmation.is_some() {
+            for rate in held.take().into_iter().flat_map(downwards) {
+                let (holds, outcome) =
+                    run(&mut cluster, name, &self.model.for_confirmation(rate, length), length)?;
+                held = holds.then_some(rate);
+                results.entry(name.clone()).or_default().confirmed = held;
+                if holds {
+                    println!("{}", report::alone(&format!("{name} at rate {rate}"), &[outcome.figures]));
+                    break;
+                }
+                cluster.compact_history()?;
+            }
+            self.save(results)?;
+        }
+        let held = self.model.for_step(held.unwrap_or_default(), length);
+        let figures =
+            [("rate in steps", searched), ("rate", held.rate), ("calls/s", held.calls_per_second())];
+        Ok(figures.map(|(name, value)| Figure { name, value, better: Better::Higher }).to_vec())
     }
 
-    fn nodes(&self) -> f64 {
-        self.confirmed.map_or(0.0, nodes)
+    /// Returns the median result of the searches, or `None` if even the lowest rung failed.
+    fn search(
+        &self,
+        cluster: &mut Cluster,
+        server: &Server,
+        results: &mut Results,
+    ) -> io::Result<Option<f64>> {
+        results.insert(server.name.clone(), Capacity::default());
+        let mut last =
+            server.first_rate.and_then(|first| (LOWEST..=HIGHEST).rfind(|rung| rate(*rung) <= first));
+        let mut found = Vec::new();
+        for _ in 0..self.searches {
+            last = search(last.unwrap_or(FIRST), STRIDES[usize::from(last.is_some())], |rung| {
+                let model = self.model.for_step(rate(rung), self.step);
+                let (holds, outcome) = run(cluster, &server.name, &model, self.step)?;
+                let [writes, gets] = outcome.p99_ms;
+                results.entry(server.name.clone()).or_default().steps.push((model.rate, writes.max(gets)));
+                self.save(results)?;
+                Ok(holds)
+            })?;
+            found.push(last);
+        }
+        found.sort_unstable();
+        Ok(found[found.len() / 2].map(rate))
     }
 
-    /// Each size that was tried, with its median latency.
-    fn curve(&self) -> Vec<(f64, f64)> {
-        self.latencies.iter().map(|(rung, latencies)| (nodes(*rung), median(latencies))).collect()
+    fn save(&self, results: &Results) -> io::Result<()> {
+        if let Some(file) = &self.results_file {
+            fs::write(file, results::encode(results))?;
+        }
+        fs::write(&self.chart, chart::draw(results, self.model.for_step(1.0, self.step).calls_per_second()))
     }
 }
 
-/// Returns whether the server holds the load, and the worse of the two 99th percentiles.
-fn step(setup: &Setup, model: &Model, length: Duration) -> io::Result<(bool, f64)> {
-    let outcome = kubernetes::run(setup, model, length, false)?;
+/// Makes one step or confirmation, and returns whether the server holds the load.
+fn run(cluster: &mut Cluster, name: &str, model: &Model, length: Duration) -> io::Result<(bool, Outcome)> {
+    cluster.recover()?;
+    let outcome = cluster.run(model, length)?;
     let [writes, gets] = outcome.p99_ms;
     let holds = outcome.is_correct && outcome.has_compacted && writes.max(gets) < LIMIT_MS;
-    let (server, verdict) = (setup.binary.display(), if holds { "holds" } else { "FAILS" });
+    let (verdict, rate, calls) =
+        (if holds { "holds" } else { "FAILS" }, model.rate, model.calls_per_second());
+    let [members, generator] = outcome.cores;
     eprintln!(
-        "{server} {verdict} {model} for {length:?}: 99 % of writes in {writes:.1} ms, of gets in {gets:.1} ms"
+        "{name} {verdict} rate {rate} ({calls:.0} calls/s) for {length:?}: 99 % of writes in {writes:.1} ms, \
+         of gets in {gets:.1} ms; {members:.2} cores, generator {generator:.2}"
     );
-    if holds && model.gives_up {
-        eprintln!("{}", report::alone("the confirmed run", &[outcome.figures]));
-    }
-    Ok((holds, writes.max(gets)))
+    Ok((holds, outcome))
 }
 
 /// Returns a rung that holds, and whose next does not. It strides from `rung` until the outcome changes, and then bisects.
@@ -134,20 +162,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_ladder_has_round_sizes() {
-        assert_eq!(
-            [LOWEST, FIRST, 67, 79, 80, HIGHEST].map(nodes),
-            [100.0, 2000.0, 2200.0, 8900.0, 10_000.0, 1e6]
-        );
+    fn the_ladder_has_round_rates() {
+        assert_eq!([LOWEST, 79, FIRST, 87, HIGHEST].map(rate), [0.05, 0.89, 1.0, 2.2, 100.0]);
     }
 
     #[test]
-    fn a_confirmation_steps_down_from_the_median() {
-        for (limit, confirmed) in [(99, Some(70)), (68, Some(68)), (LOWEST - 1, None)] {
-            let mut capacity = Capacity { results: vec![Some(80), None, Some(70)], ..Capacity::default() };
-            assert_eq!(capacity.step_down(|rung| Ok(rung <= limit)).unwrap(), Some(70));
-            assert_eq!(capacity.confirmed, confirmed);
-        }
+    fn a_confirmation_steps_down_to_the_lowest_rung() {
+        assert_eq!(downwards(0.06).collect::<Vec<_>>(), [0.06, 0.056, 0.05]);
+        assert_eq!(downwards(1.0).nth(1), Some(0.89));
     }
 
     #[test]

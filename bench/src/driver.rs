@@ -124,8 +124,8 @@ pub struct Measurement {
     pub serial: Duration,
     /// CPU time of all members together.
     pub all_cpu: Duration,
-    /// Bytes that the leader wrote to storage.
-    pub written: u64,
+    /// Bytes written to the device, for each member.
+    pub written: f64,
     /// The leader's resource usage at the end of the measurement.
     pub usage: Usage,
     /// CPU time of this process.
@@ -142,6 +142,7 @@ pub struct Meter<'a> {
     stop: Option<&'a AtomicBool>,
     /// The samples from the end of the warm-up: the time, the result of [`Subject::usage`], and this process's usage.
     before: Option<(Instant, (Usage, Duration), Usage)>,
+    written_before: f64,
     operations: u64,
     failures: u64,
     latency: Histogram,
@@ -161,6 +162,7 @@ impl<'a> Meter<'a> {
             end: begin + length,
             stop: None,
             before: None,
+            written_before: 0.0,
             operations: 0,
             failures: 0,
             latency,
@@ -187,6 +189,7 @@ impl<'a> Meter<'a> {
         }
         let Some((start_time, (server, all), own)) = self.before else {
             let own = process::usage(std::process::id())?;
+            self.written_before = self.server.written_per_member();
             self.before = Some((Instant::now(), self.server.usage()?, own));
             return Ok(None);
         };
@@ -202,7 +205,7 @@ impl<'a> Meter<'a> {
             cpu: usage.cpu - server.cpu,
             serial: usage.serial - server.serial,
             all_cpu: all_now - all,
-            written: usage.written - server.written,
+            written: self.server.written_per_member() - self.written_before,
             usage,
             generator_cpu: process::usage(std::process::id())?.cpu - own.cpu,
         }))

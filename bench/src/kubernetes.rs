@@ -1,9 +1,10 @@
-//! The load that Kubernetes API servers put on etcd, with one API server for each member.
+//! The load that the API servers of Kubernetes 1.38 put on etcd, with one API server for each member.
 //!
-//! A run creates the objects, lists and watches them, and then measures an open-loop load. A server that falls behind,
-//! returns errors or exits during the measurement still gets a report.
+//! A [`Cluster`] creates the objects once, and lists and watches them. Each run then measures an open-loop load. A server
+//! that falls behind, returns errors or exits during a run still gets a report.
 
 mod generator;
+mod gets;
 mod model;
 mod monitor;
 mod resource;
@@ -24,92 +25,178 @@ use std::{fs, io};
 
 /// How long a run waits after its end for outstanding responses and events.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long the members may take between two runs to finish their calls and compactions, which can span gigabytes.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(180);
+/// The time between two reads of the members' metrics while they recover. It is also the shortest pause between runs.
+const RECOVERY_POLL: Duration = Duration::from_secs(1);
 
 #[derive(Debug)]
 pub struct Outcome {
     pub figures: Figures,
     /// True if every call succeeded and every watcher received every event.
     pub is_correct: bool,
-    /// True if two compactions were requested, and every member has finished all but the last.
+    /// True if every member has finished all compactions of the run but the last.
     pub has_compacted: bool,
     /// The 99th percentiles of the answered writes and gets.
     pub p99_ms: [f64; 2],
+    /// The cores that all members used, and those that the generator used.
+    pub cores: [f64; 2],
 }
 
-/// Runs the load for `length` and removes the data directories. `logs_steps` makes the server log the requests that may
-/// explain a slow write. Go's log has no steps, so logging them would only add to its CPU time.
-pub fn run(setup: &Setup, model: &Model, length: Duration, logs_steps: bool) -> io::Result<Outcome> {
-    fs::create_dir_all(&setup.directory)?;
+/// Running members with the objects of a model. Dropping it removes the data directories.
+#[derive(Debug)]
+pub struct Cluster {
+    setup: Setup,
+    subject: Subject,
+    generator: Generator,
+    /// The free disk space before the members started.
+    free_bytes: u64,
+    listing: Duration,
+    /// The compactions that the members have accepted in all finished runs.
+    compactions: u64,
+}
+
+impl Cluster {
+    /// Starts and fills the members, if the disk has space for a run of `length`. `logs_steps` makes the server log the
+    /// requests that may explain a slow write. Go's log has no steps, so logging them would only add to its CPU time.
+    pub fn fill(setup: &Setup, model: &Model, length: Duration, logs_steps: bool) -> io::Result<Cluster> {
+        fs::create_dir_all(&setup.directory)?;
+        let free_bytes = process::free_bytes(setup)?;
+        eprintln!("  {}", check_space(setup, model, length, free_bytes)?);
+        let mut setup = setup.clone();
+        // kubeadm sets this interval.
+        setup.flags.insert(0, "--watch-progress-notify-interval=5s".into());
+        if logs_steps {
+            setup
+                .flags
+                .insert(0, format!("--warning-unary-request-duration={}ms", slow::LIMIT.as_millis() / 2));
+        }
+        let subject = Subject::new(&setup, crate::run::ready)?;
+        let mut generator = Generator::connect(&subject, model)?;
+        let start = Instant::now();
+        generator.create_objects()?;
+        let filling = start.elapsed();
+        generator.list_and_watch()?;
+        let listing = start.elapsed() - filling;
+        eprintln!("  filled in {filling:.1?}, listed in {listing:.1?}");
+        Ok(Cluster { setup, subject, generator, free_bytes, listing, compactions: 0 })
+    }
+
+    /// Runs the rates of `model` for `length`. Call [`Cluster::recover`] between two runs.
+    pub fn run(&mut self, model: &Model, length: Duration) -> io::Result<Outcome> {
+        let Cluster { setup, subject, generator, .. } = self;
+        check_space(setup, model, length, self.free_bytes)?;
+        let leader = subject.cluster.leader()?;
+        let members = &subject.cluster.members;
+        let pids = members.iter().map(Member::pid).collect::<Result<Vec<u32>, _>>()?;
+        let (server, rate, leader) = (setup.binary.display(), model.rate, pids[leader]);
+        eprintln!("  measuring {server} at rate {rate} for {length:?}: processes {pids:?}, leader {leader}");
+
+        let finished_before = subject.finished_compactions();
+        let mut monitor = Monitor::start(setup, subject)?;
+        let start = generator.start(model, length)?;
+        let ended = drive(generator, &mut monitor, model, length)
+            .inspect_err(|error| eprintln!("  the run ended early: {error}"));
+        let tally = generator.finish();
+        self.compactions = finished_before + tally.compactions;
+        let finished = subject.finished_compactions().saturating_sub(finished_before);
+        let mut explained = 0;
+        for (member, writes) in members.iter().zip(&tally.slow_writes) {
+            let log = io::BufReader::new(fs::File::open(&member.log)?);
+            explained += slow::SyncWaits::read(log, start)?.explain(writes);
+        }
+        let mut figures = tally.figures(explained);
+        figures.push(Figure {
+            name: "first lists s",
+            value: self.listing.as_secs_f64(),
+            better: Better::Lower,
+        });
+        figures.push(Figure {
+            name: "compactions finished",
+            value: finished as f64,
+            better: Better::Neither,
+        });
+        figures.extend(monitor.figures(tally.answered()));
+        let (faults, compactions) = (tally.watch_faults, tally.compactions);
+        eprintln!("  {tally}, {faults} event faults; {finished} of {compactions} compactions finished");
+        let is_correct = ended.is_ok() && tally.is_correct();
+        Ok(Outcome {
+            figures,
+            is_correct,
+            has_compacted: finished + 1 >= compactions,
+            p99_ms: tally.p99_ms(),
+            cores: monitor.cores(),
+        })
+    }
+
+    /// Waits until the calls, events and compactions of the last run are done.
+    pub fn recover(&mut self) -> io::Result<()> {
+        let start = Instant::now();
+        while start.elapsed() < RECOVERY_TIMEOUT {
+            let poll = Instant::now();
+            while poll.elapsed() < RECOVERY_POLL {
+                self.generator.turn()?;
+            }
+            let accepted = self.compactions + self.generator.tally().compactions;
+            if self.generator.is_drained() && self.subject.finished_compactions() >= accepted {
+                return Ok(());
+            }
+        }
+        Err(io::Error::other(format!(
+            "calls, events or compactions are pending {RECOVERY_TIMEOUT:?} after a run"
+        )))
+    }
+
+    /// Recovers, and requests a compaction of the last run's history, which would otherwise burden the next run.
+    pub fn compact_history(&mut self) -> io::Result<()> {
+        self.recover()?;
+        self.generator.compact_history();
+        Ok(())
+    }
+}
+
+/// Describes the disk space that a run needs, or fails if there is less.
+fn check_space(setup: &Setup, model: &Model, length: Duration, free_bytes: u64) -> io::Result<String> {
     let each = model.disk_bytes(length) / 1e9;
-    let (needed, free) = (each * f64::from(setup.members), process::free_bytes(setup)? as f64 / 1e9);
-    eprintln!(
-        "  {model}: needs {needed:.1} GB of disk ({each:.1} GB for each member); {free:.1} GB are free"
+    let (needed, free) = (each * f64::from(setup.members), free_bytes as f64 / 1e9);
+    let text = format!(
+        "{model}: needs {needed:.1} GB of disk ({each:.1} GB for each member); {free:.1} GB are free"
     );
     if needed > free {
-        return Err(io::Error::other("not enough disk space: lower --scale, or choose another --dir"));
+        return Err(io::Error::other(format!(
+            "{text}: lower the rate or the sizes, or choose another --dir"
+        )));
     }
-    let mut setup = setup.clone();
-    // kubeadm sets this interval.
-    setup.flags.insert(0, "--watch-progress-notify-interval=5s".into());
-    if logs_steps {
-        setup.flags.insert(0, format!("--warning-unary-request-duration={}ms", slow::LIMIT.as_millis() / 2));
-    }
-    measure(&setup, &Subject::new(&setup, crate::run::ready)?, model, length)
+    Ok(text)
 }
 
-fn measure(setup: &Setup, subject: &Subject, model: &Model, length: Duration) -> io::Result<Outcome> {
-    let mut generator = Generator::connect(subject, model, length)?;
-    generator.create_objects()?;
-    let list_start = Instant::now();
-    generator.list_and_watch()?;
-    let listing = list_start.elapsed();
-    let pids = subject.cluster.members.iter().map(Member::pid).collect::<Result<Vec<u32>, _>>()?;
-    eprintln!("  measuring {}: processes {pids:?}, leader {}", setup.binary.display(), subject.pid()?);
-
-    let mut monitor = Monitor::start(setup, subject)?;
-    let (start, writes) = (generator.start()?, model.writes_per_second() * length.as_secs_f64());
-    let mut drive = || loop {
+/// Sends the calls of one run, and waits for their responses and events.
+fn drive(
+    generator: &mut Generator,
+    monitor: &mut Monitor,
+    model: &Model,
+    length: Duration,
+) -> io::Result<()> {
+    let late_max = model.per_second().map(|rate| (rate * length.as_secs_f64() / 100.0) as u64);
+    let mut end = length;
+    loop {
         let elapsed = generator.turn()?;
-        if elapsed > length && (generator.is_drained() || elapsed > length + DRAIN_TIMEOUT) {
-            return monitor.sample(elapsed);
+        let tally = generator.tally();
+        monitor.tick(elapsed, tally)?;
+        let has_failed =
+            !tally.is_correct() || tally.late().into_iter().zip(late_max).any(|(late, max)| late > max);
+        if has_failed && model.gives_up_from.is_some_and(|from| elapsed >= from) {
+            end = end.min(elapsed);
+            generator.stop(end);
         }
-        if model.gives_up && generator.tally().late_writes() as f64 > writes / 100.0 {
-            return Err(io::Error::other("over 1 % of all its writes were slow or have failed"));
+        if elapsed > end && (generator.is_drained() || elapsed > end + DRAIN_TIMEOUT) {
+            monitor.sample(elapsed)?;
+            break;
         }
-        monitor.tick(elapsed, generator.tally())?;
-    };
-    let ended = drive().inspect_err(|error| eprintln!("  the run ended early: {error}"));
-
-    let tally = generator.finish();
-    let finished = subject.finished_compactions();
-    let mut explained = 0;
-    for (member, writes) in subject.cluster.members.iter().zip(&tally.slow_writes) {
-        let log = io::BufReader::new(fs::File::open(&member.log)?);
-        explained += slow::SyncWaits::read(log, start)?.explain(writes);
     }
-    let mut figures = tally.figures(explained);
-    figures.push(Figure { name: "first lists s", value: listing.as_secs_f64(), better: Better::Lower });
-    figures.push(Figure { name: "compactions finished", value: finished as f64, better: Better::Neither });
-    figures.extend(monitor.figures(tally.answered()));
-    eprintln!("  {tally}; the log's sync took over half of the time of {explained} slower writes");
-    let is_correct = ended.is_ok() && tally.is_correct();
-    let has_compacted = keeps_up(tally.compactions, finished);
-    Ok(Outcome { figures, is_correct, has_compacted, p99_ms: tally.p99_ms() })
-}
-
-/// The last compaction may still run at the end, so a single one proves nothing.
-fn keeps_up(requested: u64, finished: u64) -> bool {
-    requested >= 2 && finished + 1 >= requested
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_the_last_of_several_compactions_may_be_unfinished() {
-        let runs = [(0, 0), (1, 1), (2, 0), (2, 1), (2, 2), (9, 7), (9, 8)];
-        let verdicts = runs.map(|(requested, finished)| keeps_up(requested, finished));
-        assert_eq!(verdicts, [false, false, false, true, true, false, true]);
+    if end < length {
+        let reason = "a call or event was wrong, or over 1 % of all planned writes or gets were late";
+        return Err(io::Error::other(format!("after {end:.0?}, {reason}")));
     }
+    Ok(())
 }

@@ -26,7 +26,6 @@ mod streams;
 mod subject;
 
 use arguments::Syntax;
-use capacity::Capacity;
 use load::Load;
 use process::Setup;
 use report::Figures;
@@ -40,7 +39,7 @@ const HELP: &str = "\
 bench --ours ETCD --go ETCD [options]   compares two servers
 bench --one ETCD [options]              runs one alone, e.g. beside a profiler (its process ID is printed)
 bench kubernetes ...                    either form, with the load of Kubernetes API servers in place of --loads
-bench capacity ...                      either form: finds the most Kubernetes nodes that three members hold
+bench capacity ...                      either form: finds the highest rates of that load that three members hold
 
   --loads A,B,...   NAME-CONNECTIONS-CLIENTS with NAME one of
                       put   8-byte keys, 256-byte values     get   linearizable   sget  serializable
@@ -64,21 +63,45 @@ bench capacity ...                      either form: finds the most Kubernetes n
 
 bench kubernetes runs one pair of 1200 seconds by default, and measures all members. Its own options:
   --nodes N         nodes of the Kubernetes cluster; all rates are proportional to it (5000)
+  --pods N          pods; one is deleted for each that is created (one for each node)
+  --rate F          multiplies the rates by F, from 0.05 to 100 (1)
   --scale F         multiplies the sizes of objects and the rates by F, from 0.05 to 1 (1)
   --node-bytes B    size of a node object (55000)
+  --pod-bytes B     size of a pod (10000)
   --compact-seconds S  time between compactions, and the history that each keeps (300)
   --fall-seconds S  after S seconds, all rates fall to a third; shows how soon an overload ends (never)
 
-bench capacity always uses three members and mutual TLS. It makes 3 pairs of searches, whose steps take 15 seconds.
+bench capacity always uses three members and mutual TLS. It fills them once for each server, and searches the rate
+--pairs times (1) in steps of --seconds (15). It takes --nodes (5000), --pods (30 for each node), --node-bytes (10000),
+--pod-bytes (10000), and:
+  --rate F          the first rate for --ours or --one (1)
+  --go-rate F       the first rate for --go (1)
+  --no-search       only confirm, beginning at the first rate
+  --no-confirm      only search
+  --results FILE    keeps each server's results as JSON; the chart also shows the other servers in this file
+  --name NAME       the name of --ours or --one in the chart and in --results (Quorate; for --one, its path)
   --confirm-seconds S  each result must then hold for this long, or is lowered until it does (600)
   --chart FILE      where the chart goes, as SVG (capacity.svg in --dir)
 ";
+
+const CAPACITY_OPTIONS: [&str; 10] = [
+    "nodes",
+    "pods",
+    "node-bytes",
+    "pod-bytes",
+    "rate",
+    "go-rate",
+    "results",
+    "name",
+    "confirm-seconds",
+    "chart",
+];
 
 #[derive(Debug)]
 enum Task {
     Loads(Vec<Load>),
     Kubernetes(kubernetes::Model),
-    Capacity { chart: PathBuf, confirmation: Duration },
+    Capacity(Box<capacity::Plan>),
 }
 
 #[derive(Debug)]
@@ -123,27 +146,18 @@ fn main() -> ExitCode {
         Task::Kubernetes(model) => {
             let mut is_correct = true;
             let has_run = print(&model.to_string(), arguments.pairs, &mut |setup| {
-                let outcome = kubernetes::run(setup, model, length, is_ours(setup))?;
+                let outcome =
+                    kubernetes::Cluster::fill(setup, model, length, is_ours(setup))?.run(model, length)?;
                 is_correct &= outcome.is_correct || !is_ours(setup);
                 Ok(outcome.figures)
             });
             has_run && is_correct
         }
-        Task::Capacity { chart, confirmation } => {
-            let (mut ours, mut go) = (Capacity::default(), Capacity::default());
-            print(&format!("capacity in steps of {length:?}"), arguments.pairs, &mut |setup| {
-                if is_ours(setup) { &mut ours } else { &mut go }.measure(setup, length)
-            }) && print(&format!("capacity for {confirmation:?}"), 1, &mut |setup| {
-                if is_ours(setup) { &mut ours } else { &mut go }.confirm(setup, *confirmation)
-            }) && {
-                let servers = if arguments.go.is_some() {
-                    &[("Quorate", &ours), ("Go etcd", &go)][..]
-                } else {
-                    &[("Held", &ours)]
-                };
-                let written = std::fs::write(chart, capacity::draw(servers));
-                written.inspect_err(|error| eprintln!("{}: {error}", chart.display())).is_ok()
-            }
+        Task::Capacity(plan) => {
+            let mut results = Default::default();
+            print(&format!("capacity for {:?}", plan.confirmation.unwrap_or(length)), 1, &mut |setup| {
+                plan.measure(setup, &plan.servers[usize::from(!is_ours(setup))], &mut results)
+            })
         }
     };
     ExitCode::from(u8::from(!succeeded))
@@ -191,12 +205,14 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     let command = words.next_if(|word| ["kubernetes", "capacity"].contains(&word.as_str()));
     let (own, pairs, seconds) = match command.as_deref() {
         Some("kubernetes") => ([&kubernetes::Model::OPTIONS[..], &["members"]].concat(), 1, 1200.0),
-        Some(_) => (vec!["chart", "confirm-seconds"], 3, 15.0),
+        Some(_) => (CAPACITY_OPTIONS.to_vec(), 1, 15.0),
         None => (vec!["loads", "members"], 5, 5.0),
     };
     let is_capacity = command.as_deref() == Some("capacity");
     let options = &[&own[..], &["ours", "go", "one", "pairs", "seconds", "port", "dir", "flag"]].concat();
-    let syntax = Syntax { switches: &["tls", "help"], options, ..Syntax::default() };
+    let switches: &[&str] =
+        if is_capacity { &["tls", "help", "no-search", "no-confirm"] } else { &["tls", "help"] };
+    let syntax = Syntax { switches, options, ..Syntax::default() };
     let given = arguments::Arguments::parse(words, syntax)?;
     if given.has("help") {
         return Ok(None);
@@ -222,18 +238,16 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     };
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
     let task = match command {
-        Some(_) if is_capacity => Task::Capacity {
-            chart: given.value_or("chart", directory.join("capacity.svg"))?,
-            confirmation: duration(&given, "confirm-seconds", 600.0)?,
-        },
-        Some(_) => Task::Kubernetes(model(&given)?),
+        Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
+        Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),
         None => Task::Loads(
             given.text("loads").unwrap_or(default).split(',').map(str::parse).collect::<Result<_, _>>()?,
         ),
     };
     let secure = tls.then(|| TlsSetup::make(&directory)).transpose().map_err(|e| e.to_string())?;
-    if let Task::Capacity { chart, .. } = &task {
-        check_chart(chart)?;
+    if let Task::Capacity(plan) = &task {
+        check_output("chart", &plan.chart)?;
+        plan.results_file.iter().try_for_each(|file| check_output("results", file))?;
     }
     Ok(Some(Arguments { ours, go, task, pairs, length, port, members, directory, flags, secure }))
 }
@@ -244,17 +258,46 @@ fn duration(given: &arguments::Arguments, name: &str, default_seconds: f64) -> R
     duration.ok_or_else(|| format!("--{name} {seconds}: want a number above 0"))
 }
 
-/// The chart is written only after all searches, which take many minutes.
-fn check_chart(chart: &Path) -> Result<(), String> {
-    let has_directory = std::path::absolute(chart).is_ok_and(|path| path.parent().is_some_and(Path::is_dir));
-    if has_directory && !chart.is_dir() {
+/// The file is first written after the members are filled, which can take minutes.
+fn check_output(option: &str, file: &Path) -> Result<(), String> {
+    let has_directory = std::path::absolute(file).is_ok_and(|path| path.parent().is_some_and(Path::is_dir));
+    if has_directory && !file.is_dir() {
         return Ok(());
     }
-    Err(format!("--chart {}: want a file in a directory that exists", chart.display()))
+    Err(format!("--{option} {}: want a file in a directory that exists", file.display()))
 }
 
-fn model(given: &arguments::Arguments) -> Result<kubernetes::Model, String> {
-    let mut model = kubernetes::Model::default();
+fn plan(
+    given: &arguments::Arguments,
+    searches: usize,
+    step: Duration,
+    directory: &Path,
+) -> Result<capacity::Plan, String> {
+    if given.has("no-search") && given.has("no-confirm") {
+        return Err("want at most one of --no-search and --no-confirm".into());
+    }
+    let server = |name: &str, option: &str| -> Result<capacity::Server, String> {
+        if let Some(value) = given.text(option) {
+            kubernetes::Model::default()
+                .set("rate", value)
+                .map_err(|e| format!("--{option} {value}: {e}"))?;
+        }
+        Ok(capacity::Server { name: name.to_owned(), first_rate: given.value(option)? })
+    };
+    let name = given.text("name").or(given.text("one")).unwrap_or("Quorate");
+    let confirmation = duration(given, "confirm-seconds", 600.0)?;
+    Ok(capacity::Plan {
+        model: model(given, kubernetes::Model::largest())?,
+        servers: [server(name, "rate")?, server("Go etcd", "go-rate")?],
+        searches: if given.has("no-search") { 0 } else { searches },
+        step,
+        confirmation: (!given.has("no-confirm")).then_some(confirmation),
+        chart: given.value_or("chart", directory.join("capacity.svg"))?,
+        results_file: given.value("results")?,
+    })
+}
+
+fn model(given: &arguments::Arguments, mut model: kubernetes::Model) -> Result<kubernetes::Model, String> {
     for name in kubernetes::Model::OPTIONS {
         if let Some(value) = given.text(name) {
             model.set(name, value).map_err(|e| format!("--{name} {value}: {e}"))?;
@@ -287,6 +330,9 @@ mod tests {
     #[test]
     fn the_chart_needs_a_directory() {
         let charts = ["chart.svg", "src/chart.svg", "missing/chart.svg", "src"];
-        assert_eq!(charts.map(|chart| check_chart(Path::new(chart)).is_ok()), [true, true, false, false]);
+        assert_eq!(
+            charts.map(|chart| check_output("chart", Path::new(chart)).is_ok()),
+            [true, true, false, false]
+        );
     }
 }

@@ -41,8 +41,6 @@ pub struct Usage {
     pub cpu: Duration,
     /// CPU time of the thread named `state` (the main loop), or of the main thread if there is none.
     pub serial: Duration,
-    /// Bytes written to the storage layer.
-    pub written: u64,
     /// The resident set size, in bytes.
     pub resident: u64,
     pub resident_anonymous: u64,
@@ -53,7 +51,6 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
     Ok(Usage {
         cpu: usage::cpu_time(pid)?,
         serial: usage::thread_cpu_time(pid, "state")?,
-        written: usage::written(pid)?,
         resident: usage::resident(pid)?,
         resident_anonymous: usage::resident_anonymous(pid)?,
     })

@@ -48,6 +48,7 @@ pub fn revision(response: &[u8]) -> u64 {
 pub struct KeyValue<'a> {
     pub key: &'a [u8],
     pub mod_revision: u64,
+    pub version: u64,
     pub value: &'a [u8],
 }
 
@@ -56,6 +57,7 @@ impl KeyValue<'_> {
         fields(message).fold(KeyValue::default(), |kv, field| match field.number {
             1 => KeyValue { key: field.bytes, ..kv },
             3 => KeyValue { mod_revision: field.integer, ..kv },
+            4 => KeyValue { version: field.integer, ..kv },
             5 => KeyValue { value: field.bytes, ..kv },
             _ => kv,
         })

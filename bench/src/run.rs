@@ -162,7 +162,7 @@ fn figures(measured: &Measurement) -> Figures {
         ),
         figure("resident MiB", measured.usage.resident as f64 / MIB, Better::Lower),
         figure("resident anonymous MiB", measured.usage.resident_anonymous as f64 / MIB, Better::Lower),
-        figure("bytes written/operation", measured.written as f64 / operations, Better::Lower),
+        figure("bytes written/operation", measured.written / operations, Better::Lower),
         figure("failures", measured.failures as f64, Better::Neither),
         figure("cores used, server", measured.cpu.as_secs_f64() / seconds, Better::Neither),
         figure("cores used, generator", measured.generator_cpu.as_secs_f64() / seconds, Better::Neither),
@@ -199,12 +199,13 @@ fn storm(
 
 /// Loads keys, measures idle memory, restarts, and then measures puts and gets. `data` is (keys, bytes per value).
 fn memory(mut server: Subject, data: (u64, usize), length: Duration) -> io::Result<Figures> {
-    let keys = data.0;
+    let (keys, written_before) = (data.0, server.written_per_member());
     let start_time = Instant::now();
     driver::fill(&server, 0..keys, data.1)?;
     let rate = keys as f64 / start_time.elapsed().as_secs_f64();
     std::thread::sleep(SETTLE);
     let (filled, _) = server.usage()?;
+    let written = server.written_per_member() - written_before;
     server.cluster.stop_all()?;
     let start_time = Instant::now();
     server.start_again()?;
@@ -218,7 +219,7 @@ fn memory(mut server: Subject, data: (u64, usize), length: Duration) -> io::Resu
     Ok(vec![
         figure("puts/s", rate, Better::Higher),
         figure("CPU µs/put", filled.cpu.as_secs_f64() * 1e6 / keys as f64, Better::Lower),
-        figure("bytes written/put", filled.written as f64 / keys as f64, Better::Lower),
+        figure("bytes written/put", written / keys as f64, Better::Lower),
         figure("resident MiB", filled.resident as f64 / MIB, Better::Lower),
         figure("resident anonymous MiB", filled.resident_anonymous as f64 / MIB, Better::Lower),
         figure("restart ms", restart.as_secs_f64() * 1e3, Better::Lower),

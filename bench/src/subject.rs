@@ -98,6 +98,14 @@ impl Subject {
         Ok((process::usage(self.pid()?)?, all))
     }
 
+    /// The bytes written to the devices of the data directories since boot, divided by the members. NaN if there is no
+    /// such counter.
+    pub fn written_per_member(&self) -> f64 {
+        let members = &self.cluster.members;
+        let written = kit::usage::device_written(members.iter().map(|member| member.data.as_path()));
+        written.map_or(f64::NAN, |bytes| bytes as f64 / members.len() as f64)
+    }
+
     /// Reads the leader's turn counts, which need `--metrics=extensive`. They are 0 if the server lacks the metric.
     pub fn turns(&self) -> io::Result<Turns> {
         let metrics = self.leader().metrics()?;

@@ -15,7 +15,7 @@ const FREE_BYTES_MIN: u64 = 256 << 20;
 struct Sample {
     cpu: Duration,
     generator_cpu: Duration,
-    written: u64,
+    written_per_member: f64,
     /// Bytes of resident memory, of its anonymous part, and of the database files.
     sizes: [u64; 3],
 }
@@ -30,6 +30,8 @@ pub struct Monitor<'a> {
     elapsed: Duration,
     peak_sizes: [u64; 3],
     printed_minutes: u64,
+    /// The sample at the last printed minute.
+    printed: Sample,
 }
 
 impl<'a> Monitor<'a> {
@@ -43,21 +45,28 @@ impl<'a> Monitor<'a> {
             elapsed: Duration::ZERO,
             peak_sizes: first.sizes,
             printed_minutes: 0,
+            printed: first,
         })
     }
 
     /// Takes a sample if one is due, and prints a line each minute.
-    pub fn tick(&mut self, elapsed: Duration, tally: &Tally) -> io::Result<()> {
+    pub fn tick(&mut self, elapsed: Duration, tally: &mut Tally) -> io::Result<()> {
         let minutes = elapsed.as_secs() / 60;
-        if elapsed >= self.elapsed + SAMPLE_INTERVAL {
+        if elapsed >= self.elapsed + SAMPLE_INTERVAL || minutes > self.printed_minutes {
             self.sample(elapsed)?;
         }
         if minutes > self.printed_minutes {
             self.printed_minutes = minutes;
-            let cores = (self.last.cpu - self.first.cpu).div_duration_f64(self.elapsed);
+            let before = std::mem::replace(&mut self.printed, self.last);
+            let cores = (self.last.cpu - before.cpu).as_secs_f64() / 60.0;
+            let generator = (self.last.generator_cpu - before.generator_cpu).as_secs_f64() / 60.0;
+            let written = (self.last.written_per_member - before.written_per_member) / MIB;
+            let [writes, gets] = tally.take_recent_p99_ms();
             let [resident, _, file] = self.last.sizes.map(|bytes| self.mib_per_member(bytes));
             eprintln!(
-                "  {minutes:>2} min: {tally}; {cores:.2} cores; resident {resident:.0} MiB, file {file:.0} MiB"
+                "  minute {minutes}: 99 % of writes in {writes:.1} ms, of gets in {gets:.1} ms; \
+                 {cores:.2} cores, generator {generator:.2}; MiB/member: {resident:.0} resident, \
+                 {file:.0} file, {written:.0} written; so far {tally}"
             );
         }
         Ok(())
@@ -76,10 +85,15 @@ impl<'a> Monitor<'a> {
         bytes as f64 / MIB / f64::from(self.setup.members)
     }
 
+    /// The cores that all members used, and those that the generator used.
+    pub fn cores(&self) -> [f64; 2] {
+        [self.last.cpu - self.first.cpu, self.last.generator_cpu - self.first.generator_cpu]
+            .map(|cpu| cpu.div_duration_f64(self.elapsed))
+    }
+
     /// `calls` is the number of answered calls. It is lower for a server that falls behind.
     pub fn figures(&self, calls: u64) -> Figures {
-        let (cpu, generator) =
-            (self.last.cpu - self.first.cpu, self.last.generator_cpu - self.first.generator_cpu);
+        let (cpu, [members, generator]) = (self.last.cpu - self.first.cpu, self.cores());
         let figure = |name, value, better| Figure { name, value, better };
         let size = |name, bytes| figure(name, self.mib_per_member(bytes), Better::Lower);
         vec![
@@ -90,11 +104,15 @@ impl<'a> Monitor<'a> {
                 cpu.as_secs_f64() * 1e6 / calls as f64,
                 Better::Lower,
             ),
-            figure("cores used, all members", cpu.div_duration_f64(self.elapsed), Better::Lower),
-            figure("cores used, generator", generator.div_duration_f64(self.elapsed), Better::Neither),
+            figure("cores used, all members", members, Better::Lower),
+            figure("cores used, generator", generator, Better::Neither),
             size("peak resident MiB/member", self.peak_sizes[0]),
             size("peak anonymous MiB/member", self.peak_sizes[1]),
-            size("written MiB/member", self.last.written - self.first.written),
+            figure(
+                "written MiB/member",
+                (self.last.written_per_member - self.first.written_per_member) / MIB,
+                Better::Lower,
+            ),
             size("peak database file MiB/member", self.peak_sizes[2]),
             size("final database file MiB/member", self.last.sizes[2]),
         ]
@@ -102,11 +120,14 @@ impl<'a> Monitor<'a> {
 }
 
 fn read(subject: &Subject) -> io::Result<Sample> {
-    let mut sample = Sample { generator_cpu: process::usage(std::process::id())?.cpu, ..Sample::default() };
+    let mut sample = Sample {
+        generator_cpu: process::usage(std::process::id())?.cpu,
+        written_per_member: subject.written_per_member(),
+        ..Sample::default()
+    };
     for member in &subject.cluster.members {
         let usage = process::usage(member.pid()?)?;
         sample.cpu += usage.cpu;
-        sample.written += usage.written;
         sample.sizes[0] += usage.resident;
         sample.sizes[1] += usage.resident_anonymous;
         sample.sizes[2] += fs::metadata(member.data.join("member/snap/db"))?.len();

@@ -18,13 +18,17 @@ pub struct Resource {
     pub initial_objects: usize,
     /// Random bytes, so that a compressing file system gains nothing.
     value: Vec<u8>,
+    /// A linearizable get of the prefix itself. No such key exists, so the response has only the revision.
+    pub revision_read: Vec<u8>,
 }
 
 impl Resource {
     pub fn new(name: &str, initial_objects: usize, value_bytes: usize) -> Resource {
         let mut numbers = Xorshift::default();
         let value = (0..value_bytes).map(|_| numbers.below(256) as u8).collect();
-        Resource { prefix: format!("/registry/{name}"), initial_objects, value }
+        let prefix = format!("/registry/{name}");
+        let read = pb::RangeRequest { key: prefix.clone().into(), limit: 1, ..Default::default() };
+        Resource { prefix, initial_objects, value, revision_read: read.encode_to_vec() }
     }
 
     pub fn value_bytes(&self) -> usize {
@@ -39,27 +43,20 @@ impl Resource {
         (format!("{}/", self.prefix).into(), format!("{}0", self.prefix).into())
     }
 
-    pub fn get(&self, object: usize) -> Vec<u8> {
-        pb::RangeRequest { key: self.key(object), ..Default::default() }.encode_to_vec()
-    }
-
-    /// A transaction that puts the object if it was last modified at `revision` (0 to create it), and else gets it.
+    /// A transaction that puts the object if it was last modified at `revision` (0 to create it).
     pub fn write(&self, object: usize, revision: u64, lease: i64, due: Duration) -> Vec<u8> {
         let key = self.key(object);
-        let compare = pb::Compare {
-            result: compare::CompareResult::Equal as i32,
-            target: compare::CompareTarget::Mod as i32,
-            key: key.clone(),
-            target_union: Some(compare::TargetUnion::ModRevision(revision as i64)),
-            ..Default::default()
-        };
         let time = (due.as_millis() as u64).to_le_bytes();
         let value = [&time, &self.value[time.len()..]].concat().into();
-        let put =
-            Request::RequestPut(pb::PutRequest { key: key.clone(), value, lease, ..Default::default() });
-        let get = Request::RequestRange(pb::RangeRequest { key, ..Default::default() });
-        let [success, failure] = [put, get].map(|request| vec![pb::RequestOp { request: Some(request) }]);
-        pb::TxnRequest { compare: vec![compare], success, failure }.encode_to_vec()
+        let put = pb::PutRequest { key: key.clone(), value, lease, ..Default::default() };
+        transaction(key, revision, Request::RequestPut(put))
+    }
+
+    /// A transaction that deletes the object if it was last modified at `revision`.
+    pub fn delete(&self, object: usize, revision: u64) -> Vec<u8> {
+        let key = self.key(object);
+        let delete = pb::DeleteRangeRequest { key: key.clone(), ..Default::default() };
+        transaction(key, revision, Request::RequestDeleteRange(delete))
     }
 
     pub fn list(&self) -> Vec<u8> {
@@ -74,13 +71,30 @@ impl Resource {
             key,
             range_end,
             start_revision: revision as i64 + 1,
-            prev_kv: true,
             progress_notify: true,
             ..Default::default()
         };
         pb::WatchRequest { request_union: Some(watch_request::RequestUnion::CreateRequest(create)) }
             .encode_to_vec()
     }
+}
+
+/// The transaction has no failure branch: after a conflict, an API server reads the object from its cache.
+fn transaction(key: Bytes, revision: u64, request: Request) -> Vec<u8> {
+    let compare = pb::Compare {
+        result: compare::CompareResult::Equal as i32,
+        target: compare::CompareTarget::Mod as i32,
+        key,
+        target_union: Some(compare::TargetUnion::ModRevision(revision as i64)),
+        ..Default::default()
+    };
+    let success = vec![pb::RequestOp { request: Some(request) }];
+    pb::TxnRequest { compare: vec![compare], success, failure: Vec::new() }.encode_to_vec()
+}
+
+pub fn progress_request() -> Vec<u8> {
+    let request = watch_request::RequestUnion::ProgressRequest(pb::WatchProgressRequest::default());
+    pb::WatchRequest { request_union: Some(request) }.encode_to_vec()
 }
 
 /// The number of the object with this key.

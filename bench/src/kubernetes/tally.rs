@@ -1,5 +1,6 @@
 //! The latencies and faults that the API servers observe.
 
+use super::gets::Get;
 use super::model::Kind;
 use super::slow::{self, Period};
 use crate::histogram::Histogram;
@@ -22,22 +23,30 @@ macro_rules! labels {
     };
 }
 
-/// The labels of the [`QUANTILES`] for each [`Kind`], and then for all writes and for watch events.
-const LABELS: [[&str; 4]; 8] = labels!(
+/// The labels of the [`QUANTILES`] for each [`Kind`], and then for the indexes below.
+const LABELS: [[&str; 4]; 11] = labels!(
     "lease update",
     "node status",
     "pod status",
     "new pod",
+    "pod deletion",
     "event",
     "get",
+    "revision read",
+    "get with all waits",
     "any write",
     "write to watcher"
 );
-const ANY_WRITE: usize = 6;
+const REVISION_READ: usize = 7;
+const WHOLE_GET: usize = 8;
+const ANY_WRITE: usize = 9;
+const WATCH_EVENT: usize = 10;
 
 #[derive(Debug, Default)]
 pub struct Tally {
     latencies: [Histogram; LABELS.len()],
+    /// The latencies of writes and of gets since [`Tally::take_recent_p99_ms`].
+    recent: [Histogram; 2],
     writes: u64,
     /// The writes that succeeded within [`slow::LIMIT`].
     fast_writes: u64,
@@ -46,10 +55,12 @@ pub struct Tally {
     /// When the last call ended that took [`slow::LIMIT`] or more.
     last_slow: Duration,
     gets: u64,
+    fast_gets: u64,
     events: u64,
     pub compactions: u64,
+    pub progress_requests: u64,
     pub progress_notifications: u64,
-    /// Errors, failed comparisons, and gets without the value.
+    /// Errors, failed comparisons, and gets that read an outdated revision or timed out.
     pub failures: u64,
     unanswered: u64,
     pub watch_faults: u64,
@@ -60,17 +71,30 @@ impl Tally {
         Tally { slow_writes: vec![Vec::new(); members], ..Tally::default() }
     }
 
-    /// Records a call from its scheduled time to its response.
-    pub fn record_call(&mut self, kind: Kind, member: usize, period: Period, succeeded: bool) {
-        let took = period.end - period.start;
+    fn record(&mut self, kind: Kind, took: Duration, now: Duration, succeeded: bool) {
         self.count(kind);
         self.latencies[kind as usize].record(took, 1);
-        self.latencies[ANY_WRITE].record(took, u64::from(kind != Kind::Get));
+        self.recent[usize::from(kind == Kind::Get)].record(took, 1);
         self.failures += u64::from(!succeeded);
         if took >= slow::LIMIT {
-            self.last_slow = period.end;
+            self.last_slow = now;
         }
-        if kind == Kind::Get || !succeeded {
+    }
+
+    pub fn record_get(&mut self, get: &Get, now: Duration, succeeded: bool) {
+        let took = get.latency(now);
+        self.record(Kind::Get, took, now, succeeded);
+        self.latencies[REVISION_READ].record(get.read.end - get.read.start, 1);
+        self.latencies[WHOLE_GET].record(now - get.read.start, 1);
+        self.fast_gets += u64::from(succeeded && took < slow::LIMIT);
+    }
+
+    /// Records a write from its scheduled time to its response.
+    pub fn record_write(&mut self, kind: Kind, member: usize, period: Period, succeeded: bool) {
+        let took = period.end - period.start;
+        self.record(kind, took, period.end, succeeded);
+        self.latencies[ANY_WRITE].record(took, 1);
+        if !succeeded {
             return;
         }
         if took < slow::LIMIT {
@@ -92,7 +116,7 @@ impl Tally {
 
     pub fn record_event(&mut self, delay: Duration) {
         self.events += 1;
-        self.latencies[LABELS.len() - 1].record(delay, 1);
+        self.latencies[WATCH_EVENT].record(delay, 1);
     }
 
     /// For all writes, and for gets.
@@ -100,9 +124,14 @@ impl Tally {
         [ANY_WRITE, Kind::Get as usize].map(|index| self.latencies[index].quantile_us(0.99) / 1e3)
     }
 
-    /// The writes that were slow, have failed or got no response.
-    pub fn late_writes(&self) -> u64 {
-        self.writes - self.fast_writes
+    /// Like [`Tally::p99_ms`], for the time since this was last called.
+    pub fn take_recent_p99_ms(&mut self) -> [f64; 2] {
+        std::mem::take(&mut self.recent).map(|latency| latency.quantile_us(0.99) / 1e3)
+    }
+
+    /// The writes and the gets that were slow, have failed or got no response.
+    pub fn late(&self) -> [u64; 2] {
+        [self.writes - self.fast_writes, self.gets - self.fast_gets]
     }
 
     pub fn answered(&self) -> u64 {
@@ -115,14 +144,16 @@ impl Tally {
 
     /// `explained` is the number of slow writes that mostly waited for the log's sync.
     pub fn figures(&self, explained: u64) -> Figures {
-        let slow = self.late_writes();
+        let [slow, slow_gets] = self.late();
         let counts = [
             ("writes", self.writes),
             ("  not done in 100 ms", slow),
             ("    over half in the log's sync", explained),
             ("    unexplained", slow - explained),
             ("gets", self.gets),
-            ("watch events", self.events),
+            ("  not served in 100 ms", slow_gets),
+            ("watch events of puts", self.events),
+            ("progress requests", self.progress_requests),
             ("progress notifications", self.progress_notifications),
             ("compactions", self.compactions),
             ("failed calls", self.failures),
@@ -149,11 +180,8 @@ impl Tally {
 
 impl fmt::Display for Tally {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Tally { writes, fast_writes, gets, failures, .. } = *self;
-        let (percent, slow) = (100.0 * fast_writes as f64 / writes.max(1) as f64, writes - fast_writes);
-        write!(
-            f,
-            "{writes} writes, {percent:.4} % under 100 ms ({slow} not), {gets} gets, {failures} failures"
-        )
+        let Tally { writes, gets, failures, .. } = *self;
+        let [late_writes, late_gets] = self.late();
+        write!(f, "{writes} writes ({late_writes} late), {gets} gets ({late_gets} late), {failures} failures")
     }
 }

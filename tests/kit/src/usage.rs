@@ -1,10 +1,13 @@
-//! Reads from /proc what a process uses. Sizes are in bytes.
+//! Reads from /proc what a process uses, and from /sys what a block device writes. Sizes are in bytes.
 
 use crate::{Error, Result, error::About};
-use std::{fs, time::Duration};
+use nix::sys::stat::{major, minor};
+use std::{collections::BTreeSet, fs, os::unix::fs::MetadataExt, path::Path, time::Duration};
 
 /// Linux gives utime and stime to user space in units of 1/100 s (USER_HZ), whatever the kernel's own tick.
 const TICK: Duration = Duration::from_millis(10);
+/// Linux counts a block device's sectors in this unit, whatever their real size.
+const SECTOR_BYTES: u64 = 512;
 /// The state LISTEN in /proc/net/tcp.
 const LISTEN: &str = "0A";
 
@@ -46,9 +49,22 @@ pub fn threads(pid: u32) -> Result<u64> {
     figure(pid, "status", "Threads:")
 }
 
-/// The bytes written to the storage layer.
+/// The bytes that all processes have written to the block devices of `paths`. Each device counts once. Fails for a file
+/// system that reports no block device, such as tmpfs, overlayfs or btrfs.
+pub fn device_written<'a>(paths: impl Iterator<Item = &'a Path>) -> Result<u64> {
+    let devices = paths.map(|path| fs::metadata(path).map(|found| found.dev()).about(path.display()));
+    let mut sectors = 0;
+    for device in devices.collect::<Result<BTreeSet<u64>>>()? {
+        let path = format!("/sys/dev/block/{}:{}/stat", major(device), minor(device));
+        let stat = fs::read_to_string(&path).about(&path)?;
+        sectors += stat.split_whitespace().nth(6).unwrap_or_default().parse::<u64>().about(&path)?;
+    }
+    Ok(sectors * SECTOR_BYTES)
+}
+
+/// The bytes that the process has passed to `write` and its variants. For the load on a disk, use [`device_written`].
 pub fn written(pid: u32) -> Result<u64> {
-    figure(pid, "io", "write_bytes:")
+    figure(pid, "io", "wchar:")
 }
 
 /// The bytes that system calls have read, also from the kernel's cache. Mapped files do not count.
