@@ -10,6 +10,7 @@ mod driver;
 mod headers;
 mod held;
 mod histogram;
+mod hosts;
 mod kubernetes;
 mod large;
 mod load;
@@ -40,6 +41,7 @@ bench --ours ETCD --go ETCD [options]   compares two servers
 bench --one ETCD [options]              runs one alone, e.g. beside a profiler (its process ID is printed)
 bench kubernetes ...                    either form, with the load of Kubernetes API servers in place of --loads
 bench capacity ...                      either form: finds the highest rates of that load that three members hold
+bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
   --loads A,B,...   NAME-CONNECTIONS-CLIENTS with NAME one of
                       put   8-byte keys, 256-byte values     get   linearizable   sget  serializable
@@ -120,6 +122,9 @@ struct Arguments {
 }
 
 fn main() -> ExitCode {
+    if std::env::args().nth(1).as_deref() == Some("hosts") {
+        return hosts::main(std::env::args().skip(2));
+    }
     let arguments = match parse(std::env::args().skip(1)) {
         Ok(Some(arguments)) => arguments,
         Ok(None) => {

@@ -24,6 +24,7 @@ pub const PATHS: &[&str] = &[
     "/etcdserverpb.Auth/AuthEnable",
     "/etcdserverpb.KV/RangeStream",
     "/etcdserverpb.Maintenance/HashKV",
+    "/etcdserverpb.Lease/LeaseTimeToLive",
 ];
 
 pub mod path {
@@ -43,6 +44,7 @@ pub mod path {
     pub const AUTH_ENABLE: usize = 13;
     pub const RANGE_STREAM: usize = 14;
     pub const HASH_KV: usize = 15;
+    pub const LEASE_TIME_TO_LIVE: usize = 16;
 }
 
 pub const VALUE_BYTES: usize = 256;
