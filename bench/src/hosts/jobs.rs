@@ -46,13 +46,11 @@ pub fn during_jobs(site: &Site) -> io::Result<Vec<Figure>> {
 
 pub fn during_scrub(site: &Site) -> io::Result<Vec<Figure>> {
     let (volume, mut member) = site.aged_member(site.server)?;
-    storage::settle(site, &volume, &mut member)?;
     if site.server.is_ours {
-        member.stop()?;
         // With so short an interval, the scrub always runs as fast as it allows itself.
         member.flags.push("--quorate-scrub-interval=2s".into());
-        calls::start(&mut member)?;
     }
+    storage::settle(site, &volume, &mut member)?;
     site.wait_for_others();
     let before = volume.counters().read_bytes;
     let latencies = puts(site, &member, |time| time >= LONG_WINDOW)?;

@@ -11,7 +11,7 @@ use proto::etcdserverpb::{self as pb, request_op};
 use std::{io, thread, time::Duration};
 
 const WEAR_WINDOW: Duration = Duration::from_secs(20);
-/// A member's work after a start is over when it has not used its volume for this long.
+/// A member's work after a start is over when it has not written to its volume for this long.
 const QUIET: Duration = Duration::from_secs(2);
 const RESTARTS: usize = 6;
 
@@ -33,9 +33,11 @@ fn time_start(site: &Site, name: &str, (volume, mut member): (Volume, Member)) -
 pub fn settle(site: &Site, volume: &Volume, member: &mut Member) -> io::Result<()> {
     calls::start(member)?;
     wait::until(|| {
-        let before = volume.counters().operations;
+        let before = volume.counters().written_bytes;
         thread::sleep(QUIET);
-        (volume.counters().operations == before).then_some(()).ok_or("an idle member keeps using its volume")
+        (volume.counters().written_bytes == before)
+            .then_some(())
+            .ok_or("an idle member keeps writing to its volume")
     })?;
     volume.set_caps(site.host.caps);
     Ok(())
