@@ -201,6 +201,8 @@ impl Generator {
             self.objects.push((0..resource.initial_objects).map(listed).collect());
         }
         self.revision = self.watchers[0].revision;
+        // Before the first write, the members send nothing that would end a turn.
+        self.driver.start_ticks()?;
         Ok(())
     }
 
