@@ -58,7 +58,7 @@ pub fn alone(load: &str, runs: &[Figures]) -> String {
     let mut text = format!("\n{load}\n");
     for (index, figure) in runs[0].iter().enumerate() {
         let values: Vec<f64> = runs.iter().map(|run| run[index].value).collect();
-        let (low, high) = values.iter().fold((f64::MAX, f64::MIN), |(l, h), v| (l.min(*v), h.max(*v)));
+        let (low, high) = values.iter().fold((f64::NAN, f64::NAN), |(l, h), v| (l.min(*v), h.max(*v)));
         let _ = writeln!(
             text,
             "  {:<36}{:>12}   {} to {}",
