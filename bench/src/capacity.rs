@@ -15,6 +15,9 @@ use std::{fs, io, path::PathBuf, time::Duration};
 
 /// A step holds if 99 % of its writes, and of its gets, take less than this many milliseconds.
 const LIMIT_MS: f64 = 100.0;
+/// After a confirmation whose 99th percentile is above this, the next one skips [`SKIPPED_RUNGS`].
+const FAR_MS: f64 = 500.0;
+const SKIPPED_RUNGS: usize = 2;
 /// The ladder has this many rungs for each factor of ten, so each is 12 % above the last.
 const RUNGS_PER_DECADE: f64 = 20.0;
 /// The rungs of the rates 0.05, 1 and 100.
@@ -64,20 +67,22 @@ impl Plan {
         }
         let (name, first) = (&server.name, server.first_rate.unwrap_or(1.0));
         let length = self.confirmation.unwrap_or(self.step);
-        let mut cluster = Cluster::fill(setup, &self.model.for_confirmation(first, length), length, false)?;
+        let mut cluster = Cluster::fill(setup, &self.model.for_confirmation(first), length, false)?;
         let mut held =
             if self.searches == 0 { Some(first) } else { self.search(&mut cluster, server, results)? };
         let searched = if self.searches == 0 { f64::NAN } else { held.unwrap_or_default() };
         if self.confirmation.is_some() {
-            for rate in held.take().into_iter().flat_map(downwards) {
-                let (holds, outcome) =
-                    run(&mut cluster, name, &self.model.for_confirmation(rate, length), length)?;
+            let mut rates = held.take().into_iter().flat_map(downwards);
+            let mut skipped = 0;
+            while let Some(rate) = rates.nth(skipped) {
+                let (holds, outcome) = run(&mut cluster, name, &self.model.for_confirmation(rate), length)?;
                 held = holds.then_some(rate);
                 results.entry(name.clone()).or_default().confirmed = held;
                 if holds {
                     println!("{}", report::alone(&format!("{name} at rate {rate}"), &[outcome.figures]));
                     break;
                 }
+                skipped = if outcome.p99_ms.iter().any(|ms| *ms > FAR_MS) { SKIPPED_RUNGS } else { 0 };
                 cluster.compact_history()?;
             }
             self.save(results)?;
@@ -106,6 +111,7 @@ impl Plan {
                 let [writes, gets] = outcome.p99_ms;
                 results.entry(server.name.clone()).or_default().steps.push((model.rate, writes.max(gets)));
                 self.save(results)?;
+                cluster.compact_history()?;
                 Ok(holds)
             })?;
             found.push(last);

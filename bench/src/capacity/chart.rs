@@ -45,7 +45,7 @@ pub fn draw(servers: &Results, calls: f64) -> String {
         30.0,
         "start",
         "#172030",
-        "99th percentile of writes or of gets, whichever is longer, in short steps. Dotted: the rate that lasts",
+        "99th percentile of writes or gets, in short steps without compactions. Dotted: the rate that lasts with them",
     );
     let axis = format!("Factor for all rates (1× is {} calls a second)", grouped(calls.round() as u64));
     svg += &text(400.0, 376.0, "middle", grey, &axis);

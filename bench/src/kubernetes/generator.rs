@@ -219,7 +219,8 @@ impl Generator {
         };
         self.schedules = model.flows().into_iter().map(schedule).collect();
         let interval = model.compaction_interval;
-        self.compactor = Compactor { interval, due: interval, revision: self.revision, in_flight: 0 };
+        let due = model.first_compaction.unwrap_or(interval);
+        self.compactor = Compactor { interval, due, revision: self.revision, in_flight: 0 };
         self.gets = self.watchers.iter().map(|_| WaitingGets::default()).collect();
         self.watchers.iter_mut().for_each(|watcher| watcher.digest = Digest::default());
         self.digests.fill(Digest::default());

@@ -36,6 +36,8 @@ pub struct Model {
     node_bytes: usize,
     pod_bytes: usize,
     pub compaction_interval: Duration,
+    /// The time of the first compaction, if that is not one interval.
+    pub first_compaction: Option<Duration>,
     /// From this time on, all rates are divided by [`FALL`].
     pub fall: Duration,
     /// From this time on, the run ends as soon as it is certain to miss the limit for its 99th percentiles, or has a fault.
@@ -77,6 +79,7 @@ impl Default for Model {
             node_bytes: 55_000,
             pod_bytes: 10_000,
             compaction_interval: Duration::from_secs(300),
+            first_compaction: None,
             fall: Duration::MAX,
             gives_up_from: None,
         }
@@ -101,14 +104,17 @@ impl Model {
         Model { pods: model.nodes * PODS_PER_NODE_MAX, node_bytes: 10_000, ..model }
     }
 
-    /// One compaction falls into a step of `length`, and removes the history of the step before.
+    /// A step of `length` has no compaction, since one would take a far larger share of it than of a cluster's time.
     pub fn for_step(&self, rate: f64, length: Duration) -> Model {
-        Model { rate, compaction_interval: length / 2, gives_up_from: Some(length), ..*self }
+        Model { rate, first_compaction: Some(Duration::MAX), gives_up_from: Some(length), ..*self }
     }
 
-    /// Nine compactions fall into a confirmation of `length`.
-    pub fn for_confirmation(&self, rate: f64, length: Duration) -> Model {
-        Model { rate, compaction_interval: length / 10, gives_up_from: Some(Duration::ZERO), ..*self }
+    /// Compactions grow more frequent with the other calls, so the history keeps its size. The first comes early, so that
+    /// a run that they spoil ends soon.
+    pub fn for_confirmation(&self, rate: f64) -> Model {
+        let compaction_interval = self.compaction_interval.div_f64(rate.max(1.0));
+        let first_compaction = Some(compaction_interval / 60);
+        Model { rate, compaction_interval, first_compaction, gives_up_from: Some(Duration::ZERO), ..*self }
     }
 
     /// The writes and the gets in each second.
