@@ -102,7 +102,7 @@ impl Commit {
         if self.all_cached {
             return Ok(None);
         }
-        match self.lookup(&self.page(self.meta.root)?, name)? {
+        match self.lookup(&self.page(self.meta.root)?, name, Keep::Yes)? {
             Some((page, element)) if element.is_bucket() => Ok(Some(self.open_bucket(&page, element, None)?)),
             _ => Ok(None),
         }
@@ -129,16 +129,17 @@ impl Commit {
     }
 
     /// Finds `key` in the tree whose root page is `top`. Returns the leaf and the key's element in it.
-    pub fn lookup(&self, top: &Page, key: &[u8]) -> Result<Option<(Page, Element)>> {
+    pub fn lookup(&self, top: &Page, key: &[u8], keep: Keep) -> Result<Option<(Page, Element)>> {
+        let child = |page: &Page| self.file.page(page.child(page.child_for(key)).1, &self.meta, keep);
         if top.is_leaf() {
             return Ok(find_in_leaf(top, key).map(|element| (top.clone(), element)));
         }
-        let mut page = self.page(top.child(top.child_for(key)).1)?;
+        let mut page = child(top)?;
         for _ in 1..DEPTH_MAX {
             if page.is_leaf() {
                 return Ok(find_in_leaf(&page, key).map(|element| (page, element)));
             }
-            page = self.page(page.child(page.child_for(key)).1)?;
+            page = child(&page)?;
         }
         Err(corrupt(self.meta.root, Flaw::TooDeep))
     }

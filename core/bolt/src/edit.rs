@@ -8,7 +8,7 @@ use self::node::{Branch, Child, Item, Leaf, Node, Sources};
 use crate::{
     Error, Result,
     commit::Commit,
-    file::{LARGE_BYTES, corrupt},
+    file::{Keep, LARGE_BYTES, corrupt},
     flaw::Flaw,
     freelist::Extent,
     page::{KEY_MAX, Page, VALUE_MAX},
@@ -184,7 +184,7 @@ impl Edit {
         loop {
             match node {
                 Node::Page(id) => {
-                    let found = self.base.lookup(&self.base.page(*id)?, key)?;
+                    let found = self.base.lookup(&self.base.page(*id)?, key, Keep::Yes)?;
                     return Ok(found
                         .map(|(page, element)| (page.bytes().slice(element.value()), element.is_bucket())));
                 }
@@ -206,7 +206,9 @@ impl Edit {
             match node {
                 Node::Page(id) => {
                     let page = self.base.page_once(*id)?;
-                    if !may_delete(self.base.lookup(&page, key)?.map(|(_, element)| element.is_bucket()))? {
+                    if !may_delete(
+                        self.base.lookup(&page, key, Keep::Yes)?.map(|(_, element)| element.is_bucket()),
+                    )? {
                         break;
                     }
                     (*node, was_found) = (self.replace(*id, &page), true);

@@ -23,6 +23,8 @@ const WITHOUT_WAITING_BYTES_MAX: usize = 128 << 10;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Keep {
     Yes,
+    /// The page is cached, and the kernel loads its surroundings.
+    InPass,
     /// The page is not cached, and the kernel loads its surroundings. This suits walks over the whole file.
     No,
 }
@@ -56,14 +58,14 @@ impl PagedFile {
             return Ok(page);
         }
         let page = self.read_page(id, meta, |bytes, len| {
-            if keep == Keep::No {
+            if keep != Keep::Yes {
                 self.expect(id, len);
             }
             let skip = bytes.len();
             bytes.resize(len, 0);
             self.read_exact(&mut bytes[skip..], id, skip)
         })?;
-        if keep == Keep::Yes {
+        if keep != Keep::No {
             self.cache.insert_read(id, &page);
         }
         Ok(page)

@@ -7,6 +7,7 @@ pub mod scrub;
 use crate::{
     Error, Image, Result, check,
     commit::{Bucket, Commit, Seek, Walk, try_lookup},
+    file::Keep,
     page::{Element, Page},
     runs::Sweep,
 };
@@ -23,10 +24,19 @@ impl ReadTx {
     /// Looks up a key in a bucket. The returned value keeps its whole page in memory, so copy a value that is kept for
     /// long.
     pub fn get(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
+        self.find(bucket, key, Keep::Yes)
+    }
+
+    /// Like [`ReadTx::get`], for one of many lookups all over the file. See [`ReadTx::begin_pass`].
+    pub fn get_in_pass(&self, bucket: &[u8], key: &[u8]) -> Result<Option<Bytes>> {
+        self.find(bucket, key, Keep::InPass)
+    }
+
+    fn find(&self, bucket: &[u8], key: &[u8], keep: Keep) -> Result<Option<Bytes>> {
         let found = match self.commit.cached(bucket) {
-            Some(bucket) => self.commit.lookup(&bucket.page, key)?,
+            Some(bucket) => self.commit.lookup(&bucket.page, key, keep)?,
             None => match self.commit.bucket(bucket)? {
-                Some(bucket) => self.commit.lookup(&bucket.page, key)?,
+                Some(bucket) => self.commit.lookup(&bucket.page, key, keep)?,
                 None => None,
             },
         };
@@ -61,8 +71,8 @@ impl ReadTx {
         )
     }
 
-    /// Announces that cursors are going to read much of the file, which may have left the kernel's cache. It is then
-    /// loaded in large pieces. Call this once for a job, and not for each of its slices.
+    /// Announces that a job is going to read much of the file, which may have left the kernel's cache. It is then
+    /// loaded in large pieces. Call this once, and not for each of its slices.
     pub fn begin_pass(&self) {
         self.commit.file.read_ahead.begin_pass();
     }

@@ -264,6 +264,11 @@ fn each_reading_of_the_whole_file_loads_each_piece_once() {
     reader.begin_pass();
     content(&reader);
     assert_eq!(loaded(), pieces, "cursors");
+    reader.begin_pass();
+    (0..1000).for_each(|number| _ = reader.get(b"key", &key(number)).unwrap());
+    assert_eq!(loaded(), [], "the gets of clients");
+    (0..1000).for_each(|number| _ = reader.get_in_pass(b"key", &key(number)).unwrap());
+    assert_eq!(loaded(), pieces, "a compaction");
 }
 
 #[test]

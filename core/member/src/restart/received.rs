@@ -24,6 +24,8 @@ pub fn check_received(
     let expected = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
     let mut rows = Indexer::new(options.spawn_thread);
     let add = &mut |key: &[u8], value: &[u8]| rows.add(key, value);
+    // The receiver syncs the file.
+    let bolt = bolt::Options { no_sync: true, ..bolt };
     let read_tx = bolt::Store::open_reading(disk.clone(), path, bolt, Bucket::Key.name(), add)?.reader();
     let buckets = read_tx.buckets()?;
     if let Some(missing) = Bucket::ALL.iter().find(|bucket| !buckets.iter().any(|name| name == bucket.name()))

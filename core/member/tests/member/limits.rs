@@ -112,14 +112,18 @@ fn a_corrupt_member_is_named_in_an_alarm() {
     assert!(matches!(world.call(Payload::Put(&put)), Err(Reject::Corrupt)));
 }
 
-/// The test revokes a lease because that deletes a backend row. Deleting a key would only add a tombstone row.
 #[test]
-fn a_deleted_row_is_committed_at_once_if_nothing_else_is() {
+fn the_end_of_an_alarm_is_committed_at_once_and_that_of_a_lease_is_not() {
     let an_hour = |settings: &mut super::Settings| settings.batch_interval_ms = Some(3_600_000);
     let mut world = World::open_with(Arc::new(SimDisk::new()), 0, bolt::Options::default(), an_hour).unwrap();
     world.until(|w| w.notices.contains(&Notice::Published));
     world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 9, ttl: 60 })).unwrap();
-    assert!(world.member.state().buffer_pending() > 0);
     world.call(Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id: 9 })).unwrap();
+    for action in [pb::alarm_request::AlarmAction::Activate, pb::alarm_request::AlarmAction::Deactivate] {
+        assert!(world.member.state().buffer_pending() > 0);
+        let alarm =
+            pb::AlarmRequest { action: action as i32, member_id: 1, alarm: pb::AlarmType::Nospace as i32 };
+        world.call(Payload::Alarm(&alarm)).unwrap();
+    }
     assert_eq!(world.member.state().buffer_pending(), 0);
 }

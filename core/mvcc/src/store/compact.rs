@@ -31,6 +31,9 @@ pub const HASHED_BYTES_MAX: u64 = 64 << 20;
 const WALK_REMOVED_MAX: usize = 1000;
 /// Approximate maximum bytes of rows that one [`CompactionRead`] reads.
 const WALK_BYTES_MAX: usize = 2 << 20;
+/// A compaction reads the file in large pieces if it removes a row for every so many bytes. With fewer rows, most of each
+/// piece would be read in vain.
+const DENSE_BYTES_PER_ROW: u64 = 64 << 10;
 /// Default number of rows deleted between two pauses. `--compaction-batch-limit` overrides it.
 const BATCH_ROWS: usize = 1000;
 
@@ -199,6 +202,7 @@ impl Mvcc {
         let (dropped, is_hashed) =
             (walk.dropped, buffer.read_tx().size_in_use() <= self.compactor.hashed_bytes_max);
         let hasher = is_hashed.then(|| RowHasher::new(job.previous, job.revision, !dropped.has_survivor));
+        buffer.read_tx().begin_pass();
         let walk = RowWalk { dropped, hasher, next: Revision::default(), removed: 0, removed_since_pause: 0 };
         (Phase::Rows(walk), CompactionStep::Again)
     }
@@ -295,11 +299,13 @@ impl CompactionRead {
 
     /// Leaves the rows' pages in the cache, where the committer finds them. Returns true after the last row.
     fn load_dropped(&mut self) -> Result<bool, Error> {
+        let is_dense = self.walk.dropped.count * DENSE_BYTES_PER_ROW >= self.read_tx.size();
+        let get = if is_dense { ReadTx::get_in_pass } else { ReadTx::get };
         let mut bytes = 0;
         while self.has_room(bytes) {
             let Some(row) = self.walk.dropped.pop_if(|_| true) else { return Ok(true) };
             let key = Bytes::copy_from_slice(row.encode(&mut [0; TOMBSTONE_BYTES]));
-            if let Some(value) = self.read_tx.get(Bucket::Key.name(), &key)? {
+            if let Some(value) = get(&self.read_tx, Bucket::Key.name(), &key)? {
                 bytes += key.len() + value.len();
                 self.removed.push(key);
             }
@@ -309,9 +315,6 @@ impl CompactionRead {
 
     /// Returns true after the last row up to the revision.
     fn walk_all(&mut self, hasher: &mut RowHasher) -> Result<bool, Error> {
-        if self.walk.next == Revision::default() {
-            self.read_tx.begin_pass();
-        }
         let mut cursor = self.read_tx.cursor(Bucket::Key.name())?;
         cursor.seek(&self.walk.next.row_key())?;
         let mut bytes = 0;

@@ -28,12 +28,15 @@ pub(crate) struct Dropped {
     sorted: (i64, Vec<Row>),
     /// True if the index has kept any version up to the compaction's revision.
     pub has_survivor: bool,
+    /// The number of rows that have been filed.
+    pub count: u64,
 }
 
 impl Dropped {
     pub fn add(&mut self, row: RowKey) {
         let (offset, sub) = (row.main % GROUP_REVISIONS, super::sub(row.into()));
         let group = self.groups.entry(row.main - offset).or_default();
+        self.count += 1;
         group.push(Row { offset: offset as u16, sub, tombstone: row.tombstone });
     }
 

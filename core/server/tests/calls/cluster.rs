@@ -59,6 +59,8 @@ pub struct Cluster {
     pub follower_is_cut_off: bool,
     /// Raft messages to [`LEADER`] are lost.
     pub leader_is_cut_off: bool,
+    /// If true, requests to the peer port of [`LEADER`] get no response.
+    pub leader_ignores_requests: bool,
     /// The messages that each call has received.
     pub messages: HashMap<CallId, Vec<Vec<u8>>>,
     /// The data of the entry that was replicated last.
@@ -154,6 +156,9 @@ impl Cluster {
             Output::Request(request) => {
                 let to =
                     NAMES.iter().position(|name| request.urls[0].contains(&format!("//{name}."))).unwrap();
+                if self.leader_ignores_requests && to == LEADER {
+                    return;
+                }
                 let id = RequestId(self.peer_requests.len() as u64);
                 self.peer_requests.push((from, request.token));
                 let (method, path, body) = (request.method.into(), request.path, request.body);

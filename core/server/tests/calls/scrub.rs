@@ -122,8 +122,8 @@ fn damage_is_found_by_the_next_whole_pass_whenever_it_happens() {
 #[test]
 fn a_pass_is_spread_over_half_of_the_interval() {
     let mut process = Process::start(SCRUB, None);
-    process.run(INTERVAL_MS + INTERVAL_MS / 20).unwrap();
-    assert!(process.server.upkeep().scrub_age_ms() > INTERVAL_MS / 2, "the second pass has not ended");
+    process.run(INTERVAL_MS / 2 + INTERVAL_MS / 20).unwrap();
+    assert!(process.server.upkeep().scrub_age_ms() > INTERVAL_MS / 2, "the pass has not ended");
     process.run(INTERVAL_MS / 2).unwrap();
     assert!(process.server.upkeep().scrub_age_ms() < INTERVAL_MS / 2);
 }
@@ -131,7 +131,7 @@ fn a_pass_is_spread_over_half_of_the_interval() {
 #[test]
 fn a_pass_goes_on_in_a_defragmented_file() {
     let mut process = Process::start(SCRUB, None);
-    process.run(INTERVAL_MS + INTERVAL_MS / 20).unwrap();
+    process.run(INTERVAL_MS / 2 + INTERVAL_MS / 20).unwrap();
     process.driver.execute(Output::Defragment { requested: false, read_tx: process.read_tx() });
     process.run(HEARTBEAT_MS).unwrap();
     process.damage();

@@ -222,6 +222,8 @@ fn advance(cx: &mut Context, key: usize, reading: &mut Reading) -> Step {
             Step::Failed(explain_refusal(cx, reading.peer, head, text))
         }
         StreamState::Open { body, frames, .. } => {
+            // Growing for each chunk would copy the earlier ones again.
+            frames.reserve(input.len());
             if let Err(error) = body.advance(input, frames) {
                 return Step::Closed(CloseReason::Error(error.to_string()));
             }

@@ -33,6 +33,7 @@ use std::{
         atomic::AtomicBool,
         mpsc::{SyncSender, sync_channel},
     },
+    thread,
     time::{Duration, Instant},
 };
 
@@ -287,10 +288,10 @@ fn save(
 ) -> Result<(u64, Duration), String> {
     let (mut file, temporary) = create(directory).map_err(failed("create a file in", directory))?;
     let saved = copy(incoming, &mut file, &temporary).and_then(|bytes| {
-        check(&temporary)?;
+        let syncing = check_and_sync(&file, &temporary, check)?;
         let name = saved_path(directory, index);
         let start = Instant::now();
-        publish(&file, &temporary, &name)?;
+        publish(&temporary, &name)?;
         // Sync even if the file existed: an earlier attempt may have ended before this sync.
         sync_directory(directory).map_err(|error| error_text(&error)).inspect_err(|error| {
             log::warn!(
@@ -299,7 +300,7 @@ fn save(
             );
         })?;
         log::info!(path:% = name.display(), bytes = bytes, size = size_text(bytes); "saved database snapshot to disk");
-        Ok((bytes, start.elapsed()))
+        Ok((bytes, syncing + start.elapsed()))
     });
     if saved.is_err()
         && let Err(error) = fs::remove_file(&temporary)
@@ -335,8 +336,22 @@ fn copy(incoming: &mut BodyReader, file: &mut File, path: &Path) -> Result<u64, 
     }
 }
 
-fn publish(file: &File, temporary: &Path, name: &Path) -> Result<(), String> {
-    file.sync_all().map_err(failed("sync", temporary))?;
+/// The check needs the processor and the sync the disk, so they run together. Returns the time that the sync took.
+fn check_and_sync(
+    file: &File,
+    path: &Path,
+    check: impl FnOnce(&Path) -> Result<(), String>,
+) -> Result<Duration, String> {
+    let start = Instant::now();
+    let sync = || file.sync_all().map(|()| start.elapsed());
+    thread::scope(|scope| {
+        let syncing = thread::Builder::new().name("peer-snap-sync".into()).spawn_scoped(scope, sync);
+        check(path)?;
+        syncing.and_then(|thread| thread.join().expect("a sync does not panic")).map_err(failed("sync", path))
+    })
+}
+
+fn publish(temporary: &Path, name: &Path) -> Result<(), String> {
     if name.exists() {
         return fs::remove_file(temporary).map_err(failed("remove", temporary));
     }
