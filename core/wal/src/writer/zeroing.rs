@@ -5,13 +5,15 @@
 //! a piece of zeroes, in the same sync. The space reads as zeroes either way, so a crash can tear nothing here.
 
 use disk::{File, PIECE_BYTES};
-use std::{io, ops::Range};
+use std::{io, ops::Range, sync::LazyLock};
 
 /// The usual size of a page of the kernel's page cache, in bytes.
 pub const PAGE_BYTES: u64 = 4096;
 
 /// Larger writes would share a piece with few others, so writing everything twice would cost more than it saves.
 const SMALL_BYTES_MAX: u64 = 32 << 10;
+
+static ZEROES: LazyLock<Vec<u8>> = LazyLock::new(|| vec![0; PIECE_BYTES as usize]);
 
 /// The zeroes of one segment.
 #[derive(Debug)]
@@ -39,7 +41,7 @@ impl Zeroing {
         // Records and zeroes together are one operation.
         let end = self.limit.min(written.start / PAGE_BYTES * PAGE_BYTES + PIECE_BYTES);
         if has_new_page && written.end - written.start <= SMALL_BYTES_MAX && start < end {
-            file.write_at(&vec![0; (end - start) as usize], start)?;
+            file.write_at(&ZEROES[..(end - start) as usize], start)?;
             (self.piece, self.is_cached) = (start..end, true);
         }
         Ok(())
