@@ -12,9 +12,6 @@ skip() {
 }
 
 [ "$(id -u)" = 0 ] || skip "mounts need root"
-for device in /dev/fuse /dev/loop-control; do
-    [ -e "$device" ] || skip "there is no $device"
-done
 for kind in ext4 xfs btrfs; do
     grep -qw "$kind" /proc/filesystems || modprobe -q "$kind" || skip "this kernel has no $kind"
 done
