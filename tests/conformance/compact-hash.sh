@@ -36,11 +36,14 @@ for killed in 1 2; do
     if [ $killed = 1 ]; then kit start 1 "${checking[@]}"; else kit start 2; fi
     for member in 0 1 2; do await $member 1 "finished scheduled compaction.*\"compact-revision\":$revision,"; done
     await 0 $(($(grep -c 'starting compact hash check' "$KIT_DIR/m0.log") + 3)) 'starting compact hash check'
-    [ -z "$(etcdctl alarm list)" ] || fail "an alarm is raised"
-    [ "$(etcdctl endpoint hashkv -w fields | field Hash | uniq | wc -l)" = 1 ] || fail "the members' hashes differ"
+    alarms=$(etcdctl alarm list)
+    [ -z "$alarms" ] || fail "an alarm is raised"
+    distinct=$(etcdctl endpoint hashkv -w fields | field Hash | uniq | wc -l)
+    [ "$distinct" = 1 ] || fail "the members' hashes differ"
 done
 
 stored() { at "$1" endpoint hashkv --rev "$revision" -w fields | field Hash; }
-[ "$(stored 0)" = "$(stored 1)" ] || fail "member 1 lacks Go's hash of the compaction"
+expected=$(stored 0)
+[ "$(stored 1)" = "${expected:?}" ] || fail "member 1 lacks Go's hash of the compaction"
 await 2 1 "finished scheduled compaction.*\"compact-revision\":$revision,.*\"hash\":0"
 echo "no alarm, and equal hashes after both ways of compacting"

@@ -46,11 +46,13 @@ started 127.0.2.1 3
 member d4 "$ours" 127.0.2.4 "${found[@]}"
 status=0
 wait $! || status=$?
-[ "$status" = 1 ] && grep -q 'discovery: cluster is full' "$dir/d4.log"
+[ "$status" = 1 ]
+grep -q 'discovery: cluster is full' "$dir/d4.log"
 member d5 "$ours" 127.0.2.5 --discovery-endpoints http://127.0.1.1:2379 --discovery-token another
 status=0
 wait $! || status=$?
-[ "$status" = 1 ] && grep -q 'discovery: size key not found' "$dir/d5.log"
+[ "$status" = 1 ]
+grep -q 'discovery: size key not found' "$dir/d5.log"
 
 echo "SRV records"
 echo 'nameserver 127.0.0.1' >"$dir/resolv.conf"
@@ -70,5 +72,6 @@ started 127.0.3.1 3
 member s4 "$ours" 127.0.3.4 --discovery-srv cluster.test
 status=0
 wait $! || status=$?
-[ "$status" = 1 ] && grep -q 'cannot find local etcd member \\"s4\\" in SRV records' "$dir/s4.log"
+[ "$status" = 1 ]
+grep -q 'cannot find local etcd member \\"s4\\" in SRV records' "$dir/s4.log"
 echo "founders of Go's and ours found each other both ways"

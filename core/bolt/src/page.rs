@@ -437,7 +437,8 @@ mod tests {
         let parse = |at: usize, bytes: &[u8]| {
             let mut bad = good.clone();
             bad[at..at + bytes.len()].copy_from_slice(bytes);
-            Page::parse(bad.into(), 7, 5)
+            // `Page::parse` would refuse any change for its checksum, which Go's pages lack.
+            Page::within_bounds(bad.into(), 7)
         };
         let element = PAGE_HEADER;
         for (name, at, bytes) in [

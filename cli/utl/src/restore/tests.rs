@@ -115,12 +115,16 @@ fn a_crash_never_leaves_a_partial_member() {
             for crash in [Crash::DropUnsynced, Crash::KeepUnsynced, Crash::Torn { seed: at as u64 }] {
                 let disk = point.fork();
                 disk.crash(crash);
+                let has_wal = wal::Wal::exists(&disk, Path::new(wal_dir)).unwrap();
                 match open(&disk, wal_dir) {
                     Ok(opened) => {
                         assert_restored(&opened, ROWS + 1);
                         complete += 1;
                     }
-                    Err(_) => assert!(at < last, "{wal_dir}: lost after the end, {crash:?}"),
+                    Err(error) => {
+                        assert!(!has_wal, "{wal_dir}: a partial member at call {at}, {crash:?}: {error}");
+                        assert!(at < last, "{wal_dir}: lost after the end, {crash:?}");
+                    }
                 }
             }
         }
@@ -148,6 +152,10 @@ fn an_io_error_leaves_no_files_behind() {
                 let left = |dir| disk.list(Path::new(dir)).unwrap_or_default();
                 assert_eq!(left("data"), [""; 0], "{wal_dir}: call {after} of {calls}");
                 assert!(left("/").iter().all(|name| name == "data" || name == "saved"), "{:?}", left("/"));
+            } else {
+                disk.clear_faults();
+                disk.crash(Crash::DropUnsynced);
+                assert_restored(&open(&disk, wal_dir).unwrap(), ROWS + 1);
             }
         }
     }

@@ -163,7 +163,8 @@ async fn a_fixed_token_is_sent_and_never_renewed() {
     .await;
     let config = Config { login: Login::Token("jwt".into()), ..config(&[&server.address]) };
     let client = Client::connect(config).await.unwrap();
-    client.call(&method::PUT, with_timeout(), put()).await.unwrap_err();
+    let error = client.call(&method::PUT, with_timeout(), put()).await.unwrap_err();
+    assert_eq!(error.to_string(), "etcdserver: invalid auth token");
     assert_eq!(server.calls().len(), 1);
 }
 

@@ -237,6 +237,7 @@ mod tests {
         let mut decoder = AppendDecoder::new(2, 1);
         decoder.decode(&mut out).unwrap();
         let Ok(Some(Frame::Message(message))) = decoder.decode(&mut out) else { panic!("no append") };
+        assert_eq!(message.entries.len(), 2);
         for entry in &message.entries {
             let data = entry.data.as_ref().unwrap();
             assert!((start..end).contains(&data.as_ptr()));

@@ -134,12 +134,30 @@ async fn other_calls_are_forwarded_with_their_status() {
     assert_eq!(member.calls().len(), 2);
 }
 
+/// The client is plain HTTP/2, because a gRPC client would end the call with its own timer.
 #[tokio::test]
 async fn a_call_ends_at_its_deadline() {
+    use hyper_util::rt::{TokioExecutor, TokioIo};
     let (_member, proxy) = proxy(&[]).await;
-    let call = client::CallOptions::with_timeout(Duration::from_millis(100));
-    let response = client(proxy, "").await.call(&method::STATUS, call, pb::StatusRequest {}).await;
-    assert_eq!(response.unwrap_err(), client::Error::DeadlineExceeded);
+    let stream = TokioIo::new(tokio::net::TcpStream::connect(proxy).await.unwrap());
+    let (mut sender, connection) =
+        hyper::client::conn::http2::handshake(TokioExecutor::new(), stream).await.unwrap();
+    tokio::spawn(connection);
+    let empty_message = http_body_util::Full::new(bytes::Bytes::from_static(&[0; 5]));
+    let request = http::Request::post(format!("http://{proxy}/etcdserverpb.Maintenance/Status"))
+        .header("content-type", "application/grpc")
+        .header("grpc-timeout", "1m")
+        .body(empty_message)
+        .unwrap();
+    sender.ready().await.unwrap();
+    // The limit only turns a hang into a failure.
+    let response = tokio::time::timeout(Duration::from_secs(60), sender.send_request(request)).await;
+    let response = response.expect("the proxy ends the call").unwrap();
+    let status = Status::from_header_map(response.headers()).unwrap();
+    assert_eq!(
+        (status.code(), status.message()),
+        (tonic::Code::Unavailable, "etcdserver: request timed out")
+    );
 }
 
 #[tokio::test]

@@ -103,10 +103,12 @@ async fn errors_carry_code_and_text() {
     let text = "100% \u{e4}rger\nzwei";
     let failed = unary(&mut client, "Fail", Request::new(Bytes::from(text))).await.unwrap_err();
     assert_eq!((failed.code(), failed.message()), (Code::FailedPrecondition, text));
+    // This text needs CONTINUATION frames, and exceeds the client's default limit for headers.
     let long = "x".repeat(40_000);
-    let failed = unary(&mut client, "Fail", Request::new(Bytes::from(long.clone()))).await;
-    assert!(failed.is_err(), "whether the client takes 40 kB of headers is its affair");
-    let mut client = connect(&echo).await;
+    let endpoint = Endpoint::from_shared(format!("http://{}", echo.address)).unwrap();
+    let mut client = grpc(endpoint.http2_max_header_list_size(1 << 20).connect().await.unwrap());
+    let failed = unary(&mut client, "Fail", Request::new(Bytes::from(long.clone()))).await.unwrap_err();
+    assert_eq!((failed.code(), failed.message()), (Code::FailedPrecondition, long.as_str()));
     let unknown = unary(&mut client, "Nope", Request::new(Bytes::new())).await.unwrap_err();
     assert_eq!(unknown.code(), Code::Unimplemented);
     assert_eq!(unknown.message(), "unknown method Nope for service echo.Echo");
@@ -216,15 +218,6 @@ async fn cancelled_calls_are_reported_closed() {
     never.abort();
     echo.wait("the second call gone", |seen| seen.closed.len() == 2);
     echo.wait("no connection", |seen| seen.connections == 0);
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_unanswered_call_ends_at_its_deadline() {
-    let echo = Echo::start();
-    let mut request = Request::new(noise(10));
-    request.set_timeout(Duration::from_millis(30));
-    let error = unary(&mut connect(&echo).await, "Never", request).await.unwrap_err();
-    assert!(matches!(error.code(), Code::Cancelled | Code::DeadlineExceeded), "{error:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -146,6 +146,21 @@ fn unusual_but_valid_requests() {
     ]);
 }
 
+/// The service ends a call at its deadline, so it needs the call's own timeout, also if the header block is cached.
+#[test]
+fn each_call_reaches_the_service_with_its_own_timeout() {
+    let echo = Echo::start();
+    let mut wire = Wire::handshake(echo.address, &[]);
+    for (stream, timeout) in [(1, "30m"), (3, "5S"), (5, "5S")] {
+        wire.write(&frame(HEADERS, END_HEADERS, stream, &fields(NEVER, &[("grpc-timeout", timeout)])));
+        wire.write(&body(stream, b"x"));
+    }
+    wire.write(&[request(7, NEVER), body(7, b"x")].concat());
+    echo.wait("four calls", |seen| seen.metadata.len() == 4);
+    let timeouts: Vec<_> = echo.seen.lock().unwrap().metadata.iter().map(|call| call.timeout).collect();
+    assert_eq!(timeouts, [Some(30), Some(5000), Some(5000), None].map(|ms| ms.map(Duration::from_millis)));
+}
+
 #[test]
 fn refused_calls() {
     let refused = |more: &[(&'static str, &'static str)]| {
