@@ -72,6 +72,12 @@ fn damages() -> impl Strategy<Value = Damage> {
     ]
 }
 
+/// The properties below accept any error, so they would also hold if no member could start.
+#[test]
+fn an_undamaged_directory_is_served() {
+    assert_eq!(keys_served(&WHOLE.fork()), Some(PUTS));
+}
+
 proptest! {
     #![proptest_config(sample::cases(50, 500))]
 

@@ -15,7 +15,7 @@ use std::{collections::HashMap, sync::Arc};
 pub const LEADER: usize = 0;
 pub const FOLLOWER: usize = 1;
 const NAMES: [&str; 3] = ["a", "b", "c"];
-const HEARTBEAT_MS: u64 = 100;
+pub const HEARTBEAT_MS: u64 = 100;
 /// The number of turns that `Cluster::run` gives each member. It is enough for any exchange that needs no timer.
 const TURNS: usize = 20;
 

@@ -1,6 +1,6 @@
 //! A member does not work for calls that have ended, and lets no client starve another.
 
-use crate::cluster::{Cluster, FOLLOWER, LEADER, Process};
+use crate::cluster::{Cluster, FOLLOWER, HEARTBEAT_MS, LEADER, Process};
 use call::{CallId, Event, Metadata};
 use member::reader::ReadDone;
 use proto::{Message, etcdserverpb as pb, method::Rpc};
@@ -33,6 +33,23 @@ fn a_queued_read_is_skipped_once_its_client_has_gone() {
     assert_eq!(driver.job_results.iter().filter_map(is_skipped).collect::<Vec<_>>(), [true, false]);
     cluster.run();
     assert_eq!(ids.map(|id| cluster.messages.contains_key(&id)), [false, true]);
+}
+
+#[test]
+fn an_unanswered_call_ends_at_its_deadline() {
+    let mut cluster = Cluster::start();
+    cluster.follower_is_cut_off = true;
+    let range = pb::RangeRequest { key: "k".into(), ..Default::default() };
+    let metadata =
+        Metadata { timeout: Some(Duration::from_millis(HEARTBEAT_MS * 5 / 2)), ..Metadata::default() };
+    let call = cluster.send_with(FOLLOWER, metadata, "Range", range.encode_to_vec());
+    // The member checks the deadlines at each heartbeat.
+    for has_ended in [false, false, true] {
+        cluster.processes[FOLLOWER].driver.now_ms += HEARTBEAT_MS;
+        cluster.run();
+        assert_eq!(cluster.messages.contains_key(&call), has_ended);
+    }
+    assert_eq!(cluster.response::<()>(call).unwrap_err(), "context deadline exceeded");
 }
 
 #[test]

@@ -40,7 +40,7 @@ fn changes_are_read() {
     assert!(change(ConfChangeAddNode, 4, promote_context(3)).is_err(), "IDs differ");
     assert!(change(ConfChangeAddNode, 3, "").is_err(), "no context");
     let unknown = ConfChange { r#type: Some(9), ..ConfChange::default() };
-    assert!(Change::read(&unknown).is_err());
+    assert_eq!(Change::read(&unknown), Err(Unreadable::ChangeType(9)));
 }
 
 #[test]
