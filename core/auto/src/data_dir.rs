@@ -1,6 +1,7 @@
 //! The files of a host under `auto`: a newcomer's ticket, and old data that is set aside.
 //!
 //! A crash may interrupt any function here. The next start then either finds the old log whole, or becomes a newcomer.
+//! `tests/models/founding.pml` checks these rules.
 
 mod aside;
 mod lineage_file;

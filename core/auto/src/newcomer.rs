@@ -1,4 +1,5 @@
 //! A host without data. It asks the other hosts in rounds, until it can found a cluster or has been admitted to one.
+//! `tests/models/founding.pml` checks these rules.
 
 mod founding;
 mod joining;

@@ -1,4 +1,5 @@
 //! The JSON messages on the peer port. Later releases may add fields, which readers ignore.
+//! `tests/models/founding.pml` checks these rules.
 
 use crate::{Lineage, Urls};
 use call::{HttpRequest, HttpResponse, http::text_error, peer::Member};

@@ -4,6 +4,7 @@
 //! is never forwarded to a later leader that has decided otherwise. A healthy cluster is inspected only
 //! while a spare waits, because a hung disk shows in nothing but its member's report, while it has more voters than its
 //! size, and until its [`Census`] is done.
+//! `tests/models/replacement.pml` checks these rules.
 
 use super::{
     Context, Event,

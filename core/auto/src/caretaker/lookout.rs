@@ -5,6 +5,7 @@
 //! For the same reason, a member that starts asks before it takes part in an election. And a recovered cluster looks for
 //! the old one now and then, since each may have replaced the other's members. [`Rivalry`] judges the answers.
 //! A cluster that lacks voters looks too, because the missing hosts may run clusters of their own.
+//! `tests/models/founding.pml` checks these rules.
 
 use super::{
     Context, Event, Rejoin,

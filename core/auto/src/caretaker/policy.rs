@@ -3,6 +3,7 @@
 //! A replacement admits a learner, waits until it has caught up, removes the dead voter, and only then promotes the
 //! learner. In the other order, a cluster of three would briefly need three of four votes, and would stop for good if the
 //! successor died. In this order no quorum ever depends on the successor, except when a single voter gets its second.
+//! `tests/models/replacement.pml` checks these rules.
 
 mod surplus;
 

@@ -1,4 +1,5 @@
 //! The changes that a caretaker makes. Go etcd can apply their log entries too.
+//! `tests/models/replacement.pml` checks these rules.
 
 use crate::Urls;
 use member::Member;

@@ -7,6 +7,7 @@
 //! Lists can change between these steps, so several plans may exist. Two rules keep them from both getting a quorum. A
 //! host starts an earlier plan only with proof that its later plans have failed ([`started_plan`]). And it endorses no
 //! plan that leaves a majority of an earlier plan unaccounted for ([`check_accounted`]).
+//! `tests/models/founding.pml` checks these rules.
 
 use super::reason::{Absence, Wait};
 use crate::{

@@ -3,6 +3,7 @@
 //! A leader sends entries while it persists them, so disk and network work in parallel. Only its term must be durable
 //! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
+//! `tests/models/replacement.pml` checks these rules.
 
 mod conflict;
 mod election;

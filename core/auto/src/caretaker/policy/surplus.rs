@@ -3,6 +3,7 @@
 //! The size is the largest that a running voter has. So a cluster shrinks only once all of them have the smaller size,
 //! and neither a mistake on one host nor a change of leader removes a voter. A voter that waits to stop does not count:
 //! a deleted pod gets no new settings.
+//! `tests/models/replacement.pml` checks these rules.
 
 use super::{Finding, Findings};
 use crate::{
