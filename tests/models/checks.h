@@ -14,7 +14,7 @@
 #endif
 #define planted(fault) (FAULT == fault)
 
-// A line of a counterexample's story.
+// A line of a counterexample's story. It must stand in a d_step, or the replay goes wrong.
 #ifdef STORY
 #define tell(...) printf(__VA_ARGS__)
 #else

@@ -12,33 +12,34 @@
 // answer of any age. So a round needs no state, and a restart, which discards only the round, needs no step. Any answer may
 // be lost. Raft is taken as correct. All hosts have the same size and token, and no disk is copied or moves to another address.
 //
-// Safety rests on one of two assumptions. The last two rows show that it ends without them.
-//   LISTS=complete      Every list has every address. Disks may be lost.
-//   LISTS=overlapping   Lists differ and change at any time, but any two plans share a host, and no disk is lost.
+// Safety rests on one of two assumptions. The last row shows that it ends without them.
+//   LISTS=complete      Every list has every address.
+//   LISTS=overlapping   Lists differ and change at any time, but any two plans share a host.
 // A newcomer that has seen a cluster founds no other. The exception is a late founder of that cluster, which forgets what it
-// has seen when it gives up. ALL_WITNESSES drops that exception.
+// has seen when it gives up. ALL_WITNESSES drops that exception. Later changes of membership are left out.
 //
 // search SIZE=3 ADDRESSES=3 PLANS=2 LOSSES=3 LISTS=complete    | reaches gave_up start_interrupted founded_after_total_loss
 // search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=2 LISTS=complete    | reaches gave_up founded_after_total_loss
 // search SIZE=3 ADDRESSES=4 PLANS=3 LOSSES=0 LISTS=overlapping | reaches two_plans_started followed_earlier_plan gave_up
+// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=1 LISTS=overlapping | reaches waits_for_founders
 // search SIZE=3 ADDRESSES=5 PLANS=2 LOSSES=0 LISTS=overlapping | reaches two_plans_started waits_for_founders
 // search SIZE=5 ADDRESSES=6 PLANS=2 LOSSES=0 LISTS=overlapping | reaches two_plans_started followed_earlier_plan
-// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=starts_on_majority | breaks one_cluster
-// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=follows_any_plan   | breaks one_cluster
-// search SIZE=3 ADDRESSES=5 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=skips_accounting   | breaks one_cluster
-// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=skips_ticket_sync  | breaks one_cluster
-// search SIZE=3 ADDRESSES=3 PLANS=2 LOSSES=2 LISTS=complete FAULT=ignores_joins_only    | breaks witness_never_founds
-// search SIZE=3 ADDRESSES=3 PLANS=2 LOSSES=2 LISTS=complete FAULT=gives_up_used_log     | breaks one_cluster
-// search SIZE=3 ADDRESSES=3 PLANS=1 LOSSES=1 LISTS=complete FAULT=keeps_ticket          | breaks id_used_once
-// search SIZE=3 ADDRESSES=3 PLANS=2 LOSSES=2 LISTS=complete ALL_WITNESSES               | breaks witness_never_founds
-// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=1 LISTS=overlapping                          | breaks one_cluster
-// search SIZE=3 ADDRESSES=6 PLANS=2 LOSSES=0 LISTS=disjoint                             | breaks one_cluster
+// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=starts_on_majority  | breaks one_cluster
+// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=follows_any_plan    | breaks one_cluster
+// search SIZE=3 ADDRESSES=5 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=skips_accounting    | breaks one_cluster
+// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=0 LISTS=overlapping FAULT=skips_ticket_sync   | breaks one_cluster
+// search SIZE=3 ADDRESSES=3 PLANS=2 LOSSES=2 LISTS=complete FAULT=ignores_joins_only     | breaks witness_never_founds
+// search SIZE=3 ADDRESSES=3 PLANS=2 LOSSES=2 LISTS=complete FAULT=gives_up_used_log      | breaks one_cluster
+// search SIZE=3 ADDRESSES=3 PLANS=1 LOSSES=1 LISTS=complete FAULT=keeps_ticket           | breaks id_used_once
+// search SIZE=3 ADDRESSES=3 PLANS=2 LOSSES=2 LISTS=complete ALL_WITNESSES                | breaks witness_never_founds
+// search SIZE=3 ADDRESSES=4 PLANS=2 LOSSES=1 LISTS=overlapping FAULT=overlooks_lost_disk | breaks one_cluster
+// search SIZE=3 ADDRESSES=6 PLANS=2 LOSSES=0 LISTS=disjoint                              | breaks one_cluster
 
 #include "checks.h"
 
 mtype = {
     starts_on_majority, follows_any_plan, skips_accounting, skips_ticket_sync, ignores_joins_only, gives_up_used_log,
-    keeps_ticket
+    keeps_ticket, overlooks_lost_disk
 };
 mtype = { complete, overlapping, disjoint };
 
@@ -68,7 +69,7 @@ byte gone, lost;
 
 // The size of each set.
 hidden byte ones[4096];
-hidden int i, q, founding, departed, is_last, is_accounted, may_follow, joins_only, is_overtaken, is_allowed;
+hidden int i, q, founding, absent, departed, is_last, is_accounted, may_follow, joins_only, is_overtaken, is_allowed;
 // The arguments of a step: a plan, and an address or a set of addresses.
 byte p, a;
 #define HOST HOSTS_AT(BIT(a))
@@ -105,7 +106,8 @@ inline read_ticket() {
         joins_only = joins_only || plan[q].witnesses & HOST && !planted(ignores_joins_only);
         if
         :: plan[q].kept & HOST && q < p ->
-            is_accounted = is_accounted && COUNT(plan[q].founders & ~plan[p].hosts & ~gone) < QUORUM
+            absent = plan[q].founders & ~plan[p].hosts & ~(planted(overlooks_lost_disk) * gone);
+            is_accounted = is_accounted && (COUNT(absent) < QUORUM || !(absent & ~gone))
         :: plan[q].kept & HOST && q > p ->
             is_last = false;
             may_follow = may_follow && (plan[q].hosts & plan[p].started || planted(follows_any_plan))

@@ -10,7 +10,7 @@
 // leader still appends. A proposal may be lost, or delayed past any election. Copies are discarded, and snapshots hide
 // entries, at any time. The member's belief that a leader honors tags may be wrong. A restart only discards all copies.
 //
-// search WRITES=2 TERMS=3                           | reaches repeat_committed repeated_twice late_proposal_dropped
+// search WRITES=2 TERMS=3 | reaches repeat_committed repeated_twice late_proposal_dropped
 // search WRITES=1 TERMS=2 FAULT=ignores_tag         | breaks at_most_once
 // search WRITES=1 TERMS=3 FAULT=sends_tag_to_go     | breaks at_most_once
 // search WRITES=1 TERMS=2 FAULT=keeps_untagged      | breaks at_most_once

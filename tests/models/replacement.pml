@@ -5,7 +5,7 @@
 //   core/auto/src/caretaker/policy/surplus.rs   idle_learner
 //   core/auto/src/caretaker/leader.rs           tick decide is_current overdue_learner
 //   core/auto/src/caretaker/step.rs             conf_change append
-//   core/member/src/raft/node.rs                adopt_commit_of_candidate
+//   core/member/src/raft/node/votes.rs          adopt_commit_of_candidate
 //
 // A cluster has SIZE voters and SPARES newcomers. Hosts crash or are cut off FAILURES times, and may return; one that has lost
 // its disk never does. In every state, the model tries one more failure. An inspection may see each host as it was at any time
@@ -17,32 +17,21 @@
 //   window_voter_down     Voters are down.
 //   window_removal        The removal of a voter is in the log. That voter no longer counts, even if it has returned.
 //   window_place_vacant   The removal is committed, and the promotion is not.
-//   window_promotion      The promotion is committed, but a surviving voter other than the successor has not applied it.
-// UNTIL=successor ends the last window once the successor has applied its promotion. That is too early, because only learners
-// take the commit index from a vote request. With ADOPTS=everyone, voters do so too, and the promise holds.
+//   window_promotion      The promotion is committed, but the successor has not applied it.
 //
 // search SIZE=3 SPARES=2 FAILURES=3 | reaches replaced_twice step_inherited step_lost successor_cleared
 // search SIZE=3 SPARES=1 FAILURES=1 | reaches window_voter_down window_removal window_place_vacant window_promotion
 // search SIZE=5 SPARES=1 FAILURES=2 | reaches window_voter_down window_removal window_place_vacant window_promotion step_inherited
-// search SIZE=3 SPARES=1 FAILURES=1 UNTIL=successor                 | breaks stops_only_in_windows
-// search SIZE=3 SPARES=2 FAILURES=2 UNTIL=successor ADOPTS=everyone | reaches window_promotion
-// search SIZE=3 SPARES=1 FAILURES=1 FAULT=promotes_first            | breaks stops_only_in_windows
-// search SIZE=3 SPARES=1 FAILURES=1 FAULT=admits_as_voter           | breaks stops_only_in_windows
-// search SIZE=3 SPARES=1 FAILURES=1 FAULT=ignores_candidate         | breaks stops_only_in_windows
-// search SIZE=3 SPARES=1 FAILURES=1 FAULT=ignores_lag               | breaks successor_has_log
-// search SIZE=5 SPARES=1 FAILURES=2 FAULT=removes_before_growing    | breaks one_vacancy
-// search SIZE=3 SPARES=1 FAILURES=2 FAULT=forwards_step             | breaks one_vacancy
+// search SIZE=3 SPARES=1 FAILURES=1 FAULT=promotes_first         | breaks stops_only_in_windows
+// search SIZE=3 SPARES=1 FAILURES=1 FAULT=admits_as_voter        | breaks stops_only_in_windows
+// search SIZE=3 SPARES=1 FAILURES=1 FAULT=only_learner_adopts    | breaks stops_only_in_windows
+// search SIZE=3 SPARES=1 FAILURES=1 FAULT=ignores_lag            | breaks successor_has_log
+// search SIZE=5 SPARES=1 FAILURES=2 FAULT=removes_before_growing | breaks one_vacancy
+// search SIZE=3 SPARES=1 FAILURES=2 FAULT=forwards_step          | breaks one_vacancy
 
 #include "checks.h"
 
-mtype = { promotes_first, admits_as_voter, ignores_candidate, ignores_lag, removes_before_growing, forwards_step };
-mtype = { successor, others, learners, everyone };
-#ifndef UNTIL
-#define UNTIL others
-#endif
-#ifndef ADOPTS
-#define ADOPTS learners
-#endif
+mtype = { promotes_first, admits_as_voter, only_learner_adopts, ignores_lag, removes_before_growing, forwards_step };
 
 // A set of hosts has bit h for host h.
 #define HOSTS (SIZE + SPARES)
@@ -159,7 +148,7 @@ inline commit() {
 
 // Host `ahead` has a client's write after its last change, so its log is longer than others with that change.
 #define LOG(host) (2 * stored[host] + (host == ahead))
-#define MAY_ADOPT(host) ((!IS_VOTER(host) || ADOPTS == everyone) && !planted(ignores_candidate))
+#define MAY_ADOPT(host) (!IS_VOTER(host) || !planted(only_learner_adopts))
 #define WINS(host) (voters[known] & BIT(host) && IS_QUORUM(votes, voters[known]))
 
 // Finds the votes that a host gets, and the last entry that it knows to be committed once the others have campaigned.
@@ -221,11 +210,7 @@ inline judge_survivors() {
         :: survivors & BIT(c) && !goes_on ->
             campaign(c, survivors, true);
             goes_on = WINS(c) && IS_QUORUM(survivors, voters[stored[c]]);
-            if
-            :: UNTIL == successor && !IS_VOTER(c) -> counted = counted & ~BIT(c)
-            :: UNTIL == others && voters[committed] & BIT(c) -> counted = counted & (voters[applied[c]] | BIT(c))
-            :: else
-            fi
+            counted = (IS_VOTER(c) -> counted : counted & ~BIT(c))
         :: else
         fi
     }

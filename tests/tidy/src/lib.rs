@@ -11,6 +11,7 @@ mod layers;
 mod leftovers;
 mod length;
 mod map;
+mod models;
 mod modules;
 mod names;
 mod paths;
@@ -45,4 +46,5 @@ pub const RULES: &[Rule] = &[
     ("comments are in plain words", wording::check),
     ("the table of threads is complete", threads::check),
     ("the map is the tree", map::check),
+    ("models and their modules name each other", models::check),
 ];
