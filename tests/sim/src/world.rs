@@ -116,6 +116,7 @@ struct World {
     has_lost_majority: bool,
     /// The kinds of message that a scenario keeps from arriving.
     lost_messages: Vec<raftpb::MessageType>,
+    late_messages: scenarios::LateMessages,
     /// Set if an operator makes [`mistakes`]. It replaces the checks of the history.
     ledger: Option<mistakes::Ledger>,
 }
@@ -196,6 +197,7 @@ impl World {
             calls_made: 0,
             has_lost_majority: false,
             lost_messages: Vec::new(),
+            late_messages: Default::default(),
             ledger: None,
             plan,
         }

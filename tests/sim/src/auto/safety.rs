@@ -202,7 +202,7 @@ impl AutoWorld {
     }
 
     /// True if a list is long enough, but none of its hosts can know that `earlier` may be running. A host that only took
-    /// part in the founding cannot know it once other hosts have a majority of the founders' addresses.
+    /// part in the founding cannot know it once each founder is listed as empty, or another host has its address.
     fn is_blind(&self, listed: &[Option<usize>], earlier: &Cluster) -> bool {
         let hosts = || listed.iter().flatten();
         let is_taken = |(url, founder): &&(String, Option<usize>)| {
@@ -213,7 +213,7 @@ impl AutoWorld {
         let accounted =
             earlier.founders.iter().filter(|founder| is_taken(founder) || is_unused(founder)).count();
         let was_misled =
-            accounted >= quorum(self.plan.size) && earlier.founders.iter().any(|founder| is_taken(&founder));
+            accounted == earlier.founders.len() && earlier.founders.iter().any(|founder| is_taken(&founder));
         listed.len() >= self.plan.size
             && !(1..self.plan.size).contains(&earlier.listed.len())
             && !hosts().any(|slot| earlier.witnesses.contains(slot))

@@ -21,6 +21,9 @@ listed! {
         EarlyScaleIn,
         /// Hosts that see only themselves found nothing, even with an expected size of zero (nomad#9672).
         FoundingAlone,
+        /// Two founders have written before the third starts. One of them loses its disk, and the other leaves the list. The
+        /// third must found no second cluster.
+        UnlistedFounder,
         /// All hosts reboot at once, during the founding and after it, beside as many empty hosts (nomad#5917).
         SimultaneousReboots,
         /// Old members and newcomers connect while a survivor is being recovered (k3s#5693).
@@ -74,6 +77,7 @@ impl AutoWorld {
             Scenario::FastRollingReboot => self.roll(0, |world, slot| world.restart(slot, 3 * ELECTION)),
             Scenario::EarlyScaleIn => self.roll(3, AutoWorld::destroy),
             Scenario::FoundingAlone => self.founding_alone(),
+            Scenario::UnlistedFounder => self.unlisted_founder(),
             Scenario::SimultaneousReboots => self.simultaneous_reboots(),
             Scenario::ContactDuringRecovery => self.contact_during_recovery(),
             Scenario::HungLog => self.failing_voter(Fault::HungLog),
@@ -196,6 +200,28 @@ impl AutoWorld {
             self.run_for(15 * ELECTION);
         }
         ensure(self.clusters.is_empty(), || "a host has founded a cluster alone".into())
+    }
+
+    fn unlisted_founder(&mut self) -> Result<(), String> {
+        self.launch();
+        while self.clusters.is_empty() && !self.env.is_over() {
+            self.step();
+        }
+        let late = (0..3).find(|slot| self.hosts[*slot].newcomer.is_some()).ok_or("no founder is late")?;
+        let [emptied, unlisted] = [1, 2].map(|step| (late + step) % 3);
+        self.crash(late);
+        self.cue("the first write", |world| world.counted(Count::Write) > 0)?;
+        self.crash(unlisted);
+        self.destroy(emptied);
+        let listed =
+            [late, self.add_host(None, Some(self.hosts[emptied].url.clone())), self.add_host(None, None)];
+        let list = listed.map(|slot| vec![self.hosts[slot].url.clone()]).to_vec();
+        for slot in listed {
+            self.hosts[slot].wrong_list = Some((Micros::MAX, Ok(list.clone())));
+            self.start(slot);
+        }
+        self.run_for(15 * ELECTION);
+        ensure(self.clusters.len() == 1, || "a second cluster was founded".into())
     }
 
     fn simultaneous_reboots(&mut self) -> Result<(), String> {

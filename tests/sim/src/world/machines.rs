@@ -206,6 +206,9 @@ impl World {
         }
         self.env.machines[from].plant.sent(&message);
         self.check_debt(from, &message);
+        if self.late_messages.holds_back((from, to), &message) {
+            return;
+        }
         if self.plan.common.voters_die {
             self.env.endanger_voter(from, &message);
         }

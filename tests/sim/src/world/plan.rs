@@ -176,6 +176,17 @@ impl Plan {
         self.common.voters_die = false;
         match scenario {
             WorldScenario::TornCommit => self.keep_log_in_memory(),
+            WorldScenario::ForgottenVote
+            | WorldScenario::RepeatedRead
+            | WorldScenario::UnknownPromotion
+            | WorldScenario::LateRejection
+            | WorldScenario::LostProbe
+            | WorldScenario::DeposedWithBacklog => {
+                self.keep_log_in_memory();
+                // The final checks follow the script at once.
+                self.common.duration = 0;
+                self.initial_members = if scenario == WorldScenario::RepeatedRead { 5 } else { 3 };
+            }
             WorldScenario::LeaderWithoutDatabase => {
                 self.keep_log_in_memory();
                 // A leader without a database can bring a follower up to date only from its log.

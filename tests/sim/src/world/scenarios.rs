@@ -2,8 +2,11 @@
 //!
 //! A script fails unless its case occurs. The seed still decides all timing, and all checks of a random run apply.
 
+mod consensus;
 mod repairs;
 mod torn_commit;
+
+pub(super) use consensus::LateMessages;
 
 use super::World;
 use crate::{
@@ -46,6 +49,22 @@ listed! {
         Clone,
         /// The leader's messages arrive later and later, without a silence. It must hand over.
         LateLeader,
+        /// A candidate forgets its campaign in a power cut, and its voter loses its log and is repaired. The vote arrives
+        /// during a second campaign for the same term, and must not count.
+        ForgottenVote,
+        /// A Go follower repeats a read under the same name. Late responses for the first must not let a deposed leader of five
+        /// voters answer a newer read.
+        RepeatedRead,
+        /// The leader dies when a successor has applied its promotion, and the other voter has a longer log but does not know that
+        /// the promotion is committed. The two must elect a leader.
+        UnknownPromotion,
+        /// A rejection arrives after the acknowledgement of the same entry. The leader must not go back (raft-rs#557).
+        LateRejection,
+        /// A follower misses a large entry, and the probe with it. It must still get that entry.
+        LostProbe,
+        /// A leader applies entries that its hung log lacks. It is deposed (raft-rs#561), stops applying early (#543), is told to
+        /// campaign with that backlog (#530), and loses power.
+        DeposedWithBacklog,
     }
 }
 
@@ -70,6 +89,12 @@ impl World {
             WorldScenario::RefillBesideOneVoter => self.refill_beside_one_voter(leader, followers),
             WorldScenario::Clone => self.clone_member(leader),
             WorldScenario::LateLeader => self.late_leader(leader),
+            WorldScenario::ForgottenVote => self.forgotten_vote(leader),
+            WorldScenario::RepeatedRead => self.repeated_read(leader),
+            WorldScenario::UnknownPromotion => self.unknown_promotion(leader, followers),
+            WorldScenario::LateRejection => self.late_rejection(leader, followers[0]),
+            WorldScenario::LostProbe => self.lost_probe(leader, followers[0]),
+            WorldScenario::DeposedWithBacklog => self.deposed_with_backlog(leader),
             WorldScenario::TornCommit => self.tear_commit(),
             WorldScenario::SlowLeaderDatabase => self.slow_leader_database(leader),
             WorldScenario::BackupDuringInstall => self.backup_during_install(leader, followers[0]),

@@ -138,6 +138,36 @@ fn a_leader_that_hears_its_majority_late_hands_over() {
 }
 
 #[test]
+fn a_vote_that_both_sides_have_forgotten_elects_nobody() {
+    play(WorldScenario::ForgottenVote);
+}
+
+#[test]
+fn a_repeated_read_confirms_no_deposed_leader() {
+    play(WorldScenario::RepeatedRead);
+}
+
+#[test]
+fn a_voter_learns_of_a_promotion_from_the_candidate() {
+    play(WorldScenario::UnknownPromotion);
+}
+
+#[test]
+fn a_late_rejection_does_not_set_replication_back() {
+    play(WorldScenario::LateRejection);
+}
+
+#[test]
+fn a_large_entry_reaches_a_follower_that_has_missed_its_probe() {
+    play(WorldScenario::LostProbe);
+}
+
+#[test]
+fn a_leader_that_is_deposed_with_unsynced_entries_loses_nothing() {
+    play(WorldScenario::DeposedWithBacklog);
+}
+
+#[test]
 fn a_seed_tells_its_story() {
     let output =
         std::process::Command::new(env!("CARGO_BIN_EXE_sim")).args(["--seed", "1", "--story"]).output();
