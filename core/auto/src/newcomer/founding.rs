@@ -122,14 +122,15 @@ pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -
     Ok(if plans.last() == Some(&plan) { Progress::Pending } else { Progress::Endorse(plan) })
 }
 
-/// Fails if a majority of an earlier plan's founders may be running it out of sight. A founder is accounted for if it is
-/// among `hosts`, or if another empty host has its address.
+/// Fails if a founder of an earlier plan may have committed entries out of sight. That needs a majority of founders that are
+/// not among `hosts`. One whose address has another empty host has no entries left, but may have helped to commit them.
 fn check_accounted(plan: &Plan, hosts: &[Host], round: &Round) -> Result<(), Wait> {
     let is_gone = |host: &Host| matches!(round.answers.get(&host.peer_urls), Some(Answer::Empty(now)) if now.host != *host);
-    let missing = plan.founders().iter().filter(|founder| !hosts.contains(founder) && !is_gone(founder));
-    let missing: Vec<String> = missing.map(|founder| founder.name.clone()).collect();
-    if missing.len() < quorum(plan.size) {
+    let absent = || plan.founders().iter().filter(|founder| !hosts.contains(founder));
+    let unlisted: Vec<String> =
+        absent().filter(|founder| !is_gone(founder)).map(|founder| founder.name.clone()).collect();
+    if unlisted.is_empty() || absent().count() < quorum(plan.size) {
         return Ok(());
     }
-    Err(Wait::FoundersUnlisted(missing))
+    Err(Wait::FoundersUnlisted(unlisted))
 }

@@ -3,7 +3,8 @@
 //! A leader sends entries while it persists them, so disk and network work in parallel. Only its term must be durable
 //! first. A follower sends votes and append responses only after its disk has synced. It sends heartbeat responses and
 //! forwarded requests at once, so a ReadIndex round never waits for a follower's disk.
-//! `tests/models/replacement.pml` checks these rules.
+//!
+//! `tests/models/elections.pml`, `tests/models/slow_log.pml` and `tests/models/reads.pml` check these rules.
 
 mod conflict;
 mod election;
@@ -14,6 +15,7 @@ mod proposals;
 mod reads;
 mod repair;
 mod slow_log;
+mod votes;
 
 pub use conflict::Conflict;
 pub use election::Reluctance;
@@ -25,7 +27,9 @@ use lateness::Lateness;
 use pace::Pace;
 use proto::raftpb;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, StateRole, eraftpb};
+use reads::Reads;
 use std::{collections::VecDeque, mem::take};
+use votes::Votes;
 
 /// Maximum bytes of entries in one append message. The value is etcd's.
 const MESSAGE_BYTES_MAX: u64 = 1024 * 1024;
@@ -43,7 +47,8 @@ pub struct NodeConfig {
     /// Minimum election timeout in ticks. The actual timeout is random, and less than twice this value.
     pub election_ticks: usize,
     pub pre_vote: bool,
-    /// Seed of the election timeout's jitter; members need different ones.
+    /// Seed of the election timeout's jitter. It also tells this process's campaigns from earlier ones, so it must differ
+    /// between members and between starts.
     pub seed: u64,
 }
 
@@ -129,6 +134,7 @@ struct Doubts {
 pub struct Node {
     raw: RawNode<LogWindow>,
     election: Election,
+    votes: Votes,
     /// Messages that wait for the disk, by the number of the job they wait for.
     held: VecDeque<(u64, Vec<raftpb::Message>)>,
     /// The [`Persist`] jobs that are not durable yet.
@@ -145,8 +151,7 @@ pub struct Node {
     lazy_state: Option<raftpb::HardState>,
     /// Messages for the next poll: those from `held` whose job is now durable, and those of `reads.rs`.
     released: Vec<raftpb::Message>,
-    /// Results of `reads.rs` for the next poll.
-    read_indexes: Vec<ReadIndex>,
+    reads: Reads,
     doubts: Doubts,
     lateness: Lateness,
 }
@@ -178,6 +183,7 @@ impl Node {
         let mut node = Node {
             raw,
             election: Election::new(config),
+            votes: Votes::new(config),
             held: VecDeque::new(),
             pace: Pace::new(PACE_MEMORY_TIMEOUTS * config.election_ticks as u64),
             handed: log.index,
@@ -187,7 +193,7 @@ impl Node {
             term_job: 0,
             lazy_state: None,
             released: Vec::new(),
-            read_indexes: Vec::new(),
+            reads: Reads::default(),
             doubts: Doubts::default(),
             lateness: Lateness::default(),
         };
@@ -221,7 +227,9 @@ impl Node {
         }
         self.observe_lateness(&message);
         let ignored = match message.msg_type {
-            eraftpb::MessageType::MsgAppendResponse => self.leads_as_removed(),
+            eraftpb::MessageType::MsgAppendResponse => {
+                self.leads_as_removed() || self.is_late_rejection(&message)
+            }
             eraftpb::MessageType::MsgReadIndex => self.mistakes_itself_for_sole_voter(),
             eraftpb::MessageType::MsgHeartbeat => self.notice_lost_entries(&message),
             eraftpb::MessageType::MsgRequestVote | eraftpb::MessageType::MsgRequestPreVote => {
@@ -234,8 +242,8 @@ impl Node {
                 take(&mut message.term) < self.raw.raft.term
             }
             eraftpb::MessageType::MsgSnapshot => self.contradicts(message.get_snapshot().get_metadata()),
-            eraftpb::MessageType::MsgRequestVoteResponse
-            | eraftpb::MessageType::MsgRequestPreVoteResponse => self.ignores_votes(),
+            eraftpb::MessageType::MsgRequestVoteResponse => !self.counts_vote_now(&message),
+            eraftpb::MessageType::MsgRequestPreVoteResponse => self.ignores_votes(),
             _ => false,
         };
         if ignored || !self.passes_election(&message) {
@@ -243,10 +251,16 @@ impl Node {
         }
         self.adopt_commit_of_candidate(&mut message);
         self.overlap_next_append(&mut message);
-        let repeated_probe = self.repeats_probe(&message).then_some(self.raw.raft.msgs.len());
+        self.number_read(&mut message);
+        let response = self.raw.raft.msgs.len();
+        let repeats_probe = self.repeats_probe(&message);
+        let candidate_process = votes::asking_process(&message);
         self.step_validated(message);
-        if let Some(position) = repeated_probe {
-            self.shorten_probe(position);
+        if repeats_probe {
+            self.shorten_probe(response);
+        }
+        if let Some((vote, process)) = self.raw.raft.msgs.get_mut(response).zip(candidate_process) {
+            vote.reject_hint = process;
         }
         self.redraw_election_timeout();
         Ok(())
@@ -275,27 +289,6 @@ impl Node {
     /// Returns the voter to which this leader is transferring its leadership.
     pub fn transferee(&self) -> Option<u64> {
         self.raw.raft.lead_transferee
-    }
-
-    /// Lets a learner take the commit index from a vote request.
-    ///
-    /// A learner's log may contain its own promotion without the learner knowing that the entry is committed. If the
-    /// learner also has the longest log, it rejects every candidate but never campaigns itself. A cluster that needs
-    /// its vote then stays without a leader.
-    ///
-    /// The raft crate adopts a candidate's commit index only if `commit_term` is set, and etcd's messages lack that
-    /// field. This function fills it in from the local log. That is safe if the local log contains the candidate's last
-    /// entry, because both logs are then equal up to that entry.
-    fn adopt_commit_of_candidate(&self, request: &mut eraftpb::Message) {
-        use eraftpb::MessageType::{MsgRequestPreVote, MsgRequestVote};
-        let log = &self.raw.raft.raft_log;
-        if matches!(request.msg_type, MsgRequestVote | MsgRequestPreVote)
-            && !self.raw.raft.promotable()
-            && (request.commit..=log.last_index()).contains(&request.index)
-            && log.match_term(request.index, request.log_term)
-        {
-            request.commit_term = log.term(request.commit).unwrap_or(0);
-        }
     }
 
     fn local_state(&self) -> guard::LocalState {
@@ -370,7 +363,7 @@ impl Node {
 
     /// True if there is output that does not come from the raft crate.
     fn has_own_output(&self) -> bool {
-        !self.released.is_empty() || !self.read_indexes.is_empty() || self.early_entry().is_some()
+        !self.released.is_empty() || !self.reads.results.is_empty() || self.early_entry().is_some()
     }
 
     /// Returns the pending output, if any.
@@ -379,7 +372,7 @@ impl Node {
         if !has_ready && !self.has_own_output() {
             return None;
         }
-        let (messages, reads) = (take(&mut self.released), take(&mut self.read_indexes));
+        let (messages, reads) = (take(&mut self.released), take(&mut self.reads.results));
         let mut output = Output { messages, reads, ..Output::default() };
         if has_ready {
             self.take_ready(&mut output);
@@ -410,8 +403,8 @@ impl Node {
         // leader before its term is on disk. After a crash it could reuse the term for different entries, and a learner
         // would keep the entries from before the crash.
         let as_leader = if self.is_term_durable(number) { &mut output.messages } else { &mut after_sync };
-        as_leader.extend(ready.take_messages().into_iter().map(convert::message_out));
-        for message in ready.take_persisted_messages().into_iter().map(convert::message_out) {
+        as_leader.extend(ready.take_messages().into_iter().map(|message| self.outgoing(message)));
+        for message in ready.take_persisted_messages().into_iter().map(|message| self.outgoing(message)) {
             match self.needs_durability(&message) {
                 true => after_sync.push(message),
                 false => output.messages.push(message),
@@ -449,6 +442,15 @@ impl Node {
                 output.messages.extend(after_sync);
             }
         }
+    }
+
+    fn outgoing(&self, mut message: eraftpb::Message) -> raftpb::Message {
+        match message.msg_type {
+            eraftpb::MessageType::MsgRequestVote => message.reject_hint = self.votes.process,
+            eraftpb::MessageType::MsgReadIndexResp => reads::remove_number(&mut message),
+            _ => {}
+        }
+        convert::message_out(message)
     }
 
     pub fn status(&self) -> RaftStatus {
@@ -559,6 +561,9 @@ impl Node {
     /// True if the message must wait for the disk, as votes and append responses must. A heartbeat response only states
     /// that no newer leader is known here. Forwarded requests and pre-votes promise nothing. A candidate describes its
     /// entries, so those must be durable.
+    ///
+    /// A rejection waits too. Its leader could otherwise bring back an entry that a queued write replaces, and the raft
+    /// crate would take the sync of the first copy for that of the last.
     fn needs_durability(&self, message: &raftpb::Message) -> bool {
         use raftpb::MessageType as T;
         match message.r#type() {

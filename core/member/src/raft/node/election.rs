@@ -1,8 +1,7 @@
 //! Decides when the node campaigns, and who should lead after it.
 //!
-//! **Slow disks.** A vote request leaves while the candidate's own vote is being synced, so an election takes one sync
-//! instead of two. The answers count only once that vote is durable. Without a leader, the election timer stands still
-//! during the node's own syncs, and then allows for equally slow voters.
+//! **Slow disks.** Without a leader, the election timer stands still during the node's own syncs, and then allows for
+//! equally slow voters.
 //!
 //! **A dead leader.** A follower with proof that its leader's process has ended forgets that leader and asks for
 //! pre-votes at once. Members that still hear the leader ignore it, so the election needs a majority with such proof. No
@@ -12,6 +11,8 @@
 //!
 //! **Reluctance.** A member that would be a poor leader campaigns only after the others have had their chance. Its
 //! heartbeat responses have its [`Reluctance`] in `reject_hint`. Go ignores that field in both messages.
+//!
+//! `tests/models/succession.pml` and `tests/models/elections.pml` check these rules.
 
 use super::{Node, NodeConfig};
 use proto::raftpb;
@@ -70,8 +71,6 @@ pub struct Election {
     jitter: Xorshift,
     /// The term and role for which the current election timeout was chosen.
     jitter_for: Option<(u64, StateRole)>,
-    /// The latest vote of each voter that arrived before this candidate's own vote was durable.
-    early_votes: BTreeMap<u64, Message>,
     /// Requests for a pre-vote that arrived in this tick or the last. Their senders may have noticed a death first.
     recent_requests: BTreeMap<u64, (Message, bool)>,
     /// The ticks for which rivals are still compared after the leader's death.
@@ -90,7 +89,6 @@ impl Election {
             ticks: config.election_ticks,
             jitter: Xorshift::new(config.seed),
             jitter_for: None,
-            early_votes: BTreeMap::new(),
             recent_requests: BTreeMap::new(),
             succession_ticks: 0,
             postponed_ticks: 0,
@@ -216,10 +214,6 @@ impl Node {
                     .reluctance_of_peers
                     .insert(message.from, Reluctance::from_hint(message.reject_hint));
             }
-            MessageType::MsgRequestVoteResponse if self.is_syncing_own_vote(message.term) && is_member() => {
-                self.election.early_votes.insert(message.from, message.clone());
-                return false;
-            }
             MessageType::MsgRequestPreVote if raft.leader_id != INVALID_ID && is_member() => {
                 let request = Message { entries: Default::default(), ..message.clone() };
                 self.election.recent_requests.insert(message.from, (request, false));
@@ -233,32 +227,6 @@ impl Node {
             _ => {}
         }
         true
-    }
-
-    fn is_syncing_own_vote(&self, term: u64) -> bool {
-        let raft = &self.raw.raft;
-        let is_syncing =
-            self.logged_term != term || self.pace.oldest().is_some_and(|job| job <= self.term_job);
-        raft.state == StateRole::Candidate && raft.term == term && is_syncing
-    }
-
-    /// Counts the votes that have waited for this candidate's own.
-    pub(super) fn count_early_votes(&mut self) {
-        if self.election.early_votes.is_empty() || self.is_syncing_own_vote(self.raw.raft.term) {
-            return;
-        }
-        for vote in std::mem::take(&mut self.election.early_votes).into_values() {
-            if !self.ignores_votes() {
-                self.step_validated(vote);
-                self.redraw_election_timeout();
-            }
-        }
-    }
-
-    /// Vote requests leave only after the entries are persisted, so a response before that is stale or forged. A
-    /// non-voter ignores all vote responses, because it must not win an election.
-    pub(super) fn ignores_votes(&self) -> bool {
-        !self.has_persisted_all() || !self.raw.raft.promotable() || self.is_barred()
     }
 
     fn is_rival(&self, request: &Message) -> bool {

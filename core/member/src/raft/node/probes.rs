@@ -9,7 +9,7 @@ use raft::{
     eraftpb::{Message, MessageType},
 };
 
-/// Maximum bytes of entries in a repeated probe. It keeps some, which the peer compares with its own.
+/// Maximum bytes of entries in a repeated probe, unless it needs more.
 const REPEATED_BYTES_MAX: usize = 32 << 10;
 
 impl Node {
@@ -26,6 +26,15 @@ impl Node {
         silent.into_iter().for_each(|id| self.raw.report_unreachable(id));
     }
 
+    /// True for the rejection of an entry that the peer has acknowledged since. The raft crate would go back behind that
+    /// entry, and perhaps to a snapshot (raft-rs#557).
+    pub(super) fn is_late_rejection(&self, response: &Message) -> bool {
+        let raft = &self.raw.raft;
+        response.reject
+            && response.term == raft.term
+            && raft.prs().get(response.from).is_some_and(|peer| response.index <= peer.matched)
+    }
+
     /// True if raft will answer this message with a probe that it has sent before.
     pub(super) fn repeats_probe(&self, message: &Message) -> bool {
         let peer = || self.raw.raft.prs().get(message.from);
@@ -34,16 +43,22 @@ impl Node {
     }
 
     /// Shortens the probe at this position of raft's output. The peer acknowledges only what it gets.
+    ///
+    /// The probe keeps the entries that the peer has committed, which the peer compares with its own. It also keeps the first
+    /// entry that the peer has not acknowledged, because only a new acknowledgement ends the probing.
     pub(super) fn shorten_probe(&mut self, position: usize) {
+        let raft = &mut self.raw.raft;
+        let Some(peer) = raft.msgs.get(position).and_then(|probe| raft.prs().get(probe.to)) else { return };
+        let needed = peer.committed_index.max(peer.matched + 1);
         let Some(probe) =
-            self.raw.raft.msgs.get_mut(position).filter(|probe| probe.msg_type == MessageType::MsgAppend)
+            raft.msgs.get_mut(position).filter(|probe| probe.msg_type == MessageType::MsgAppend)
         else {
             return;
         };
         let mut bytes = 0;
         let fitting = probe.entries.iter().take_while(|entry| {
             bytes += entry.data.len();
-            bytes <= REPEATED_BYTES_MAX
+            bytes <= REPEATED_BYTES_MAX || entry.index <= needed
         });
         let count = fitting.count();
         probe.entries.truncate(count);

@@ -3,11 +3,27 @@
 //! A follower's read changes nothing in raft. So its usual request and response bypass the raft crate, which saves
 //! converting each message twice and a `Ready` on both members. Every other case is left to the crate. Go members send and
 //! accept the same messages.
+//!
+//! `tests/models/reads.pml` checks these rules.
 
 use super::{Node, ReadIndex};
 use bytes::Bytes;
 use proto::raftpb::{Entry, Message, MessageType};
-use raft::{INVALID_ID, StateRole};
+use raft::{INVALID_ID, StateRole, eraftpb};
+
+#[derive(Debug, Default)]
+pub struct Reads {
+    /// The results for the next poll.
+    pub results: Vec<ReadIndex>,
+    /// The number of other members' requests that this node has passed to the raft crate as their leader.
+    numbered: u64,
+}
+
+/// Undoes [`Node::number_read`] in a response of the raft crate.
+pub fn remove_number(response: &mut eraftpb::Message) {
+    let context = &mut response.entries[0].data;
+    context.truncate(context.len() - size_of::<u64>());
+}
 
 impl Node {
     /// Requests a read index. The result carries `context`. No result arrives if the leader cannot serve reads yet.
@@ -29,6 +45,22 @@ impl Node {
             }
             MessageType::MsgReadIndexResp => self.accept_read_index(message, context),
             _ => false,
+        }
+    }
+
+    /// Appends a number to the context of another member's validated request, if this node leads.
+    ///
+    /// The heartbeats for a read carry its context, and a majority of responses also confirms all reads that arrived before it.
+    /// Go etcd may repeat a request with the same context. Late responses for the first would then confirm newer reads.
+    pub(super) fn number_read(&mut self, request: &mut eraftpb::Message) {
+        let raft = &self.raw.raft;
+        if request.msg_type == eraftpb::MessageType::MsgReadIndex
+            && raft.state == StateRole::Leader
+            && request.from != raft.id
+        {
+            self.reads.numbered += 1;
+            let context = &mut request.entries[0].data;
+            *context = [&context[..], &self.reads.numbered.to_be_bytes()].concat().into();
         }
     }
 
@@ -69,7 +101,7 @@ impl Node {
             && (response.from(), response.term()) == (raft.leader_id, raft.term)
             && index <= raft.raft_log.committed;
         if accepts {
-            self.read_indexes.push(ReadIndex { context, index });
+            self.reads.results.push(ReadIndex { context, index });
         }
         accepts
     }

@@ -1,4 +1,6 @@
 //! Raft's part in the repair of a member that has lost entries, a term or a vote.
+//!
+//! `tests/models/barrier.pml` checks these rules.
 
 use super::Node;
 use raft::eraftpb::{Message, MessageType};

@@ -8,6 +8,8 @@
 //! - A membership change waits for the log, and so do the entries after it.
 //! - Raft learns of an applied entry, and the window drops it, only when it is durable.
 //! - Entries that are not durable count towards the limits on uncommitted and unapplied bytes.
+//!
+//! `tests/models/elections.pml` and `tests/models/slow_log.pml` check these rules.
 
 use super::{Node, convert};
 use proto::raftpb;

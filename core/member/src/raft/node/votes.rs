@@ -1,0 +1,100 @@
+//! Decides which votes a candidate counts, and when.
+//!
+//! A vote request leaves while the candidate's own vote is being synced, so an election takes one sync instead of two.
+//! The answers count only once that vote is durable.
+//!
+//! After a power cut, a candidate may therefore campaign for the same term again. A vote from the first campaign must not
+//! count then: its voter may have lost its log meanwhile, and been admitted to the earlier term. So a request has the number of
+//! its process in `reject_hint`, and the vote repeats it. Go etcd and earlier builds leave 0 there, and their votes count.
+//!
+//! `tests/models/elections.pml`, `tests/models/barrier.pml` and `tests/models/replacement.pml` check these rules.
+
+use super::{Node, NodeConfig};
+use raft::{
+    StateRole,
+    eraftpb::{Message, MessageType},
+};
+use std::collections::BTreeMap;
+
+#[derive(Debug)]
+pub struct Votes {
+    /// The number of this process, which is never 0.
+    pub process: u64,
+    /// The latest vote of each voter that arrived before this candidate's own vote was durable.
+    early: BTreeMap<u64, Message>,
+}
+
+impl Votes {
+    pub fn new(config: &NodeConfig) -> Votes {
+        Votes { process: config.seed.max(1), early: BTreeMap::new() }
+    }
+
+    fn answers_earlier_process(&self, vote: &Message) -> bool {
+        ![0, self.process].contains(&vote.reject_hint)
+    }
+}
+
+/// The number that the response must repeat, if the message is a vote request.
+pub fn asking_process(message: &Message) -> Option<u64> {
+    (message.msg_type == MessageType::MsgRequestVote).then_some(message.reject_hint)
+}
+
+impl Node {
+    /// Returns false if raft must not see this validated vote. An early one is kept for [`Node::count_early_votes`].
+    pub(super) fn counts_vote_now(&mut self, vote: &Message) -> bool {
+        if self.ignores_votes() || self.votes.answers_earlier_process(vote) {
+            return false;
+        }
+        let is_early = self.is_syncing_own_vote(vote.term) && self.raw.raft.prs().get(vote.from).is_some();
+        if is_early {
+            self.votes.early.insert(vote.from, vote.clone());
+        }
+        !is_early
+    }
+
+    fn is_syncing_own_vote(&self, term: u64) -> bool {
+        let raft = &self.raw.raft;
+        let is_syncing =
+            self.logged_term != term || self.pace.oldest().is_some_and(|job| job <= self.term_job);
+        raft.state == StateRole::Candidate && raft.term == term && is_syncing
+    }
+
+    /// Counts the votes that have waited for this candidate's own.
+    pub(super) fn count_early_votes(&mut self) {
+        if self.votes.early.is_empty() || self.is_syncing_own_vote(self.raw.raft.term) {
+            return;
+        }
+        for vote in std::mem::take(&mut self.votes.early).into_values() {
+            if !self.ignores_votes() {
+                self.step_validated(vote);
+                self.redraw_election_timeout();
+            }
+        }
+    }
+
+    /// Vote requests leave only after the entries are persisted, so a response before that is stale or forged. A
+    /// non-voter ignores all vote responses, because it must not win an election.
+    pub(super) fn ignores_votes(&self) -> bool {
+        !self.has_persisted_all() || !self.raw.raft.promotable() || self.is_barred()
+    }
+
+    /// Takes the commit index from a vote request.
+    ///
+    /// A member's log may contain a promotion without the member knowing that the entry is committed. If it also has
+    /// the longest log, it rejects every candidate. But it cannot win either: as the learner it never campaigns, and
+    /// as a voter it does not ask the new one. A cluster that needs both then stays without a leader.
+    ///
+    /// The raft crate adopts a candidate's commit index only if `commit_term` is set, and etcd's messages lack that
+    /// field. This function fills it in from the local log. That is safe if the local log contains the candidate's last
+    /// entry, because both logs are then equal up to that entry.
+    pub(super) fn adopt_commit_of_candidate(&self, request: &mut Message) {
+        use MessageType::{MsgRequestPreVote, MsgRequestVote};
+        let log = &self.raw.raft.raft_log;
+        if matches!(request.msg_type, MsgRequestVote | MsgRequestPreVote)
+            && (request.commit..=log.last_index()).contains(&request.index)
+            && log.match_term(request.index, request.log_term)
+        {
+            request.commit_term = log.term(request.commit).unwrap_or(0);
+        }
+    }
+}
