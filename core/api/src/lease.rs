@@ -2,6 +2,8 @@
 //!
 //! A leader may have been replaced without knowing it. Unless it is the only voter, it confirms its leadership before it
 //! renews a lease or reports a TTL.
+//!
+//! `tests/models/reads.pml` checks these rules.
 
 mod keepalive;
 

@@ -95,6 +95,14 @@ impl DataDir {
         self.make_room()
     }
 
+    /// The founders write the entries of term 1 themselves.
+    fn has_entry_of_leader(&self) -> bool {
+        let snapshot =
+            Wal::newest_snapshot(&*self.disk, &self.layout.wal_dir).ok().flatten().unwrap_or_default();
+        let replay = Wal::read(&*self.disk, &self.layout.wal_dir, &snapshot);
+        snapshot.term() > 1 || replay.is_ok_and(|replay| replay.entries.iter().any(|entry| entry.term() > 1))
+    }
+
     /// True if the log records no term. Its member has then never voted or acknowledged an entry.
     fn is_log_blank(&self) -> wal::Result<bool> {
         let Layout { wal_dir, segment_bytes, .. } = &self.layout;
@@ -136,6 +144,11 @@ pub fn finish_start(dir: &DataDir) -> io::Result<()> {
 
 /// Turns a stopped member into a newcomer. Returns the directory that now holds its old data.
 pub fn set_aside(dir: &DataDir, reason: Rejoin) -> io::Result<PathBuf> {
+    if reason == Rejoin::FoundingFailed && dir.has_entry_of_leader() {
+        return Err(io::Error::other(
+            "the founding seemed to have failed, but this member has an entry of a leader; its data stays. Start it again",
+        ));
+    }
     // The disk may have no room even for the ticket.
     dir.make_room()?;
     let keeps_moved = !matches!(reason, Rejoin::Removed | Rejoin::FoundingFailed | Rejoin::Cloned)

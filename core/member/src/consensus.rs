@@ -10,6 +10,8 @@
 //! A leader has *stalled* if it has run no turn for a long time. After a stall it appends nothing until a read round
 //! confirms that it still leads. Another leader may have been elected meanwhile, which would overwrite those entries.
 //! If there is a new leader, the queued proposals are forwarded to it, except those that are tied to a term.
+//!
+//! `tests/models/proposals.pml` checks when a proposal is made again.
 
 mod in_flight;
 mod proposals;

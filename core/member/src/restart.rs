@@ -4,6 +4,8 @@
 //! If the backend is older than the log's newest snapshot, it is replaced by the database received with that snapshot.
 //! Finally the log and the state are loaded. Entries up to the consistent index are later replayed without changing
 //! keys.
+//!
+//! `tests/models/reads.pml` checks the commit index that a restart infers.
 
 mod ahead;
 pub mod checks_note;
@@ -189,6 +191,12 @@ pub enum Error {
         release = state::version::SERVER.short()
     )]
     NewerData(String),
+    /// The last check before files are given up has failed.
+    #[error(
+        "{mark} would give up this member's files, but {reason}; nothing was changed. If you have put these files here, \
+         delete that mark; see docs/errors.md"
+    )]
+    WrongAdmission { mark: String, reason: &'static str },
 }
 
 /// The parts of a member, loaded from its data directory.
@@ -460,12 +468,7 @@ fn resume(
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
         (committer, rows) =
-            received::take(disk, layout, committer, (bolt, options.spawn_thread), snapshot.index())?;
-        let index = consistent_index(&committer.reader())?;
-        if index < snapshot.index() && index != 0 {
-            let path = layout.backend().display().to_string();
-            return Err(Error::BackendMismatch { path, index, snapshot: snapshot.index() });
-        }
+            received::take(disk, layout, committer, (bolt, options.spawn_thread), snapshot.index(), false)?;
     }
     sync_directories(&**disk, layout)?;
     let check =

@@ -223,10 +223,17 @@ impl Repair {
                 Err(Fault::Damage { part: Part::Log, evidence: evidence.into() })
             }
             Outcome::Admitted(admission) => {
+                assert_eq!(self.damage.part, Part::Log, "only a damaged log is given up");
+                assert_eq!(
+                    cx.member.consensus().status().term,
+                    0,
+                    "the proof needs a member that was silent in raft"
+                );
                 log::warn!(term = admission.term; "the other members work without this one; moving its damaged files aside");
                 Ok(Some(Progress::Admitted(self.damage.clone(), admission)))
             }
             Outcome::Repaired => {
+                assert!(!cx.member.lacks_database(), "the mark and the stand-in stay while they are needed");
                 log::warn!(part:% = self.damage.part, evidence = self.damage.evidence; "repaired this member");
                 Ok(Some(Progress::Repaired(self.damage.part)))
             }

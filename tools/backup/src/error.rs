@@ -40,6 +40,10 @@ pub enum Error {
         "another cluster writes to this store, in {0}, so this one does not; if both are to stay, give each its own URL"
     )]
     Occupied(String),
+    #[error(
+        "the expired chain {0} stays, because no other chain of its history can be restored any more; see `quorate backup list`"
+    )]
+    LastChain(String),
     /// No line, or more than one, holds the target. The text lists the choices.
     #[error("{0}")]
     Target(String),

@@ -4,7 +4,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{
     archive::Archive,
-    catalog::{Chain, Era, HOLE, eras},
+    catalog::{Chain, Era, HOLE, eras, histories},
     error::Error,
     format::name::{ChainName, Kind, Note},
 };
@@ -67,6 +67,27 @@ pub fn last_chains(history: &[Era<'_>]) -> Vec<ChainName> {
         }
     }
     last
+}
+
+/// The last check before a rule deletes the chain `name`: its history keeps a restorable chain that is not `expired`. The listing
+/// in `chains` may be minutes old, so this lists that chain again.
+pub fn check_heir(
+    archive: &Archive,
+    chains: &[Chain],
+    name: ChainName,
+    expired: &[ChainName],
+) -> Result<(), Error> {
+    if !chains.iter().any(|chain| chain.name == name && chain.is_restorable()) {
+        return Ok(());
+    }
+    let histories = histories(chains);
+    let eras = histories.iter().filter(|history| history.iter().any(|era| era.holds(name))).flatten();
+    for heir in eras.flat_map(|era| era.chains.iter().rev()).filter(|chain| !expired.contains(&chain.name)) {
+        if Chain::load(archive, heir.name)?.is_restorable() {
+            return Ok(());
+        }
+    }
+    Err(Error::LastChain(name.to_string()))
 }
 
 /// Deletes one of `chains`, from the store and from the list.

@@ -275,6 +275,22 @@ mod tests {
     }
 
     #[test]
+    fn a_founder_with_an_entry_of_a_leader_keeps_its_data() {
+        use proto::raftpb::{Entry, EntryType};
+        for (term, stays) in [(1, false), (2, true)] {
+            let dir = data_dir(&SimDisk::new());
+            dir.disk.create_dir_all(&dir.layout.snap_dir).unwrap();
+            let mut log =
+                wal::Wal::create_sized(dir.disk.clone(), &dir.layout.wal_dir, &Default::default(), 4096)
+                    .unwrap();
+            log.append_entry(&Entry::new(EntryType::EntryNormal, term, 1, Default::default()));
+            log.close().unwrap();
+            assert_eq!(set_aside(&dir, Rejoin::FoundingFailed).is_err(), stays);
+            assert_eq!(has_data(&dir).unwrap(), stays);
+        }
+    }
+
+    #[test]
     fn an_expendable_copy_gives_way_to_the_next_member() {
         for (reason, capacity, stays) in [
             (Rejoin::Removed, 1 << 20, true),

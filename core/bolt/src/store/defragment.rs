@@ -152,7 +152,9 @@ impl Defragmentation {
         self.give_way();
         let step = match &mut self.copy {
             Ok(copy) => match read_chunk(store, &mut self.copied) {
-                Ok(chunk) => write_chunk(copy, &chunk, store.options.no_sync).map(|()| chunk.is_last),
+                Ok(chunk) => write_chunk(copy, &chunk, store.options.no_sync)
+                    .and_then(|()| if chunk.is_last { check_copy(store, copy) } else { Ok(()) })
+                    .map(|()| chunk.is_last),
                 Err(unsupported @ Error::Invalid(_)) => Err(unsupported),
                 Err(error) => {
                     self.abandon();
@@ -207,6 +209,24 @@ fn check_room(disk: &dyn Disk, path: &Path, needed_bytes: u64) -> Result<()> {
             space.free_bytes
         )))),
         None => Ok(()),
+    }
+}
+
+/// The last check before the copy replaces the file: both have the same buckets, with the same first and last rows.
+fn check_copy(store: &Store, copy: &Store) -> Result<()> {
+    let outline = |store: &Store| -> Result<Vec<_>> {
+        let ends = |name: Bytes| {
+            let mut cursor = store.reader().cursor(&name)?;
+            cursor.seek(b"")?;
+            let first = cursor.next()?;
+            cursor.seek_last()?;
+            Ok((name, first, cursor.next()?))
+        };
+        store.reader().buckets()?.into_iter().map(ends).collect()
+    };
+    match outline(store)? == outline(copy)? {
+        true => Ok(()),
+        false => Err(Error::Invalid("the copy differs from the database, which stays as it is".into())),
     }
 }
 

@@ -122,3 +122,22 @@ fn a_copy_leaves_room_for_other_writers() {
         assert_eq!(disk.list(Path::new("")).unwrap().len(), 1, "nothing is left of the copy");
     }
 }
+
+#[test]
+fn a_copy_that_has_missed_a_commit_does_not_replace_the_file() {
+    let mut store = open(&SimDisk::new(), 0).unwrap();
+    let fill = |store: &mut bolt::Store, byte: u8| {
+        let mut tx = store.begin();
+        tx.create_bucket_if_missing(b"key").unwrap();
+        (0..200u8).for_each(|key| tx.put(b"key", &[key], &[byte; 100], true).unwrap());
+        tx.commit().unwrap();
+    };
+    fill(&mut store, 1);
+    let mut running = Defragmentation::begin(&store, false);
+    assert!(matches!(running.step(&mut store).unwrap(), Progress::InProgress));
+    fill(&mut store, 2);
+    let mut steps = std::iter::repeat_with(|| running.step(&mut store).unwrap());
+    let end = steps.find(|progress| !matches!(progress, Progress::InProgress));
+    assert!(matches!(end, Some(Progress::Abandoned(bolt::Error::Invalid(_)))));
+    assert_eq!(store.reader().get(b"key", &[0]).unwrap().unwrap(), [2; 100][..]);
+}

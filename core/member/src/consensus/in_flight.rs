@@ -17,6 +17,8 @@
 //!
 //! Proposing again never reorders a member's writes. A committed proposal discards the copies of all earlier ones, and
 //! no proposal is made in a new term while copies of an earlier term remain.
+//!
+//! `tests/models/proposals.pml` checks these rules.
 
 use super::queue::{PROPOSALS_QUEUED_MAX, Proposal};
 use proto::raftpb;

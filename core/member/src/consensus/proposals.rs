@@ -1,4 +1,6 @@
 //! Passes queued proposals to raft, and queues those again that a change of leader has lost.
+//!
+//! `tests/models/proposals.pml` checks these rules.
 
 use super::{
     Turn,

@@ -6,6 +6,8 @@
 //!
 //! Entries may be applied before a slow log has them. Their batch goes to the committer only after that, because a
 //! restart cannot use a database that is ahead of its log.
+//!
+//! `tests/models/slow_log.pml` checks that no batch gets ahead of the log.
 
 use super::Member;
 use crate::outputs::Outputs;

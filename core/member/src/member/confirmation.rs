@@ -6,6 +6,8 @@
 //!
 //! A follower that forwards a request names the term in which it was after the request's arrival. If it and the leader of
 //! that term are a majority, that is the same proof, and saves the round.
+//!
+//! `tests/models/reads.pml` checks these rules.
 
 use super::Member;
 use crate::consensus::Turn;

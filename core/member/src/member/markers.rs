@@ -10,6 +10,7 @@ use crate::{
     log_writer::LogJob,
     outputs::{Notice, Outputs},
 };
+use backend::meta;
 use proto::raftpb;
 
 /// A disk snapshot that waits until the backend is durable up to it.
@@ -115,18 +116,24 @@ impl Member {
         let snapshot = self.snapshot_at(index);
         let after_batch = self.force_commit(out);
         (self.markers.index, self.markers.bytes) = (index, bytes);
-        if after_batch == self.batches.committed() {
-            out.log.push(LogJob::Snapshot(snapshot));
-        } else {
-            self.markers.pending = Some(Pending { after_batch, snapshot });
-        }
+        self.markers.pending = Some(Pending { after_batch, snapshot });
+        self.write_marker(out);
     }
 
     /// Logs the pending marker once the backend is durable up to it.
     pub(super) fn write_marker(&mut self, out: &mut Outputs) {
         let committed = self.batches.committed();
         let ready = self.markers.pending.take_if(|pending| pending.after_batch <= committed);
-        out.log.extend(ready.map(|pending| LogJob::Snapshot(pending.snapshot)));
+        let Some(Pending { snapshot, .. }) = ready else { return };
+        // The marker releases the log before it. A row that cannot be read is left to the scrub.
+        let index = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
+        if let Ok(stored) = meta::number(self.state.read_tx(), meta::CONSISTENT_INDEX) {
+            assert!(
+                stored >= index,
+                "the database ends at entry {stored}, so the log up to {index} must stay"
+            );
+        }
+        out.log.push(LogJob::Snapshot(snapshot));
     }
 
     /// Builds the raft snapshot (metadata and v2 store) of the current state. `index` must be the applied index.

@@ -69,13 +69,15 @@ pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot)
     }
 }
 
-/// Replaces the backend file with the database of a logged snapshot, and opens it.
+/// Replaces the backend file with the database of a logged snapshot, and opens it. With `keeps_old`, the old file is
+/// moved aside.
 pub(super) fn take(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     old: Committer,
     (bolt, beside): (bolt::Options, Option<SpawnThread>),
     index: u64,
+    keeps_old: bool,
 ) -> Result<(Committer, Indexer), Error> {
     let received: &Path = &layout.received(index);
     if !disk.exists(received)? {
@@ -83,6 +85,17 @@ pub(super) fn take(
     }
     drop(old);
     let applied = consistent_index(&bolt::Store::read(&**disk, received, PEEK_CACHE_BYTES)?)?;
+    if applied < index {
+        return Err(Error::BackendMismatch {
+            path: received.display().to_string(),
+            index: applied,
+            snapshot: index,
+        });
+    }
+    if keeps_old {
+        damaged::set_database_aside(&**disk, layout)?;
+    }
+    // The database may be ahead of the snapshot: a restarted sender's commit index can lag behind its backend.
     if applied > index {
         ahead::allow(&**disk, layout, applied)?;
     }
@@ -100,16 +113,8 @@ pub fn install(
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
-    if job.keeps_old {
-        damaged::set_database_aside(&**disk, layout)?;
-    }
-    let (committer, rows) = take(disk, layout, old, (bolt, job.options.spawn_thread), job.index)?;
-    // The database may be ahead of the snapshot: a restarted sender's commit index can lag behind its backend.
-    let index = consistent_index(&committer.reader())?;
-    if index < job.index {
-        let path = layout.backend().display().to_string();
-        return Err(Error::BackendMismatch { path, index, snapshot: job.index });
-    }
+    let (committer, rows) =
+        take(disk, layout, old, (bolt, job.options.spawn_thread), job.index, job.keeps_old)?;
     let state = State::open_with(committer.reader(), rows, job.options)?;
     Ok((committer, state))
 }

@@ -96,3 +96,25 @@ fn applied_entries_count_as_committed_after_a_restart() {
     drop(world);
     assert_eq!(reopen(&disk).unwrap().log.hard_state.commit(), applied);
 }
+
+#[test]
+fn a_database_that_is_older_than_its_snapshot_replaces_nothing() {
+    for keeps_old in [false, true] {
+        let disk = SimDisk::new();
+        let mut world = World::start(Arc::new(disk.clone()), 0);
+        let received =
+            disk.open(&layout().snap_dir.join("0000000000000100.snap.db"), OpenMode::Create).unwrap();
+        received.write_at(&crate::image(&world), 0).unwrap();
+        world.put("newer", 0);
+        world.until(|w| w.member.state().buffer_pending() == 0);
+        drop(world);
+
+        let restart::Opened { committer, .. } = reopen(&disk).unwrap();
+        let job = member::InstallJob { index: 0x100, options: state::Options::default(), keeps_old };
+        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+        let error =
+            restart::install(&shared, &layout(), committer, bolt::Options::default(), job).unwrap_err();
+        assert!(matches!(error, Error::BackendMismatch { .. }), "{error}");
+        assert_eq!(reopen(&disk).unwrap().state.revision(), 2);
+    }
+}

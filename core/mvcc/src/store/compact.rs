@@ -238,6 +238,8 @@ impl Mvcc {
         walk.removed += removed.len() as u64;
         walk.removed_since_pause += removed.len();
         for key in removed {
+            let is_old = RowKey::read(&key).is_ok_and(|row| row.main <= job.revision);
+            assert!(is_old, "a compaction at revision {} removes no later row: {key:?}", job.revision);
             buffer.delete(Bucket::Key, key);
         }
         if ended {

@@ -1,6 +1,7 @@
 //! Client calls against a cluster in which one follower lags behind.
 
 mod access;
+mod admission;
 mod avoid_leading;
 mod clones;
 mod cluster;

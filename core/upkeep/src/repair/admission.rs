@@ -7,6 +7,8 @@
 //!   term had a leader then. A candidate that still holds a forgotten vote lacks the barrier, so it cannot win any more.
 //! - Go etcd and earlier builds append no barrier. Then *every* other voter must report its term, since a majority could
 //!   miss that candidate. The leader of the highest term must also outlast its own check of the quorum.
+//!
+//! `tests/models/barrier.pml` checks these rules.
 
 use super::{
     Admission, Outcome,
@@ -84,7 +86,11 @@ impl Wait {
         let proof = proof.map(|(term, members)| (term, None, members));
         match proof.or_else(|reason| self.pass_barrier(contacts).ok_or(reason)) {
             Ok((term, barrier, members)) if members.iter().any(|member| member.id == member_id) => {
-                Outcome::Admitted(Admission { member_id, cluster_id, term, barrier, members })
+                let admission = Admission { member_id, cluster_id, term, barrier, members };
+                match admission.flaw(None) {
+                    None => Outcome::Admitted(admission),
+                    Some(flaw) => Outcome::Pending(Some(flaw.into())),
+                }
             }
             Ok(_) => Outcome::Pending(Some("the leader does not list this member".into())),
             Err(Some(silent)) => Outcome::Pending(Some(silent.to_string())),

@@ -47,6 +47,22 @@ pub struct Admission {
     pub members: Vec<peer::Member>,
 }
 
+impl Admission {
+    /// The reason why this does not justify giving up a log with these IDs of its member and cluster, if there is one.
+    pub(super) fn flaw(&self, ids: Option<(u64, u64)>) -> Option<&'static str> {
+        let is_own = |member: &peer::Member| member.id == self.member_id;
+        if ids.is_some_and(|ids| ids != (self.member_id, self.cluster_id)) {
+            Some("they belong to another member or cluster")
+        } else if self.term == 0 || !self.members.iter().any(is_own) {
+            Some("no leader has admitted this member")
+        } else if self.members.iter().all(|member| member.is_learner || is_own(member)) {
+            Some("no other voter has a copy")
+        } else {
+            None
+        }
+    }
+}
+
 /// The end of a task, which the driver passes to [`Files::advance`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Progress {

@@ -6,6 +6,8 @@
 //!
 //! The floor ends once the member has applied the attributes that this process published. That entry is committed, and
 //! later than every entry that the member has acknowledged, so its own log is enough of a floor.
+//!
+//! `tests/models/barrier.pml` checks these rules.
 
 use super::{Admission, Outcome, contacts::Contacts, protocol::Wish};
 use crate::Context;

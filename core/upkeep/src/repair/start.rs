@@ -1,4 +1,6 @@
 //! Opens a data directory that may be damaged, or in the middle of a repair.
+//!
+//! `tests/models/barrier.pml` checks the term and vote with which a new log begins.
 
 use super::{
     Plan, Task,
@@ -312,6 +314,14 @@ fn open_for_refill(
             .write_mark(&Mark { damage: damage.clone(), stage, admission: Some(admission.clone()) })
             .map(|()| stage)
     };
+    if stage <= Stage::MoveAside
+        && let Some(reason) = admission.flaw(damaged::salvage(&**disk, layout).ids)
+    {
+        return Err(restart::Error::WrongAdmission {
+            mark: layout.damage_mark().display().to_string(),
+            reason,
+        });
+    }
     if stage == Stage::RemoveOldCopies {
         damaged::remove_stand_in(&**disk, layout)?;
         damaged::remove_copies(&**disk, layout)?;

@@ -1,4 +1,6 @@
 //! Answers damaged members, and remembers their steps for the notes and the metrics.
+//!
+//! `tests/models/barrier.pml` checks the barrier.
 
 use super::{
     contacts::of_member,

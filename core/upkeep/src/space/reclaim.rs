@@ -50,13 +50,12 @@ impl Reclaim {
         });
         let needs_room =
             has_alarm || reaches(used, WARNING_PERCENT, quota) || reaches(size, NEARLY_FULL_PERCENT, quota);
-        if let Some(revision) =
-            old_revision.filter(|revision| *revision > state.mvcc().compact_revision().max(1))
-            && needs_room
-            && is_due
-            && cx.member.is_settled_leader()
-            && cx.member.compact_as_leader(revision)
-        {
+        let is_wanted = needs_room && is_due && cx.member.is_settled_leader();
+        let is_new = |revision: &i64| *revision > state.mvcc().compact_revision().max(1);
+        let Some(revision) = old_revision.filter(|revision| is_wanted && is_new(revision)) else { return };
+        let is_old = |(at_ms, seen): &(u64, i64)| *seen >= revision && at_ms + self.retention_ms <= cx.now_ms;
+        assert!(self.samples.iter().any(is_old), "revision {revision} is younger than the retention");
+        if cx.member.compact_as_leader(revision) {
             self.last = Some((cx.now_ms, used));
             notify(SpaceNotice::Reclaiming { revision }, out);
         }

@@ -58,6 +58,9 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     for (chain, line) in lines {
         if flags.bool("apply") {
             interrupt.check().map_err(Error::from)?;
+            if !flags.changed("chain") && !flags.changed("history") {
+                retention::check_heir(&archive, &chains, chain, &doomed)?;
+            }
             retention::delete(&archive, &mut chains, chain)?;
         }
         write_line(&line)?;

@@ -102,3 +102,18 @@ fn a_state_that_differs_from_the_recorded_hash_is_refused() {
     archive.put(&archive.seal(note.chain, note.kind, other, 0).unwrap()).unwrap();
     assert!(matches!(world.restore(Target::Latest, ""), Err(Error::Different { .. })));
 }
+
+#[test]
+fn an_expired_chain_stays_if_its_heirs_are_lost_after_the_listing() {
+    let mut world = World::new(7);
+    world.base_interval = SignedDuration::from_secs(40);
+    world.start(0);
+    world.run(70, 1);
+    let archive = world.archive();
+    let chains = Chain::load_all(&archive).unwrap();
+    let oldest = chains[0].name;
+    let check = || crate::retention::check_heir(&archive, &chains, oldest, &[oldest]);
+    check().unwrap();
+    world.store.content().objects.retain(|(folder, _), _| *folder == oldest.to_string());
+    assert!(matches!(check(), Err(Error::LastChain(_))));
+}

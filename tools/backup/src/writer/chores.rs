@@ -81,12 +81,10 @@ fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own
     {
         return log::info!(target: LOGGER, chains = expired.len(); "keeping the expired chains for one base interval after a long gap");
     }
-    let restorable = history.iter().flat_map(|era| &era.chains).filter(|chain| chain.is_restorable());
-    let (doomed, kept): (Vec<_>, Vec<_>) =
-        restorable.map(|chain| chain.name).partition(|name| expired.contains(name));
-    assert!(doomed.is_empty() || !kept.is_empty(), "retention leaves a restorable chain");
-    for chain in expired {
-        if cx.check(Activity::Retention, retention::delete(&cx.archive, chains, chain)).is_some() {
+    for &chain in &expired {
+        let deleted = retention::check_heir(&cx.archive, chains, chain, &expired)
+            .and_then(|()| retention::delete(&cx.archive, chains, chain));
+        if cx.check(Activity::Retention, deleted).is_some() {
             log::info!(target: LOGGER, chain:% = chain; "deleted an expired chain");
         }
     }
