@@ -61,7 +61,8 @@ impl Value {
                     object.remove_managed_fields();
                 }
                 // JSON is YAML too.
-                let exact = str::from_utf8(&row.value)
+                let plain = kube::unframe(&row.value).unwrap_or_default();
+                let exact = str::from_utf8(&plain)
                     .ok()
                     .filter(|text| !has_hidden_values && kube::alters_numbers(text));
                 Value::Kubernetes {

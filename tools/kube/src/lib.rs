@@ -1,9 +1,10 @@
 //! Decodes the values that Kubernetes stores in etcd, and prints them as kubectl does.
 //!
-//! A value is untrusted input. Decoding never panics, and its time and memory are linear in the value's size.
+//! A value is untrusted input. Decoding never panics, and its time and memory are linear in the value's uncompressed size.
 
 mod cbor;
 mod forms;
+mod frame;
 mod identity;
 mod numbers;
 mod protobuf;
@@ -16,6 +17,7 @@ mod yaml;
 
 use serde_json::Value;
 
+pub use frame::unframe;
 pub use identity::{Identity, Kind, is_in_namespace};
 pub use numbers::alters_numbers;
 pub use secret::is_secret_key;
@@ -89,6 +91,7 @@ pub fn decode(value: &[u8], secrets: Secrets) -> Option<Stored> {
     if let Some(rest) = value.strip_prefix(b"k8s:enc:") {
         return encrypted(rest);
     }
+    let value = &*unframe(value)?;
     if value.len() > VALUE_BYTES_MAX {
         return None;
     }
