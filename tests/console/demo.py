@@ -18,6 +18,7 @@ import time
 import urllib.error
 import urllib.request
 from concurrent.futures import ThreadPoolExecutor
+from datetime import datetime
 from pathlib import Path
 
 from accessibility import audit
@@ -159,6 +160,7 @@ def actions(demo, tab, directory):
     require_equal([name for number, name in demo.members().items() if number not in members], ["m4"])
     with played(demo, tab, "Delete a folder by mistake", "5-delete"):
         until("the folder is gone", lambda: not demo.keys("/shop"))
+        tab.sees("It stays away for")
     require(shop and demo.keys("/shop") == shop, "the folder is not back")
     audit(tab, "3 of 3 members answer")
     tab.page.screenshot(path=directory / "demo.png")
@@ -171,6 +173,10 @@ def actions(demo, tab, directory):
         return b"/demo/4-lose/" in output.read_bytes()
     # If the lost host was the writer, another takes over within a minute.
     until("the backup has followed", has_followed, seconds=60)
+    listing = subprocess.check_output(["quorate", "backup", "list", f"--from={demo.dir}/backup", "-w=json"], timeout=PATIENCE)
+    # A takeover leaves a real gap. The start of three writers must leave none.
+    lengths = [datetime.fromisoformat(gap["until"]) - datetime.fromisoformat(gap["from"]) for gap in json.loads(listing)["gaps"]]
+    require(all(length.total_seconds() > 1 for length in lengths), f"the backup has an empty gap: {listing}")
 
     demo.type("nonsense\ndelete\n")
     demo.read("Type one of these words")

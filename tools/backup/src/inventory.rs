@@ -4,7 +4,7 @@ use jiff::Timestamp;
 
 use crate::{
     archive::Archive,
-    catalog::{self, Chain, Era, Flaw, Line, Span, histories},
+    catalog::{self, Chain, Era, Flaw, HOLE, Line, Span, histories},
     error::Error,
     moment::show,
     retention::last_chains,
@@ -68,10 +68,20 @@ impl Inventory {
     }
 }
 
+/// Writers that start together begin a chain each, and all but one stop after their base. That interrupts no backup.
+fn is_false_start(before: &Span, next: &Span) -> bool {
+    before.from == before.until
+        && next.from.duration_since(before.until) <= HOLE
+        && before.cluster_id == next.cluster_id
+        && before.last_revision <= next.first_revision
+}
+
 fn gaps(spans: &[Span]) -> Vec<Span> {
     let (mut gaps, mut furthest) = (Vec::new(), None::<&Span>);
     for span in spans {
-        if let Some(before) = furthest.filter(|before| before.until < span.from) {
+        if let Some(before) =
+            furthest.filter(|before| before.until < span.from && !is_false_start(before, span))
+        {
             let (first_revision, last_revision) = (before.last_revision, span.first_revision);
             gaps.push(Span { from: before.until, until: span.from, first_revision, last_revision, ..*span });
         }
@@ -112,5 +122,28 @@ fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool)
         problem,
         history,
         is_last,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn count_gaps(seconds: [(i64, i64); 2]) -> usize {
+        let span = |(from, until)| Span {
+            from: Timestamp::from_second(from).unwrap(),
+            until: Timestamp::from_second(until).unwrap(),
+            first_revision: from,
+            last_revision: until,
+            cluster_id: 1,
+        };
+        gaps(&seconds.map(span)).len()
+    }
+
+    #[test]
+    fn a_lone_base_just_before_the_backup_begins_leaves_no_gap() {
+        assert_eq!(count_gaps([(1, 1), (2, 90)]), 0);
+        assert_eq!(count_gaps([(1, 1), (20, 90)]), 1);
+        assert_eq!(count_gaps([(0, 1), (2, 90)]), 1);
     }
 }

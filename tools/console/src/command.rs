@@ -27,9 +27,9 @@ use crate::{
     web::{self, Guard},
 };
 
-const LISTEN: Flag =
+pub const LISTEN: Flag =
     Flag::string("listen", "127.0.0.1:0", "the loopback address to listen on; the port 0 selects a free one");
-const BEYOND: Flag = Flag::bool(
+pub const BEYOND: Flag = Flag::bool(
     "listen-beyond-loopback",
     "allow any address in --listen, for a container whose port is forwarded",
 );
@@ -57,11 +57,8 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(LocalSet::new().run_until(async {
         let session = Session::open(&mut run)?;
-        let (address, settings) = (address(&run.flags)?, settings(session.config, &run.flags)?);
-        let (listener, guard) = listen(address).await?;
-        if !address.ip().is_loopback() {
-            complain!("Warning: other hosts may reach {address}. Only the secret in the URL keeps them out, and nothing is encrypted.");
-        }
+        let settings = settings(session.config, &run.flags)?;
+        let Port { listener, guard } = Port::open(&run.flags).await?;
         let ability = if settings.may_write { "can change keys" } else { "is read-only" };
         complain!("The console {ability}. Open this URL, and keep it secret. Ctrl-C ends it.");
         write_line(&guard.url())?;
@@ -72,8 +69,9 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
 /// Serves a console that may write, as a task of the caller's [`LocalSet`], and returns its URL. It reads no variables.
 ///
 /// # Errors
-/// There is no free port, or a directory is unusable.
-pub async fn start_for_demo(
+/// A directory is unusable.
+pub fn start_for_demo(
+    Port { listener, guard }: Port,
     config: Config,
     backup: &str,
     work_dir: &str,
@@ -93,18 +91,34 @@ pub async fn start_for_demo(
     // The demo tells its user to export this variable, and etcdctl refuses the flag beside it.
     let shell = Shell::new(&flags, ["ETCDCTL_ENDPOINTS".to_owned()].into());
     let settings = Settings { board: Some(board), shell, ..settings(config, &flags)? };
-    let (listener, guard) = listen(address(&flags)?).await?;
     let url = guard.url();
     spawn_local(web::serve(listener, Rc::new(guard), Console::start(settings)));
     Ok(url)
 }
 
-async fn listen(address: SocketAddr) -> Result<(TcpListener, Guard), Failure> {
-    let unbound =
-        |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
-    let listener = TcpListener::bind(address).await.map_err(unbound)?;
-    let guard = Guard::new(listener.local_addr().map_err(unbound)?);
-    Ok((listener, guard))
+/// The console's listener, and the secret of its URL.
+pub struct Port {
+    listener: TcpListener,
+    guard: Guard,
+}
+
+impl Port {
+    /// Listens as the flags [`LISTEN`] and [`BEYOND`] say.
+    ///
+    /// # Errors
+    /// The address is wrong, or taken.
+    pub async fn open(flags: &Flags) -> Result<Port, Failure> {
+        let address = address(flags)?;
+        let unbound =
+            |error| Failure::new(exit::ERROR, format!("cannot listen on {address}: {}", os_error(&error)));
+        let listener = TcpListener::bind(address).await.map_err(unbound)?;
+        if !address.ip().is_loopback() {
+            complain!(
+                "Warning: other hosts may reach {address}. Only the secret in the URL keeps them out, and nothing is encrypted."
+            );
+        }
+        Ok(Port { guard: Guard::new(listener.local_addr().map_err(unbound)?), listener })
+    }
 }
 
 fn bad_args(message: impl std::fmt::Display) -> Failure {

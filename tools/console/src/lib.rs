@@ -14,5 +14,5 @@ mod state;
 mod views;
 mod web;
 
-pub use command::{COMMAND, run, start_for_demo};
+pub use command::{BEYOND, COMMAND, LISTEN, Port, run, start_for_demo};
 pub use state::board::{Board, Report};

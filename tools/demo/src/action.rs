@@ -17,6 +17,8 @@ use crate::{
 
 /// A fault lasts this long, so that the console shows it.
 const LINGER: Duration = Duration::from_secs(6);
+/// A deleted folder stays away this long, so that the user has time to open the keys and look for it.
+const DELETED: Duration = Duration::from_secs(20);
 /// After five seconds the peers would close their streams, which is another fault: it can lose a forwarded write.
 const PAUSE: Duration = Duration::from_secs(4);
 /// The client writes for this long before the fault, and after the recovery.
@@ -217,7 +219,11 @@ impl Play<'_> {
         let (revision, keys) = cluster.delete(SHOP).await?;
         let count = counted(keys.len() as u64, "key");
         self.tell(format!("Deleted {SHOP} with {count}, at revision {revision}."));
-        sleep(LINGER).await;
+        self.tell(format!(
+            "It stays away for {} s. Open Keys in the console, or run \"etcdctl get --prefix {SHOP}\".",
+            DELETED.as_secs()
+        ));
+        sleep(DELETED).await;
         let undo = format!("undo --revision {revision} --apply");
         self.hosts.run_tool(&undo).await?;
         self.read_back(SHOP, &keys).await?;

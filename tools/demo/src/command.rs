@@ -15,7 +15,7 @@ use cobra::{
     resolve::Invocation,
     spec::{Command, Positional},
 };
-use console::Board;
+use console::{Board, Port};
 use rustix::{process::getpgrp, termios::tcgetpgrp};
 use tokio::{
     signal::unix::{SignalKind, signal},
@@ -32,12 +32,13 @@ use crate::{
 };
 
 pub static COMMAND: Command<()> = Command {
-    usage: "demo",
+    usage: "demo [options]",
     short: "Starts a throwaway cluster, and lets you break it",
     long: "Starts three members on free loopback ports, with sample keys, a light load, a backup and the console. In the\n\
            console or the terminal, you can kill the leader, pause a member, damage a disk, lose a host and delete a folder.\n\
            The files are in a new directory below TMPDIR. Ctrl-C ends the members and removes it.\n",
-    example: "  quorate demo\n  printf 'kill\\ndamage\\nquit\\n' | quorate demo",
+    example: "  quorate demo\n  printf 'kill\\ndamage\\nquit\\n' | quorate demo\n  quorate demo --listen 0.0.0.0:8080 --listen-beyond-loopback",
+    flags: &[console::LISTEN, console::BEYOND],
     action: Some(()),
     positional: Positional::Exactly(0),
     ..Command::NONE
@@ -47,16 +48,17 @@ const QUIT: &str = "quit";
 
 /// # Errors
 /// The cluster or the console does not start, or the user quits after an action that went wrong.
-pub fn run(_run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(LocalSet::new().run_until(async {
         let listen = |kind| signal(kind).map_err(cannot("handle signals"));
         let mut interrupt = listen(SignalKind::interrupt())?;
         let mut terminate = listen(SignalKind::terminate())?;
         let mut hangup = listen(SignalKind::hangup())?;
         let mut quit = listen(SignalKind::quit())?;
+        let port = Port::open(&run.flags).await?;
         // Dropping the future ends the hosts.
         tokio::select! {
-            outcome = serve() => outcome,
+            outcome = serve(port) => outcome,
             _ = interrupt.recv() => Ok(()),
             _ = terminate.recv() => Ok(()),
             _ = hangup.recv() => Ok(()),
@@ -65,7 +67,7 @@ pub fn run(_run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     }))
 }
 
-async fn serve() -> Outcome {
+async fn serve(port: Port) -> Outcome {
     write_line("Starting three members.")?;
     let mut hosts = Hosts::found().await?;
     let cluster = Remote::connect(hosts.endpoints()).await?;
@@ -73,7 +75,7 @@ async fn serve() -> Outcome {
     spawn_local(traffic::load(cluster));
     let board = Rc::new(Board::new(ACTIONS.iter().map(|action| action.label).collect()));
     let (config, dir) = (remote::config(hosts.endpoints()), hosts.dir().to_string_lossy());
-    let url = console::start_for_demo(config, &format!("{dir}/{BACKUP}"), &dir, board.clone()).await?;
+    let url = console::start_for_demo(port, config, &format!("{dir}/{BACKUP}"), &dir, board.clone())?;
     write_line(&format!(
         "\n  Console:  {url}\n  etcdctl:  export ETCDCTL_ENDPOINTS={}\n  Files:    {}\n\n\
          Break something in the console, or type a word here and press Enter:\n\n{}",
