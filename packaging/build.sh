@@ -1,5 +1,5 @@
 #!/bin/bash
-# Builds the release artifacts for amd64 and arm64: the static programs, Debian packages with manuals and completions, SBOMs,
+# Builds the release artifacts for amd64 and arm64: the static programs, tarballs, Debian packages with manuals and completions, SBOMs,
 # one OCI image, the Helm chart and checksums. No base image is pulled. README.md lists the tools that it needs.
 # With the same tools, one commit always gives the same bytes (tests/packaging/reproducible.sh).
 #
@@ -28,13 +28,10 @@ fi
 
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 out=${1:-$target/packages}
-version=$(cargo pkgid --locked --package quorate)
-version=${version##*[#@]}
+version=$("$here/version.sh")
 # The commit's date replaces the current time: in archives, in the SBOM, and in the __DATE__ that mimalloc compiles in.
 SOURCE_DATE_EPOCH=$(git log -1 --format=%ct)
-# Members compare it before one repairs a differing hash, which another build could cause too.
-QUORATE_GIT_SHA=${QUORATE_GIT_SHA:-$(git describe --always --dirty --exclude '*' --abbrev=12)}
-export QUORATE_GIT_SHA SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
+export SOURCE_DATE_EPOCH LC_ALL=C TZ=UTC
 umask 022
 rm -rf "$out"
 mkdir -p "$out/tree" "$target"
@@ -86,6 +83,21 @@ programs() {
     done
 }
 
+# manual DIRECTORY: copies the manual, which messages cite, and the other pages to which it links.
+manual() {
+    mkdir -p "$1"
+    git ls-files -z docs '*.md' packaging/helm/{values.yaml,alerts} | xargs -0 cp --parents --no-preserve=mode -t "$1"
+}
+
+# Builds a tarball in the layout of etcd's. Each program is a whole file, because tools unpack or copy single ones.
+tarball() {
+    local name
+    name=etcd-v$("$here/image/tag.sh" "$out/bin/etcd")-linux-$architecture
+    manual "$out/tree/$name"
+    cp --dereference "$bin"/* LICENSE "$out/tree/$name"
+    archive "$out/tree" "$name" | gzip -n >"$out/$name.tar.gz"
+}
+
 # Builds the Debian package. It replaces Debian's etcd-server, and uses the same user, data directory and settings.
 debian() {
     local tree=$out/tree/debian-$architecture
@@ -99,6 +111,7 @@ debian() {
     install -D -m 644 packaging/systemd/sysusers.conf "$tree/usr/lib/sysusers.d/etcd.conf"
     install -D -m 644 packaging/systemd/tmpfiles.conf "$tree/usr/lib/tmpfiles.d/etcd.conf"
     install -D -m 644 LICENSE "$tree/usr/share/doc/quorate/copyright"
+    manual "$tree/usr/share/doc/quorate"
     install -m 644 "$sbom" "$tree/usr/share/quorate/sbom.cdx.json"
     "$here/pages.sh" "$out/bin" "$tree/usr/share"
     install -D -t "$tree/DEBIAN" packaging/debian/{postinst,prerm,postrm}
@@ -115,9 +128,12 @@ debian() {
 
 # Builds the image in the layout of etcd's own: the programs, public CA certificates, time zones, users and groups.
 image() {
-    local tree=$out/tree/image-$architecture
-    mkdir -p "$tree/usr/local"
-    cp -a "$bin" "$tree/usr/local/bin"
+    local tree=$out/tree/image-$architecture program
+    install -D -t "$tree/usr/local/bin" "$bin/quorate"
+    # A symbolic link would be useless to a tool that copies one program out of the image.
+    for program in etcd etcdctl etcdutl; do
+        ln "$tree/usr/local/bin/quorate" "$tree/usr/local/bin/$program"
+    done
     install -D -m 644 -t "$tree/etc" packaging/image/{passwd,group,nsswitch.conf}
     mkdir -p "$tree"/{etc/ssl/certs,usr/share/quorate}
     "$here/sbom.py" "$triple" "${linked[@]}" ca-certificates tzdata >"$tree/usr/share/quorate/sbom.cdx.json"
@@ -145,11 +161,12 @@ image_and_chart() {
 for architecture in "${architectures[@]}"; do
     select_toolchain
     programs
+    tarball
     debian
     image
 done
 image_and_chart
 rm -rf "$out/tree"
-(cd "$out" && sha256sum bin*/quorate quorate* >SHA256SUMS)
+(cd "$out" && sha256sum bin*/quorate quorate* etcd-v* >SHA256SUMS)
 ls -l "$out"/*
 [ -z "$notice" ] || echo "$notice" >&2

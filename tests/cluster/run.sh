@@ -18,7 +18,7 @@ target=${CARGO_TARGET_DIR:-$root/target}
 oracle=${QUORATE_ORACLE:-$target/oracle}
 go=${1:-$oracle}
 
-# The default commit for --roll. Before changing a format or the peer protocol, set it to the last commit of `main`.
+# The default commit for --roll: the last release. CONTRIBUTING.md says when it moves.
 PREVIOUS=b2ec7fa84ab438550acfeddeb1b59727464fb175
 
 say() { echo "cluster: $*"; }

@@ -29,7 +29,7 @@ def overview(stage: Stage) -> None:
         until("the leader has its role", lambda: role(tab, members.leader().name).inner_text() == "leader")
         expect(tab.main.get_by_role("article").get_by_text("follower", exact=True)).to_have_count(2)
         for name, member in members.members.items():
-            tab.sees(member.url, "Go etcd 3." if members.is_go else "Quorate ", "Lag", "Database", within=member_card(tab, name))
+            tab.sees(member.url, "Go etcd 3." if members.is_go else ", as 3.", "Lag", "Database", within=member_card(tab, name))
         for title in ("Calls a second", "Latency", "Sync time of the log", "Database"):
             # The first point of a line stands twice.
             line = tab.main.get_by_role("img", name=f"{title} over time").locator("path.first")

@@ -4,6 +4,8 @@
 # in a throwaway machine (machine.sh), needs root, and installs missing Debian packages. Exit code 3: skipped.
 #
 #   run.sh [DIRECTORY]        the output of packaging/build.sh; without it, the packages are built first
+#
+#   QUORATE_EARLIER_PACKAGE   the Debian package of the last release; apt must upgrade it, with its data
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../.."
@@ -67,6 +69,11 @@ write /run/quorate.deb <"$package"
 write /run/etcd-server.deb <"$(download etcd-server)"
 write /run/purge.sh <"$here/purge.sh"
 step inside bash /run/purge.sh /run/etcd-server.deb /run/quorate.deb
+if [ -n "${QUORATE_EARLIER_PACKAGE:-}" ]; then
+    write /run/earlier.deb <"$QUORATE_EARLIER_PACKAGE"
+    write /run/from-earlier.sh <"$here/from-earlier.sh"
+    step inside bash /run/from-earlier.sh /run/earlier.deb /run/quorate.deb
+fi
 write /run/upgrade.sh <"$here/upgrade.sh"
 step inside bash /run/upgrade.sh /run/quorate.deb
 inside dpkg --install /run/quorate.deb
@@ -86,6 +93,10 @@ the_image_runs() {
     done
     is "$(podman exec bare etcdutl version | head -n 1)" "etcdutl version: 3.7.5" "what etcdutl says it is"
     is "$(podman exec bare quorate version | head -n 1)" "quorate version: ${image##*-quorate.}" "what quorate says it is"
+    podman cp bare:/usr/local/bin/etcdctl /srv/etcdctl
+    is "$(inside /srv/etcdctl version | head -n 1)" "etcdctl version: 3.7.5" "a program that was copied out of the image"
+    is "$(inside stat --format %h "$(podman mount bare)/usr/local/bin/etcd")" 4 "the number of hard links"
+    podman unmount bare
     podman stop --time 60 bare called waiting
     for name in bare called; do
         is "$(podman inspect --format '{{.State.ExitCode}}' $name)" 0 "the exit code of $name"
@@ -112,6 +123,24 @@ quorate_is_installed() {
     inside quorate --endpoints localhost:2379 cluster keep | grep 'has no rival' || fail "the tool does not reach the member"
     inside systemctl stop quorate
     inside quorate dump-db hash /srv/quorate
+}
+
+# Unpacks two programs alone, as an installer does.
+the_tarball_serves() {
+    local name=etcd-v${image##*:}-linux-$(dpkg --print-architecture)
+    inside tar -xz -C /srv "$name"/{etcd,etcdctl} <"$packages/$name.tar.gz"
+    inside "/srv/$name/etcd" --version | grep -E '^Git SHA: [0-9a-f]{12}' || fail "the program names no commit"
+    inside systemd-run --quiet --unit=tarball --service-type=notify "/srv/$name/etcd" --data-dir /srv/tarball
+    is "$(inside "/srv/$name/etcdctl" put from tarball)" OK "the answer to a put"
+    inside systemctl stop tarball
+}
+
+the_cited_pages_are_included() {
+    local page files
+    files=$(dpkg-deb --fsys-tarfile "$package" | tar -t)
+    for page in docs/README.md $(grep -aoE 'docs/[a-z-]+\.md' "$packages/bin/quorate" | sort -u); do
+        grep -qxF "./usr/share/doc/quorate/$page" <<<"$files" || fail "the package lacks $page"
+    done
 }
 
 # a_unit_serves UNIT KILL...: the member serves as soon as the unit has started, and again after `KILL...` has killed
@@ -418,6 +447,8 @@ compose_keeps_the_old_volume() {
 step the_image_runs
 step the_sbom_is_included
 step quorate_is_installed
+step the_tarball_serves
+step the_cited_pages_are_included
 write /etc/systemd/system/etcd-container.service <packaging/systemd/etcd-container.service
 write /etc/systemd/system/etcd-container.service.d/image.conf <<CONF
 [Service]

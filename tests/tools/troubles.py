@@ -368,6 +368,7 @@ def migration(cluster: Patient) -> None:
     assert [findings for _, findings in story] == [[]] * 5 + [["migrate-way-back"], []], story
     assert cluster.ctl("get", "key", "--print-value-only") == "kept\n"
     assert {member["program"] for member in json.loads(cluster.doctor("-w=json").text)["members"]} == {"quorate"}
+    assert all(member["quorate_version"] for member in json.loads(cluster.doctor("-w=json").text)["members"])
     cluster.await_health()
 
 

@@ -6,5 +6,6 @@ use std::process::ExitCode;
 static ALLOCATOR: allocator::Allocator = allocator::Allocator;
 
 fn main() -> ExitCode {
+    daemon::set_commit(env!("QUORATE_COMMIT"));
     daemon::main()
 }

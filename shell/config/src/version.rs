@@ -1,13 +1,23 @@
 //! The etcd version that this program reports, and Quorate's own version.
 
+use std::sync::OnceLock;
+
 pub use state::version::SERVER as ETCD;
 
 /// Our own release.
 pub const OWN: &str = env!("CARGO_PKG_VERSION");
 
-/// The source commit, from `QUORATE_GIT_SHA` at build time.
+static COMMIT: OnceLock<&str> = OnceLock::new();
+
+/// Takes the commit that `bin/build.rs` has found, which is empty if it is unknown. A program calls this first.
+pub fn set_commit(commit: &'static str) {
+    COMMIT.set(commit).expect("a program sets its commit once");
+}
+
+/// The source commit.
 pub fn commit() -> &'static str {
-    option_env!("QUORATE_GIT_SHA").unwrap_or("Not provided (set QUORATE_GIT_SHA when building)")
+    let known = COMMIT.get().copied().filter(|commit| !commit.is_empty());
+    known.unwrap_or("Not provided (set QUORATE_GIT_SHA when building)")
 }
 
 /// The text shown in place of etcd's Go version.

@@ -18,6 +18,8 @@ mod traces;
 mod web;
 mod workers;
 
+pub use config::version::set_commit;
+
 use config::{
     Config, Invalid,
     flags::{self, ParseError, environment, help},

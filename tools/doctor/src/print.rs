@@ -22,7 +22,10 @@ fn row(member: &MemberRow) -> [String; 4] {
     let known = |text: &Option<String>| text.as_ref().map_or("-".into(), name);
     let program = member.program.map(|program| format!("{program} ")).unwrap_or_default();
     let label = if member.name.is_empty() { &member.id } else { &member.name };
-    [name(label), member.role.into(), program + &known(&member.version), known(&member.endpoint)]
+    // Scripts may read the words of a row by their position, so both versions are one word, as in the image's tag.
+    let own =
+        member.quorate_version.as_ref().map(|own| format!("-quorate.{}", name(own))).unwrap_or_default();
+    [name(label), member.role.into(), program + &known(&member.version) + &own, known(&member.endpoint)]
 }
 
 pub fn text(report: &Report, palette: Palette) -> String {

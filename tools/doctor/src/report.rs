@@ -33,7 +33,9 @@ pub struct MemberRow {
     pub endpoint: Option<String>,
     /// `quorate` or `go`.
     pub program: Option<&'static str>,
+    /// The version of etcd that the member reports.
     pub version: Option<String>,
+    pub quorate_version: Option<String>,
 }
 
 /// The value is the exit code.
@@ -230,6 +232,10 @@ impl Report {
             endpoint: member.answer.as_ref().map(|answer| answer.endpoint.clone()),
             program: member.is_quorate().map(|is_quorate| if is_quorate { "quorate" } else { "go" }),
             version: member.reading().and_then(|reading| reading.version()).map(str::to_owned),
+            quorate_version: member
+                .reading()
+                .and_then(|reading| reading.quorate_version())
+                .map(str::to_owned),
         };
         let members = survey.members.iter().map(row).collect();
         Report { cluster_id: survey.cluster_id.map(notation::hex), members, ..Report::default() }

@@ -36,7 +36,10 @@ With flags alone, or with no argument, quorate starts a member, as etcd does.
 Use \"quorate member-flags\" for a list of a member's flags.
 
 A tool that connects to a cluster takes etcdctl's flags and ETCDCTL_* variables.
-To read and write keys, and for etcd's other commands, use etcdctl and etcdutl.";
+To read and write keys, and for etcd's other commands, use etcdctl and etcdutl.
+
+Messages cite the manual as docs/PAGE.md. The Debian package has it in /usr/share/doc/quorate/docs;
+the tarball and the sources have it in docs. Begin with README.md there.";
 
 const EXAMPLES: &str = "  quorate demo\n  quorate --name a --data-dir /var/lib/etcd\n  quorate member stoppable --endpoints 10.0.0.1:2379";
 

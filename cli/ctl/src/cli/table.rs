@@ -334,7 +334,7 @@ const PASSWORD_INTERACTIVE: Flag = Flag::new(
     "interactive",
     Kind::Bool,
     "true",
-    "prompt twice for the password; if false, read one word from standard input",
+    "prompt twice for the password; if false, read one line from standard input",
 );
 
 const USER: Command = Command {

@@ -110,6 +110,13 @@ impl Reading {
         Release::parse(self.label("etcd_cluster_version", "cluster_version")?)
     }
 
+    /// Quorate's own version, which every build reports in place of Go's, as `none (Quorate VERSION, Rust)`.
+    #[must_use]
+    pub fn quorate_version(&self) -> Option<&str> {
+        let (_, rest) = self.label("etcd_server_go_version", "server_go_version")?.split_once("(Quorate ")?;
+        rest.split(',').next()
+    }
+
     #[must_use]
     pub fn is_quorate(&self) -> Option<bool> {
         Some(self.label("etcd_server_go_version", "server_go_version")?.contains("Quorate"))

@@ -133,7 +133,11 @@ fn card(survey: &Survey, report: &Report, Seat { member, role, tone, .. }: &Seat
             p.muted.key { (address.map(name).unwrap_or_default()) }
             @if let Some(reading) = member.reading() {
                 dl.rows {
-                    @let program = match reading.is_quorate() { Some(true) => "Quorate ", Some(false) => "Go etcd ", None => "" };
+                    @let program = match (reading.quorate_version(), reading.is_quorate()) {
+                        (Some(own), _) => format!("Quorate {}, as ", name(own)),
+                        (None, Some(false)) => "Go etcd ".into(),
+                        (None, _) => String::new(),
+                    };
                     (fact("Version", format!("{program}{}", reading.version().map_or("unknown".into(), name))))
                     (fact("Lag", lag(survey, member)))
                     @if let Some(seconds) = member.uptime(survey.now) { (fact("Up for", span(seconds))) }
