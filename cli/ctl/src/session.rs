@@ -2,6 +2,8 @@
 //!
 //! Commands that need no server open no session, and so ignore these variables. Setting both a flag and its variable is
 //! a fatal error.
+//!
+//! Go's etcdctl lacks `--secret-file`. This one has it, because the doctor's commands and the AWS hook call `etcdctl`.
 
 use cobra::complain;
 use std::path::PathBuf;

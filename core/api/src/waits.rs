@@ -2,7 +2,9 @@
 //!
 //! A call waits for one thing at a time, and each wait ends once. When a call is canceled, its wait normally stays in
 //! the table until it completes or expires. The network then drops the response. A wait without a server deadline might
-//! never end, so canceling removes it at once.
+//! never end, so canceling removes it at once. So a read that is canceled while it waits for its round still runs,
+//! although a reader thread skips the job of a canceled call. A waiting read is dropped at the first tick after its
+//! deadline.
 
 use crate::{
     call_map::{CallMap, KeyedHash},

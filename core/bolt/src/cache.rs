@@ -7,6 +7,9 @@
 //! The cache starts at a fraction of its maximum size and grows with each miss. Pages that are written and never read
 //! therefore occupy little memory.
 //!
+//! Walks and edits add almost no pages, or a hash would evict the pages that gets need. A compaction does cache the pages
+//! that it is about to change, so that the committer need not read them again.
+//!
 //! Invariant: if any reader can reach a page, its cached copy equals the page in the file. A commit overwrites only
 //! pages that no reader can reach, and it replaces their cached copies too.
 

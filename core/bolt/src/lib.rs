@@ -2,7 +2,7 @@
 //!
 //! Pages are read with positional reads through a bounded cache instead of mmap, so a bad page is an `Err` and not a
 //! signal. As in etcd, the freelist is not written. There is one writer and any number of readers; each reader sees the
-//! last commit before it began.
+//! last commit before it began. Positional reads also work on simulated disks, which mmap would not.
 //!
 //! Invariants: a page that an open [`ReadTx`] can reach is never overwritten; the meta page is written only after every
 //! other dirty page is durable; a page is verified whenever it is read from the file (`page/checksum.rs`).

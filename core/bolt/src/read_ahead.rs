@@ -2,7 +2,8 @@
 //!
 //! The leaves of an aged file are scattered, so a walk would need one operation of the device for each. Instead, its first
 //! read in a piece of the file has the kernel load that whole piece. A piece is loaded once in a *pass*. So a file that
-//! does not fit into memory costs one further reading at most, and not a piece for each leaf.
+//! does not fit into memory costs one further reading at most, and not a piece for each leaf. All jobs share the record of
+//! loaded pieces. So when one job begins a pass, the others may load a piece again.
 
 use disk::{File, PIECE_BYTES};
 use rustc_hash::FxHashSet;

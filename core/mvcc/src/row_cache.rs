@@ -3,6 +3,9 @@
 //! Rows are copied into a fixed ring buffer, where new rows overwrite the oldest, and are found through a
 //! set-associative hash table. Invariant: only the current version of a key is cached. A put replaces a small row,
 //! so that a key which is both read and written stays cached; every other write evicts its key.
+//!
+//! The replaced row also supplies the put's `prev_kv`. A large row is found through the database's cached branch pages. A
+//! table of file offsets would save only that walk, a fifth of such a read.
 
 use crate::row::user_key;
 use prefetch_index::prefetch_index;

@@ -1,6 +1,9 @@
 //! Sums keys and bytes by prefix, in bounded memory.
 //!
 //! Bytes are those of keys and values, as a client would count them. The file needs more.
+//!
+//! A walk reads the rows in their stored order, and asks the index which are live. So it needs no memory for each key, and
+//! pins no revision.
 
 use crate::{Error, KeyValueRef, Mvcc, Revision};
 use backend::View;

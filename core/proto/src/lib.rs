@@ -6,6 +6,9 @@
 //!
 //! In the proto2 packages (`raftpb`, `walpb`, `snappb`), scalar fields are `Option`s. etcd writes these fields even
 //! when they are zero. Constructors such as [`raftpb::Entry::new`] therefore set them all.
+//!
+//! The generated code is checked in, so that a build needs no installed `protoc`; the `raft` crate runs its own copy. A
+//! test compares the code with the `.proto` files.
 
 #![allow(clippy::doc_markdown, clippy::large_enum_variant, clippy::enum_variant_names)]
 

@@ -2,6 +2,9 @@
 //!
 //! Each step follows from the cluster's state after a linearizable read, and is an ordinary entry that does no harm if it
 //! is repeated. So members may race, and any of them may die midway. Nothing here changes a password.
+//!
+//! An operator's `auth disable` stays in force without a record of our own. The row `authEnabled` exists only if
+//! authentication was ever on, since Go too writes it only at a change.
 
 use api::auth::secret::{Secret, SecretJob, SecretResult};
 use member::{Member, Outputs, proposal::Payload};

@@ -3,6 +3,8 @@
 //!
 //! A leader hands over only to a voter that is caught up and reports no such trouble itself. So it stays while all disks
 //! are slow. Times are counted in ticks, which a pause of the whole process does not advance.
+//!
+//! A member with a poor disk campaigns late, but it does campaign, because it may have the only complete log.
 
 use member::{Member, raft::Reluctance};
 use notation::hex;

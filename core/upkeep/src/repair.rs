@@ -14,6 +14,9 @@
 //!
 //! If the only evidence is a failed read, the member first waits a moment and starts again. It also does so whenever its
 //! task is held up, since the storage of the others may have failed at the same time.
+//!
+//! A damaged log is given up whole, with its database. Keeping its intact prefix would save a transfer, but need another
+//! kind of repair.
 
 mod admission;
 mod contacts;

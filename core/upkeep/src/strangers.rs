@@ -4,7 +4,8 @@
 //! restored alone, it founds a cluster with the same IDs, and its former peers go on calling it. It is then a *stray*, and
 //! must not serve. That takes proof: the callers count on this member, and have a leader without it.
 //!
-//! All other members only alert, so that a forgotten host cannot stop a cluster that was recovered on purpose.
+//! All other members only alert, so that a forgotten host cannot stop a cluster that was recovered on purpose. So a member
+//! stops only if it has never had another voter, and such a caller passes a linearizable read.
 
 use crate::{
     Context, Outputs, Response,

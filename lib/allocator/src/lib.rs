@@ -2,6 +2,8 @@
 //!
 //! mimalloc has no heap profiler and no background thread that returns free memory, so this crate supplies both. It
 //! never reads or writes the blocks that it hands out.
+//!
+//! Unlike jemalloc, mimalloc builds without `make`, and reads the page size at run time.
 
 mod samples;
 

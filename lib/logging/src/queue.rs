@@ -2,6 +2,9 @@
 //!
 //! No lock is held during a write, so an output that blocks delays only its own thread. Lines keep their order, and the
 //! count of dropped lines appears where they are missing.
+//!
+//! Logging never waits: the queue is bounded, and drops lines when it is full. At its end, the process waits for a blocked
+//! output only for a limited time.
 
 use std::{
     collections::VecDeque,

@@ -3,6 +3,8 @@
 //! The system's unwinder takes locks and trusts the tables, so a signal handler cannot use it. [`Unwinder::walk`] does
 //! not lock or allocate, and a wrong table cannot make it crash. A stack ends early at a frame that has no table, or
 //! whose address is not an offset from the stack or frame pointer, as in some assembly routines.
+//!
+//! gimli reads the tables, on x86-64 and arm64. The crates that offer a whole profiler take long to compile.
 
 use gimli::{
     BaseAddresses, CfaRule, EhFrame, EhFrameHdr, EndianSlice, NativeEndian, ParsedEhFrameHdr, Register,

@@ -3,6 +3,8 @@
 //!
 //! The crate builds `rustls` configurations; its callers own the sockets. Start at [`Settings`]; [`Acceptor`] is for
 //! incoming connections, [`Connector`] for outgoing ones. The module `x509` lists the rules for certificates.
+//!
+//! rustls runs on aws-lc, because etcd generates P-521 keys, with which `ring` cannot sign.
 
 mod acceptor;
 mod certificates;

@@ -1,7 +1,7 @@
 //! Mutual TLS from one shared secret. Each host derives the same two CAs, and issues its own certificates in memory.
 //!
-//! The text of a secret, the derivation and the CAs' names are a stored format: `docs/secret.md` defines them, and they
-//! never change. No error, log line or `Debug` output contains a secret.
+//! The text of a secret, the derivation and the CAs' names are a stored format: `tools/secret/README.md` defines them,
+//! and they never change. No error, log line or `Debug` output contains a secret.
 
 mod authority;
 mod clients;

@@ -1,6 +1,9 @@
 //! The verifiers that rustls calls during a handshake. They check the certificate chain by Go's rules, and allowed
 //! names and revocations by etcd's rules. They also check the handshake signature, the other side's proof of holding
 //! the leaf's private key. They never use the network.
+//!
+//! Under a secret, members and tools check no host names. Each member could issue any name, so the check would only refuse
+//! forwarded ports and NAT.
 
 use crate::{
     ExpiringClients, Settings, Subject, Validity, certificates,

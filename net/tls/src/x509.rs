@@ -21,6 +21,9 @@
 //! The whole chain includes the root. The input is untrusted: parsing does not recurse, rustls limits a chain to 64
 //! KiB, and `chain` limits the search. Policies and name constraints are evaluated only for chains that reach a trusted
 //! root.
+//!
+//! webpki cannot replace this module. It ignores a root's dates, constraints and usages, which Go enforces. It also
+//! refuses certificates that Go accepts: version 1, `CA:TRUE` on a leaf, and `*.internal`.
 
 mod certificate;
 mod chain;

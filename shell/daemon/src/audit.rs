@@ -2,6 +2,10 @@
 //!
 //! A line is queued in the turn that delivers the response, so every acknowledged write has one, or is counted as dropped.
 //! `docs/audit.md` has the format.
+//!
+//! The member that received the call writes the line. Only it knows the client's address, and a refused read never reaches
+//! raft. The price is that a killed member loses its last lines. Unlike the counters of calls, the audit log takes no
+//! samples.
 
 mod json;
 mod keys;

@@ -1,6 +1,9 @@
 //! The main loop of a member: waits for input, gives the [`Server`] a turn, and repeats until the server exits.
 //!
 //! `core/server` makes every decision. [`Shell`] carries them out with threads, sockets and files.
+//!
+//! The loop's profile is flat (`bench/README.md`, "What limits these figures"). Huge pages, larger turns and prefetching
+//! batches of index nodes gain nothing, so it uses none of them.
 
 mod defragment;
 mod shell;

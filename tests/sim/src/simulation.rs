@@ -3,6 +3,9 @@
 //! Every action is a scheduled event and every choice comes from the seed, so the same seed gives the same trace. A
 //! simulation owns an [`Environment`] and implements [`Simulation`]. A `slot` is the index of a machine. An `incarnation`
 //! identifies one run of a machine's program, so that a restart can be detected.
+//!
+//! `world` has static members, and `auto` has hosts. They share the planted bugs too. Only `world` has lying disks and
+//! damaged transfers, because the checks of `auto` assume that stored entries are durable.
 
 pub(crate) mod closing;
 pub mod fault;

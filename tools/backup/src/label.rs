@@ -1,5 +1,7 @@
 //! The label that a restore leaves in its snapshot. The restored cluster's first writer finds it in its base, and so knows which
 //! history it continues. A restore itself writes nothing to the store.
+//!
+//! A restore may be a rehearsal, with credentials that can only read. So its label counts only once a cluster runs on it.
 
 use std::collections::BTreeMap;
 

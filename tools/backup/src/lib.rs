@@ -4,6 +4,10 @@
 //! path from the first to a last one is a *line*. Objects never change, and no two have the same name, so writers need
 //! no lock: two that continue one chain at once only make two lines.
 //!
+//! The backup ships the log and not watch events, because entries hold leases and users too, and the state machine replays
+//! them without a clock. Names hold the metadata and a digest of the content. So a host needs no local state, and a second
+//! writer only costs space.
+//!
 //! Invariants:
 //! - A line holds only committed entries, of one history, without a gap.
 //! - Two chains are of one history only on evidence, and nothing is deleted for the sake of another history.

@@ -2,6 +2,9 @@
 //!
 //! A trouble of the cluster is content, and has the status 200. Styles are classes, because the security policy forbids
 //! inline ones; sizes that come from data are attributes of SVG.
+//!
+//! Rust renders all markup. The script only fetches parts and merges them into the page, so it needs no rules of its own
+//! for escaping text from the cluster.
 
 pub mod backups;
 mod code;

@@ -1,7 +1,8 @@
 //! A snapshot of a running member, and its place in the member's log.
 //!
 //! The snapshot is saved to a local file at full speed. Go etcd cannot defragment or reuse pages while it sends one, so
-//! it must not wait for a slower consumer.
+//! it must not wait for a slower consumer. Besides, the snapshot's consistent index is known only once all of it has
+//! arrived.
 
 use std::path::Path;
 

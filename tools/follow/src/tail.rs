@@ -3,6 +3,9 @@
 //! The log also holds entries that a later leader overwrites. An entry is returned only once a hard state *after it in
 //! the file* commits it, or once the member reports it as applied with its term. Go etcd needs the second rule, and so
 //! does Quorate: neither logs a commit index until it has more entries to log.
+//!
+//! The member's report is two equal `Status` responses around a linearizable read. That read also gives the entry a time.
+//! It fails on a member that is cut off, so the backup's writer there goes stale.
 
 use std::{collections::VecDeque, path::PathBuf, sync::Arc};
 

@@ -2,6 +2,9 @@
 //!
 //! It adds a learner, and writes the cluster's snapshot as that member's data. So the member starts with its usual flags,
 //! whatever they say about the cluster. Each step finds out whether an earlier run has done it.
+//!
+//! The command keeps running until it has promoted the learner. A voter that is added before its start would stop the
+//! cluster.
 
 use std::{thread, time::Duration};
 

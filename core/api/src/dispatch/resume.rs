@@ -1,4 +1,6 @@
 //! Resumes calls whose wait has ended. Each call goes to the service that is named in its [`Continuation`].
+//!
+//! A read whose round ends with the loss of its leader joins the next round. Only a health check fails instead.
 
 use super::Services;
 use crate::{

@@ -1,7 +1,9 @@
 //! Makes the checks of etcd 3.7 before a proposal, while older Go members may apply it with fewer. It also makes them for a
 //! caller who is no user, so that its refused requests reach neither the log nor a backup.
 //!
-//! A member that lags may refuse wrongly, so a refused call is checked again after a read index.
+//! A member that lags may refuse wrongly, so a refused call is checked again after a read index. For example, the member
+//! may not have applied an `auth disable` yet. A grant of a permission, and a call that needs only a role, are refused
+//! without that wait.
 
 use super::{Deadline, Env};
 use crate::{

@@ -1,6 +1,8 @@
 //! Recognizes members that are reachable but do not work: the disk hangs, or the process restarts again and again.
 //!
-//! Being behind is no evidence, so a member that catches up, receives a snapshot or repairs itself never counts.
+//! Being behind is no evidence, so a member that catches up, receives a snapshot or repairs itself never counts. The
+//! evidence is the member's own report of a hung disk while a majority's disks are fast, or restarts that a majority has
+//! seen.
 
 use member::Member;
 use std::collections::BTreeMap;

@@ -4,6 +4,9 @@
 //! learner. In the other order, a cluster of three would briefly need three of four votes, and would stop for good if the
 //! successor died. In this order no quorum ever depends on the successor, except when a single voter gets its second.
 //! `tests/models/replacement.pml` checks these rules.
+//!
+//! The price is that a cluster of three has two voters for about a second. If the successor dies just then, that lasts
+//! until the next newcomer arrives.
 
 mod surplus;
 

@@ -4,6 +4,9 @@
 //! staying would help nobody: it has no vote, the cluster has no leader, or every running voter has been told to stop.
 //! A Go leader gives no reservations, so under one the member stops if all other voters answer and stay. Quorate
 //! voters must also have caught up; a Go follower does not tell that on its peer port.
+//!
+//! The wait begins with a signal. It also ends when the time is up, or when an operator releases the member. The member
+//! does this itself because a pod's hook has no credentials.
 
 use super::{Context, policy::UNREACHABLE_TIMEOUTS};
 use crate::{

@@ -7,6 +7,9 @@
 //! Entries may be applied before a slow log has them. Their batch goes to the committer only after that, because a
 //! restart cannot use a database that is ahead of its log.
 //!
+//! A light batch waits a second for its commit, because the cost of a commit hardly depends on its size. Code that needs
+//! the file to be current must commit first.
+//!
 //! `tests/models/slow_log.pml` checks that no batch gets ahead of the log.
 
 use super::Member;

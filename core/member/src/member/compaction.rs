@@ -4,7 +4,8 @@
 //! pauses between them. The state chooses each step, and reader threads scan the rows.
 //!
 //! etcd's pauses count removed rows, but the work is in the bytes that are read. So while clients
-//! write, each read is followed by a *rest* in proportion to its duration. A busier processor or disk makes the rests longer.
+//! write, each read is followed by a *rest* in proportion to its duration. A busier processor or disk makes the rests
+//! longer. Without rests, a compaction would take more CPU time than a busy member has left.
 
 use super::Member;
 use crate::{

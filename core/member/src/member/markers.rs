@@ -4,6 +4,9 @@
 //! A snapshot is due after a configured number of entries or bytes. It is also forced when the cluster version drops,
 //! because an older release refuses to replay an entry that names the higher version. The open backend batch is
 //! committed first. Then the log writer saves the `.snap` file and the marker.
+//!
+//! Once the cluster has had a user or a role, a new member gets a snapshot instead of the whole log. Nothing records which
+//! permission checks the old entries have met, so a replay could give other keys.
 
 use super::Member;
 use crate::{

@@ -6,6 +6,9 @@
 //! Receiving: the database is checked and durable before raft sees the message. The snapshot's marker is logged, then
 //! the driver opens the database as a new [`State`], which replaces the old one. Nothing is applied meanwhile. Watchers
 //! then catch up from history.
+//!
+//! The new state is complete before it replaces the old one, so no order of partial restores has to be right. The server
+//! refuses further snapshots during an installation.
 
 use super::{Member, snapshot_pauses::SnapshotPauses, without_database::Lack};
 use crate::{

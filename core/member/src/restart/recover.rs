@@ -6,6 +6,9 @@
 //! acknowledged them. The new log continues the old terms and indexes, so the old database never fits it.
 //!
 //! The caller decides whether recovery is safe. This module only refuses data that is in use or damaged.
+//!
+//! The point of a recovery is also a row of the database. A joining host reads it from a snapshot, even one that Go etcd
+//! sends, and sees whether its own data is newer.
 
 mod remains;
 mod survivor;

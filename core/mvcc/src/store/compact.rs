@@ -5,7 +5,10 @@
 //! and collects the rows that it drops. In the second phase, a reader thread loads their pages ([`CompactionRead`]), so
 //! that the committer need not wait for them, and the rows are deleted, with a pause after each batch as in etcd.
 //!
-//! etcd also hashes all rows up to the revision. That reads the whole database, so it is done only up to a size.
+//! etcd also hashes all rows up to the revision. That reads the whole database, so it is done only up to a size. A larger
+//! database is hashed only for the corruption check that uses the hash. Otherwise a compaction reads only the pages of the
+//! dropped rows, or the pieces of the file around them if they are many. The index also lists the stored rows that it
+//! omits, so even the first compaction needs no walk of all rows.
 //!
 //! Invariants:
 //! - The index drops a revision only when no open scan needs it.

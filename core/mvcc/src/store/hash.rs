@@ -14,7 +14,8 @@
 //!
 //! A reader thread has no access to the key index, so a first pass finds the newest row of each key. It starts where a
 //! key can first repeat, usually at the last finished compaction. An older row is kept unless that pass has met its key.
-//! Memory therefore follows the keys that have changed since.
+//! Memory therefore follows the keys that have changed since. The index supplies the revision at which that pass starts.
+//! The stored mark of the last compaction would not do, since a defect of Go etcd may have left rows behind it.
 
 use crate::{Error, Mvcc, Reject, key::Key, row::KeyValueRef};
 use backend::{

@@ -8,6 +8,9 @@
 //! - Go etcd and earlier builds append no barrier. Then *every* other voter must report its term, since a majority could
 //!   miss that candidate. The leader of the highest term must also outlast its own check of the quorum.
 //!
+//! With five voters, the terms of a mere majority prove nothing. A barrier spares the wait for every voter, and after it
+//! the member's heartbeat responses may count for reads.
+//!
 //! `tests/models/barrier.pml` checks these rules.
 
 use super::{

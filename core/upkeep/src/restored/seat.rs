@@ -2,6 +2,8 @@
 //!
 //! A restore lists its members without client URLs. So a peer that has some for this member has another past. The member
 //! hears only the peers that have shown a list without them. Go etcd serves that list too.
+//!
+//! The operator has chosen the restored data, so no such cluster may overwrite it. Each start checks the peers again.
 
 use crate::{Context, Outputs, Response, clones, status, survey};
 use member::{Fault, Member};

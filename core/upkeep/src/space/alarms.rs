@@ -3,6 +3,8 @@
 //! Only a member knows the size of its own file, so it disarms only its own alarm. The leader disarms the alarms of
 //! members that the cluster does not have. A disarming that comes too early or too late does no harm: the next write
 //! over the quota raises the alarm again. CORRUPT alarms are left to the operator.
+//!
+//! A disarming is an ordinary log entry. A learner raises no NOSPACE alarm, because its quota must not stop the voters.
 
 use super::{SpaceNotice, notify};
 use crate::{Context, Outputs, Response, status};

@@ -3,6 +3,9 @@
 //! Space that is only allocated is marked as unwritten. The first write to each of its blocks changes that mark, and its
 //! sync then takes three operations of the device instead of one. So a small write that reaches such space is followed by
 //! a piece of zeroes, in the same sync. The space reads as zeroes either way, so a crash can tear nothing here.
+//!
+//! Zeroing a whole segment would keep a small volume busy for seconds: once when it is written, and again when a start
+//! reads it.
 
 use disk::{File, PIECE_BYTES};
 use std::{io, ops::Range, sync::LazyLock};

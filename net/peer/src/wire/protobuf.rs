@@ -1,6 +1,7 @@
 //! The protobuf encoding of raft's usual messages and entries, with fewer instructions than prost.
 //!
-//! A message with a snapshot, an unknown field or an error goes through prost, so the results are always prost's.
+//! A message with a snapshot, an unknown field or an error goes through prost, so the results are always prost's. A
+//! property test compares the two.
 
 use super::FrameError;
 use bytes::{BufMut, Bytes, BytesMut};

@@ -1,6 +1,7 @@
 //! The certificate that a process issues for itself, and the CAs that it trusts, on one port.
 //!
 //! The first handshake of each day gets a new certificate. So renewal needs no timer, and follows any step of the clock.
+//! The certificate stays in memory, so it needs no disk space, and the tools can use this code too.
 
 use super::{
     authority::{BACKDATING, Port, Request, Usage, fingerprint_in},

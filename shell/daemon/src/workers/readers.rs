@@ -1,4 +1,7 @@
 //! The reader threads and their queues.
+//!
+//! Connections take turns, and a job reads a few megabytes, so one client cannot occupy the readers. Background work has
+//! its own thread. That thread times the rests of a hash, as the committer times the rests of a defragmentation.
 
 use crate::workers::stages::{Done, ResultSender};
 use call::fair_queue::FairQueue;

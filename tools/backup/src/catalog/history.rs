@@ -4,6 +4,10 @@
 //! Cluster IDs cannot tell them apart, since an emptied cluster has the old ID and a restored one a new ID. So writers leave notes.
 //!
 //! An era that goes on after another has replaced it is a history of its own again: the restore has made a second cluster.
+//!
+//! Without a note that joins two chains, neither is deleted for the other, and the operator chooses between them. Notes
+//! only add names, so they need no new version of the format. Chains of builds without notes are joined on weaker
+//! evidence: their cluster IDs, times, indexes and revisions must fit.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,6 @@
 //! Compression with zstd, and encryption with age's X25519 keys.
+//!
+//! With age, the cipher format is not our own. The keys are X25519 because Debian's `age` knows no post-quantum keys.
 
 #![expect(deprecated, reason = "Debian's age cannot open an object that has a post-quantum key")]
 

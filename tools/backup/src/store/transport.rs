@@ -1,5 +1,8 @@
 //! The HTTP client under `object_store`. It verifies certificates by Go's rules, and limits how long a transfer may
 //! stall, never how long it may take.
+//!
+//! `object_store` signs the requests, so that we need no such code. They go through reqwest with the verifier of
+//! `net/tls`, which accepts a store's self-signed certificate where Go does.
 
 use std::{convert::Infallible, error::Error, io, sync::Arc, time::Duration};
 

@@ -1,6 +1,9 @@
 //! Surveys the cluster in the background, for all pages together.
 //!
 //! A survey costs each member a `/metrics` page, so it is rare. In between, a `Status` call notices a death or an election.
+//!
+//! Browsers poll the console, so more tabs need neither more surveys nor long-lived connections. A tab polls the cluster
+//! only for an open key, its lease, the table of callers, an empty tree of keys, or a part that has failed.
 
 use std::{
     cell::{Cell, Ref, RefCell},

@@ -1,4 +1,7 @@
 //! The demo's buttons and report, above the overview.
+//!
+//! The code that kills and damages members is in `tools/demo`, which imports the console. So no flag of the console can
+//! reach it.
 
 use maud::{Markup, html};
 use terminal::line;

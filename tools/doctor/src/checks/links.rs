@@ -1,4 +1,7 @@
 //! Finds out why a member's peers cannot reach it.
+//!
+//! Each peer gives its reason in the metric `quorate_peer_dial_fault`, because reading a metric needs neither a login nor
+//! a leader.
 
 use client::metrics::Sample;
 use notation::hex;

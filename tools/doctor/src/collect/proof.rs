@@ -1,5 +1,7 @@
 //! Gathers the evidence without which no report is green: a request through the log, each member's position in it, and
 //! whether a silent member's peer port is open.
+//!
+//! The request is `alarm list`, which goes through the log and changes nothing. A read would succeed while all disks hang.
 
 use client::CallOptions;
 use futures_util::future::join_all;

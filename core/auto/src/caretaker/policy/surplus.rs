@@ -4,6 +4,8 @@
 //! and neither a mistake on one host nor a change of leader removes a voter. A voter that waits to stop does not count:
 //! a deleted pod gets no new settings.
 //! `tests/models/replacement.pml` checks these rules.
+//!
+//! A leader never removes itself. If it waits to stop while the cluster shrinks, it transfers the leadership.
 
 use super::{Finding, Findings};
 use crate::{

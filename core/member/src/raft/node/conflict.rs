@@ -3,7 +3,8 @@
 //! Raft rules that out, unless a majority has forgotten entries, as after volumes were restored from different moments.
 //! Raft would then acknowledge the leader's entries without comparing them. Instead the node ignores that leader. If
 //! the leader needs this node, it steps down, and the others elect one of their own history. If it goes on leading, this
-//! node is the odd one.
+//! node is the odd one. The member stops only in that last case. The server treats a snapshot that lacks the member's
+//! newest write like such a log.
 
 use super::Node;
 use raft::eraftpb::{Entry, Message, MessageType};

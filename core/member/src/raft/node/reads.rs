@@ -4,6 +4,9 @@
 //! converting each message twice and a `Ready` on both members. Every other case is left to the crate. Go members send and
 //! accept the same messages.
 //!
+//! A follower's read needs no heartbeats if that follower and the leader are a majority. The leader's own read asks all
+//! followers. Asking only one would save CPU time, but stall when that follower dies.
+//!
 //! `tests/models/reads.pml` checks these rules.
 
 use super::{Node, ReadIndex};

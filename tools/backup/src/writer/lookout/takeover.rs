@@ -1,4 +1,8 @@
 //! Chooses between continuing a line and beginning a chain, once no other host writes.
+//!
+//! A new writer continues a line if its member's log holds the last entry with the same index, term and request ID. The
+//! cluster ID proves nothing, since it can survive a restore. A new base at each restart would cost a snapshot, and leave
+//! a gap.
 
 use ctl::TOOL_LOGGER as LOGGER;
 use follow::{Lost, Tail};

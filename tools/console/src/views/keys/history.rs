@@ -1,4 +1,7 @@
 //! The changes of a key, the newest first.
+//!
+//! The versions are read backwards, one revision at a time. Only the history before a deletion needs a watch, for which
+//! the member reads the history of all keys.
 
 use std::ops::ControlFlow;
 
