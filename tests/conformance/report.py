@@ -10,7 +10,7 @@ It runs no test, and exits with 0 whatever the results are. It reads these tab-s
     suites/SUITE.tsv    commit, release, test, result, skipped subtests, reason; one line is appended per attempt
 
 A test counts with its attempts at the commit on which it ran last. So shards may run separately or concurrently, and
-repeating a test does not hide its failure.
+repeating a test does not hide its failure. A suite or step without any result here keeps its rows, which name their commit.
 """
 
 import collections
@@ -22,6 +22,8 @@ import sys
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parents[1]
 RESULTS = ROOT / os.environ.get("CARGO_TARGET_DIR", "target") / "conformance"
+PAGE_FILE = ROOT / "docs/conformance.md"
+REMARKS_FILE = HERE / "remarks.md"
 SUITES = ("common", "e2e", "common-proxy", "e2e-proxy", "robustness")
 VERDICTS = ("passed", "passed on retry", "failed", "skipped", "left out", "not run")
 # The most characters of a program's output in one cell.
@@ -98,6 +100,11 @@ def table(header, rows):
     return "\n".join("| " + " | ".join(map(str, row)) + " |" for row in [header, ["---"] * len(header), *rows])
 
 
+def published(page: pathlib.Path, name: str) -> list[list[str]]:
+    """Returns the rows that a page already has for a suite or a step."""
+    return [line[2:-2].split(" | ") for line in lines(page) if line.startswith(f"| {name} | ")]
+
+
 def highlight(result):
     return f"**{result}**" if result in ("failed", "not finished", "not run") else result
 
@@ -143,6 +150,8 @@ def remark(suite, attempts):
 def suite_rows(suite):
     """Returns the suite's summary row, and a row for each test that needs a remark."""
     tests = latest_attempts(suite)
+    if not tests and (earlier := published(PAGE_FILE, suite)):
+        return earlier[0], published(REMARKS_FILE, suite)
     if not tests:
         return [suite, "", *[""] * (len(VERDICTS) - 1), "**all**", "", ""], []
     left_out = listed(suite, "exceptions.txt")
@@ -180,12 +189,15 @@ def step_rows():
         if not auxiliary or outcomes[name].result != "passed":
             steps.append([name, "", "", "a control run against Go etcd" if name.endswith("-go") else ""])
     for name, _, counterpart, description in steps:
+        if name not in outcomes and (earlier := published(PAGE_FILE, name)):
+            yield earlier[0]
+            continue
         outcome = outcomes.get(name, Outcome("", "", "not run", ""))
         counterpart = counterpart.format(etcd=f"etcd {outcome.release}".strip())
         yield [name, description, counterpart, highlight(outcome.result), step_summary(name, outcome.detail), outcome.commit]
 
 
-def main(output=ROOT / "docs/conformance.md", remarks=HERE / "remarks.md"):
+def main(output=PAGE_FILE, remarks=REMARKS_FILE):
     suites = [suite_rows(suite) for suite in SUITES]
     steps = list(step_rows())
     totals = collections.Counter(row[3] for row in steps)
