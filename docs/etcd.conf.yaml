@@ -3,7 +3,7 @@
 
 name: a
 data-dir: a.etcd
-# Puts the write-ahead log on a disk of its own.
+# Puts the write-ahead log (WAL) on a disk of its own.
 # wal-dir: /mnt/wal/etcd
 
 # Addresses to listen on. Separate several URLs with commas.
@@ -14,8 +14,9 @@ listen-metrics-urls: http://127.0.0.1:2381
 # The address at which clients reach this member.
 advertise-client-urls: http://127.0.0.1:2379
 
-# These four apply only while the data directory is empty. List every member in initial-cluster, and give each cluster
-# its own token. A member that joins a running cluster needs the state "existing".
+# These four settings bootstrap the cluster. They apply only while the data directory is empty.
+# List every member in initial-cluster, and give each cluster its own token.
+# A member that joins a running cluster needs the state "existing".
 initial-advertise-peer-urls: http://127.0.0.1:2380
 initial-cluster: a=http://127.0.0.1:2380
 initial-cluster-token: first
@@ -25,17 +26,18 @@ initial-cluster-state: new
 heartbeat-interval: 100
 election-timeout: 1000
 
-# Keeps one hour of history. Leave both out under Kubernetes, which compacts by itself.
+# Compaction keeps one hour of old revisions. Leave both out under Kubernetes, which compacts by itself.
 auto-compaction-mode: periodic
 auto-compaction-retention: 1h
-# Under Kubernetes, set this in their place. It compacts older history when the database nears its quota.
+# Under Kubernetes, set this instead. It compacts revisions older than 5 minutes when the database nears its quota.
 # quorate-reclaim: 5m
 
 # 8 GiB. The default is 2 GiB.
 quota-backend-bytes: 8589934592
 
-# Compares this member's data with that of the others at the start and after compactions.
-feature-gates: InitialCorruptCheck=true,CompactHashCheck=true
+# Compares this member's data with that of the others when it starts. Members also compare their data every hour by default.
+# Leave the gate CompactHashCheck off: it makes every compaction read the whole database.
+feature-gates: InitialCorruptCheck=true
 
 log-level: info
 log-outputs: [stderr]
