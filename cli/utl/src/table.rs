@@ -188,6 +188,7 @@ const DUMP_LOGS: Command = Command {
 
 const VERIFY: Command = Command {
     positional: Positional::Exactly(1),
+    long: "Checks that a member's database is consistent with its WAL.\n\nTo check a backup, use \"quorate backup verify\".\n",
     ..leaf(
         "verify <data-dir>",
         "Checks that a member's database is consistent with its WAL",

@@ -46,7 +46,7 @@ pub fn check_marker(config: &mut Config, dialer: &Dialer, disk: &dyn Disk) -> io
     config.cluster.force_new = false;
     log::warn!(
         action = format!("remove the flag; to force again, first start once without it, or delete {}", marker.display()),
-        see = "docs/recovery.md";
+        see = "docs/restore.md";
         "ignoring --force-new-cluster: it has been set since its last use, and would drop the members added since"
     );
     Ok(())
@@ -121,6 +121,6 @@ impl DroppedMembers {
                 (format!("dropped {}; what they acknowledged later is lost", names.join(" and ")), advice)
             }
         };
-        log::warn!(action, see = "docs/recovery.md"; "--force-new-cluster: going on alone at revision {revision}; {outcome}");
+        log::warn!(action, see = "docs/restore.md"; "--force-new-cluster: going on alone at revision {revision}; {outcome}");
     }
 }

@@ -215,7 +215,10 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
         Some(_) => "the flag --quorate-cluster-version-max".into(),
         None => cap(member, member.release().unwrap_or(release)),
     };
-    let advice = Step::note(format!("When you no longer need the rollback, remove {setting} from {name}."));
+    let advice = Step::note(format!(
+        "When you no longer need the rollback, remove {setting} from {name}. \
+         If a tool such as kubespray installs your etcd, first read docs/managers.md."
+    ));
     let summary =
         format!("all members run Quorate, and Go etcd {release} can still take over; {name} is next");
     Migration {

@@ -42,9 +42,11 @@ pub fn text(report: &Report, palette: Palette) -> String {
         out.extend(finding.fix.iter().map(|it| step(it, palette)));
         out.push('\n');
     }
-    if report.findings.is_empty() && !report.members.is_empty() {
+    if !report.members.is_empty() {
         let headings = ["MEMBER", "ROLE", "RUNS", "ANSWERED AT"].map(|text| (text, Align::Left));
         out += &(Columns { headings, rows: report.members.iter().map(row).collect() }.draw(palette) + "\n");
+    }
+    if report.findings.is_empty() {
         out.extend(report.passed.iter().map(|it| format!("passed: {}\n", line(&it.message))));
     }
     out.extend(report.notes.iter().map(|note| format!("note {}: {}\n", note.id, line(&note.message))));

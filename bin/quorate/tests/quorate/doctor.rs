@@ -25,7 +25,8 @@ fn it_follows_a_cluster_until_no_member_is_left() {
     until(&site, "@1 --migrate -w json", 0, r#""stage":"done""#);
     until(&site, "@1 --backup .", 2, "critical backup-missing");
     site.kill(&[3]);
-    until(&site, "@3 @1", 2, "critical member-down: m3 is down");
+    let text = until(&site, "@3 @1", 2, "critical member-down: m3 is down");
+    assert!(text.contains(concat!("-quorate.", env!("CARGO_PKG_VERSION"))), "{text}");
     site.kill(&[2]);
     until(&site, "@1 -w json", 2, r#"{"id":"quorum-lost","severity":"critical","members":["m2","m3"]"#);
     site.kill(&[1]);

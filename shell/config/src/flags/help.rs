@@ -19,8 +19,8 @@ Usage:
     Print the flags.
 
   etcd --config-file
-    Take the configuration from a file. All other flags and all variables are then ignored; durations
-    in the file are whole nanoseconds.
+    Take the configuration from a file. All other flags and variables are then ignored, except Quorate's
+    own; durations in the file are whole nanoseconds.
 
   etcd gateway
     Forward connections to members.

@@ -119,7 +119,8 @@ fn forked(survey: &Survey, backup: &Backup, other: &LatestState) -> Finding {
 }
 
 fn keep_or_drop(survey: &Survey, backup: &Backup) -> [Step; 2] {
-    let advice = "If they are not needed, find their history, and expire it (docs/backup.md, \"Histories\"):";
+    let advice =
+        "If they are not needed, find their history, and expire it (docs/backup.md, \"Backup histories\"):";
     [
         restore(survey, "To go back to these writes, stop the members and restore"),
         Step::offer(advice, &format!("quorate backup list {}", source_flags(backup))),
