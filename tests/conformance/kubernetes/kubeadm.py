@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Starts a member from the unchanged static pod that kubeadm writes, and runs the pod's probes. Each kubeadm writes two
-pods: with its default settings, and with those of docs/deploy.md.
+pods: with its default settings, and with those of docs/managers.md.
 
   kubeadm.py PROGRAMS DIRECTORY KUBEADM...
 
@@ -11,6 +11,7 @@ import os
 import re
 import subprocess
 import sys
+import textwrap
 import urllib.request
 from pathlib import Path
 
@@ -19,6 +20,7 @@ from kit import PATIENCE, Exact, Failure, until
 
 ROOT = Path(__file__).resolve().parents[3]
 ADDRESS = "192.0.2.1"
+CAP = "ETCD_QUORATE_CLUSTER_VERSION_MAX"
 CONFIGURATION = """\
 apiVersion: kubeadm.k8s.io/v1beta4
 kind: InitConfiguration
@@ -76,9 +78,10 @@ def get(url: str) -> str | None:
 
 def check_member(pod: str, programs: Path, directory: Path) -> None:
     program, *flags = re.findall(r"- (.*)", find(r"^  - command:\n((?:    - .*\n)+)", pod))
+    variables = dict(re.findall(r'- name: (ETCD_\w+)\n +value: "?([^"\n]*)', pod))
     log = directory / "member.log"
     with log.open("wb") as output:
-        member = Exact(programs / program, flags, output)
+        member = Exact(programs / program, flags, output, variables)
 
     def passes(kind: str) -> bool:
         if member.exit_code() is not None:
@@ -88,8 +91,11 @@ def check_member(pod: str, programs: Path, directory: Path) -> None:
     try:
         for kind in ["startup", "liveness", "readiness"]:
             until(f"the {kind} probe passes", lambda kind=kind: passes(kind))
-        metrics = get(find(r"--listen-metrics-urls=(.*)", pod) + "/metrics") or ""
+        metrics_url = find(r"--listen-metrics-urls=(.*)", pod) + "/metrics"
+        metrics = get(metrics_url) or ""
         find(r'^(etcd_server_feature_enabled\{name="InitialCorruptCheck".*\} 1)$', metrics)
+        if cap := variables.get(CAP):
+            until("the cluster version is the cap", lambda: f'cluster_version="{cap}"}} 1' in (get(metrics_url) or ""))
         pki = directory / "pki/etcd"
         run(programs / "etcdctl", "--endpoints", find(r"--advertise-client-urls=(.*)", pod), "--cacert", pki / "ca.crt",
             "--cert", pki / "healthcheck-client.crt", "--key", pki / "healthcheck-client.key",
@@ -98,12 +104,12 @@ def check_member(pod: str, programs: Path, directory: Path) -> None:
         member.kill()
 
 
-def check_recipe(pod: str, version: str, page: str, programs: Path) -> None:
-    """The pod must use the image that the page pushes, and kubeadm must read its tag as a current version."""
-    tag = run(ROOT / "packaging/image/tag.sh", programs / "etcd").strip()
+def check_recipe(pod: str, version: str, page: str, tag: str) -> None:
+    """The pod must have the version cap and the image that the page pushes. kubeadm must read its tag as a current version."""
+    find(f"name: ({CAP})$", pod)
     image = find(r"^    image: (.*)", pod)
     if not image.endswith(f":{tag}") or f"podman push localhost/quorate:{tag} {image}\n" not in page:
-        raise Failure(f"docs/deploy.md does not push {image} with the tag {tag}")
+        raise Failure(f"docs/managers.md does not push {image} with the tag {tag}")
     # kubeadm 1.33 writes the old flags whatever the tag is.
     if ("--experimental-" in pod) != version.startswith("v1.33."):
         raise Failure(f"unexpected flags for the tag {tag}: {pod}")
@@ -113,15 +119,17 @@ def main() -> None:
     programs, directory, *kubeadms = (Path(argument).absolute() for argument in sys.argv[1:])
     run("ip", "link", "set", "lo", "up")
     run("ip", "address", "add", f"{ADDRESS}/32", "dev", "lo")
-    page = (ROOT / "docs/deploy.md").read_text()
-    recipes = {"default": "etcd:\n  local:\n", "documented": find(r"^```yaml\n(etcd:\n(?:  .*\n)+)```", page)}
+    tag = run(ROOT / "packaging/image/tag.sh", programs / "etcd").strip()
+    page = re.sub(r"\bVERSION\b", find(r"-quorate\.(.*)", tag), (ROOT / "docs/managers.md").read_text())
+    documented = textwrap.dedent(find(r"^   ```yaml\n(   etcd:\n(?:     .*\n)+)   ```", page))
+    recipes = {"default": "etcd:\n  local:\n", "documented": documented}
     versions = [find(r"^(v\d+\.\d+\.\d+)", run(kubeadm, "version", "-o", "short")) for kubeadm in kubeadms]
     for kubeadm, version in zip(kubeadms, versions):
         for name, settings in recipes.items():
             scratch = directory / f"{version}-{name}"
             pod = write_pod(kubeadm, version, settings, scratch)
             if name == "documented":
-                check_recipe(pod, version, page, programs)
+                check_recipe(pod, version, page, tag)
             check_member(pod, programs, scratch)
     print(f"the default and the documented pods of {' and '.join(versions)} start, and their probes pass")
 
