@@ -45,10 +45,11 @@ pub fn arch() -> &'static str {
     }
 }
 
-/// The output of `--version`.
+/// The output of `--version`. The last line has the tag of the image and the tarball. kubespray restarts a member at each
+/// run unless it finds that text.
 pub fn report() -> String {
     format!(
-        "etcd Version: {ETCD}\nGit SHA: {}\nGo Version: {}\nGo OS/Arch: {}/{}\n",
+        "etcd Version: {ETCD}\nGit SHA: {}\nGo Version: {}\nGo OS/Arch: {}/{}\nRelease: {ETCD}-quorate.{OWN}\n",
         commit(),
         toolchain(),
         os(),
@@ -59,10 +60,10 @@ pub fn report() -> String {
 #[cfg(test)]
 mod tests {
     #[test]
-    fn the_report_has_etcds_four_lines() {
+    fn the_report_has_etcds_four_lines_and_the_release() {
         let report = super::report();
         let keys: Vec<&str> = report.lines().filter_map(|line| line.split(':').next()).collect();
-        assert_eq!(keys, ["etcd Version", "Git SHA", "Go Version", "Go OS/Arch"]);
+        assert_eq!(keys, ["etcd Version", "Git SHA", "Go Version", "Go OS/Arch", "Release"]);
         assert!(report.starts_with("etcd Version: 3.7.5\n"));
     }
 }
