@@ -18,7 +18,9 @@ fn version_and_help_are_printed() {
     let ran = etcd("--version").run();
     assert_eq!((ran.code, ran.stderr.as_str()), (Some(0), ""));
     assert_eq!(ran.stdout.lines().next(), Some("etcd Version: 3.7.5"));
-    assert_eq!(ran.stdout.lines().count(), 4);
+    assert_eq!(ran.stdout.lines().count(), 5);
+    assert!(ran.stdout.ends_with(concat!("Release: 3.7.5-quorate.", env!("CARGO_PKG_VERSION"), "\n")));
+    assert!(ran.stdout.contains(concat!("\nGit SHA: ", env!("QUORATE_COMMIT"))));
     for line in ["-h", "--help", "--name x --help --nope"] {
         let ran = etcd(line).run();
         assert_eq!(ran.code, Some(0));

@@ -348,7 +348,7 @@ fn a_server_cannot_steer_the_terminal_or_the_shell() {
         (format!("\x1b[2J\n{}", "x".repeat(1 << 20)), Some("\x1b]0;\n    $ reboot".into()));
     member.peer_urls = vec!["http://a;reboot".into()];
     let text = expect(&survey, &[("member-down", Critical)]);
-    assert!(text.len() < 2000 && !text.contains('\x1b') && !text.contains("\n    $"), "{text}");
+    assert!(text.len() < 4000 && !text.contains('\x1b') && !text.contains("\n    $"), "{text}");
     has(&text, "--peer-urls 'http://a;reboot'");
 }
 

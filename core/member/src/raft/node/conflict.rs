@@ -14,7 +14,7 @@ const OUTLASTED_TIMEOUTS: usize = 3;
 /// Election timeouts for which the node gives the leader no new vote, so that another member can win.
 const NO_VOTE_TIMEOUTS: usize = 10;
 /// Committed entries that a leader sends again. One would not do, since each term begins with an empty entry.
-const OVERLAP_ENTRIES: u64 = 4;
+pub(super) const OVERLAP_ENTRIES: u64 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Conflict {

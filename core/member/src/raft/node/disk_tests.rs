@@ -318,6 +318,33 @@ fn the_shorter_timeout_succeeds_a_dead_leader_unless_its_log_is_shorter() {
 }
 
 #[test]
+fn a_repeated_probe_keeps_the_committed_entries_that_the_follower_compares() {
+    const BYTES: usize = 40_000;
+    let mut group = Group::new(3, 0);
+    assert!(group.node(1).propose(vec![Bytes::from(vec![0; BYTES]); 6]));
+    group.settle();
+    group.host(3).is_down = true;
+    group.write(1);
+    group.node(1).forget_progress(3);
+    let rejection = raftpb::Message {
+        r#type: Some(raftpb::MessageType::MsgAppResp as i32),
+        from: Some(3),
+        term: Some(1),
+        index: Some(8),
+        reject: Some(true),
+        reject_hint: Some(7),
+        commit: Some(7),
+        ..Default::default()
+    };
+    group.node(1).step(&rejection).unwrap();
+    // The first probe is lost.
+    group.settle();
+    (group.host(3).is_down, group.host(3).received_bytes) = (false, 0);
+    group.pass(2);
+    assert_eq!((group.host(3).received_bytes / BYTES, group.host(3).applied), (4, 8));
+}
+
+#[test]
 fn a_follower_that_answers_a_probe_late_gets_its_entries_about_once() {
     const BYTES: usize = 3_000_000;
     let mut group = Group::new(3, 0);

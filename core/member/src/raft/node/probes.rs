@@ -3,7 +3,7 @@
 //! While a leader does not know where a peer's log ends, it sends one append at a time: a *probe*. Raft repeats it at every
 //! response to a heartbeat. On a narrow link, many copies of a megabyte would queue before the first is answered.
 
-use super::Node;
+use super::{Node, conflict::OVERLAP_ENTRIES};
 use raft::{
     ProgressState,
     eraftpb::{Message, MessageType},
@@ -44,23 +44,24 @@ impl Node {
 
     /// Shortens the probe at this position of raft's output. The peer acknowledges only what it gets.
     ///
-    /// The probe keeps the entries that the peer has committed, which the peer compares with its own. It also keeps the first
-    /// entry that the peer has not acknowledged, because only a new acknowledgement ends the probing.
+    /// The probe keeps the entries of [`Node::overlap_next_append`], which the peer compares with its own. It also keeps the
+    /// first entry that the peer has not acknowledged, because only a new acknowledgement ends the probing.
     pub(super) fn shorten_probe(&mut self, position: usize) {
         let raft = &mut self.raw.raft;
-        let Some(peer) = raft.msgs.get(position).and_then(|probe| raft.prs().get(probe.to)) else { return };
-        let needed = peer.committed_index.max(peer.matched + 1);
-        let Some(probe) =
-            raft.msgs.get_mut(position).filter(|probe| probe.msg_type == MessageType::MsgAppend)
+        let Some(probe) = raft.msgs.get(position).filter(|probe| probe.msg_type == MessageType::MsgAppend)
         else {
             return;
         };
+        let Some(peer) = raft.prs().get(probe.to) else { return };
+        let compared =
+            if peer.matched == 0 { peer.committed_index.min(probe.index + OVERLAP_ENTRIES) } else { 0 };
+        let needed = compared.max(peer.matched + 1);
         let mut bytes = 0;
-        let fitting = probe.entries.iter().take_while(|entry| {
+        let kept = probe.entries.iter().take_while(|entry| {
             bytes += entry.data.len();
             bytes <= REPEATED_BYTES_MAX || entry.index <= needed
         });
-        let count = fitting.count();
-        probe.entries.truncate(count);
+        let count = kept.count();
+        raft.msgs[position].entries.truncate(count);
     }
 }
