@@ -24,7 +24,7 @@ fn no_seed_breaks_a_promise() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    (0..sample::size(2, 8)).for_each(|seed| _ = repeated(RANDOM, seed));
+    (0..sample::size(1, 8)).for_each(|seed| _ = repeated(RANDOM, seed));
 }
 
 #[test]

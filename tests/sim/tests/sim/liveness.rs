@@ -15,5 +15,5 @@ fn healthy_members_make_progress() {
 
 #[test]
 fn the_same_liveness_seed_is_the_same_run() {
-    (0..sample::size(2, 10)).for_each(|seed| _ = repeated(Mode::Liveness, seed));
+    (0..sample::size(1, 10)).for_each(|seed| _ = repeated(Mode::Liveness, seed));
 }

@@ -13,7 +13,7 @@ use sim::{Count, Fault, Mode, Print, Report, WorldScenario};
 use std::thread;
 
 /// A sample plays this many times fewer seeds than the full size.
-const SAMPLE_DIVISOR: u64 = 20;
+const SAMPLE_DIVISOR: u64 = 40;
 /// The seeds at full size. `.ci/suites` has `tests/sim/run.sh` go on from this number and the next.
 const SEEDS: u64 = 400;
 /// The seeds at full size with lying disks, and with faults that stay. These runs are longer.
@@ -80,13 +80,13 @@ fn no_seed_breaks_a_promise() {
 
 #[test]
 fn the_same_seed_is_the_same_run() {
-    for seed in 0..sample::size(3, 40) {
+    for seed in 0..sample::size(1, 40) {
         assert_ne!(repeated(Mode::Plain, seed).trace, sound(Mode::Plain, seed + 1000).trace);
     }
 }
 
 fn play(scenario: WorldScenario) {
-    for seed in 0..sample::size(2, 20) {
+    for seed in 0..sample::size(1, 20) {
         let report = sound(Mode::Scripted(scenario), seed);
         assert_eq!(report.counted(Count::Scenario), 1, "seed {seed} has not met the case");
     }

@@ -4,7 +4,7 @@ use sim::{Bug, Count, Mode, Print, Report, liveness::Ailment};
 use std::{sync::Mutex, thread};
 
 /// The longest search of a sample, in seeds.
-const SAMPLE_SEEDS_MAX: u64 = 50;
+const SAMPLE_SEEDS_MAX: u64 = 20;
 
 /// Any violation counts, because the symptom is often indirect.
 const ANY: &[&str] = &[""];

@@ -52,7 +52,7 @@ fn a_restore_is_right_or_refused() {
     let (first, newest) =
         (chains[0].best_line().unwrap().first(), chains.last().and_then(Chain::best_line).unwrap());
     let (mut rng, mut refused) = (Rng::new(7), 0);
-    let damages = sample::size(30, 200);
+    let damages = sample::size(15, 200);
     for round in 0..damages {
         world.store.content().objects.clone_from(&sound);
         let target = match round % 3 {

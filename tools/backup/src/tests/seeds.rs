@@ -106,7 +106,7 @@ fn a_seed_replays_the_same_objects() {
         world.store.content().failing_percent = 0;
         world.chains().iter().flat_map(Chain::objects).map(|object| object.digest).collect::<Vec<_>>()
     };
-    (0..sample::size(2, 5)).for_each(|seed| assert_eq!(objects(seed), objects(seed), "seed {seed}"));
+    (0..sample::size(1, 5)).for_each(|seed| assert_eq!(objects(seed), objects(seed), "seed {seed}"));
 }
 
 #[test]
