@@ -9,6 +9,7 @@ mod histories;
 mod memory;
 mod proofs;
 mod prospects;
+mod retention;
 mod seeds;
 mod unfinished;
 mod world;

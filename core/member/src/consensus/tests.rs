@@ -269,3 +269,14 @@ fn a_sole_voter_sends_nothing_to_its_learner_until_its_term_is_durable() {
     elected.persist.iter().for_each(|job| stage.persisted(job.number));
     assert!(stage.turn(0).messages.iter().any(|message| message.to() == 2));
 }
+
+#[test]
+fn an_expired_forwarded_proposal_frees_its_bytes() {
+    let own = |bytes| Proposal { data: vec![0; bytes].into(), ..Proposal::default() };
+    let entry = raftpb::Entry::new(raftpb::EntryType::EntryNormal, 0, 0, vec![0; 50].into());
+    let mut queue = queue::Queue::default();
+    queue.push_forwarded(&raftpb::Message { entries: vec![entry], ..Default::default() }, 5, 100);
+    assert!(queue.push(own(10), 100) && !queue.push(own(90), 100));
+    queue.expire_forwarded(6);
+    assert!(queue.push(own(90), 100) && !queue.push(own(1), 100));
+}

@@ -129,6 +129,16 @@ impl Hosts {
         let opened =
             restart::open(&disk, &layout(), bolt::Options::default(), state::Options::default(), new)
                 .unwrap();
+        self.run(opened, peer_urls, configure)
+    }
+
+    /// Starts a process on files that are open already.
+    pub fn run(
+        &mut self,
+        opened: restart::Opened,
+        peer_urls: Vec<String>,
+        configure: impl Fn(&mut Config),
+    ) -> usize {
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
         (config.upkeep.process.number, config.upkeep.process.peer_urls) = (self.all.len() as u64, peer_urls);
         configure(&mut config);

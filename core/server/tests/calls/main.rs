@@ -14,6 +14,8 @@ mod memory;
 mod next_leader;
 mod notes;
 mod overload;
+mod repair_files;
+mod repairs;
 mod repeats;
 mod restored;
 mod root_password;

@@ -3,9 +3,11 @@
 use crate::{
     cluster::{Cluster, LEADER},
     cluster_with_users,
+    hosts::Hosts,
+    repairs::with_damaged,
 };
 use call::{HttpRequest, HttpResponse, Origin};
-use server::{Port, ROUTES, Route, RouteReply, RouteRequest};
+use server::{Port, ROUTES, Route, RouteReply, RouteRequest, Server};
 
 /// A caller's certificate name and token.
 type Caller = (Option<&'static str>, Option<&'static str>);
@@ -19,8 +21,12 @@ const ANYONE: [Option<u16>; 4] = [None; 4];
 const USER: [Option<u16>; 4] = [Some(401), Some(401), None, None];
 const ROOT: [Option<u16>; 4] = [Some(401), Some(401), Some(403), None];
 
+fn leader(cluster: &mut Cluster) -> &mut Server {
+    &mut cluster.processes[LEADER].server
+}
+
 fn send(
-    cluster: &mut Cluster,
+    server: &mut Server,
     route: &Route,
     port: Port,
     method: &str,
@@ -34,8 +40,7 @@ fn send(
         body: Default::default(),
     };
     let origin = &Origin { common_name: name.map(Into::into), ..Origin::default() };
-    match cluster.processes[LEADER].server.serve_route(route, &RouteRequest { token: 1, port, origin, http })
-    {
+    match server.serve_route(route, &RouteRequest { token: 1, port, origin, http }) {
         RouteReply::Now(response) => Some(response),
         RouteReply::AfterVerdict(_) | RouteReply::Later => None,
     }
@@ -43,7 +48,7 @@ fn send(
 
 fn refusals(cluster: &mut Cluster, route: &Route, port: Port) -> [Option<u16>; 4] {
     CALLERS.map(|caller| {
-        let status = send(cluster, route, port, route.method, caller)?.status;
+        let status = send(leader(cluster), route, port, route.method, caller)?.status;
         [401, 403].contains(&status).then_some(status)
     })
 }
@@ -80,7 +85,7 @@ fn without_authentication_every_route_is_open() {
 fn a_wrong_method_is_refused_before_the_caller() {
     let mut cluster = cluster_with_users();
     for (route, port) in routes_by_port() {
-        let response = send(&mut cluster, route, port, "DELETE", CALLERS[0]).unwrap();
+        let response = send(leader(&mut cluster), route, port, "DELETE", CALLERS[0]).unwrap();
         assert_eq!(response.status, 405, "{}", route.path);
         assert!(response.headers.contains(&("Allow", route.method.into())), "{response:?}");
     }
@@ -99,8 +104,31 @@ fn only_the_client_port_names_the_directories() {
     let mut cluster = Cluster::start_with(|config| config.upkeep.process.data_dir = Some("/data".into()));
     for (port, expected) in [(Port::Client, Some("/data")), (Port::Metrics, None)] {
         let route = Route::find(port, "/quorate/log").unwrap();
-        let body = send(&mut cluster, route, port, "GET", CALLERS[0]).unwrap().body;
+        let body = send(leader(&mut cluster), route, port, "GET", CALLERS[0]).unwrap().body;
         let survivor: serde_json::Value = serde_json::from_slice(&body).unwrap();
         assert_eq!(survivor["data_dir"].as_str(), expected);
+    }
+}
+
+#[test]
+fn a_member_under_repair_serves_only_the_routes_that_need_none_of_its_data() {
+    let mut hosts = with_damaged(Hosts::default(), "abc", member::Part::Log);
+    let served = [messages::process::PATH, messages::process::SIGHTING_PATH, upkeep::repair::PATH];
+    for (route, port) in routes_by_port() {
+        let response = send(&mut hosts.all[0].server, route, port, route.method, CALLERS[0]);
+        let is_served = response.is_none_or(|response| response.status != 503);
+        assert_eq!(is_served, served.contains(&route.path), "{port:?} {}", route.path);
+    }
+}
+
+#[test]
+fn only_the_load_and_the_process_forbid_caching() {
+    let mut cluster = Cluster::start();
+    let uncached = [messages::top::PATH, messages::usage::PATH, messages::process::PATH];
+    for (route, port) in routes_by_port() {
+        let response = send(leader(&mut cluster), route, port, route.method, CALLERS[0]);
+        let is_uncached =
+            response.is_some_and(|response| response.headers.contains(&("Cache-Control", "no-store".into())));
+        assert_eq!(is_uncached, uncached.contains(&route.path), "{port:?} {}", route.path);
     }
 }

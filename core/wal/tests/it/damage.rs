@@ -2,6 +2,7 @@
 
 use super::*;
 use disk::sim::SimDisk;
+use std::{io, sync::Mutex};
 use wal::{Error, Wal};
 
 const SEGMENT: u64 = 16384;
@@ -278,4 +279,69 @@ fn a_hole_is_named_and_a_torn_write_with_later_records_is_kept_aside() {
     let (_, replay) = open(&torn).unwrap();
     assert_eq!((replay.entries.len(), replay.remains, replay.repaired), (11, wal::Remains::Records, true));
     assert!(read(&disk, &dir.join(format!("{FIRST}.broken"))) == torn);
+}
+
+#[test]
+fn a_damaged_first_record_is_not_blamed_on_the_complete_segment_before_it() {
+    let second = "0000000000000001-0000000000000018.wal";
+    let temporary = scratch();
+    let dir = temporary.path();
+    copy_golden("steps-3.7.1/wal", dir);
+    let mut bytes = read(&RealDisk, &dir.join(second));
+    // The first byte of the record's CRC.
+    bytes[11] ^= 1;
+    write(&RealDisk, &dir.join(second), &bytes);
+    let outcome = Wal::read(&RealDisk, dir, &snapshot(0, 0));
+    assert!(
+        matches!(&outcome, Err(Error::At { place, .. }) if place.file == second && place.offset == 0),
+        "{outcome:?}"
+    );
+}
+
+/// A disk for reading, on which a file has the next of these contents each time that it is opened.
+#[derive(Debug)]
+struct Changing(SimDisk, Mutex<std::vec::IntoIter<Vec<u8>>>);
+
+impl Disk for Changing {
+    fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn disk::File>> {
+        write(&self.0, path, &self.1.lock().unwrap().next().expect("no further read is needed"));
+        self.0.open(path, mode)
+    }
+    fn list(&self, dir: &Path) -> io::Result<Vec<String>> {
+        self.0.list(dir)
+    }
+    fn exists(&self, path: &Path) -> io::Result<bool> {
+        self.0.exists(path)
+    }
+    fn create_dir_all(&self, _: &Path) -> io::Result<()> {
+        unreachable!()
+    }
+    fn rename(&self, _: &Path, _: &Path) -> io::Result<()> {
+        unreachable!()
+    }
+    fn remove_file(&self, _: &Path) -> io::Result<()> {
+        unreachable!()
+    }
+    fn remove_dir_all(&self, _: &Path) -> io::Result<()> {
+        unreachable!()
+    }
+    fn sync_dir(&self, _: &Path) -> io::Result<()> {
+        unreachable!()
+    }
+}
+
+#[test]
+fn a_reader_beside_a_writer_reports_only_a_hole_that_stays_in_its_place() {
+    let (disk, dir) = (SimDisk::new(), Path::new("wal"));
+    let (whole, _) = with_sync_points(&disk, dir);
+    let holed = |sector: usize| {
+        let mut bytes = whole.clone();
+        bytes[sector * SECTOR..][..SECTOR].fill(0);
+        bytes
+    };
+    let read = |contents: Vec<Vec<u8>>| {
+        Wal::read(&Changing(disk.clone(), contents.into_iter().into()), dir, &snapshot(0, 0))
+    };
+    assert_eq!(read(vec![holed(1), holed(2), whole.clone()]).unwrap().entries.len(), 12);
+    assert!(matches!(damage(read(vec![holed(1), holed(1)])).0, Error::Corrupt(_)));
 }

@@ -248,3 +248,13 @@ fn a_purged_file_stays_whole_for_a_backup_that_has_opened_or_linked_it() {
     assert_eq!(purge(&RealDisk, dir, "wal", 0).unwrap(), segments);
     assert_eq!(files.map(|file| file.len().unwrap()), [3 * step; 2]);
 }
+
+#[test]
+fn a_replay_reads_many_small_records_at_once() {
+    let (disk, dir) = (disk::sim::SimDisk::new(), Path::new("wal"));
+    let mut wal = Wal::create_sized(Arc::new(disk.clone()), dir, &metadata(), 16 << 10).unwrap();
+    (1..=100).for_each(|index| wal.append_entry(&entry(1, index, vec![1; 10])));
+    wal.sync().unwrap();
+    disk.fail_reads(20..1000);
+    assert_eq!(Wal::read(&disk, dir, &snapshot(0, 0)).unwrap().entries.len(), 100);
+}

@@ -345,3 +345,87 @@ fn a_new_commit_index_is_not_acknowledged_but_a_lost_acknowledgement_is_repeated
     exchange(&mut nodes);
     assert_eq!(nodes[0].progress()[2].matched, 2);
 }
+
+/// Node 2 of three, which has committed one entry of `term` with the data `own`.
+fn with_committed_entry(term: u64) -> Node {
+    let log = NodeLog {
+        conf_state: raftpb::ConfState::simple(vec![1, 2, 3], vec![]),
+        hard_state: raftpb::HardState::new(term, 0, 1),
+        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, term, 1, "own".into())],
+        ..NodeLog::default()
+    };
+    let mut node =
+        Node::new(&NodeConfig { id: 2, election_ticks: 10, pre_vote: true, seed: 3 }, log).unwrap();
+    drive(&mut node);
+    node
+}
+
+/// Delivers a message from node 1 in term 3. Returns true if the node then follows the sender.
+fn follows_after(mut node: Node, kind: raftpb::MessageType, message: raftpb::Message) -> bool {
+    node.step(&raftpb::Message {
+        r#type: Some(kind as i32),
+        from: Some(1),
+        to: Some(2),
+        term: Some(3),
+        ..message
+    })
+    .unwrap();
+    node.status().leader == 1
+}
+
+#[test]
+fn a_leader_with_other_data_in_a_committed_entry_is_ignored_unless_founders_wrote_it() {
+    for (term, data, follows) in [(2, "own", true), (2, "other", false), (1, "other", true)] {
+        let entries = vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, term, 1, data.into())];
+        let append = raftpb::Message { entries, ..Default::default() };
+        assert_eq!(
+            follows_after(with_committed_entry(term), raftpb::MessageType::MsgApp, append),
+            follows,
+            "{term} {data}"
+        );
+    }
+}
+
+#[test]
+fn a_snapshot_with_another_term_for_the_last_committed_entry_is_ignored() {
+    for (index, term, follows) in [(1, 2, true), (1, 3, false), (2, 3, true)] {
+        let conf_state = Some(raftpb::ConfState::simple(vec![1, 2, 3], vec![]));
+        let metadata = Some(raftpb::SnapshotMetadata { conf_state, index: Some(index), term: Some(term) });
+        let snapshot = Some(raftpb::Snapshot { data: None, metadata }.into());
+        let message = raftpb::Message { snapshot, ..Default::default() };
+        assert_eq!(
+            follows_after(with_committed_entry(2), raftpb::MessageType::MsgSnap, message),
+            follows,
+            "{index} {term}"
+        );
+    }
+}
+
+#[test]
+fn only_a_fit_voter_campaigns_at_once_after_the_leaders_death() {
+    let mut nodes = cluster(3);
+    nodes[2].set_reluctance(Reluctance::Unfit);
+    let roles = [1, 2, 3].map(|at| {
+        nodes[at].peer_died(1);
+        nodes[at].status().role
+    });
+    assert_eq!(roles, [Role::PreCandidate, Role::Follower, Role::Follower]);
+}
+
+#[test]
+fn a_proposal_and_a_followers_read_each_count_as_output() {
+    let mut nodes = cluster(3);
+    assert!(!nodes.iter().any(Node::has_output));
+    assert!(nodes[0].propose(vec![Bytes::from_static(b"x")]));
+    nodes[1].read_index(7);
+    assert!(nodes[0].has_output() && nodes[1].has_output());
+}
+
+#[test]
+fn a_leader_counts_as_heard_for_half_an_election_timeout() {
+    let mut follower = cluster(3).swap_remove(1);
+    (0..4).for_each(|_| follower.tick());
+    assert!(follower.hears_leader());
+    follower.tick();
+    assert!(!follower.hears_leader());
+}
