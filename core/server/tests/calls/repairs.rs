@@ -26,13 +26,9 @@ pub fn with_damaged(mut hosts: Hosts, names: &str, part: Part) -> Hosts {
     let files = founded(names);
     files.record(damage(part)).unwrap();
     let (opened, findings) = open(&files, &options()).unwrap();
-    let damaged = hosts.run(opened, vec![url(&names[names.len() - 1..])], |config| {
+    hosts.run(opened, vec![url(&names[names.len() - 1..])], |config| {
         config.upkeep.findings = findings.clone()
     });
-    // A stand-in takes the members from its log only while it hears no leader.
-    hosts.all[damaged].is_deaf = true;
-    hosts.step();
-    hosts.all[damaged].is_deaf = false;
     hosts
 }
 
@@ -69,6 +65,10 @@ fn a_leader_that_the_others_contradict_hands_over_before_a_member_is_admitted() 
 #[test]
 fn a_leader_without_a_database_hands_over_to_the_intact_voters_in_turn() {
     let mut hosts = with_damaged(intact("abc"), "abc", Part::Database);
+    // A stand-in takes the members from its log, and so can campaign, only once it has heard no leader.
+    hosts.all[2].is_deaf = true;
+    hosts.step();
+    hosts.all[2].is_deaf = false;
     hosts.pass_seconds(1);
     let damaged = hosts.all[2].member().settings().member_id;
     let mut leader = 0;

@@ -94,9 +94,14 @@ impl Contacts {
         self.0.iter().filter_map(Contact::answer)
     }
 
+    /// The members, as each contact that has named any lists them.
+    pub fn member_lists(&self) -> impl Iterator<Item = &[peer::Member]> {
+        self.0.iter().map(|contact| contact.reply.members()).filter(|members| !members.is_empty())
+    }
+
     /// The peer URLs of the member `own`, as a contact lists them.
     pub fn listed_urls(&self, own: u64) -> Option<&[String]> {
-        let mut listed = self.0.iter().flat_map(|contact| contact.reply.members());
+        let mut listed = self.member_lists().flatten();
         listed.find(|member| member.id == own).map(|member| &member.peer_urls[..])
     }
 

@@ -9,6 +9,7 @@ use super::{
     sources::Sources,
 };
 use crate::Context;
+use call::peer;
 
 /// The pause before the next request doubles with each one that brings no database, up to this many election timeouts.
 const PAUSE_TIMEOUTS_MAX: u64 = 16;
@@ -87,10 +88,14 @@ impl Fetch {
     /// Go etcd and earlier builds send a database only to a member whose log is behind. Returns true if
     /// they are all that is left to ask, and can do without this member.
     fn has_only_unaware(&mut self, contacts: &Contacts, cx: &Context<'_>) -> bool {
-        let voters = || cx.member.state().members().voters();
-        let unaware =
-            voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_unaware)).count();
-        let is_majority = unaware > voters().count() / 2;
+        let has_unaware_majority = |members: &[peer::Member]| {
+            let voters = || members.iter().filter(|member| !member.is_learner);
+            let unaware = voters().filter(|voter| contacts.get(voter.id).is_some_and(Contact::is_unaware));
+            unaware.count() > voters().count() / 2
+        };
+        // The stand-in's own list may be old or empty, because it applies nothing while it hears a leader.
+        let is_majority =
+            contacts.member_lists().next().is_some() && contacts.member_lists().all(has_unaware_majority);
         self.only_unaware_since_ms = is_majority.then(|| self.only_unaware_since_ms.unwrap_or(cx.now_ms));
         let patience_ms = UNAWARE_TIMEOUTS * cx.member.settings().election_ms;
         self.only_unaware_since_ms.is_some_and(|since_ms| cx.now_ms - since_ms >= patience_ms)
