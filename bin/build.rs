@@ -1,4 +1,5 @@
 //! Finds the commit from which `etcd` and `quorate` are built. Only these two crates depend on it, so a commit recompiles no other.
+#![expect(clippy::disallowed_macros, reason = "cargo reads this script's output to its end")]
 
 use std::{env, path::Path, process::Command};
 
