@@ -27,7 +27,7 @@ rm -rf "$dir"
 mkdir -p "$dir"
 
 skopeo --override-arch arm64 copy --quiet "oci-archive:$(echo "$packages"/*-image.tar)" "dir:$dir/image"
-tar -xf "$dir/image/$(jq -r '.layers[0].digest[7:]' "$dir/image/manifest.json")" -C "$dir" usr/local/bin/quorate
+tar -xf "$dir/image/$(jq -r '.layers[0].digest[7:]' "$dir/image/manifest.json")" -C "$dir" usr/local/bin
 cmp "$dir/usr/local/bin/quorate" "$packages/bin-arm64/quorate"
 dpkg-deb --fsys-tarfile "$packages"/*_arm64.deb | tar -xO ./usr/bin/quorate | cmp - "$packages/bin-arm64/quorate"
 for name in etcd etcdctl etcdutl; do
