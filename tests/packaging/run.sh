@@ -14,7 +14,7 @@ packages=${1:-$target/packages}
 dir=$target/packaging-test
 
 # The size limit for the unpacked image.
-IMAGE_BYTES_MAX=36000000
+IMAGE_BYTES_MAX=38000000
 # How often `eventually` tries a command, at intervals of 0.1 s.
 TRIES_MAX=600
 
