@@ -42,11 +42,14 @@ search() {
     spin "${settings[@]/#/-D}" -a "$model"
     gcc -w $optimization -DSAFETY -DNOFAIR -DNOREDUCE -DPRINTF -DMEMLIM="$MEGABYTES_MAX" -o pan pan.c
     # -E: a model ends when its bounds are used up, which is no deadlock.
-    { timeout "$SECONDS_MAX" ./pan -E -n -m"$DEPTH_MAX" || true; } | awk '!seen[$0]++' >output
-    problems=$(judge output "${expectation[@]}")
+    if timeout "$SECONDS_MAX" ./pan -E -n -m"$DEPTH_MAX" | awk '!seen[$0]++' >output; then
+        problems=$(judge output "${expectation[@]}")
+    else
+        problems="the search has crashed or timed out, with exit code $?"
+    fi
     states=$(awk '/states, stored/ { printf "%d", $1 }' output)
     if [ -f "$model.trail" ] && [ -n "$problems$WORD" ]; then
-        spin "${settings[@]/#/-D}" -DSTORY -t -T -B "$model" || true
+        spin "${settings[@]/#/-D}" -DSTORY -t -T -B "$model" || echo "the story cannot be replayed to its end"
     fi
     if [ -n "$problems" ]; then
         cat output
