@@ -117,6 +117,10 @@ impl Activity {
                     let counts = Counts { bytes_out: *len as u64, ..Counts::default() };
                     self.on_message(id, counts, || subject::event_key(message), tokens);
                 }
+                ResponsePart::Shared(events) => {
+                    let counts = Counts { bytes_out: events.len() as u64, ..Counts::default() };
+                    self.on_message(id, counts, || subject::event_key(events), tokens);
+                }
                 ResponsePart::Reply { .. }
                 | ResponsePart::Chunk { .. }
                 | ResponsePart::Finish

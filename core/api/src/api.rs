@@ -61,9 +61,12 @@ impl Api {
     /// Tells the parts that produce responses how much memory they have. Call it before the inputs of every turn.
     #[inline]
     pub fn before_turn(&mut self, member: &mut Member) {
-        let Shared { budget, slow_clients, .. } = &mut self.shared;
-        slow_clients.is_memory_short = budget.is_short();
-        member.state_mut().set_memory_short(slow_clients.is_memory_short);
+        let Shared { budget, backlogs, .. } = &mut self.shared;
+        let is_short = budget.is_short();
+
+        backlogs.set_memory_short(is_short);
+        member.state_mut().set_memory_short(is_short);
+        member.hub_mut().set_memory_short(is_short);
         member.hub_mut().set_room(budget.room(Work::Watchers).div_ceil(EVENT_COPIES));
     }
 
@@ -173,9 +176,9 @@ impl Api {
     pub fn tick(&mut self, cx: &mut Context<'_>) {
         self.activity.tick(cx.now_ms);
         self.services.tick(&mut self.shared.env(cx));
-        let Shared { waits, budget, slow_clients, .. } = &self.shared;
+        let Shared { waits, budget, backlogs, .. } = &self.shared;
         self.memory_waits.sample(cx.now_ms, |work| match work {
-            Work::SlowClients => slow_clients.has_waiting(),
+            Work::SlowClients => backlogs.has_waiting(),
             Work::Watchers => budget.room(work) == 0 && cx.member.hub().lacks_room(),
             Work::Lists => {
                 let lacks_room = budget.room(work) == 0 && self.services.has_long_responses();
@@ -234,6 +237,7 @@ impl Api {
         waits.has_readable()
             || self.services.ranges.has_work(budget)
             || self.services.auth.has_work()
+            || self.services.watches.has_work()
             || self.services.has_long_responses() && budget.room(Work::Lists) > 0
     }
 
@@ -292,6 +296,11 @@ impl Api {
 
     pub fn promotions(&self) -> &Promotions {
         self.services.cluster.promotions()
+    }
+
+    /// Counts the watchers that were refused for lack of memory.
+    pub fn refused_watchers(&self) -> u64 {
+        self.services.watches.refused_count()
     }
 
     /// Counts the watch events that are queued for slow clients.

@@ -58,7 +58,7 @@ impl<T> CallQueue<T> {
         if !self.has_turns() || env.budget.room(Work::Lists) <= env.outbox.bytes() {
             return None;
         }
-        self.pop_unless(|connection| env.slow_clients.must_wait(connection, env.now_ms))
+        self.pop_unless(|connection| env.backlogs.must_wait(connection))
     }
 
     pub fn resume(&mut self, connection: u64) {

@@ -53,6 +53,9 @@ struct Run {
     /// client retry.
     may_have_written: bool,
     phase: Phase,
+    /// The parts of an incomplete watch response, and its whole size.
+    response: Vec<u8>,
+    response_len: usize,
 }
 
 #[derive(Debug)]
@@ -112,6 +115,8 @@ impl Concurrency {
             may_have_written: false,
             recipe,
             phase,
+            response: Vec::new(),
+            response_len: 0,
         };
         self.execute(run, step, keys, env);
         Ok(())
@@ -126,8 +131,34 @@ impl Concurrency {
             }
             responses.drain(|id, word, message| match word {
                 ResponsePart::Fail(status) => self.on_response(id, Err(as_client_error(*status)), keys, env),
+                ResponsePart::Head { remaining, .. } => self.on_part(id, message, Some(remaining), keys, env),
+                ResponsePart::Shared(bytes) => self.on_part(id, &bytes, None, keys, env),
                 _ => self.on_response(id, Ok(Bytes::copy_from_slice(message)), keys, env),
             });
+        }
+    }
+
+    /// Joins the parts of a watch response, since a recipe needs it whole. Only the first part has `remaining`.
+    fn on_part(
+        &mut self,
+        subcall: CallId,
+        bytes: &[u8],
+        remaining: Option<usize>,
+        keys: &mut KeySpace<'_>,
+        env: &mut Env<'_>,
+    ) {
+        let Some(run) = self.runs.get_mut(&subcall.connection).filter(|run| run.subcall == subcall) else {
+            return;
+        };
+        if let Some(remaining) = remaining {
+            run.response_len = bytes.len() + remaining;
+            run.response = Vec::with_capacity(run.response_len);
+        }
+
+        run.response.extend_from_slice(bytes);
+        if run.response.len() == run.response_len {
+            let response = std::mem::take(&mut run.response);
+            self.on_response(subcall, Ok(response.into()), keys, env);
         }
     }
 

@@ -22,6 +22,10 @@ pub enum Continuation {
         /// Dropping this tells the reader thread to skip the job.
         _interest: Interest,
     },
+    /// Send the stored events that a reader thread loads for a watch stream.
+    Watch {
+        _interest: Interest,
+    },
     Lease(LeaseStep),
     Auth(AuthStep),
     Cluster(ClusterStep),

@@ -25,7 +25,7 @@ use crate::{
     watch::Watches,
 };
 use bytes::Bytes;
-use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, Work, http::not_found, peer::RequestId};
+use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, http::not_found, peer::RequestId};
 use proto::method::{Kind, Rpc};
 
 #[derive(Debug, Default)]
@@ -78,10 +78,10 @@ impl Services {
                     self.concurrency.on_room(id, &mut self.watches, env);
                 }
             }
-            Event::Unread { id, amount } => {
-                self.ranges.resume_postponed(id.connection);
-                if env.slow_clients.on_unread(id.connection, amount, env.now_ms) {
-                    self.resume_connection(id.connection, env);
+            Event::Congestion { id, is_congested } => {
+                env.backlogs.set_congested(id.connection, is_congested);
+                if !is_congested {
+                    self.resume_connection(id.connection);
                 }
             }
             Event::Closed { id } => self.cancel(id, env),
@@ -91,9 +91,8 @@ impl Services {
         None
     }
 
-    /// Lets the calls of a connection go on, whose wait as a slow client has ended.
-    fn resume_connection(&mut self, connection: u64, env: &mut Env<'_>) {
-        self.watches.resume_connection(connection, env);
+    /// Lets the reads of a connection go on, whose congestion has ended.
+    fn resume_connection(&mut self, connection: u64) {
         self.ranges.resume_connection(connection);
         self.maintenance.resume_connection(connection);
     }
@@ -254,9 +253,7 @@ impl Services {
         env.tokens.tick(env.now_ms);
         self.start_deferred_calls(env);
         self.fail_expired(env);
-        for connection in env.slow_clients.take_turns(env.budget.room(Work::SlowClients), env.now_ms) {
-            self.resume_connection(connection, env);
-        }
+        env.backlogs.tick(env.now_ms);
         self.ranges.tick(env);
         self.maintenance.tick(env);
         self.watches.tick(env);

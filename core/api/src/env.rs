@@ -12,7 +12,6 @@ use crate::{
     headers,
     request::Call,
     slow::CallTimer,
-    slow_clients::SlowClients,
     status,
     waits::{Deadline, Requester, Ticket, Wait, WaitFor, Waits},
 };
@@ -45,7 +44,6 @@ pub struct Shared {
     pub connected: Connected,
     pub waits: Waits,
     pub backlogs: Backlogs,
-    pub slow_clients: SlowClients,
     pub tokens: Tokens,
     pub timer: CallTimer,
 }
@@ -56,7 +54,6 @@ impl Shared {
             connected: Connected::default(),
             waits: Waits::new(hash),
             backlogs: Backlogs::new(config.backlog_bytes_max, hash),
-            slow_clients: SlowClients::default(),
             tokens: Tokens::new(config.tokens.clone(), config.unix_origin_ms, &budget),
             timer: CallTimer::new(&config),
             config,
@@ -65,7 +62,7 @@ impl Shared {
     }
 
     pub fn env<'a>(&'a mut self, cx: &'a mut Context<'_>) -> Env<'a> {
-        let Shared { config, budget, connected, waits, backlogs, slow_clients, tokens, timer } = self;
+        let Shared { config, budget, connected, waits, backlogs, tokens, timer } = self;
         let Context { member, out, outbox, now_ms } = cx;
         Env {
             member,
@@ -77,7 +74,6 @@ impl Shared {
             connected,
             waits,
             backlogs,
-            slow_clients,
             tokens,
             timer,
         }
@@ -95,7 +91,6 @@ pub struct Env<'a> {
     pub connected: &'a Connected,
     pub waits: &'a mut Waits,
     pub backlogs: &'a mut Backlogs,
-    pub slow_clients: &'a mut SlowClients,
     pub tokens: &'a mut Tokens,
     pub timer: &'a mut CallTimer,
 }

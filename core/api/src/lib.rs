@@ -40,7 +40,6 @@ mod methods;
 mod peer;
 mod request;
 pub mod slow;
-mod slow_clients;
 mod status;
 mod timeouts;
 mod waits;

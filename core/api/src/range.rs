@@ -39,7 +39,7 @@ use state::{
 pub const READ_BYTES_PER_TURN: usize = 256 << 10;
 
 /// The largest message that Go's gRPC sends.
-const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
+pub const MESSAGE_BYTES_MAX: usize = i32::MAX as usize;
 
 /// Maximum number of scan steps per turn. Each step walks one slice of the key index.
 const SLICES_PER_TURN: usize = 4;
@@ -108,7 +108,7 @@ impl Ranges {
     /// Checks the caller's permissions and starts the read on the current state.
     #[inline]
     pub fn read(&mut self, id: CallId, step: ReadStep, env: &mut Env<'_>) {
-        if env.slow_clients.must_postpone_reads(id.connection, env.now_ms) {
+        if env.backlogs.must_wait(id.connection) {
             return self.postpone(id, step, env);
         }
         let allowed = match step {
@@ -244,7 +244,7 @@ impl Ranges {
     fn start_postponed(&mut self, env: &mut Env<'_>) {
         let bytes_max = env.outbox.bytes() + READ_BYTES_PER_TURN;
         for _ in 0..POSTPONED_PER_TURN {
-            let must_wait = |connection| env.slow_clients.must_postpone_reads(connection, env.now_ms);
+            let must_wait = |connection| env.backlogs.must_wait(connection);
             let Some((id, (step, timing, _))) = self.postponed.pop_unless(must_wait) else { break };
             env.timer.current = timing;
             self.read(id, step, env);
@@ -387,10 +387,6 @@ impl Ranges {
     pub fn on_room(&mut self, id: CallId) {
         self.streams.on_room(id);
         self.chunked.on_room(id);
-    }
-
-    pub fn resume_postponed(&mut self, connection: u64) {
-        self.postponed.resume(connection);
     }
 
     pub fn resume_connection(&mut self, connection: u64) {

@@ -41,6 +41,11 @@ pub fn too_many_requests() -> Status {
     of_refused(Refused::TooManyRequests)
 }
 
+/// Ends a watch stream whose client is too slow. The code lets clients resume their watches.
+pub fn watch_stream_unread() -> Status {
+    new(UNAVAILABLE, "etcdserver: the watch stream was not read in time")
+}
+
 pub fn undecodable(error: &impl std::fmt::Display) -> Status {
     let error = error.to_string();
     let reason = if error.contains("UTF-8") {

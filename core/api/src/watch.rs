@@ -1,35 +1,41 @@
 //! The Watch service: passes requests to the member's watch hub and encodes the hub's deliveries.
 
+mod encodings;
+mod loading;
+mod sender;
+
+use self::{
+    encodings::Encodings,
+    loading::Loading,
+    sender::{Address, Sender},
+};
 use crate::{
     auth::{access, credentials::Credentials},
     call_map::{CallMap, KeyedHash},
     env::Env,
     headers, status,
 };
-use bytes::{BufMut, Bytes, BytesMut};
-use call::{CallId, Outbox};
+use bytes::Bytes;
+use call::{CallId, Status};
 use mvcc::{
     KeyRange,
-    watch::{Create, Delivery, Event, Filters, StreamId},
+    watch::{Create, Delivery, Events, Filters, StreamId},
 };
-use prost::{
-    Message,
-    encoding::{WireType, encode_key, encode_varint, encoded_len_varint},
-};
+use prost::Message;
 use proto::etcdserverpb::{self as pb, watch_create_request::FilterType, watch_request::RequestUnion};
 use rustc_hash::FxHashMap;
-use state::{auth::Refusal, kv::HeaderFields};
+use state::auth::Refusal;
 use std::collections::BTreeSet;
 
 /// Responses are fragmented at the request size limit plus this many bytes, as in etcd.
 const FRAGMENT_OVERHEAD_BYTES: usize = 512 * 1024;
 
-/// The field number of `events` in a `WatchResponse`.
-const FIELD_EVENTS: u32 = 11;
+/// Refused watchers are logged at most once in this many milliseconds, since a client may retry without pause.
+const REFUSAL_LOG_MS: u64 = 10_000;
 
 #[derive(Debug)]
 struct Stream {
-    call: CallId,
+    sender: Sender,
     credentials: Credentials,
     requires_leader: bool,
     next_progress_ms: u64,
@@ -40,6 +46,17 @@ struct Stream {
     pending_events: usize,
 }
 
+impl Stream {
+    /// Stops the stream's events if its backlog, or the responses that it holds, exceed its limit.
+    fn block_if_full(&mut self, id: StreamId, env: &mut Env<'_>) {
+        let call = self.sender.call;
+        if env.backlogs.is_over_limit(call) || self.sender.held_weight() > env.backlogs.limit(call) {
+            self.is_blocked = true;
+            env.member.hub_mut().set_blocked(id, true);
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 pub struct Watches {
     by_call: CallMap<StreamId>,
@@ -47,8 +64,11 @@ pub struct Watches {
     next_stream: StreamId,
     /// The streams on which a watcher has asked for progress notifications, by their `next_progress_ms`.
     progress_timers: BTreeSet<(u64, StreamId)>,
-    /// The streams that are blocked until their connection, a slow client, has its turn.
-    waiting: BTreeSet<CallId>,
+    encodings: Encodings,
+    loading: Loading,
+    /// The number of watchers that were refused for lack of memory.
+    refused_count: u64,
+    next_refusal_log_ms: u64,
     /// The sum of the streams' `pending_events`.
     pending_events: usize,
     /// The random number generator that varies the streams' progress periods.
@@ -74,7 +94,7 @@ impl Watches {
         let interval_ms = env.config.progress_interval_ms;
         let period_ms = interval_ms + self.jitter.below((interval_ms / 10).max(1));
         let stream = Stream {
-            call: id,
+            sender: Sender::new(id),
             credentials,
             requires_leader,
             next_progress_ms: env.now_ms + period_ms,
@@ -84,13 +104,19 @@ impl Watches {
         };
         self.by_call.insert(id, self.next_stream);
         self.streams.insert(self.next_stream, stream);
-        env.member.hub_mut().open(self.next_stream);
+
+        let hub = env.member.hub_mut();
+        hub.open(self.next_stream);
+        hub.set_pace(self.next_stream, env.backlogs.pace(id));
+        if !env.outbox.accepts_chunks(id) {
+            hub.set_copies_events(self.next_stream);
+        }
     }
 
     pub fn close(&mut self, id: CallId, env: &mut Env<'_>) {
         if let Some(stream) = self.by_call.remove(&id) {
             env.member.hub_mut().close(stream);
-            self.waiting.remove(&id);
+            self.loading.remove(stream, id);
             if let Some(closed) = self.streams.remove(&stream) {
                 self.progress_timers.remove(&(closed.next_progress_ms, stream));
                 self.pending_events -= closed.pending_events;
@@ -98,10 +124,13 @@ impl Watches {
         }
     }
 
+    fn fail(&mut self, id: CallId, status: &Status, env: &mut Env<'_>) {
+        self.close(id, env);
+        env.fail(id, status);
+    }
+
     pub fn on_request(&mut self, id: CallId, body: Bytes, env: &mut Env<'_>) {
         self.apply_request(id, body, env);
-        // Send the hub's queued responses now, to keep responses in order. If the next request is refused, the refusal
-        // goes straight to the outbox and would overtake them.
         self.deliver(env);
     }
 
@@ -109,10 +138,7 @@ impl Watches {
         let Some(stream) = self.by_call.get(&id).copied() else { return };
         let request = match pb::WatchRequest::decode(body) {
             Ok(request) => request,
-            Err(error) => {
-                self.close(id, env);
-                return env.fail(id, &status::undecodable_in_stream(&error));
-            }
+            Err(error) => return self.fail(id, &status::undecodable_in_stream(&error), env),
         };
         let revision = env.member.state().revision();
         match request.request_union {
@@ -130,7 +156,6 @@ impl Watches {
         stream: StreamId,
         request: pb::WatchCreateRequest,
         revision: i64,
-
         env: &mut Env<'_>,
     ) {
         if request.start_revision < 0 {
@@ -164,9 +189,9 @@ impl Watches {
             progress_notify: request.progress_notify,
             filters,
         };
-        // All watchers together may use half as many bytes as the memory budget. They are counted separately from that
-        // budget because they are long-lived.
-        if env.member.hub().bytes() + create.bytes() > env.budget.limit() / 2 {
+
+        if env.member.hub().bytes() + create.bytes() > env.budget.watcher_bytes_max() {
+            self.count_refusal(env);
             return self.refuse(stream, revision, "etcdserver: too many requests", env);
         }
         if let Err(refused) = env.member.hub_mut().create(stream, create, revision) {
@@ -179,13 +204,26 @@ impl Watches {
         }
     }
 
+    /// Clients match the text of the refusal, so only the log can name the remedy.
+    fn count_refusal(&mut self, env: &Env<'_>) {
+        self.refused_count += 1;
+        if env.now_ms >= self.next_refusal_log_ms {
+            self.next_refusal_log_ms = env.now_ms + REFUSAL_LOG_MS;
+            let (watchers, bytes) = (env.member.hub().watcher_count(), env.member.hub().bytes());
+            log::warn!(watchers, bytes; "refused a watcher for lack of memory; raise the member's memory or --quorate-client-memory-bytes");
+        }
+    }
+
+    pub fn refused_count(&self) -> u64 {
+        self.refused_count
+    }
+
     /// Reports that a watcher was not created. The stream stays open.
     fn refuse(&mut self, stream: StreamId, revision: i64, reason: &str, env: &mut Env<'_>) {
-        // Clients match responses to create requests by their order, so a refusal must not overtake held responses.
+        // Clients match responses to create requests by their order, so a refusal must not overtake those in the hub.
         self.deliver(env);
-        env.member.hub().load_cold_rows(stream);
-        self.deliver(env);
-        let Some(stream) = self.streams.get(&stream) else { return };
+
+        let Some(stream) = self.streams.get_mut(&stream) else { return };
         let response = pb::WatchResponse {
             header: headers::at(env.member, revision),
             watch_id: -1,
@@ -194,32 +232,22 @@ impl Watches {
             cancel_reason: reason.to_owned(),
             ..Default::default()
         };
-        env.outbox.send_message(stream.call, &response);
+        stream.sender.send_response(&response, env);
     }
 
-    /// Unblocks a stream whose client has caught up, unless that client must wait for memory.
-    pub fn on_room(&mut self, id: CallId, env: &mut Env<'_>) {
-        let Some(stream_id) = self.by_call.get(&id) else { return };
-        let Some(stream) = self.streams.get_mut(stream_id) else { return };
+    /// Lets a stream go on whose backlog has room.
+    pub fn on_room(&mut self, call: CallId, env: &mut Env<'_>) {
+        let Some(&id) = self.by_call.get(&call) else { return };
+        let Some(stream) = self.streams.get_mut(&id) else { return };
         self.pending_events -= std::mem::take(&mut stream.pending_events);
-        if !stream.is_blocked {
-            return;
-        }
-        if env.slow_clients.must_wait(id.connection, env.now_ms) {
-            self.waiting.insert(id);
-        } else {
-            stream.is_blocked = false;
-            env.member.hub_mut().set_blocked(*stream_id, false);
-        }
-    }
+        env.member.hub_mut().set_pace(id, env.backlogs.pace(call));
 
-    pub fn resume_connection(&mut self, connection: u64, env: &mut Env<'_>) {
-        let calls: Vec<CallId> = self.waiting.range(CallId::all_of(connection)).copied().collect();
-        for id in calls {
-            self.waiting.remove(&id);
-            if env.backlogs.has_room(id) {
-                self.on_room(id, env);
-            }
+        if stream.sender.is_holding() {
+            self.loading.request(id, call, env);
+        }
+        if stream.is_blocked && stream.sender.held_weight() < env.backlogs.limit(call) / 2 {
+            stream.is_blocked = false;
+            env.member.hub_mut().set_blocked(id, false);
         }
     }
 
@@ -256,37 +284,52 @@ impl Watches {
                 (stream, pb::WatchResponse { header: at(revision), watch_id, ..Default::default() })
             }
             Delivery::Events { stream, watch_id, revision, fragment, events } => {
-                let header = (headers::fields(env.member), revision);
-                let Some(stream_state) = self.streams.get_mut(&stream) else { return };
-                let call = stream_state.call;
                 let limit = if fragment { fragment_bytes } else { usize::MAX };
-                env.member.times_mut().watched(events.len());
-                let bytes = send_events(env.outbox, call, header, watch_id, &events, limit);
-                let has_room = env.backlogs.add(call, bytes);
-                let must_wait = env.slow_clients.must_wait(call.connection, env.now_ms);
-                if must_wait {
-                    self.waiting.insert(call);
-                }
-                if !has_room {
-                    stream_state.pending_events += events.len();
-                    self.pending_events += events.len();
-                }
-                let is_over_limit = !has_room && env.backlogs.is_over_limit(call);
-                if (must_wait || is_over_limit) && !stream_state.is_blocked {
-                    stream_state.is_blocked = true;
-                    env.member.hub_mut().set_blocked(stream, true);
-                }
-                return;
+                return self.send_events(stream, Address { watch_id, revision }, events, limit, env);
             }
         };
-        if let Some(stream) = self.streams.get(&stream) {
+
+        if let Some(stream) = self.streams.get_mut(&stream) {
             env.member.times_mut().watched(0);
-            env.backlogs.add(stream.call, env.outbox.send_message(stream.call, &response));
+            stream.sender.send_response(&response, env);
         }
     }
 
-    /// Requests the periodic progress notifications that are due.
+    #[inline]
+    fn send_events(
+        &mut self,
+        id: StreamId,
+        address: Address,
+        events: Events,
+        fragment_bytes: usize,
+        env: &mut Env<'_>,
+    ) {
+        let Some(stream) = self.streams.get_mut(&id) else { return };
+        match events {
+            Events::Loaded(events) => {
+                env.member.times_mut().watched(events.len());
+                stream.sender.send_events(address, &events, fragment_bytes, &mut self.encodings, env);
+                if !stream.sender.had_room {
+                    stream.pending_events += events.len();
+                    self.pending_events += events.len();
+                }
+            }
+            Events::Stored(mut events) => {
+                events.set_fragment_bytes(fragment_bytes);
+                stream.sender.send_stored(address, events);
+                self.loading.request(id, stream.sender.call, env);
+            }
+        }
+
+        if !stream.sender.had_room || stream.sender.is_holding() {
+            stream.block_if_full(id, env);
+        }
+    }
+
+    /// Checks the held responses, and requests the periodic progress notifications that are due.
     pub fn tick(&mut self, env: &mut Env<'_>) {
+        self.check_held(env);
+
         let revision = env.member.state().revision();
         while let Some(&(_, id)) = self.progress_timers.first().filter(|(at_ms, _)| *at_ms <= env.now_ms) {
             self.progress_timers.pop_first();
@@ -299,10 +342,10 @@ impl Watches {
     }
 
     pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
-        let calls: Vec<_> = self.streams.values().filter(|s| s.requires_leader).map(|s| s.call).collect();
+        let calls: Vec<_> =
+            self.streams.values().filter(|s| s.requires_leader).map(|s| s.sender.call).collect();
         for call in calls {
-            self.close(call, env);
-            env.fail(call, &status::no_leader());
+            self.fail(call, &status::no_leader(), env);
         }
     }
 
@@ -310,8 +353,14 @@ impl Watches {
         self.pending_events
     }
 
+    /// Does one turn's work.
+    pub fn advance(&mut self, env: &mut Env<'_>) {
+        self.deliver(env);
+        self.start_jobs(env);
+    }
+
     /// Sends the deliveries that the hub has queued.
-    pub fn deliver(&mut self, env: &mut Env<'_>) {
+    fn deliver(&mut self, env: &mut Env<'_>) {
         let fragment_bytes = env.member.settings().request_bytes_max + FRAGMENT_OVERHEAD_BYTES;
         for delivery in env.member.hub_mut().take() {
             self.send_one(delivery, fragment_bytes, env);
@@ -328,49 +377,4 @@ fn cancel_reason(refusal: Refusal) -> String {
     }
     .status();
     format!("rpc error: code = {} desc = {text}", call::code::GO_NAMES[usize::from(code)])
-}
-
-/// The encoded size of an event, including its tag and length.
-fn field_len(event: &Event) -> usize {
-    let len = event.encoded_len();
-    1 + encoded_len_varint(len as u64) + len
-}
-
-/// Sends the events of one delivery in fragments below `limit` bytes, and returns the bytes sent. An event is never
-/// split. All fragments have the same header, because clientv3 joins them under the header of the first.
-fn send_events(
-    outbox: &mut Outbox,
-    call: CallId,
-    (header, revision): (HeaderFields, i64),
-    watch_id: i64,
-    events: &[Event],
-    limit: usize,
-) -> usize {
-    let mut rest = events;
-    let mut sent = 0;
-    while !rest.is_empty() {
-        let mut bytes = 0;
-        let mut count = 0;
-        while count < rest.len() && (count == 0 || bytes + field_len(&rest[count]) < limit) {
-            bytes += field_len(&rest[count]);
-            count += 1;
-        }
-        let (fragment, left) = rest.split_at(count);
-        rest = left;
-        let head = pb::WatchResponse { watch_id, fragment: !left.is_empty(), ..Default::default() };
-        sent += outbox.send(call, |out| {
-            header.encode(revision, out);
-            head.encode_raw(out);
-            fragment.iter().for_each(|event| put_event(event, out));
-        });
-    }
-    sent
-}
-
-fn put_event(event: &Event, out: &mut BytesMut) {
-    out.reserve(field_len(event));
-    encode_key(FIELD_EVENTS, WireType::LengthDelimited, out);
-    encode_varint(event.encoded_len() as u64, out);
-    event.encode(out);
-    debug_assert!(out.has_remaining_mut());
 }

@@ -1,9 +1,9 @@
-//! The memory budget for clients (`--quorate-client-memory-bytes`), and the order in which work waits when it runs short.
+//! The memory budget for clients (`--quorate-client-memory-bytes`), and the work that waits when it runs short.
 //!
 //! The budget only counts bytes; it neither frees memory nor blocks. A [`Charge`] counts bytes until it is dropped.
 //!
-//! Each quarter of the budget that unsent responses fill makes one more kind of [`Work`] wait. Responses leave
-//! without the help of that work: their clients read them, or are evicted. So no wait is a deadlock.
+//! A client that reads waits only for output that is on its way out. The output that other clients leave unread is
+//! bounded by evicting them, never by a wait.
 
 use std::sync::{
     Arc,
@@ -13,14 +13,11 @@ use std::sync::{
 /// A quarter has at least this many bytes, one chunk of a response, so that the smallest budget still serves.
 const QUARTER_BYTES_MIN: usize = 256 << 10;
 
-/// Responses of this many bytes are never an excess, however small the budget: a few dozen of the largest events.
-const TOLERATED_BYTES_MIN: usize = 64 << 20;
+/// Unread output may take this many bytes, however small the budget: about twenty of the largest values.
+const TOLERATED_BYTES_MIN: usize = 32 << 20;
 
 /// Requests that wait may take this many bytes, however small the budget: a few large ones.
 const WAITING_REQUEST_BYTES_MIN: usize = 8 << 20;
-
-/// The most bytes of [`Purpose::Responses`] that one connection holds: a stream's backlog and a large value.
-pub const CONNECTION_BYTES: usize = 2 << 20;
 
 /// The purpose of charged memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,36 +28,48 @@ pub enum Purpose {
     Scans,
     /// The keys of lists that are being sent.
     Lists,
-    /// Encoded responses, in a queue between threads or in a connection.
+    /// Responses in a queue between threads. They leave it without the help of any client.
+    Transit,
+    /// Responses in a connection that are expected to leave soon. See [`crate::OutputCharge`].
     Responses,
-    /// The part of a connection's responses beyond [`CONNECTION_BYTES`]. It comes from a message that cannot be divided,
-    /// such as the events of a large deletion.
+    /// The other responses in a connection.
     Overhang,
+    /// Watch events that streams share, or that wait for their stream.
+    Events,
 }
 
 impl Purpose {
-    pub const ALL: [Purpose; 5] =
-        [Purpose::Requests, Purpose::Scans, Purpose::Lists, Purpose::Responses, Purpose::Overhang];
+    pub const ALL: [Purpose; 7] = [
+        Purpose::Requests,
+        Purpose::Scans,
+        Purpose::Lists,
+        Purpose::Transit,
+        Purpose::Responses,
+        Purpose::Overhang,
+        Purpose::Events,
+    ];
 
     pub fn label(self) -> &'static str {
         match self {
             Purpose::Requests => "requests",
             Purpose::Scans => "scans",
             Purpose::Lists => "lists",
+            Purpose::Transit => "transit",
             Purpose::Responses => "responses",
             Purpose::Overhang => "overhang",
+            Purpose::Events => "events",
         }
     }
 }
 
-/// The work that can wait for memory, in the order in which it does. Writes and short responses never wait.
+/// The work that can wait for memory. Writes and short responses never wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// Events and long responses for clients that have not read what they were sent. They are the cause.
+    /// Streams whose clients read less than they ask for. They are the cause.
     SlowClients,
-    /// All events. A watcher loses nothing, since it catches up from history.
+    /// All events, while another thread lags behind the main loop. A watcher then catches up from history.
     Watchers,
-    /// All long responses.
+    /// All long responses, during a burst of them.
     Lists,
 }
 
@@ -109,13 +118,30 @@ impl Budget {
     #[inline]
     pub fn room(&self, work: Work) -> usize {
         let quarter = (self.limit() / 4).max(QUARTER_BYTES_MIN);
-        // One huge message to a slow client must not stop the prompt ones for as long as it takes.
-        let overlooked = if work == Work::SlowClients { 0 } else { self.limit() };
-        let overhang = self.used_for(Purpose::Overhang).saturating_sub(overlooked);
-        (quarter * (work as usize + 1)).saturating_sub(self.used_for(Purpose::Responses) + overhang)
+        match work {
+            Work::SlowClients => quarter.saturating_sub(self.output_bytes()),
+            Work::Watchers => (2 * quarter).saturating_sub(self.used_for(Purpose::Transit)),
+            Work::Lists => {
+                // Evictions remove the excess within seconds, unless its clients all read, as on a saturated network.
+                let leaving = self.used_for(Purpose::Transit) + self.used_for(Purpose::Responses);
+                (3 * quarter).saturating_sub(leaving + self.overhang_excess())
+            }
+        }
     }
 
-    /// True if the first kind of [`Work`] has to wait.
+    #[inline]
+    fn output_bytes(&self) -> usize {
+        let purposes = [Purpose::Transit, Purpose::Responses, Purpose::Overhang, Purpose::Events];
+        purposes.into_iter().map(|purpose| self.used_for(purpose)).sum()
+    }
+
+    /// The bytes of [`Purpose::Overhang`] that take room from long responses.
+    #[inline]
+    pub fn overhang_excess(&self) -> usize {
+        self.used_for(Purpose::Overhang).saturating_sub(self.limit().max(TOLERATED_BYTES_MIN))
+    }
+
+    /// True if slow clients have to wait.
     #[inline]
     pub fn is_short(&self) -> bool {
         self.room(Work::SlowClients) == 0
@@ -133,17 +159,21 @@ impl Budget {
         (self.limit() / 4).max(WAITING_REQUEST_BYTES_MIN)
     }
 
+    /// The most bytes of all watchers. They last long, so they have a budget's worth of their own, and borrow what is unused.
+    pub fn watcher_bytes_max(&self) -> usize {
+        self.limit().saturating_add(self.limit().saturating_sub(self.used()))
+    }
+
     /// The most bytes of responses that are tolerated. Only responses that never wait get there.
     #[inline]
     pub fn response_bytes_max(&self) -> usize {
-        self.limit().saturating_mul(2).max(TOLERATED_BYTES_MIN)
+        self.limit().max(TOLERATED_BYTES_MIN).saturating_mul(2)
     }
 
     /// The bytes of responses beyond [`Budget::response_bytes_max`], which must be freed at once.
     #[inline]
     pub fn excess(&self) -> usize {
-        (self.used_for(Purpose::Responses) + self.used_for(Purpose::Overhang))
-            .saturating_sub(self.response_bytes_max())
+        self.output_bytes().saturating_sub(self.response_bytes_max())
     }
 
     /// Charges memory that is already allocated, even beyond the limit.
@@ -230,13 +260,20 @@ mod tests {
     }
 
     #[test]
-    fn each_quarter_of_responses_makes_one_more_kind_of_work_wait() {
+    fn unread_output_makes_only_slow_clients_wait() {
         let budget = Budget::new(4 << 20);
         let _others = [Purpose::Requests, Purpose::Lists].map(|purpose| budget.charge_for(purpose, 4 << 20));
-        for quarters in 0..=3 {
-            let _responses = budget.charge_for(Purpose::Responses, quarters << 20);
+
+        for (purpose, mebibytes, expected) in [
+            (Purpose::Events, 0, &[][..]),
+            (Purpose::Events, 100, &[Work::SlowClients]),
+            (Purpose::Overhang, 32, &[Work::SlowClients]),
+            (Purpose::Responses, 3, &[Work::SlowClients, Work::Lists]),
+            (Purpose::Transit, 3, &Work::ALL),
+        ] {
+            let _output = budget.charge_for(purpose, mebibytes << 20);
             let waiting: Vec<Work> = Work::ALL.into_iter().filter(|work| budget.room(*work) == 0).collect();
-            assert_eq!(waiting, Work::ALL[..quarters]);
+            assert_eq!(waiting, expected, "{purpose:?}");
         }
     }
 

@@ -10,12 +10,14 @@ pub mod fair_queue;
 mod headers;
 pub mod http;
 mod outbox;
+mod output;
 pub mod peer;
 
-pub use budget::{Budget, CONNECTION_BYTES, Charge, Purpose, Work};
+pub use budget::{Budget, Charge, Purpose, Work};
 pub use headers::{Header, Headers};
 pub use http::{HttpRequest, HttpResponse};
 pub use outbox::{Batch, BatchEntry, Outbox, ResponsePart};
+pub use output::{CHARGE_STEP_BYTES, OutputCharge, SharedBytes};
 
 use bytes::Bytes;
 use std::{net::SocketAddr, ops::RangeInclusive, sync::Arc, time::Duration};
@@ -94,18 +96,14 @@ pub struct Origin {
 }
 
 /// Bytes of a response that the network sends before it reports them in an [`Event::Sent`].
-pub const SENT_REPORT_BYTES: usize = 64 << 10;
+pub const SENT_REPORT_BYTES: usize = 16 << 10;
 
-/// The output that waits in a connection for its client.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Unread {
-    #[default]
-    Nothing,
-    /// A full socket or flow control has held output back, and some of it is left.
-    Little,
-    /// Over a megabyte, which is more than the backlog of one stream.
-    Much,
-}
+/// A connection is congested while more bytes than this wait for it, which is more than the backlog of one stream.
+pub const CONGESTED_BYTES: usize = 1 << 20;
+
+/// A request fails if a part of a message has arrived, and then nothing more for this long. TCP has retransmitted
+/// several times by then.
+pub const INCOMPLETE_MESSAGE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Input from the network to the API.
 #[derive(Debug)]
@@ -137,11 +135,11 @@ pub enum Event {
         id: CallId,
         bytes: usize,
     },
-    /// The unread output of the connection `id.connection` has changed. The last report of a connection is
-    /// [`Unread::Nothing`].
-    Unread {
+    /// The connection `id.connection` has crossed [`CONGESTED_BYTES`]. Shared bytes do not count, nor do those that wait
+    /// for their own stream's window. The last report of a connection is `false`.
+    Congestion {
         id: CallId,
-        amount: Unread,
+        is_congested: bool,
     },
     /// The client cancelled the call, disconnected, or sent something invalid. Reported for every call, unary or not,
     /// whose response was unfinished at the time. The API may already have finished the call while handling earlier
@@ -187,4 +185,14 @@ pub struct Status {
     /// One of the constants in [`code`].
     pub code: u8,
     pub message: String,
+}
+
+impl Status {
+    /// The error after [`INCOMPLETE_MESSAGE_TIMEOUT`]. The message had no effect, so its client may send it again.
+    pub fn incomplete_message() -> Status {
+        Status {
+            code: code::UNAVAILABLE,
+            message: "grpc: timed out waiting for the rest of a message".into(),
+        }
+    }
 }

@@ -3,9 +3,10 @@
 //! Each connection worker has its own [`Batch`], which preserves order. A batch stores its messages back to back in one
 //! buffer, so a response needs no allocation. The network does the framing and ignores responses to closed calls.
 
-use crate::{CallId, HttpResponse, Status, peer};
+use crate::{CallId, HttpResponse, SharedBytes, Status, peer};
 use bytes::{Bytes, BytesMut};
 use prost::Message;
+use std::sync::Arc;
 
 /// The output of one turn: a batch per worker, and HTTP traffic for other members.
 #[derive(Debug)]
@@ -45,6 +46,10 @@ pub enum ResponsePart {
     Chunk { len: usize, remaining: usize },
     /// A message of `len` bytes in a streaming response. The first one also sends the response headers.
     Message { len: usize },
+    /// The first `len` bytes of such a message. The `remaining` bytes follow as [`ResponsePart::Shared`], perhaps in later turns.
+    Head { len: usize, remaining: usize },
+    /// The next bytes of a message that a [`ResponsePart::Head`] has begun.
+    Shared(Arc<SharedBytes>),
     /// The end of a streaming response, with OK.
     Finish,
     /// The end of a call with an error.
@@ -74,9 +79,10 @@ impl ResponsePart {
     /// Bytes that this part occupies in the batch's buffer.
     fn len(&self) -> usize {
         match self {
-            ResponsePart::Reply { len } | ResponsePart::Chunk { len, .. } | ResponsePart::Message { len } => {
-                *len
-            }
+            ResponsePart::Reply { len }
+            | ResponsePart::Chunk { len, .. }
+            | ResponsePart::Message { len }
+            | ResponsePart::Head { len, .. } => *len,
             _ => 0,
         }
     }
@@ -119,6 +125,14 @@ impl Outbox {
     /// Sends one message of a streaming response. Returns its size in bytes, counted as in [`crate::Event::Sent`].
     pub fn send(&mut self, id: CallId, encode: impl FnOnce(&mut BytesMut)) -> usize {
         self.batch(id).message(id, encode, |len| ResponsePart::Message { len })
+    }
+
+    /// Like [`Outbox::send`], for a message that continues with `remaining` shared bytes, if any.
+    pub fn begin(&mut self, id: CallId, remaining: usize, encode: impl FnOnce(&mut BytesMut)) -> usize {
+        self.batch(id).message(id, encode, |len| match remaining {
+            0 => ResponsePart::Message { len },
+            _ => ResponsePart::Head { len, remaining },
+        })
     }
 
     pub fn send_message(&mut self, id: CallId, message: &impl Message) -> usize {

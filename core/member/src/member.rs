@@ -37,7 +37,6 @@ use markers::Markers;
 use snapshots::Snapshots;
 use stats::{EntryCost, Stats};
 use versions::Versions;
-use watches::Watches;
 
 use crate::{
     auto_compaction::AutoCompaction,
@@ -75,7 +74,7 @@ pub struct Member {
     settings: Settings,
     consensus: Consensus,
     state: State,
-    watches: Watches,
+    hub: Hub,
     expiry: Expiry,
     proposer: Proposer,
     space: Space,
@@ -115,7 +114,7 @@ impl Member {
             settings,
             consensus,
             state,
-            watches: Watches::default(),
+            hub: Hub::default(),
             queue: ApplyQueue::new(snapshot_index),
             batches: Batches::default(),
             snapshots: Snapshots::default(),
@@ -140,10 +139,10 @@ impl Member {
         &mut self.state
     }
     pub fn hub_mut(&mut self) -> &mut Hub {
-        &mut self.watches.hub
+        &mut self.hub
     }
     pub fn hub(&self) -> &Hub {
-        &self.watches.hub
+        &self.hub
     }
     pub fn deadlines(&self) -> &Deadlines {
         &self.expiry.deadlines
@@ -292,8 +291,10 @@ impl Member {
     /// Handles the result of a job from [`Outputs::reads`].
     pub fn read_done(&mut self, done: ReadDone, out: &mut Outputs) -> Result<(), state::Error> {
         match done {
-            ReadDone::History { pass, changes, next } => {
-                self.watches.history_read(pass, &changes, next, &self.state).map_err(state::Error::from_mvcc)
+            ReadDone::History(history) => {
+                let (mvcc, buffer) = self.state.keys_for_watchers();
+                self.hub.caught_up(history, mvcc, buffer);
+                Ok(())
             }
             ReadDone::Compaction(read) => {
                 self.compaction_walked(read, out);
@@ -303,7 +304,6 @@ impl Member {
                 self.queue.rows_loaded();
                 Ok(())
             }
-            ReadDone::Previous => Ok(()),
             other => unreachable!("the member did not ask for {other:?}"),
         }
     }
@@ -333,7 +333,7 @@ impl Member {
         self.backend_duties(out);
         self.consider_defragmentation(out);
         self.prepare_snapshots(out);
-        self.watches.catch_up(&mut self.state, out);
+        watches::catch_up(&mut self.hub, &mut self.state, out);
         Ok(())
     }
 
@@ -346,7 +346,7 @@ impl Member {
         let queued = self.consensus.has_queued()
             || self.expiry.has_more()
             || self.expiry.confirmations.is_due()
-            || self.watches.has_work()
+            || watches::has_work(&self.hub)
             || self.may_apply()
             || self.queue.may_read();
         let queued = queued.then_some(self.now_ms);
@@ -439,7 +439,7 @@ impl Member {
                     }
                 },
             };
-            notify(&mut self.watches.hub, &self.state)?;
+            watches::notify(&mut self.hub, &mut self.state);
             let changes = self.state.changes().len();
             done += changes.max(1);
             self.entry_applied(&entry, applied, changes, out);
@@ -550,10 +550,4 @@ impl Member {
             self.versions.check_now();
         }
     }
-}
-
-/// Tells the watchers what the last entry has changed.
-fn notify(hub: &mut Hub, state: &State) -> Result<(), state::Error> {
-    let told = hub.notify(state.changes(), state.mvcc(), state.buffer());
-    told.map_err(state::Error::from_mvcc)
 }

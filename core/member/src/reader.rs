@@ -6,8 +6,8 @@
 use backend::{FileHash, HashScope, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
-    Census, Change, CompactionRead, HashKv, HashWork, UsageWalk,
-    watch::{CatchUp, ColdRow, REVISIONS_PER_PASS_MAX},
+    Census, CompactionRead, HashKv, HashWork, UsageWalk,
+    watch::{Allowance, CatchUp, History, Part, REVISIONS_PER_PASS_MAX, StoredEvents},
 };
 use sha2::{Digest, Sha256};
 use state::{Bounds, ChunkedResponse, ColdRows, Fetched, RangeFetch};
@@ -27,12 +27,21 @@ const HASH_SLICE_BYTES: usize = 1 << 20;
 
 #[derive(Debug)]
 pub enum ReadJob {
-    History(HistoryJob),
+    /// Reads past revisions for watchers that are catching up.
+    History {
+        view: View,
+        pass: CatchUp,
+    },
     Compaction(CompactionRead),
     /// Loads the rows that the next entry needs.
     Rows(ColdRows),
-    /// Loads the previous values that watch events need.
-    Previous(Vec<Weak<ColdRow>>),
+    /// Loads about `bytes` of a watch stream's next events.
+    Events {
+        tag: u64,
+        wanted: Wanted,
+        deliveries: Vec<StoredEvents>,
+        bytes: usize,
+    },
     Range {
         tag: u64,
         wanted: Wanted,
@@ -139,15 +148,14 @@ impl ReadJob {
     pub fn waiter(&self) -> Waiter {
         match self {
             ReadJob::Rows(_) => Waiter::Entry,
-            ReadJob::Previous(_) => Waiter::Few { party: WATCHERS },
             ReadJob::Range { fetch, wanted, .. } if fetch.is_small() => {
                 Waiter::Few { party: wanted.connection }
             }
-            ReadJob::Range { wanted, .. } | ReadJob::Chunk { wanted, .. } => {
-                Waiter::Many { party: wanted.connection }
-            }
+            ReadJob::Range { wanted, .. }
+            | ReadJob::Chunk { wanted, .. }
+            | ReadJob::Events { wanted, .. } => Waiter::Many { party: wanted.connection },
             ReadJob::Image { connection, .. } => Waiter::Many { party: *connection },
-            ReadJob::History(_) => Waiter::Many { party: WATCHERS },
+            ReadJob::History { .. } => Waiter::Many { party: WATCHERS },
             ReadJob::Compaction(_)
             | ReadJob::HashKv { .. }
             | ReadJob::Hash { .. }
@@ -163,25 +171,17 @@ impl ReadJob {
     }
 }
 
-/// A read of past revisions for watchers that are catching up; see [`mvcc::history`].
-#[derive(Debug)]
-pub struct HistoryJob {
-    pub view: View,
-    pub pass: CatchUp,
-}
-
 #[derive(Debug)]
 pub enum ReadDone {
-    History {
-        pass: CatchUp,
-        changes: Vec<Change>,
-        next: i64,
-    },
+    History(Box<History>),
     Compaction(CompactionRead),
     /// The rows for the next entry are in memory.
     Rows,
-    /// The hub can release the events that waited for previous values.
-    Previous,
+    /// The new parts and the remainder of each of the job's deliveries.
+    Events {
+        tag: u64,
+        deliveries: Vec<(Vec<Part>, StoredEvents)>,
+    },
     Range {
         tag: u64,
         fetched: Fetched,
@@ -284,22 +284,17 @@ pub fn run(mut job: ReadJob) -> Result<ReadDone, state::Error> {
 pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::Error> {
     let fault = state::Error::from_mvcc;
     Ok(ControlFlow::Break(match job {
-        ReadJob::History(HistoryJob { view, pass }) => {
-            let (changes, next) =
-                mvcc::history(&view, pass.from, pass.to + 1, REVISIONS_PER_PASS_MAX).map_err(fault)?;
-            ReadDone::History { pass, changes, next }
+        ReadJob::History { view, pass } => {
+            ReadDone::History(Box::new(pass.read(view, REVISIONS_PER_PASS_MAX).map_err(fault)?))
         }
         ReadJob::Compaction(read) => ReadDone::Compaction(read.run().map_err(fault)?),
-        ReadJob::Previous(rows) => {
-            rows.iter().filter_map(Weak::upgrade).try_for_each(|row| row.load())?;
-            ReadDone::Previous
-        }
         ReadJob::Rows(rows) => {
             rows.warm()?;
             ReadDone::Rows
         }
         ReadJob::Range { tag, wanted, .. }
         | ReadJob::Chunk { tag, wanted, .. }
+        | ReadJob::Events { tag, wanted, .. }
         | ReadJob::HashKv { tag, pace: Pace::WhileWanted(wanted), .. }
         | ReadJob::Hash { tag, pace: Pace::WhileWanted(wanted), .. }
             if wanted.held.strong_count() == 0 =>
@@ -310,6 +305,11 @@ pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::
         ReadJob::Chunk { tag, mut rest, .. } => {
             let piece = rest.next_chunk()?;
             ReadDone::Chunk { tag, rest, piece }
+        }
+        ReadJob::Events { tag, deliveries, bytes, .. } => {
+            let mut allowance = Allowance::new(bytes);
+            let read = deliveries.into_iter().map(|mut rest| Ok((rest.read(&mut allowance)?, rest)));
+            ReadDone::Events { tag, deliveries: read.collect::<Result<_, _>>().map_err(fault)? }
         }
         ReadJob::HashKv { tag, mut work, pace } => match work.read_slice(HASH_SLICE_BYTES).map_err(fault)? {
             Some(hash) => ReadDone::HashKv { tag, hash },

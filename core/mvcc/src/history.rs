@@ -33,7 +33,7 @@ pub fn history(view: &View, from: i64, to: i64, revisions_max: usize) -> Result<
     Ok((changes, to))
 }
 
-fn change(at: RowKey, kv: Bytes) -> Result<Change, Error> {
+pub(crate) fn change(at: RowKey, kv: Bytes) -> Result<Change, Error> {
     let state = KeyValueRef::decode(&kv)?;
     let created = !at.tombstone && state.create_revision == state.mod_revision;
     Ok(Change { revision: Revision::from(at), tombstone: at.tombstone, kv, created })

@@ -76,6 +76,11 @@ impl State {
         &self.store.buffer
     }
 
+    /// The parts from which the watch hub builds events. It needs the buffer only to read, and to take views.
+    pub fn keys_for_watchers(&mut self) -> (&mvcc::Mvcc, &mut Buffer) {
+        (&self.store.mvcc, &mut self.store.buffer)
+    }
+
     /// An immutable view for reader threads.
     pub fn view(&mut self) -> View {
         self.store.buffer.view()

@@ -3,22 +3,25 @@
 //! A call has two IDs. The gateway assigns the ID that the API sees. The connection workers use the ID of the HTTP
 //! exchange, which is named `client` in this file. A request that is rejected at the start does not reach the API.
 
+mod translate;
+
 use crate::{
     headers::{self, header},
     input::{Input, Next},
-    json::{self, Escape, Printer},
+    json::{self, Printer},
+    lines::Lines,
     response,
     routes::{Route, Routes, routes},
     socket::{self, Received, Socket},
 };
 use bytes::Bytes;
 use call::{
-    Batch, Budget, CallId, Charge, Event, HttpRequest, Metadata, Method, Origin, Purpose, ResponsePart,
-    Status, Unread, code,
+    Budget, CallId, Charge, Event, HttpRequest, INCOMPLETE_MESSAGE_TIMEOUT, Metadata, Method, Origin,
+    Purpose, ResponsePart, Status, code,
 };
 use rpc::Counts;
 use std::{
-    collections::{BTreeSet, HashMap},
+    collections::{BTreeSet, HashMap, VecDeque},
     sync::Arc,
     time::Instant,
 };
@@ -59,7 +62,7 @@ impl Turn {
     fn charge(&self, budget: &Budget) -> [Charge; 2] {
         let events = self.events.iter().map(Event::bytes).sum();
         let responses = self.responses.iter().map(|(_, part)| part.body_bytes()).sum();
-        [budget.charge(events), budget.charge_for(Purpose::Responses, responses)]
+        [budget.charge(events), budget.charge_for(Purpose::Transit, responses)]
     }
 }
 
@@ -86,8 +89,14 @@ struct Call {
     printer: Option<Printer>,
     /// Output not yet reported as sent: its size as JSON, and its size as protobuf.
     sent: (usize, usize),
-    /// The last amount that the API was told. To the API, each call of the gateway is a connection.
-    unread: Unread,
+    /// The messages of a streaming response that are not translated yet.
+    lines: Lines,
+    /// The call is in [`Gateway::printable`].
+    is_printable: bool,
+    /// The end of the response, which waits for `lines`.
+    outcome: Option<Result<(), Status>>,
+    /// The first tick since the last input that found a message incomplete.
+    silent_since: Option<Instant>,
 }
 
 #[derive(Debug)]
@@ -108,6 +117,8 @@ pub struct Gateway {
     clients: HashMap<CallId, CallId>,
     /// WebSocket state, by the ID of the HTTP exchange.
     sockets: HashMap<CallId, Socket>,
+    /// The calls that may have lines to print, and room for them.
+    printable: VecDeque<CallId>,
     turn: Turn,
 }
 
@@ -125,11 +136,12 @@ impl Gateway {
             admitted: 0,
             clients: HashMap::default(),
             sockets: HashMap::default(),
+            printable: VecDeque::new(),
             turn: Turn::default(),
         }
     }
 
-    /// Admits queued calls and takes the accumulated output.
+    /// Admits queued calls, prints a slice of the waiting lines, and takes the accumulated output.
     pub fn take(&mut self) -> Turn {
         while self.admitted < self.limits.calls_max
             && let Some(id) = self.waiting.pop_first()
@@ -140,12 +152,20 @@ impl Gateway {
                 self.feed(client, b"", false);
             }
         }
+        self.print_slice();
+
         let charges = Some(self.turn.charge(&self.limits.budget));
         Turn { charges, ..std::mem::take(&mut self.turn) }
     }
 
     /// Handles a network event for one of the gateway's clients.
     pub fn event(&mut self, event: Event) {
+        if let Event::HttpBody { id, .. } = &event
+            && let Some(call) = self.clients.get(id).and_then(|id| self.calls.get_mut(id))
+        {
+            call.silent_since = None;
+        }
+
         match event {
             // Only an HTTP/1.1 connection can be upgraded.
             Event::Http { id, origin, request, .. } if id.stream == 0 && socket::is_upgrade(&request) => {
@@ -162,15 +182,31 @@ impl Gateway {
                 }
             },
             Event::Sent { id, bytes } => self.on_sent(id, bytes),
-            Event::Unread { id, amount } => self.on_unread(id, amount),
             Event::Closed { id } => self.on_closed(id),
             _ => {}
         }
     }
 
-    /// Translates the API's responses to the gateway's calls.
-    pub fn deliver(&mut self, batch: &mut Batch) {
-        batch.drain(|id, part, message| self.translate(id, part, message));
+    /// True if [`Gateway::tick`] may have work.
+    pub fn has_calls(&self) -> bool {
+        !self.calls.is_empty()
+    }
+
+    /// Fails the calls whose clients have stopped in the middle of a message. Call it about once a second.
+    pub fn tick(&mut self, now: Instant) {
+        let mut overdue = Vec::new();
+        for (id, call) in self.calls.iter_mut().filter(|(_, call)| call.admitted) {
+            let is_incomplete = call.input.as_ref().is_some_and(Input::is_in_value)
+                || self.sockets.get(&call.client).is_some_and(Socket::is_in_message);
+            if is_incomplete && now >= *call.silent_since.get_or_insert(now) + INCOMPLETE_MESSAGE_TIMEOUT {
+                overdue.push(*id);
+            }
+        }
+
+        for id in overdue {
+            self.turn.events.push(Event::Closed { id });
+            self.fail(id, &Status::incomplete_message());
+        }
     }
 
     /// Fails every call at shutdown, with the error that Go's gateway reports when it loses its gRPC connection.
@@ -262,7 +298,10 @@ impl Gateway {
             opened: false,
             printer: None,
             sent: (0, 0),
-            unread: Unread::Nothing,
+            lines: Lines::default(),
+            is_printable: false,
+            outcome: None,
+            silent_since: None,
             route,
         };
         self.waiting.insert(id);
@@ -289,9 +328,6 @@ impl Gateway {
         }
         if let Some((method, began)) = call.announced {
             self.counts.handled(method, code, began);
-        }
-        if call.unread != Unread::Nothing {
-            self.turn.events.push(Event::Unread { id, amount: Unread::Nothing });
         }
         Some(call)
     }
@@ -355,74 +391,6 @@ impl Gateway {
                 }
                 Message::Refused(status) => return Err(status),
             }
-        }
-    }
-
-    /// Handles the report that `bytes` of JSON were sent to the client. The API counts protobuf bytes, so it is told
-    /// the proportional number of those.
-    fn on_sent(&mut self, client: CallId, bytes: usize) {
-        let Some(id) = self.clients.get(&client) else { return };
-        let Some(Call { sent: (text, messages), .. }) = self.calls.get_mut(id) else { return };
-        let bytes = bytes.min(*text);
-        let sent_bytes = if bytes == *text { *messages } else { *messages * bytes / *text };
-        (*text, *messages) = (*text - bytes, *messages - sent_bytes);
-        self.turn.events.push(Event::Sent { id: *id, bytes: sent_bytes });
-    }
-
-    fn on_unread(&mut self, client: CallId, amount: Unread) {
-        let Some(&id) = self.clients.get(&client) else { return };
-        let Some(call) = self.calls.get_mut(&id) else { return };
-        call.unread = amount;
-        self.turn.events.push(Event::Unread { id, amount });
-    }
-
-    fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
-        let Some(call) = self.calls.get_mut(&id) else { return };
-        if let (ResponsePart::Reply { .. } | ResponsePart::Message { .. }, Some((method, _))) =
-            (&part, call.announced)
-        {
-            self.counts.sent(method, message.len());
-        }
-        match part {
-            ResponsePart::Reply { .. } => {
-                let response = response::reply(&call.route.response, message);
-                self.end(id, 0, ResponsePart::Http(Box::new(response)));
-            }
-            ResponsePart::Message { .. } => {
-                let line = response::line(&call.route.response, message);
-                call.sent = (call.sent.0 + line.len(), call.sent.1 + message.len());
-                self.send(id, line);
-            }
-            ResponsePart::Finish => {
-                if !call.opened {
-                    self.send(id, Vec::new());
-                }
-                self.end(id, 0, ResponsePart::HttpFinish);
-            }
-            ResponsePart::Fail(status) => self.fail(id, &status),
-            ResponsePart::Chunk { remaining, .. } => {
-                let length = message.len() + remaining;
-                if let (None, Some((method, _))) = (&call.printer, call.announced) {
-                    self.counts.sent(method, length);
-                }
-                let mut text = Vec::with_capacity(message.len() / 2 * 3);
-                let begin = || Printer::new(&call.route.response, length, Escape::Needed, &mut text);
-                let mut printer = call.printer.take().unwrap_or_else(begin);
-                printer.push(message, &mut text);
-                call.printer = Some(printer);
-                call.sent = (call.sent.0 + text.len(), call.sent.1 + message.len());
-                if !text.is_empty() {
-                    self.send(id, text);
-                }
-                if remaining == 0 {
-                    self.end(id, 0, ResponsePart::HttpFinish);
-                }
-            }
-            ResponsePart::Http(_)
-            | ResponsePart::HttpOpen(_)
-            | ResponsePart::HttpPart(_)
-            | ResponsePart::HttpFinish
-            | ResponsePart::HttpUpgrade(_) => unreachable!("the API sends no HTTP responses to calls"),
         }
     }
 

@@ -48,6 +48,11 @@ impl Input {
         self.text.len()
     }
 
+    /// True if a value has begun. The whitespace between values is no such beginning.
+    pub(crate) fn is_in_value(&self) -> bool {
+        !self.text.trim_ascii_start().is_empty()
+    }
+
     pub(crate) fn next(&mut self) -> Next {
         let end = match self.scanner.advance(&self.text[self.scanned..]) {
             Err(why) => return Next::Invalid(why),

@@ -5,7 +5,7 @@
 //! requests and responses between that thread and the worker that owns the client's connection.
 //!
 //! Long responses are translated chunk by chunk, and buffers are charged to the memory budget. The gateway forwards
-//! [`call::Event::Sent`] and [`call::Event::Unread`], so its slow clients wait as those of gRPC do.
+//! [`call::Event::Sent`], so its slow clients wait as those of gRPC do.
 //! Bidirectional streams work over HTTP/2, WebSocket, and HTTP/1.1 with a chunked body or `Connection: close`.
 //!
 //! Paths, error messages, statuses and lenient parsing match the gateway of etcd 3.7. Start at [`Gateway`].
@@ -15,6 +15,7 @@ mod charge;
 mod headers;
 mod input;
 mod json;
+mod lines;
 mod response;
 mod routes;
 mod schema;

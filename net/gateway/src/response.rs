@@ -21,15 +21,6 @@ pub(crate) fn opening(line: Vec<u8>) -> HttpResponse {
     response(200, headers, line)
 }
 
-/// Renders one message of a streaming response as a line of JSON.
-pub(crate) fn line(message: &MessageDescriptor, bytes: &[u8]) -> Vec<u8> {
-    let mut line = Vec::with_capacity(bytes.len() / 2 * 3 + 16);
-    line.extend_from_slice(b"{\"result\":");
-    print(message, bytes, Escape::Html, &mut line);
-    line.extend_from_slice(b"}\n");
-    line
-}
-
 /// The response to a failed call or a rejected request.
 pub(crate) fn failure(status: &Status) -> HttpResponse {
     let mut failure = response(http_status(status.code), &[JSON], status_text(status, Escape::Needed));

@@ -155,6 +155,10 @@ impl Socket {
         received
     }
 
+    pub(crate) fn is_in_message(&self) -> bool {
+        self.partial_bytes > 0
+    }
+
     /// Sends each line as one message. An unterminated line continues in the next call, unless `last` is set.
     pub(crate) fn send(&mut self, lines: &[u8], last: bool) {
         for line in lines.split_inclusive(|byte| *byte == b'\n') {

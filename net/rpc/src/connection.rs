@@ -5,15 +5,15 @@
 
 use crate::{
     CallId, Event, Limits, Origin,
-    grpc::{Context, PlainHttp, Session},
-    holdings::Holdings,
+    grpc::{Context, PlainHttp, Session, too_many_partial},
+    holdings::{Holdings, Unsent},
     http1::{Exchange, Progress},
-    http2::{Input, Keepalive, PREFACE},
+    http2::{Input, Keepalive, PREFACE, Size},
     listener::{Accepted, Protocols},
     stall::StallDetector,
 };
 use bytes::{Bytes, BytesMut};
-use call::{Budget, Unread};
+use call::Budget;
 use link::Stream;
 use std::{
     io,
@@ -23,7 +23,7 @@ use std::{
 };
 use tls::secret::Standing;
 
-/// Time that a client has to send enough bytes for protocol detection, or to complete an HTTP/1.1 request.
+/// Time that a client has to send enough bytes for protocol detection, or to complete an HTTP/1.1 head or body.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// How long the socket stays open after its write side is shut down, so that the client can read the last bytes.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -62,7 +62,7 @@ pub(crate) struct Connection {
     pub(crate) flags: Flags,
     /// Input left unhandled because the output buffer was full.
     stalled: Input,
-    holdings: Holdings,
+    pub(crate) holdings: Holdings,
     pub(crate) stall: StallDetector,
     peer: Option<SocketAddr>,
     protocols: Protocols,
@@ -70,7 +70,7 @@ pub(crate) struct Connection {
     /// Input that does not yet form a complete frame or request.
     tail: BytesMut,
     /// Start of the current timeout: when the connection was accepted, was last seen between two HTTP/1.1 requests,
-    /// or began to close.
+    /// began a request's body, or began to close.
     since: Instant,
 }
 
@@ -119,28 +119,62 @@ impl Connection {
         self.peer
     }
 
-    /// Charges the buffered input and output to the memory budget, and reports a change of the unread output.
+    /// Charges the buffered input and output to the memory budget, and reports a change of the congestion.
     pub(crate) fn update_holdings(&mut self, events: &mut Vec<Event>) {
-        let incomplete = match &self.protocol {
-            Protocol::Grpc(session) => session.incomplete_bytes(),
-            Protocol::Http(exchange) => exchange.buffered_bytes(),
-            Protocol::Unknown | Protocol::Lingering => 0,
-        };
-        let change =
-            self.holdings.update(self.tail.len() + incomplete, self.unsent_bytes(), self.waits_for_client());
-        self.report_unread(change, events);
+        let change = self.holdings.update(self.tail.len() + self.incomplete_bytes(), self.unsent());
+        self.report_congestion(change, events);
     }
 
     /// Call this when the connection closes.
     pub(crate) fn release_holdings(&mut self, events: &mut Vec<Event>) {
-        let change = self.holdings.update(0, 0, false);
-        self.report_unread(change, events);
+        let change = self.holdings.update(0, Unsent::default());
+        self.report_congestion(change, events);
     }
 
-    fn report_unread(&self, change: Option<Unread>, events: &mut Vec<Event>) {
-        if let Some(amount) = change {
-            events.push(Event::Unread { id: CallId { connection: self.id, stream: 0 }, amount });
+    fn report_congestion(&self, change: Option<bool>, events: &mut Vec<Event>) {
+        if let Some(is_congested) = change {
+            events.push(Event::Congestion { id: CallId { connection: self.id, stream: 0 }, is_congested });
         }
+    }
+
+    /// The bytes of the requests that have arrived in part.
+    pub(crate) fn incomplete_bytes(&self) -> usize {
+        match &self.protocol {
+            Protocol::Grpc(session) => session.incomplete_bytes(),
+            Protocol::Http(exchange) => exchange.buffered_bytes(),
+            Protocol::Unknown | Protocol::Lingering => 0,
+        }
+    }
+
+    /// The streams of those requests, each with the time of its last bytes. Over HTTP/1.1, that is the body's start.
+    pub(crate) fn incomplete_requests(&self) -> Vec<(u32, Instant)> {
+        match &self.protocol {
+            Protocol::Grpc(session) => session.incomplete().collect(),
+            Protocol::Http(exchange) if exchange.buffered_bytes() > 0 => vec![(0, self.since)],
+            _ => Vec::new(),
+        }
+    }
+
+    /// Fails an incomplete request for lack of memory.
+    pub(crate) fn drop_incomplete(&mut self, stream: u32, cx: &mut Context) {
+        match &mut self.protocol {
+            Protocol::Grpc(session) => {
+                session.fail_incomplete(stream, &too_many_partial(), cx, &mut self.out)
+            }
+            Protocol::Http(exchange) => {
+                exchange.refuse(503, &mut self.out);
+                self.close_soon(cx.now);
+            }
+            Protocol::Unknown | Protocol::Lingering => {}
+        }
+    }
+
+    /// Resets the streams whose windows have been closed for `patience`. Returns the bytes that they had queued.
+    pub(crate) fn reset_unread(&mut self, patience: Duration, cx: &mut Context) -> usize {
+        let Protocol::Grpc(session) = &mut self.protocol else { return 0 };
+        let before = session.queued_size().total;
+        session.reset_unread(patience, cx, &mut self.out);
+        before - session.queued_size().total
     }
 
     /// Whether the output buffer exceeds `output_bytes_max`. No input is then handled until the client reads.
@@ -239,10 +273,7 @@ impl Connection {
                 self.stalled = input;
                 self.flags.stalled = true;
             }
-            Ok(()) => {
-                self.tail.extend_from_slice(input.rest());
-                session.pump(self.id, &mut self.out, cx.events);
-            }
+            Ok(()) => self.tail.extend_from_slice(input.rest()),
             Err(fatal) => {
                 log::debug!(peer:? = self.peer, code:? = fatal.code, reason = fatal.reason; "HTTP/2 error");
                 self.close_soon(cx.now);
@@ -254,11 +285,13 @@ impl Connection {
         let Protocol::Http(exchange) = &mut self.protocol else { return };
         let id = CallId { connection: self.id, stream: 0 };
         let has_request = exchange.has_request();
+        let was_in_body = exchange.in_body();
         let mut progress = exchange.receive(&mut self.tail, &mut self.out);
         if exchange.buffered_bytes() > SMALL_BODY_BYTES && cx.limits.budget.remaining() == 0 {
             progress = exchange.refuse(503, &mut self.out);
         }
         match progress {
+            Progress::Wait if exchange.in_body() && !was_in_body => self.since = cx.now,
             Progress::Wait => {}
             Progress::Close => {
                 cx.events.extend(has_request.then_some(Event::Closed { id }));
@@ -343,8 +376,20 @@ impl Connection {
         Disposition::Keep
     }
 
-    pub(crate) fn unsent_bytes(&self) -> usize {
-        self.out.len() + if let Protocol::Grpc(session) = &self.protocol { session.queued() } else { 0 }
+    #[inline]
+    pub(crate) fn unsent(&self) -> Unsent {
+        let mut unsent = Unsent { all: Size::own(self.out.len()), ..Unsent::default() };
+        if let Protocol::Grpc(session) = &self.protocol {
+            unsent.all += session.queued_size();
+            unsent.blocked = session.blocked_size();
+        }
+        unsent
+    }
+
+    /// True if the output buffer has bytes, or flow control lets queued payload enter it.
+    #[inline]
+    pub(crate) fn can_write(&self) -> bool {
+        !self.out.is_empty() || matches!(&self.protocol, Protocol::Grpc(session) if session.can_pump())
     }
 
     /// True if a full socket or flow control holds back any output that there is.
@@ -353,7 +398,18 @@ impl Connection {
     }
 
     /// Checks the connection's timeouts, and whether its client is still trusted.
-    pub(crate) fn tick(&mut self, now: Instant) -> Disposition {
+    pub(crate) fn tick(&mut self, cx: &mut Context) -> Disposition {
+        let now = cx.now;
+        self.holdings.on_sweep();
+
+        // The rest of a message may be in the input that the server has not read.
+        if let Protocol::Grpc(session) = &mut self.protocol
+            && !self.flags.readable
+            && !self.flags.stalled
+        {
+            session.time_out_incomplete(cx, &mut self.out);
+        }
+
         match self.stream.standing(now) {
             Standing::Current | Standing::Outdated => {}
             Standing::Withdrawn => self.drain(now),

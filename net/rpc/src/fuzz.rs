@@ -110,7 +110,7 @@ fn track(event: &Event, open: &mut HashSet<CallId>) {
         }
         Event::Closed { id } => assert!(open.remove(id), "{id:?} gone and not open"),
         Event::Message { .. } | Event::HalfClose { .. } | Event::HttpBody { .. } => {}
-        Event::Sent { .. } | Event::Unread { .. } | Event::Woken => {
+        Event::Sent { .. } | Event::Congestion { .. } | Event::Woken => {
             panic!("no event of a session: {event:?}")
         }
     }

@@ -17,5 +17,5 @@ mod timeout;
 mod web;
 
 pub(crate) use methods::Methods;
-pub(crate) use session::{Context, Session};
+pub(crate) use session::{Context, Session, too_many_partial};
 pub use web::PlainHttp;

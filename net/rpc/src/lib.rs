@@ -45,8 +45,8 @@ pub struct Limits {
     pub output_bytes_max: usize,
     pub keepalive_interval: Duration,
     pub keepalive_timeout: Duration,
-    /// While memory is short ([`Budget::is_short`]), a connection that leaves its output unread for this long is closed.
-    /// It has less time if prompt clients wait for it.
+    /// While memory is short ([`Budget::is_short`]), a stream or a connection that leaves its output unread for this long
+    /// is evicted. It has less time if prompt clients could wait for it.
     pub stall_timeout: Duration,
     /// The minimum interval between a client's pings. The third ping that comes too early causes GOAWAY
     /// `too_many_pings`. As in Go, TLS connections that also carry plain HTTP are exempt.

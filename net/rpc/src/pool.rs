@@ -196,7 +196,7 @@ impl WorkerPool {
     pub(crate) fn deliver(&self, index: usize, batch: &mut Batch) {
         self.handles[index].commands.put(|commands| {
             let budget = &self.service.limits.budget;
-            let charge = commands.charge.get_or_insert_with(|| budget.charge_for(Purpose::Responses, 0));
+            let charge = commands.charge.get_or_insert_with(|| budget.charge_for(Purpose::Transit, 0));
             charge.set(charge.bytes() + batch.memory_bytes());
             let spare = commands.spare.pop().unwrap_or_default();
             commands.batches.push(mem::replace(batch, spare));

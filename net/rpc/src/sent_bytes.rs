@@ -1,6 +1,6 @@
 //! Counts the bytes of a response that [`call::Event::Sent`] has not reported yet.
 
-use call::SENT_REPORT_BYTES;
+use call::{CallId, Event, SENT_REPORT_BYTES};
 
 #[derive(Debug, Default)]
 pub(crate) struct SentBytes(usize);
@@ -19,5 +19,13 @@ impl SentBytes {
             self.0 -= report;
             report
         })
+    }
+}
+
+/// Adds an [`Event::Sent`]. Successive reports of a call are joined, since each event costs the main loop time.
+pub(crate) fn push_report(events: &mut Vec<Event>, id: CallId, bytes: usize) {
+    match events.last_mut() {
+        Some(Event::Sent { id: last, bytes: sum }) if *last == id => *sum += bytes,
+        _ => events.push(Event::Sent { id, bytes }),
     }
 }

@@ -39,12 +39,11 @@ pub(crate) const EVENTS_PER_TURN: usize = 128;
 const ABANDONED_PER_TURN: usize = 512;
 /// A turn also stops reading once it has read this many bytes from all connections together.
 const BYTES_PER_TURN: usize = 16 << 20;
-/// The number of write rounds in one flush. A round writes one connection's output buffer, and then refills the buffer
-/// with queued response data. The rounds are divided among the connections that have output, with at least one each.
-const WRITES_PER_FLUSH: usize = 16;
 /// Once a flush has written this many bytes in total, connections with more than [`SHORT_OUTPUT_BYTES`] of output wait
 /// for the next flush. The value must exceed the output of one turn, or responses pile up.
 const BYTES_PER_FLUSH: usize = 1 << 20;
+/// A connection with queued payload writes about this many bytes before the next one has its turn.
+const BYTES_PER_ROUND: usize = 128 << 10;
 /// Output of up to this many bytes counts as short: it is written even after a flush has reached [`BYTES_PER_FLUSH`].
 const SHORT_OUTPUT_BYTES: usize = 16 << 10;
 /// Limit on the empty output buffers that are kept for reuse.
@@ -176,10 +175,14 @@ impl ConnectionWorker {
         }
         let now = Instant::now();
         self.take_readiness(&mut other);
-        self.evict_excess();
+        self.evict_excess(now);
+        self.drop_stale_requests(now);
+
+        // The last flush's reports do not count, or many busy streams would keep all requests from being read.
+        let events_max = self.events.len() + EVENTS_PER_TURN;
         self.read_bytes = 0;
         for _ in 0..self.ready.len() {
-            if !reads || self.events.len() >= EVENTS_PER_TURN || self.read_bytes >= BYTES_PER_TURN {
+            if !reads || self.events.len() >= events_max || self.read_bytes >= BYTES_PER_TURN {
                 break;
             }
             let Some(slot) = self.ready.pop_front() else { break };
@@ -268,15 +271,7 @@ impl ConnectionWorker {
             return self.close_slot(slot);
         }
         let limits = &self.service.limits;
-        let mut cx = Context {
-            methods: &self.service.methods,
-            counts: &self.counts,
-            limits,
-            connection: connection.id,
-            peer: connection.peer(),
-            now,
-            events: &mut self.events,
-        };
+        let mut cx = context(connection, &self.service, &self.counts, now, &mut self.events);
         if connection.full(limits) {
             connection.flags.stalled = true;
         } else {
@@ -315,6 +310,17 @@ impl ConnectionWorker {
         self.schedule(slot);
     }
 
+    fn with_context<R>(
+        &mut self,
+        slot: usize,
+        now: Instant,
+        act: impl FnOnce(&mut Connection, &mut Context) -> R,
+    ) -> R {
+        let connection = &mut self.connections[slot];
+        let mut cx = context(connection, &self.service, &self.counts, now, &mut self.events);
+        act(connection, &mut cx)
+    }
+
     /// Updates the connection's charge to the memory budget, and queues it for reading or writing as needed.
     fn schedule(&mut self, slot: usize) {
         let connection = &mut self.connections[slot];
@@ -323,7 +329,7 @@ impl ConnectionWorker {
             self.enqueue(slot);
         }
         let connection = &mut self.connections[slot];
-        let due = !connection.out.is_empty() || connection.flags.closing || connection.finished();
+        let due = connection.can_write() || connection.flags.closing || connection.finished();
         if due && !connection.flags.dirty && !connection.flags.blocked {
             connection.flags.dirty = true;
             self.dirty.push(slot);
@@ -364,7 +370,7 @@ impl ConnectionWorker {
             if self.evict_if_stalled(slot, now) {
                 continue;
             }
-            match self.connections[slot].tick(now) {
+            match self.with_context(slot, now, Connection::tick) {
                 Disposition::Close => self.close_slot(slot),
                 Disposition::Keep => self.schedule(slot),
             }
@@ -392,20 +398,25 @@ impl ConnectionWorker {
     /// Writes the pending output of the connections in `dirty`; call once per turn. After [`BYTES_PER_FLUSH`] bytes,
     /// connections with long output are left for the next flush.
     pub(crate) fn flush(&mut self) {
-        if self.dirty.is_empty() {
-            return;
-        }
-        let mut dirty = std::mem::take(&mut self.dirty);
-        let writes = (WRITES_PER_FLUSH / dirty.len()).max(1);
         let mut written = 0;
+        for _ in 0..BYTES_PER_FLUSH / BYTES_PER_ROUND {
+            if self.dirty.is_empty() || written >= BYTES_PER_FLUSH {
+                break;
+            }
+            self.write_round(&mut written);
+        }
+    }
+
+    fn write_round(&mut self, written: &mut usize) {
+        let mut dirty = std::mem::take(&mut self.dirty);
         dirty.retain(|slot| {
             let Some(connection) = self.connections.get_mut(*slot) else { return false };
-            let waits = written >= BYTES_PER_FLUSH && connection.out.len() > SHORT_OUTPUT_BYTES;
+            let waits = *written >= BYTES_PER_FLUSH && connection.unsent().sendable() > SHORT_OUTPUT_BYTES;
             if waits {
                 connection.update_holdings(&mut self.events);
             } else {
                 connection.flags.dirty = false;
-                written += self.write(*slot, writes);
+                *written += self.write(*slot);
             }
             waits
         });
@@ -414,25 +425,32 @@ impl ConnectionWorker {
         self.dirty = dirty;
     }
 
-    /// Writes a connection's output until it is empty, the socket is full, or it has used `writes` rounds or
-    /// [`BYTES_PER_FLUSH`] bytes. Returns the bytes written.
-    fn write(&mut self, slot: usize, writes: usize) -> usize {
+    /// Writes a connection's output buffer, and then its queued payload, until the socket is full or it has had
+    /// [`BYTES_PER_ROUND`]. Returns the bytes written.
+    fn write(&mut self, slot: usize) -> usize {
         let connection = &mut self.connections[slot];
         let mut written = 0;
-        for _ in 0..writes {
+        // A full buffer of direct responses must not use up the round, or queued payload would never get one.
+        let written_max = connection.out.len() + BYTES_PER_ROUND;
+        while written < written_max && !connection.flags.blocked && !connection.flags.dead {
+            // Payload is copied only just before a write, so that a connection that cannot write holds little.
+            if let Protocol::Grpc(session) = &mut connection.protocol
+                && session.can_pump()
+                && connection.out.len() <= SHORT_OUTPUT_BYTES
+            {
+                if connection.out.capacity() == 0 {
+                    connection.out = self.spare.pop().unwrap_or_default();
+                }
+                session.pump(connection.id, &mut connection.out, &mut self.events);
+            }
+            if connection.out.is_empty() {
+                break;
+            }
             while !connection.out.is_empty() && !connection.flags.blocked && !connection.flags.dead {
                 written += write_once(connection);
             }
-            if connection.flags.blocked || connection.flags.dead {
-                break;
-            }
-            if let Protocol::Grpc(session) = &mut connection.protocol {
-                session.pump(connection.id, &mut connection.out, &mut self.events);
-            }
-            if connection.out.is_empty() || written >= BYTES_PER_FLUSH {
-                break;
-            }
         }
+
         if let Protocol::Http(exchange) = &mut connection.protocol {
             let id = CallId { connection: connection.id, stream: 0 };
             let sent = exchange.report_sent(connection.out.len());
@@ -455,6 +473,17 @@ impl ConnectionWorker {
         let slot = id.connection as usize & (OTHER_TOKENS - 1);
         (self.connections.get(slot)?.id == id.connection).then_some(slot)
     }
+}
+
+fn context<'a>(
+    connection: &Connection,
+    service: &'a Service,
+    counts: &'a Arc<Counts>,
+    now: Instant,
+    events: &'a mut Vec<Event>,
+) -> Context<'a> {
+    let Service { methods, limits, .. } = service;
+    Context { methods, counts, limits, connection: connection.id, peer: connection.peer(), now, events }
 }
 
 /// Moves `fresh` to the end of `events`, without copying in the usual case that `events` is empty.

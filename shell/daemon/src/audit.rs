@@ -207,6 +207,8 @@ impl Audit {
                 Some(_) => Outcome::Response(message),
                 None => return,
             },
+            // These carry only watch events.
+            ResponsePart::Head { .. } | ResponsePart::Shared(_) => return,
             ResponsePart::Fail(status) => Outcome::Failure(status),
             ResponsePart::Http(response) => Outcome::Http(response.status),
             _ => Outcome::Response(message),

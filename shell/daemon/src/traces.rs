@@ -187,6 +187,9 @@ impl Tracer {
                     {
                         EventKind::Sent(*len)
                     }
+                    ResponsePart::Head { len, remaining } if self.pending.len() < PENDING_MAX => {
+                        EventKind::Sent(len + remaining)
+                    }
                     ResponsePart::Reply { len } => {
                         let response =
                             if *len <= SHORT_RESPONSE_BYTES { message.to_vec() } else { Vec::new() };

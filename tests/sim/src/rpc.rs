@@ -89,6 +89,12 @@ pub enum Frame {
     },
     /// One message of a stream.
     Message(Bytes),
+    /// The start of such a message, and the number of bytes that follow it as [`Frame::Shared`].
+    Head {
+        bytes: Bytes,
+        remaining: usize,
+    },
+    Shared(Bytes),
     Finish,
     Fail(Status),
     /// The connection broke.

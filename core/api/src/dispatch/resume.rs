@@ -39,7 +39,7 @@ impl Services {
         for wait in self.forwarder.send_due(env) {
             self.serve_as_leader(wait, env);
         }
-        self.watches.deliver(env);
+        self.watches.advance(env);
         let (concurrency, mut keys) = self.concurrency();
         concurrency.advance(&mut keys, env);
     }
@@ -106,7 +106,10 @@ impl Services {
             Continuation::Downgrade(step) => downgrade::resume(requester, step, env),
             Continuation::Maintenance(step) => self.maintenance.resume(requester.client(), &step, env),
             Continuation::Probe => self.health.finish_probe(requester.client(), Ok(())),
-            Continuation::Respond | Continuation::Fetch { .. } | Continuation::Recipe => {
+            Continuation::Respond
+            | Continuation::Fetch { .. }
+            | Continuation::Watch { .. }
+            | Continuation::Recipe => {
                 unreachable!("{next:?} does not wait for {reason:?}")
             }
         }
@@ -170,8 +173,9 @@ impl Services {
             | ReadDone::HashKv { tag, .. }
             | ReadDone::Hash { tag, .. }
             | ReadDone::Chunk { tag, .. }
+            | ReadDone::Events { tag, .. }
             | ReadDone::Image { tag, .. } => *tag,
-            ReadDone::History { .. } | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Previous => {
+            ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows => {
                 unreachable!("the member started this job")
             }
             ReadDone::Scrub(_) | ReadDone::Census(_) | ReadDone::Usage { .. } => {
@@ -180,11 +184,13 @@ impl Services {
         };
         // Queued jobs must start even if the client of this one has gone.
         self.ranges.on_job_finished(ticket);
+        self.watches.on_job_finished(ticket);
         self.maintenance.on_job_finished(ticket, env);
         let Some(Wait { requester, next, timing, .. }) = env.waits.take(ticket) else { return };
         env.timer.current = timing;
         match next {
             Continuation::Fetch { step, .. } => self.ranges.on_fetched(requester.client(), step, done, env),
+            Continuation::Watch { .. } => self.watches.on_loaded(requester.client(), done, env),
             Continuation::Maintenance(step) => self.maintenance.on_read(requester, step, done, env),
             _ => unreachable!("{next:?} does not wait for a reader"),
         }

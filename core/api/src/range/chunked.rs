@@ -5,7 +5,7 @@
 //! is loaded into memory after [`VIEW_MS_MAX`], as soon as it fits. The call fails if its client stops reading before that.
 
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, headers, status, waits::Ticket};
-use call::{CallId, Charge, Purpose, Work};
+use call::{CallId, Charge, Purpose, SENT_REPORT_BYTES, Work};
 use member::reader::ReadJob;
 use state::{ChunkedResponse, KvReply};
 use std::collections::BTreeMap;
@@ -85,7 +85,9 @@ impl ChunkedResponses {
             && let Some((id, ())) = self.ready.pop_with_memory(env)
         {
             let rest = self.responses.get_mut(&id).and_then(|response| response.rest.take());
-            self.jobs.push(request_chunk(id, rest.expect("a ready response has no job"), env));
+            let mut rest = rest.expect("a ready response has no job");
+            rest.limit_chunks(env.backlogs.chunk_bytes(id).max(SENT_REPORT_BYTES));
+            self.jobs.push(request_chunk(id, rest, env));
         }
     }
 

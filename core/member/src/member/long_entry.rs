@@ -37,7 +37,7 @@ impl LongEntry<'_> {
     pub fn apply(self) -> Result<LongEntryApplied, state::Error> {
         let LongEntry { state, hub, entry, context, started_ms } = self;
         let applied = state.apply(&entry, &context)?;
-        super::notify(hub, state)?;
+        super::watches::notify(hub, state);
         let changes = state.changes().len();
         // Freeing the changes is also slow, so do it on this thread.
         state.clear_changes();
@@ -111,8 +111,8 @@ impl Member {
         }
         let entry = self.queue.entries.pop_front()?;
         let (context, started_ms) = (self.context(), self.now_ms);
-        let Member { state, watches, consensus, stats, queue, .. } = self;
-        let (hub, timeline, deferred) = (&mut watches.hub, &mut stats.timeline, &mut queue.deferred);
+        let Member { state, hub, consensus, stats, queue, .. } = self;
+        let (timeline, deferred) = (&mut stats.timeline, &mut queue.deferred);
         Some((
             LongEntry { state, hub, entry, context, started_ms },
             RaftHalf { consensus, timeline, deferred },

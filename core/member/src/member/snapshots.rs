@@ -178,7 +178,7 @@ impl Member {
         self.snapshots.installed += 1;
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
         self.restart_compaction(out);
-        self.watches.hub.fall_behind(seen);
+        self.hub.fall_behind(seen);
         self.consensus.node_mut().applied(received.index);
         // A member that won an election without a database has skipped the first entry of its term.
         if let Some(term) = self.consensus.node().term_of(received.index) {

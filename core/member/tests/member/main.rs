@@ -312,7 +312,7 @@ fn from_the_first(start_revision: i64) -> Create {
 /// Counts the delivered events. A delivery from history may have several.
 fn events(world: &World) -> usize {
     let count = |delivery: &Delivery| match delivery {
-        Delivery::Events { events, .. } => events.len(),
+        Delivery::Events { events: mvcc::watch::Events::Loaded(events), .. } => events.len(),
         _ => 0,
     };
     world.deliveries.iter().map(count).sum()

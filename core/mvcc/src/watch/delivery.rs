@@ -1,15 +1,12 @@
 //! The responses that the hub queues for watch streams.
 
-use super::Event;
+use super::{Event, StoredEvents};
 
 /// Identifies a watch stream; assigned by the caller.
 pub type StreamId = u64;
 
-/// Estimated bytes of memory per delivery, excluding its events.
-const DELIVERY_BYTES: usize = 100;
-
 /// One response for a stream. Deliveries must be sent in the order in which `Hub::take` returns them.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub enum Delivery {
     Created {
         stream: StreamId,
@@ -33,7 +30,7 @@ pub enum Delivery {
         /// With this delivery, the watcher has all its events up to this revision. The store may be further ahead.
         revision: i64,
         fragment: bool,
-        events: Vec<Event>,
+        events: Events,
     },
     /// A progress notification. A `watch_id` of -1 addresses the whole stream.
     Progress {
@@ -43,23 +40,10 @@ pub enum Delivery {
     },
 }
 
-impl Delivery {
-    pub(super) fn stream(&self) -> StreamId {
-        match *self {
-            Delivery::Created { stream, .. }
-            | Delivery::Canceled { stream, .. }
-            | Delivery::Compacted { stream, .. }
-            | Delivery::Events { stream, .. }
-            | Delivery::Progress { stream, .. } => stream,
-        }
-    }
-
-    pub(super) fn events(&self) -> &[Event] {
-        if let Delivery::Events { events, .. } = self { events } else { &[] }
-    }
-}
-
-/// Estimated bytes of memory of a delivery with these events.
-pub(super) fn bytes(events: &[Event]) -> usize {
-    DELIVERY_BYTES + events.iter().map(Event::encoded_len).sum::<usize>()
+/// The events of one delivery.
+#[derive(Debug)]
+pub enum Events {
+    Loaded(Vec<Event>),
+    /// The events are too many to load at once, or a previous value is not in memory.
+    Stored(Box<StoredEvents>),
 }

@@ -1,13 +1,17 @@
 //! A watch event, which shares the stored rows with all watchers that receive it.
 //!
-//! It encodes as an `mvccpb.Event`: the type (field 1, absent for PUT), the stored `KeyValue` (field 2), and for some
-//! watchers the previous `KeyValue` (field 3). Rows are already encoded, and are copied only into the response.
+//! It encodes as one of the `events` of a `WatchResponse`: the type (field 1, absent for PUT), the stored `KeyValue`
+//! (field 2), and for some watchers the previous `KeyValue` (field 3). Rows are already encoded.
 
-use crate::{Change, Revision, store::scan::missing};
-use backend::View;
-use bytes::{BufMut, Bytes, BytesMut};
+use crate::{Change, Revision};
+use bytes::{BufMut, Bytes};
 use prost::encoding::{WireType, encode_key, encode_varint, encoded_len_varint};
-use std::sync::{Arc, OnceLock};
+
+/// Streams share the encoding of events from this many bytes on. Below that, a copy is cheaper than its bookkeeping.
+pub const SHARED_BYTES_MIN: usize = 4 << 10;
+
+/// The field number of `events` in a `WatchResponse`.
+const FIELD_EVENTS: u32 = 11;
 
 const FIELD_TYPE: u32 = 1;
 const FIELD_KV: u32 = 2;
@@ -17,126 +21,90 @@ const TYPE_DELETE: u64 = 1;
 /// Field number of a tombstone's mod revision inside its `KeyValue`.
 const KV_FIELD_MOD_REVISION: u32 = 3;
 
-/// An encoded event. Cloning shares the bytes.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Cloning an event shares its rows.
+#[derive(Clone, Debug)]
 pub struct Event {
+    at: Revision,
     is_delete: bool,
     kv: Bytes,
-    prev: Previous,
+    prev: Option<Bytes>,
+    /// The size of the `mvccpb.Event`.
+    body_len: usize,
 }
 
-#[derive(Clone, Debug)]
-enum Previous {
-    None,
-    Row(Bytes),
-    Cold(Arc<ColdRow>),
-}
-
-impl Previous {
-    fn row(&self) -> Option<&Bytes> {
-        match self {
-            Previous::None => None,
-            Previous::Row(row) => Some(row),
-            Previous::Cold(cold) => cold.row.get(),
-        }
-    }
-}
-
-impl PartialEq for Previous {
-    fn eq(&self, other: &Previous) -> bool {
-        self.row() == other.row()
-    }
-}
-
-impl Eq for Previous {}
-
-/// A previous value that has to be read from the file. Its view protects it from compaction.
-#[derive(Debug)]
-pub struct ColdRow {
-    view: View,
+/// Events with the same ID have the same encoding.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EventId {
     at: Revision,
-    row: OnceLock<Bytes>,
-}
-
-impl ColdRow {
-    pub(super) fn new(view: View, at: Revision) -> ColdRow {
-        ColdRow { view, at, row: OnceLock::new() }
-    }
-
-    /// Reads the row for all events that share it. Runs on any thread.
-    pub fn load(&self) -> backend::Result<()> {
-        if self.row.get().is_none() {
-            let row = self.view.row(self.at.into())?.ok_or_else(|| missing(self.at))?;
-            self.row.get_or_init(|| row);
-        }
-        Ok(())
-    }
+    has_prev: bool,
 }
 
 impl Event {
-    /// The event of a change. A tombstone's row stores only the key, so the mod revision is added here.
-    pub fn new(change: &Change) -> Event {
-        let kv = if change.tombstone {
-            let revision = change.revision.main as u64;
-            let mut kv = Vec::with_capacity(change.kv.len() + 1 + encoded_len_varint(revision));
-            kv.put_slice(&change.kv);
-            encode_key(KV_FIELD_MOD_REVISION, WireType::Varint, &mut kv);
-            encode_varint(revision, &mut kv);
-            kv.into()
-        } else {
-            change.kv.clone()
-        };
-        Event { is_delete: change.tombstone, kv, prev: Previous::None }
+    /// `prev` is the key's previous `KeyValue`.
+    #[inline]
+    pub(super) fn new(change: &Change, prev: Option<Bytes>) -> Event {
+        let body_len = body_len(change, prev.as_ref().map(Bytes::len));
+        Event { at: change.revision, is_delete: change.tombstone, kv: change.kv.clone(), prev, body_len }
     }
 
-    /// A copy of the event with the key's previous `KeyValue`, which is already encoded.
-    pub fn with_prev(&self, prev: Option<Bytes>) -> Event {
-        Event {
-            is_delete: self.is_delete,
-            kv: self.kv.clone(),
-            prev: prev.map_or(Previous::None, Previous::Row),
-        }
+    /// The [`Event::encoded_len`] of a change whose previous row has `prev_len` bytes.
+    pub(super) fn measure(change: &Change, prev_len: Option<usize>) -> usize {
+        field_len(body_len(change, prev_len))
     }
 
-    pub(super) fn with_cold_prev(&self, row: Arc<ColdRow>) -> Event {
-        Event { is_delete: self.is_delete, kv: self.kv.clone(), prev: Previous::Cold(row) }
+    pub fn id(&self) -> EventId {
+        EventId { at: self.at, has_prev: self.prev.is_some() }
     }
 
-    pub(super) fn has_cold_prev(&self) -> bool {
-        matches!(self.prev, Previous::Cold(_))
-    }
-
-    /// The previous value, if it must still be loaded before the event is encoded.
-    pub(super) fn unloaded_row(&self) -> Option<&ColdRow> {
-        match &self.prev {
-            Previous::Cold(cold) if cold.row.get().is_none() => Some(cold),
-            _ => None,
-        }
-    }
-
+    #[inline]
     pub fn encoded_len(&self) -> usize {
-        let field_len = |row: &Bytes| 1 + encoded_len_varint(row.len() as u64) + row.len();
-        2 * usize::from(self.is_delete) + field_len(&self.kv) + self.prev.row().map_or(0, field_len)
+        field_len(self.body_len)
     }
 
-    /// Appends the body of the `mvccpb.Event`.
-    pub fn encode(&self, out: &mut BytesMut) {
-        debug_assert!(self.unloaded_row().is_none(), "the hub holds an event back until it is loaded");
+    pub fn encode(&self, out: &mut impl BufMut) {
+        begin_field(FIELD_EVENTS, self.body_len, out);
+
         if self.is_delete {
             encode_key(FIELD_TYPE, WireType::Varint, out);
             encode_varint(TYPE_DELETE, out);
+            begin_field(FIELD_KV, tombstone_len(&self.kv, self.at), out);
+            out.put_slice(&self.kv);
+            encode_key(KV_FIELD_MOD_REVISION, WireType::Varint, out);
+            encode_varint(self.at.main as u64, out);
+        } else {
+            begin_field(FIELD_KV, self.kv.len(), out);
+            out.put_slice(&self.kv);
         }
-        put_row(FIELD_KV, &self.kv, out);
-        if let Some(prev) = self.prev.row() {
-            put_row(FIELD_PREV_KV, prev, out);
+
+        if let Some(prev) = &self.prev {
+            begin_field(FIELD_PREV_KV, prev.len(), out);
+            out.put_slice(prev);
         }
     }
 }
 
-fn put_row(field: u32, row: &[u8], out: &mut BytesMut) {
+#[inline]
+fn body_len(change: &Change, prev_len: Option<usize>) -> usize {
+    let type_and_kv = match change.tombstone {
+        true => 2 + field_len(tombstone_len(&change.kv, change.revision)),
+        false => field_len(change.kv.len()),
+    };
+    type_and_kv + prev_len.map_or(0, field_len)
+}
+
+/// A tombstone's row stores only the key, so its event adds the mod revision.
+fn tombstone_len(row: &[u8], at: Revision) -> usize {
+    row.len() + 1 + encoded_len_varint(at.main as u64)
+}
+
+#[inline]
+fn field_len(content_len: usize) -> usize {
+    1 + encoded_len_varint(content_len as u64) + content_len
+}
+
+fn begin_field(field: u32, content_len: usize, out: &mut impl BufMut) {
     encode_key(field, WireType::LengthDelimited, out);
-    encode_varint(row.len() as u64, out);
-    out.put_slice(row);
+    encode_varint(content_len as u64, out);
 }
 
 #[cfg(test)]
@@ -144,7 +112,7 @@ mod tests {
     use super::*;
     use crate::Revision;
     use prost::Message;
-    use proto::mvccpb;
+    use proto::{etcdserverpb::WatchResponse, mvccpb};
 
     fn check(tombstone: bool, kv: mvccpb::KeyValue, expected: mvccpb::Event) {
         let change = Change {
@@ -154,12 +122,12 @@ mod tests {
             created: false,
         };
         let prev = mvccpb::KeyValue { key: kv.key.clone(), version: 9, ..Default::default() };
-        let event = Event::new(&change).with_prev(Some(prev.encode_to_vec().into()));
-        let mut bytes = BytesMut::new();
+        let event = Event::new(&change, Some(prev.encode_to_vec().into()));
+        let mut bytes = Vec::new();
         event.encode(&mut bytes);
         assert_eq!(bytes.len(), event.encoded_len());
         let expected = mvccpb::Event { prev_kv: Some(prev), ..expected };
-        assert_eq!(mvccpb::Event::decode(bytes.freeze()).unwrap(), expected);
+        assert_eq!(WatchResponse::decode(&bytes[..]).unwrap().events, [expected]);
     }
 
     #[test]

@@ -1,25 +1,20 @@
 //! The watch hub: tracks watchers and queues their responses. A *synced* watcher gets changes as they are applied. A
 //! watcher that has fallen behind gets them from a *pass over history*, which reads past changes from the backend.
 
+mod catch_up;
+
+use self::catch_up::Passes;
 use super::{
-    ColdRow, Delivery, Event, StreamId,
-    held::Held,
+    Delivery, Events, Filters, StreamId,
+    changes::Changes,
     ranges::Ranges,
+    selection::Selection,
     stream::{Behind, Stream},
 };
-use crate::{Change, Error, KeyRange, Mvcc, RangeEnd};
+use crate::{Change, KeyRange, Mvcc, RangeEnd};
 use backend::Buffer;
 use rustc_hash::FxHashMap;
-use std::{
-    collections::{BTreeMap, btree_map},
-    sync::Weak,
-};
-
-/// Maximum number of watchers that one pass over history serves.
-pub const WATCHERS_PER_PASS_MAX: usize = 512;
-
-/// Maximum number of main revisions that one pass over history reads.
-pub const REVISIONS_PER_PASS_MAX: usize = 1000;
+use std::collections::btree_map;
 
 /// Maximum number of watchers that one call of [`Hub::remove_closed`] or [`Hub::catch_up`] handles, about a
 /// millisecond of work.
@@ -28,11 +23,12 @@ pub const WATCHERS_PER_SLICE: usize = 1024;
 /// [`Hub::close`] removes this many watchers itself, so that a typical stream needs no further turn.
 const WATCHERS_PER_CLOSE: usize = 16;
 
-/// Limit on the matches between one entry's changes and watchers, beyond one for each change. They take 16 MB. A large
+/// Limit on the matches between one entry's changes and watchers, beyond one for each change. They take 4 MB. A large
 /// deletion under a prefix with many watchers would otherwise need memory for the product of the two numbers.
-const MATCHES_MAX: usize = 1 << 20;
+const MATCHES_MAX: usize = 1 << 18;
 
-/// Like [`super::QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams.
+/// Like [`super::QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams. It
+/// limits the work of a turn, so shared bytes do not count.
 pub const ALL_QUEUED_BYTES_MAX: usize = 16 << 20;
 
 /// Approximate limit on the bytes of events that one pass over history queues for all its watchers. Sending that much
@@ -41,13 +37,6 @@ pub const PASS_QUEUED_BYTES_MAX: usize = 2 << 20;
 
 /// Estimated bytes of memory per watcher, excluding its range.
 const WATCHER_BYTES: usize = 500;
-
-/// Which events a watcher does not want.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Filters {
-    pub no_put: bool,
-    pub no_delete: bool,
-}
 
 /// A validated request to create a watcher.
 #[derive(Clone, Debug)]
@@ -78,8 +67,6 @@ enum WatcherState {
     Synced,
     /// Waits for history from `next` on.
     Behind,
-    /// Belongs to a pass over history that is in flight.
-    Reading,
     /// Was sent [`Delivery::Compacted`], and gets no more events.
     Compacted,
 }
@@ -88,15 +75,13 @@ enum WatcherState {
 struct Watcher {
     stream: StreamId,
     watch_id: i64,
-    range: KeyRange,
+    selection: Selection,
     /// The first revision that the watcher has not seen.
     next: i64,
     /// The requested start revision, or 0. No progress is reported below it.
     start: i64,
-    prev_kv: bool,
     fragment: bool,
     progress_notify: bool,
-    filters: Filters,
     state: WatcherState,
     /// True if events were queued for the watcher since the last [`Hub::progress_tick`].
     sent: bool,
@@ -115,9 +100,18 @@ fn bytes(range: &KeyRange) -> usize {
 }
 
 impl Watcher {
-    fn wants(&self, change: &Change) -> bool {
-        change.revision.main >= self.next
-            && !(if change.tombstone { self.filters.no_delete } else { self.filters.no_put })
+    /// Records that the watcher is sent `events`, which are all that it wants up to `revision`.
+    #[inline]
+    fn receive(&mut self, events: Events, revision: i64) -> Delivery {
+        self.next = revision + 1;
+        self.sent = true;
+        Delivery::Events {
+            stream: self.stream,
+            watch_id: self.watch_id,
+            revision,
+            fragment: self.fragment,
+            events,
+        }
     }
 
     /// Makes a synced watcher read history, from `revision` at the earliest. The caller removes it from [`Ranges`].
@@ -140,7 +134,7 @@ impl Watcher {
         if self.next > revision {
             self.state = WatcherState::Synced;
             stream.synced_count += 1;
-            synced.insert(&self.range, key);
+            synced.insert(&self.selection.range, key);
         } else {
             self.state = WatcherState::Behind;
             behind.add(stream, self.next, key);
@@ -148,19 +142,7 @@ impl Watcher {
     }
 }
 
-/// A pass over history. The caller reads the revisions `from..=to` with [`crate::history`], then calls
-/// [`Hub::caught_up`].
-#[derive(Debug)]
-pub struct CatchUp {
-    /// First revision to read.
-    pub from: i64,
-    /// Last revision to read: the store's current revision when the pass began.
-    pub to: i64,
-    watchers: Vec<usize>,
-}
-
-/// All watchers of a member. Each is identified by a number, its *watcher key*. These numbers are never reused, so a
-/// pass in flight cannot serve the wrong watcher.
+/// All watchers of a member. Each is identified by a number, its *watcher key*. These numbers are never reused.
 #[derive(Debug, Default)]
 pub struct Hub {
     watchers: FxHashMap<usize, Watcher>,
@@ -174,26 +156,26 @@ pub struct Hub {
     next_key: usize,
     /// The deliveries that wait for [`Hub::take`].
     out: Vec<Delivery>,
-    held: Held,
+    passes: Passes,
     /// Number of [`Hub::take`] calls so far.
     epoch: u64,
-    /// Bytes of events in `out`.
+    /// Bytes of events in `out` that are not shared.
     queued: usize,
     /// A buffer that [`Hub::notify`] reuses, for pairs of a watcher key and the index of a matching change.
     matched: Vec<(usize, usize)>,
     /// The part of [`ALL_QUEUED_BYTES_MAX`] for which there is no memory; see [`Hub::set_room`].
     withheld: usize,
+    is_memory_short: bool,
 }
 
 impl Hub {
     pub fn open(&mut self, stream: StreamId) {
-        self.streams.entry(stream).or_insert_with(|| Stream::new(stream));
+        self.streams.entry(stream).or_insert_with(|| Stream::new(stream, &self.behind));
     }
 
     /// Ends a stream. If it has many watchers, [`Hub::remove_closed`] frees them in slices.
     pub fn close(&mut self, stream: StreamId) {
         let Some(mut closed) = self.streams.remove(&stream) else { return };
-        self.held.close(stream);
         self.behind.remove_all(&mut closed);
         let mut keys = closed.watchers.into_values();
         keys.by_ref().take(WATCHERS_PER_CLOSE).for_each(|key| self.drop_watcher(key));
@@ -223,6 +205,25 @@ impl Hub {
         self.withheld = ALL_QUEUED_BYTES_MAX.saturating_sub(bytes);
     }
 
+    /// While memory is short, a turn queues only as much for a stream as [`Hub::set_pace`] allows.
+    pub fn set_memory_short(&mut self, is_short: bool) {
+        self.is_memory_short = is_short;
+    }
+
+    /// `bytes` must be above 0.
+    pub fn set_pace(&mut self, stream: StreamId, bytes: usize) {
+        if let Some(stream) = self.streams.get_mut(&stream) {
+            stream.paced_bytes = bytes;
+        }
+    }
+
+    /// Notes that the stream's receiver copies its events, so that large ones count towards the limits of a turn too.
+    pub fn set_copies_events(&mut self, stream: StreamId) {
+        if let Some(stream) = self.streams.get_mut(&stream) {
+            stream.copies_events = true;
+        }
+    }
+
     fn room(&self) -> usize {
         ALL_QUEUED_BYTES_MAX - self.withheld
     }
@@ -230,7 +231,7 @@ impl Hub {
     /// True if watchers would catch up with more room.
     #[inline]
     pub fn lacks_room(&self) -> bool {
-        self.room() == 0 && self.behind.first().is_some()
+        self.room() == 0 && self.behind.has_due()
     }
 
     /// Sets whether a stream is blocked by backpressure. The watchers of a blocked stream fall behind.
@@ -258,25 +259,11 @@ impl Hub {
         self.streams.len()
     }
 
-    /// The deliveries that can be sent now, in order for each stream. Others wait for [`Hub::take_cold_rows`].
+    /// Takes the queued deliveries, in order for each stream.
     pub fn take(&mut self) -> Vec<Delivery> {
         self.epoch += 1;
         self.queued = 0;
-        self.held.release(std::mem::take(&mut self.out))
-    }
-
-    pub fn has_cold_rows(&self) -> bool {
-        !self.held.unread.is_empty()
-    }
-
-    /// The previous values that deliveries wait for. The caller loads them on another thread.
-    pub fn take_cold_rows(&mut self) -> Vec<Weak<ColdRow>> {
-        std::mem::take(&mut self.held.unread)
-    }
-
-    /// Reads the values for which [`Hub::take`] has held back this stream's deliveries. Waits for the disk.
-    pub fn load_cold_rows(&self, stream: StreamId) {
-        self.held.load(stream);
+        std::mem::take(&mut self.out)
     }
 
     /// Adds a watcher; `revision` is the store's current one.
@@ -303,14 +290,12 @@ impl Hub {
         let mut watcher = Watcher {
             stream: stream_id,
             watch_id,
-            range: request.range,
+            selection: Selection { range: request.range, filters: request.filters, prev_kv: request.prev_kv },
             next: start,
             start: request.start_revision,
-            prev_kv: request.prev_kv,
             fragment: request.fragment,
             progress_notify: request.progress_notify,
-            filters: request.filters,
-            state: WatcherState::Reading,
+            state: WatcherState::Behind,
             sent: false,
         };
         watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
@@ -329,16 +314,16 @@ impl Hub {
 
     fn drop_watcher(&mut self, key: usize) {
         let Some(watcher) = self.watchers.remove(&key) else { return };
-        self.bytes -= bytes(&watcher.range);
+        self.bytes -= bytes(&watcher.selection.range);
         if watcher.state == WatcherState::Synced {
-            self.synced.remove(&watcher.range, key);
+            self.synced.remove(&watcher.selection.range, key);
         }
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
         stream.future_starts.remove(&(watcher.start, key));
         match watcher.state {
             WatcherState::Synced => stream.synced_count -= 1,
             WatcherState::Behind => self.behind.remove(stream, watcher.next, key),
-            WatcherState::Reading | WatcherState::Compacted => {}
+            WatcherState::Compacted => {}
         }
     }
 
@@ -368,11 +353,12 @@ impl Hub {
     }
 
     /// Queues the changes of one applied entry, which share a revision, for the synced watchers that match them.
-    pub fn notify(&mut self, changes: &[Change], mvcc: &Mvcc, buffer: &Buffer) -> Result<(), Error> {
-        let Some(revision) = changes.first().map(|c| c.revision.main) else { return Ok(()) };
+    pub fn notify(&mut self, changes: &[Change], mvcc: &Mvcc, buffer: &mut Buffer) {
+        let Some(revision) = changes.first().map(|c| c.revision.main) else { return };
         if self.synced.is_empty() {
-            return Ok(());
+            return;
         }
+
         let mut matched = std::mem::take(&mut self.matched);
         for (at, change) in changes.iter().enumerate() {
             self.synced.lookup(change.key(), |key| matched.push((key, at)));
@@ -381,13 +367,14 @@ impl Hub {
             }
         }
         matched.sort_unstable();
-        let mut encoded: Vec<Option<(Event, Option<Event>)>> = vec![None; changes.len()];
+
+        let mut changes = Changes::new(changes, mvcc, buffer);
         for group in matched.chunk_by(|a, b| a.0 == b.0) {
-            self.deliver(group, changes, revision, &mut encoded, mvcc, buffer)?;
+            self.deliver(group, &mut changes, revision);
         }
+
         matched.clear();
         self.matched = matched;
-        Ok(())
     }
 
     /// Makes a watcher read history from `revision` on, if it is synced. The watcher of a closed stream is freed.
@@ -397,49 +384,25 @@ impl Hub {
         let Some(watcher) = self.watchers.get_mut(&key).filter(is_synced) else { return };
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return self.drop_watcher(key) };
         watcher.fall_behind(key, revision, stream, &mut self.behind);
-        self.synced.remove(&watcher.range, key);
+        self.synced.remove(&watcher.selection.range, key);
     }
 
     /// Queues one watcher's events of a revision. If they cannot be queued now, the watcher falls back to history.
-    fn deliver(
-        &mut self,
-        group: &[(usize, usize)],
-        changes: &[Change],
-        revision: i64,
-        encoded: &mut [Option<(Event, Option<Event>)>],
-        mvcc: &Mvcc,
-        buffer: &Buffer,
-    ) -> Result<(), Error> {
+    fn deliver(&mut self, group: &[(usize, usize)], changes: &mut Changes<'_>, revision: i64) {
         let key = group[0].0;
         let is_full = self.queued >= self.room();
-        let Some(watcher) = self.watchers.get_mut(&key) else { return Ok(()) };
-        let Some(stream) = self.streams.get_mut(&watcher.stream) else { return Ok(()) };
-        if is_full || stream.is_blocked() || stream.is_full(self.epoch) {
-            self.unsync(key, revision);
-            return Ok(());
+        let Some(watcher) = self.watchers.get_mut(&key).filter(|watcher| watcher.next <= revision) else {
+            return;
+        };
+        let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
+        if is_full || stream.is_blocked() || stream.room(self.epoch, self.is_memory_short) == 0 {
+            return self.unsync(key, revision);
         }
-        let mut events = Vec::new();
-        for (_, at) in group {
-            let change = &changes[*at];
-            if watcher.wants(change) {
-                let slot = encoded[*at].get_or_insert_with(|| (Event::new(change), None));
-                events.push(self.held.event(watcher.prev_kv, change, slot, mvcc, buffer)?);
-            }
+
+        if let Some(events) = changes.events(&watcher.selection, group.iter().map(|(_, index)| *index)) {
+            self.queued += stream.queue(self.epoch, &events);
+            self.out.push(watcher.receive(events, revision));
         }
-        if events.is_empty() {
-            return Ok(());
-        }
-        watcher.next = revision + 1;
-        watcher.sent = true;
-        self.queued += stream.queue(self.epoch, &events);
-        self.out.push(Delivery::Events {
-            stream: watcher.stream,
-            watch_id: watcher.watch_id,
-            revision,
-            fragment: watcher.fragment,
-            events,
-        });
-        Ok(())
     }
 
     /// Called when a snapshot has replaced the store: all synced watchers read the revisions after `seen` from history.
@@ -452,96 +415,5 @@ impl Hub {
                 watcher.fall_behind(*key, seen + 1, stream, &mut self.behind);
             }
         }
-    }
-
-    /// True if [`Hub::catch_up`] has watchers to handle.
-    pub fn may_catch_up(&self) -> bool {
-        self.room() > 0 && self.behind.first().is_some()
-    }
-
-    /// Starts a pass over history for lagging watchers, after notifying those whose next revision was compacted.
-    /// Returns `None` if none of the first [`WATCHERS_PER_SLICE`] lagging watchers needs reading.
-    pub fn catch_up(&mut self, revision: i64, compact_revision: i64) -> Option<CatchUp> {
-        if self.room() == 0 {
-            return None;
-        }
-        let mut chosen = Vec::new();
-        let mut from = i64::MAX;
-        for _ in 0..WATCHERS_PER_SLICE {
-            let Some((next, key)) = self.behind.first() else { break };
-            let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
-            let stream = self.streams.get_mut(&watcher.stream).expect("a closed stream does not lag");
-            self.behind.remove(stream, next, key);
-            if next < compact_revision {
-                watcher.state = WatcherState::Compacted;
-                let (stream, watch_id) = (watcher.stream, watcher.watch_id);
-                self.out.push(Delivery::Compacted { stream, watch_id, compact_revision });
-            } else if next > revision {
-                watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
-            } else {
-                watcher.state = WatcherState::Reading;
-                from = from.min(next);
-                chosen.push(key);
-                if chosen.len() >= WATCHERS_PER_PASS_MAX {
-                    break;
-                }
-            }
-        }
-        (!chosen.is_empty()).then_some(CatchUp { from, to: revision, watchers: chosen })
-    }
-
-    /// Completes a pass. `changes` are all changes in `pass.from..next`, and `revision` is the store's current
-    /// revision. Watchers that have now seen `revision` become synced.
-    pub fn caught_up(
-        &mut self,
-        pass: CatchUp,
-        changes: &[Change],
-        next: i64,
-        revision: i64,
-        mvcc: &Mvcc,
-        buffer: &Buffer,
-    ) -> Result<(), Error> {
-        // Index the changes by key, so that the work per watcher is proportional to the events it receives.
-        let mut by_key: BTreeMap<&[u8], Vec<usize>> = BTreeMap::new();
-        for (at, change) in changes.iter().enumerate() {
-            by_key.entry(change.key()).or_default().push(at);
-        }
-        let mut encoded: Vec<Option<(Event, Option<Event>)>> = vec![None; changes.len()];
-        let queued_max = self.room().min(self.queued + PASS_QUEUED_BYTES_MAX);
-        for key in pass.watchers {
-            let Some(watcher) = self.watchers.get_mut(&key) else { continue };
-            let Some(stream) = self.streams.get_mut(&watcher.stream) else { continue };
-            let mut wanted = watcher
-                .range
-                .bounds()
-                .into_iter()
-                .flat_map(|bounds| by_key.range::<[u8], _>(bounds))
-                .flat_map(|(_, places)| places.iter().copied())
-                .filter(|at| watcher.wants(&changes[*at]))
-                .peekable();
-            if wanted.peek().is_some() && (stream.is_full(self.epoch) || self.queued >= queued_max) {
-                // The queue is full; a later pass reads these revisions again for this watcher.
-                watcher.state = WatcherState::Behind;
-                self.behind.add(stream, watcher.next, key);
-                continue;
-            }
-            let mut wanted: Vec<usize> = wanted.collect();
-            wanted.sort_unstable();
-            let mut events = Vec::with_capacity(wanted.len());
-            for at in wanted {
-                let slot = encoded[at].get_or_insert_with(|| (Event::new(&changes[at]), None));
-                events.push(self.held.event(watcher.prev_kv, &changes[at], slot, mvcc, buffer)?);
-            }
-            if !events.is_empty() {
-                watcher.sent = true;
-                self.queued += stream.queue(self.epoch, &events);
-                let (stream, watch_id, fragment) = (watcher.stream, watcher.watch_id, watcher.fragment);
-                // The pass may have stopped before `pass.to`, and clients resume after the header's revision.
-                self.out.push(Delivery::Events { stream, watch_id, revision: next - 1, fragment, events });
-            }
-            watcher.next = watcher.next.max(next);
-            watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
-        }
-        Ok(())
     }
 }

@@ -1,10 +1,16 @@
 //! The hub's state of one watch stream, and the order in which lagging watchers are served.
 //!
-//! A stream may have hundreds of thousands of watchers, so no operation here visits them all. Invariant: [`Behind`] has
-//! one item for each stream that is not blocked and has lagging watchers, and that item names the one furthest behind.
+//! A stream may have hundreds of thousands of watchers, so no operation here visits them all. Invariant: [`Behind`] lists
+//! exactly the *due* streams: those that have lagging watchers and are not blocked.
 
-use super::{Event, StreamId, delivery};
-use std::collections::{BTreeMap, BTreeSet};
+use super::{Events, SHARED_BYTES_MIN, StreamId};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    ops::RangeInclusive,
+};
+
+/// Estimated bytes of memory per delivery, excluding its events.
+const DELIVERY_BYTES: usize = 100;
 
 /// Limit on the bytes of events queued for one stream between two calls of [`super::Hub::take`]. Beyond it, the
 /// stream's watchers fall behind and later read from history. The limit is needed because thousands of watchers on a
@@ -29,11 +35,27 @@ pub(super) struct Stream {
     is_blocked: bool,
     /// The hub's epoch in which events were last queued for this stream, and the bytes queued in that epoch.
     queued: (u64, usize),
+    /// The bytes that replace [`QUEUED_BYTES_MAX`] while memory is short.
+    pub paced_bytes: usize,
+    /// The stream's receiver copies all events, so sharing them saves nothing.
+    pub copies_events: bool,
+    /// The stream's place in [`Behind::line`].
+    turn: u64,
+    /// The revision at which the stream's last turn began.
+    turn_from: i64,
+}
+
+/// The entries of a due stream in [`Behind`].
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Due {
+    /// The next revisions of its furthest and its nearest watcher.
+    ends: [i64; 2],
+    turn: u64,
 }
 
 impl Stream {
-    pub fn new(id: StreamId) -> Stream {
-        Stream { id, ..Stream::default() }
+    pub fn new(id: StreamId, behind: &Behind) -> Stream {
+        Stream { id, turn: behind.turns, paced_bytes: QUEUED_BYTES_MAX, ..Stream::default() }
     }
 
     pub fn is_blocked(&self) -> bool {
@@ -56,31 +78,67 @@ impl Stream {
             && self.future_starts.last().is_none_or(|(start, _)| *start <= revision)
     }
 
-    /// Whether [`QUEUED_BYTES_MAX`] bytes have been queued for the stream in this epoch.
-    pub fn is_full(&self, epoch: u64) -> bool {
-        self.queued.0 == epoch && self.queued.1 >= QUEUED_BYTES_MAX
+    /// The bytes of events that may still be queued for the stream in this epoch.
+    #[inline]
+    pub fn room(&self, epoch: u64, is_memory_short: bool) -> usize {
+        let limit = if is_memory_short { self.paced_bytes } else { QUEUED_BYTES_MAX };
+        limit.saturating_sub(if self.queued.0 == epoch { self.queued.1 } else { 0 })
     }
 
-    /// Adds the size of a delivery of `events` to the stream's queued bytes, and returns that size.
+    /// Adds a delivery to the stream's queued bytes. Returns the bytes that the main loop may have to copy for it.
     #[inline]
-    pub fn queue(&mut self, epoch: u64, events: &[Event]) -> usize {
+    pub fn queue(&mut self, epoch: u64, events: &Events) -> usize {
         if self.queued.0 != epoch {
             self.queued = (epoch, 0);
         }
-        let bytes = delivery::bytes(events);
-        self.queued.1 += bytes;
-        bytes
+        self.queued.1 += DELIVERY_BYTES;
+
+        let mut copied = DELIVERY_BYTES;
+        match events {
+            Events::Stored(stored) => self.queued.1 += stored.estimated_bytes(),
+            Events::Loaded(events) => {
+                for event in events {
+                    let len = event.encoded_len();
+                    self.queued.1 += len;
+                    copied += if len < SHARED_BYTES_MIN || self.copies_events { len } else { DELIVERY_BYTES };
+                }
+            }
+        }
+        copied
     }
 
-    fn first_due(&self) -> Option<(Position, StreamId)> {
-        self.behind.first().filter(|_| !self.is_blocked).map(|first| (*first, self.id))
+    /// The keys of the lagging watchers whose next revision is among `revisions`.
+    pub fn lagging(&self, revisions: RangeInclusive<i64>) -> impl Iterator<Item = usize> {
+        self.behind.range((*revisions.start(), 0)..=(*revisions.end(), usize::MAX)).map(|(_, key)| *key)
+    }
+
+    /// True if no watcher lags anywhere else than at `revision`.
+    pub fn lags_only_at(&self, revision: i64) -> bool {
+        self.due().is_none_or(|due| due.ends == [revision; 2])
+    }
+
+    /// Chooses the revision at which the stream's turn begins. Successive turns move down through its watchers, and
+    /// served watchers move up, so each gets a turn.
+    pub fn begin_turn(&mut self) -> i64 {
+        let below = self.behind.range(..(self.turn_from, 0)).next_back();
+        self.turn_from = below.or(self.behind.last()).expect("the stream is due").0;
+        self.turn_from
+    }
+
+    fn due(&self) -> Option<Due> {
+        let ends = [self.behind.first()?.0, self.behind.last()?.0];
+        (!self.is_blocked).then_some(Due { ends, turn: self.turn })
     }
 }
 
 /// The watchers that wait for history.
 #[derive(Debug, Default)]
 pub(super) struct Behind {
-    due: BTreeSet<(Position, StreamId)>,
+    /// Both [`Due::ends`] of each due stream.
+    ends: BTreeSet<(i64, StreamId)>,
+    /// The due streams, the one that has waited longest first.
+    line: BTreeSet<(u64, StreamId)>,
+    turns: u64,
     /// The number of waiting watchers, including those of blocked streams.
     count: usize,
 }
@@ -90,9 +148,36 @@ impl Behind {
         self.count
     }
 
-    /// Returns the next revision and the key of the watcher that is furthest behind on a stream that is not blocked.
-    pub fn first(&self) -> Option<Position> {
-        self.due.first().map(|(position, _)| *position)
+    #[inline]
+    pub fn has_due(&self) -> bool {
+        !self.line.is_empty()
+    }
+
+    /// The next revision and the stream of the watcher that is furthest behind.
+    pub fn furthest(&self) -> Option<(i64, StreamId)> {
+        self.ends.first().copied()
+    }
+
+    /// The next revision and the stream of the watcher that is nearest to the head.
+    pub fn nearest(&self) -> Option<(i64, StreamId)> {
+        self.ends.last().copied()
+    }
+
+    pub fn first_in_line(&self) -> Option<StreamId> {
+        self.line.first().map(|(_, stream)| *stream)
+    }
+
+    /// The streams whose furthest or nearest watcher is among `revisions`. A stream may appear twice.
+    pub fn streams_at(&self, revisions: &RangeInclusive<i64>) -> impl Iterator<Item = StreamId> {
+        self.ends
+            .range((*revisions.start(), 0)..=(*revisions.end(), StreamId::MAX))
+            .map(|(_, stream)| *stream)
+    }
+
+    pub fn move_to_back(&mut self, stream: &mut Stream) {
+        self.turns += 1;
+        let turn = self.turns;
+        self.change(stream, |stream| stream.turn = turn);
     }
 
     pub fn add(&mut self, stream: &mut Stream, next: i64, key: usize) {
@@ -112,15 +197,23 @@ impl Behind {
     }
 
     fn change(&mut self, stream: &mut Stream, change: impl FnOnce(&mut Stream)) {
-        let (old_first, old_count) = (stream.first_due(), stream.behind.len());
+        let (old_due, old_count) = (stream.due(), stream.behind.len());
         change(stream);
         self.count = self.count - old_count + stream.behind.len();
-        let first = stream.first_due();
-        if first != old_first {
-            if let Some(old_first) = old_first {
-                self.due.remove(&old_first);
+
+        let due = stream.due();
+        if due == old_due {
+            return;
+        }
+        if let Some(Due { ends, turn }) = old_due {
+            for next in ends {
+                self.ends.remove(&(next, stream.id));
             }
-            self.due.extend(first);
+            self.line.remove(&(turn, stream.id));
+        }
+        if let Some(Due { ends, turn }) = due {
+            self.ends.extend(ends.map(|next| (next, stream.id)));
+            self.line.insert((turn, stream.id));
         }
     }
 }

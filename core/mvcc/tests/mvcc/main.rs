@@ -1,11 +1,13 @@
 //! The key space through its public interface, on a real backend file in memory.
 
+mod catch_up;
 mod foreign_rows;
 mod golden;
 mod many_watchers;
 mod model;
 mod properties;
 mod scripts;
+mod stored_events;
 mod watch;
 mod world;
 

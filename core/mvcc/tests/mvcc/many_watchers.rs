@@ -1,10 +1,10 @@
 //! The hub's work on very many watchers is divided into slices, and its memory is bounded.
 
-use crate::{watch::create, world::World};
-use mvcc::{
-    history,
-    watch::{Delivery, Hub, WATCHERS_PER_SLICE},
+use crate::{
+    watch::{STREAM, Watched, create},
+    world::World,
 };
+use mvcc::watch::{Delivery, Events, Hub, WATCHERS_PER_SLICE};
 
 fn hub_with(count: usize, key: &str, end: &str, start_revision: i64, revision: i64) -> Hub {
     let mut hub = Hub::default();
@@ -25,7 +25,7 @@ fn the_watchers_of_a_closed_stream_are_silent_and_freed_in_slices() {
         assert_eq!((hub.stream_count(), hub.slow_count(), hub.may_catch_up()), (0, 0, false));
         for _ in 0..3 {
             let changes = world.put("a", "v");
-            hub.notify(&changes, &world.mvcc, &world.buffer).unwrap();
+            hub.notify(&changes, &world.mvcc, &mut world.buffer);
             assert!(hub.take().is_empty() && hub.has_closed());
             let before = hub.watcher_count();
             hub.remove_closed();
@@ -37,9 +37,13 @@ fn the_watchers_of_a_closed_stream_are_silent_and_freed_in_slices() {
 
 #[test]
 fn compacted_watchers_are_notified_in_slices() {
+    let mut world = World::new();
+    (0..8).for_each(|_| drop(world.put("a", "")));
+    world.mvcc.compact(&mut world.buffer, 5).unwrap();
+
     let mut hub = hub_with(WATCHERS_PER_SLICE + 1, "a", "", 1, 9);
     for expected in [WATCHERS_PER_SLICE, 1] {
-        assert!(hub.may_catch_up() && hub.catch_up(9, 5).is_none());
+        assert!(hub.may_catch_up() && hub.catch_up(&world.mvcc, &mut world.buffer).is_none());
         assert_eq!(hub.take().len(), expected);
     }
     assert!(!hub.may_catch_up());
@@ -58,22 +62,27 @@ fn a_canceled_watcher_no_longer_holds_back_progress() {
     }
 }
 
-/// The deletion has more than a million matches. They are not collected; each watcher reads its events from history.
+/// The deletion has too many matches. They are not collected; each watcher reads its events from history.
 #[test]
 fn a_large_deletion_reaches_many_watchers_through_history() {
-    let (keys, watchers) = (1100, 1000);
-    let mut world = World::new();
-    (0..keys).for_each(|n| drop(world.put(&format!("a{n}"), "")));
-    let mut hub = hub_with(watchers, "a", "b", 0, world.mvcc.revision());
-    let changes = world.delete("a", "b");
-    hub.notify(&changes, &world.mvcc, &world.buffer).unwrap();
-    assert_eq!((hub.take().len(), hub.slow_count()), (0, watchers));
-    let (revision, mut served) = (world.mvcc.revision(), 0);
-    while let Some(pass) = hub.catch_up(revision, 0) {
-        let (changes, next) = history(&world.buffer.view(), pass.from, pass.to + 1, 10).unwrap();
-        hub.caught_up(pass, &changes, next, revision, &world.mvcc, &world.buffer).unwrap();
-        for delivery in hub.take() {
-            assert!(matches!(delivery, Delivery::Events { events, .. } if events.len() == keys));
+    let (keys, watchers) = (1100, 300);
+    let mut watched = Watched::new();
+    (0..keys).for_each(|n| watched.put(&format!("a{n}"), ""));
+    for _ in 0..watchers {
+        watched.hub.create(STREAM, create("a", "b", 0), watched.revision()).unwrap();
+    }
+    watched.sent();
+
+    watched.delete("a", "b");
+    assert_eq!((watched.hub.take().len(), watched.hub.slow_count()), (0, watchers));
+
+    let mut served = 0;
+    while watched.begin_pass() {
+        watched.end_pass(10);
+        for delivery in watched.hub.take() {
+            assert!(
+                matches!(delivery, Delivery::Events { events: Events::Loaded(events), .. } if events.len() == keys)
+            );
             served += 1;
         }
     }

@@ -1,19 +1,18 @@
 //! Watch deliveries under any interleaving of blocked streams, history reads and compactions.
 
 use crate::world::{World, range};
-use bytes::BytesMut;
 use mvcc::{
-    Change, history,
+    Change,
     watch::{
-        ALL_QUEUED_BYTES_MAX, CatchUp, Create, Delivery, Event, Filters, Hub, PASS_QUEUED_BYTES_MAX,
-        QUEUED_BYTES_MAX, Refused,
+        ALL_QUEUED_BYTES_MAX, Allowance, CatchUp, Create, Delivery, Events, Filters, Hub,
+        PASS_QUEUED_BYTES_MAX, Part, QUEUED_BYTES_MAX, Refused,
     },
 };
 use proptest::{prelude::*, sample::select};
-use proto::{Message, mvccpb};
+use proto::{Message, etcdserverpb::WatchResponse, mvccpb};
 use std::collections::BTreeMap;
 
-const STREAM: u64 = 3;
+pub const STREAM: u64 = 3;
 
 pub fn create(key: &str, end: &str, start_revision: i64) -> Create {
     Create {
@@ -27,70 +26,82 @@ pub fn create(key: &str, end: &str, start_revision: i64) -> Create {
     }
 }
 
-fn decode(event: &Event) -> mvccpb::Event {
-    let mut bytes = BytesMut::new();
-    event.encode(&mut bytes);
-    mvccpb::Event::decode(bytes.freeze()).unwrap()
+/// Decodes a delivery. Stored events are read in small steps.
+pub fn decode(events: Events) -> Vec<mvccpb::Event> {
+    let mut bytes = Vec::new();
+    match events {
+        Events::Loaded(events) => events.iter().for_each(|event| event.encode(&mut bytes)),
+        Events::Stored(mut stored) => {
+            let mut announced = 0;
+            while !stored.is_finished() {
+                for part in stored.read(&mut Allowance::new(1000)).unwrap() {
+                    match part {
+                        Part::Begin { bytes, .. } => announced += bytes,
+                        Part::Events(events) => events.iter().for_each(|event| event.encode(&mut bytes)),
+                    }
+                }
+            }
+            assert_eq!(bytes.len(), announced);
+        }
+    }
+    WatchResponse::decode(&bytes[..]).unwrap().events
 }
 
 /// A hub with its store, and the pass over history in flight, if any.
-struct Watched {
-    world: World,
-    hub: Hub,
+pub struct Watched {
+    pub world: World,
+    pub hub: Hub,
     pass: Option<(backend::View, CatchUp)>,
 }
 
 impl Watched {
-    fn new() -> Watched {
+    pub fn new() -> Watched {
         let mut hub = Hub::default();
         hub.open(STREAM);
         Watched { world: World::new(), hub, pass: None }
     }
 
-    fn notify(&mut self, changes: &[Change]) {
-        self.hub.notify(changes, &self.world.mvcc, &self.world.buffer).unwrap();
+    pub fn notify(&mut self, changes: &[Change]) {
+        self.hub.notify(changes, &self.world.mvcc, &mut self.world.buffer);
     }
 
-    fn put(&mut self, key: &str, value: &str) {
+    pub fn put(&mut self, key: &str, value: &str) {
         let changes = self.world.put(key, value);
         self.notify(&changes);
     }
 
-    fn delete(&mut self, key: &str, end: &str) {
+    pub fn delete(&mut self, key: &str, end: &str) {
         let changes = self.world.delete(key, end);
         self.notify(&changes);
     }
 
-    fn revision(&self) -> i64 {
+    pub fn revision(&self) -> i64 {
         self.world.mvcc.revision()
     }
 
-    fn begin_pass(&mut self) -> bool {
-        if self.pass.is_none() {
-            let (revision, compacted) = (self.revision(), self.world.mvcc.compact_revision());
-            let pass = self.hub.catch_up(revision, compacted);
+    pub fn begin_pass(&mut self) -> bool {
+        while self.hub.may_catch_up() {
+            let pass = self.hub.catch_up(&self.world.mvcc, &mut self.world.buffer);
             self.pass = pass.map(|pass| (self.world.buffer.view(), pass));
         }
         self.pass.is_some()
     }
 
-    fn end_pass(&mut self, revisions_max: usize) {
+    pub fn end_pass(&mut self, revisions_max: usize) {
         let Some((view, pass)) = self.pass.take() else { return };
-        let (changes, next) = history(&view, pass.from, pass.to + 1, revisions_max).unwrap();
-        let revision = self.revision();
-        self.hub.caught_up(pass, &changes, next, revision, &self.world.mvcc, &self.world.buffer).unwrap();
+        let history = Box::new(pass.read(view, revisions_max).unwrap());
+        self.hub.caught_up(history, &self.world.mvcc, &mut self.world.buffer);
     }
 
-    fn catch_up(&mut self) {
+    pub fn catch_up(&mut self) {
         while self.begin_pass() {
             self.end_pass(2);
         }
     }
 
     /// Deliveries since the last call, as text.
-    fn sent(&mut self) -> Vec<String> {
-        let event = |event: &Event| {
-            let event = decode(event);
+    pub fn sent(&mut self) -> Vec<String> {
+        let event = |event: mvccpb::Event| {
             let (kv, kind) = (event.kv.unwrap(), if event.r#type == 0 { "put" } else { "del" });
             let prev = event.prev_kv.map_or_else(String::new, |prev| format!(" was r{}", prev.mod_revision));
             format!(" {kind} {} r{}{prev}", kv.key.escape_ascii(), kv.mod_revision)
@@ -102,64 +113,15 @@ impl Watched {
                 format!("{watch_id} compacted {compact_revision}")
             }
             Delivery::Events { watch_id, revision, events, .. } => {
-                format!("{watch_id} r{revision}:{}", events.iter().map(event).collect::<Vec<_>>().join(","))
+                format!(
+                    "{watch_id} r{revision}:{}",
+                    decode(events).into_iter().map(event).collect::<Vec<_>>().join(",")
+                )
             }
             Delivery::Progress { watch_id, revision, .. } => format!("{watch_id} progress r{revision}"),
         };
         self.hub.take().into_iter().map(text).collect()
     }
-}
-
-/// A store at revision 202 whose key `a` has a value that is too large for the page cache, with `prev_kv` watchers of it.
-fn with_cold_value(watchers: usize) -> Watched {
-    let mut watched = Watched::new();
-    watched.put("a", &"v".repeat(3 << 20));
-    (0..200).for_each(|_| watched.put("filler", &"v".repeat(100)));
-    watched.world.commit_all();
-    for _ in 0..watchers {
-        watched.hub.create(STREAM, Create { prev_kv: true, ..create("a", "", 0) }, 202).unwrap();
-    }
-    watched.sent();
-    watched
-}
-
-#[test]
-fn a_cold_previous_value_holds_back_its_own_stream_only() {
-    for on_reader in [true, false] {
-        let mut watched = with_cold_value(1);
-        watched.hub.open(STREAM + 1);
-        watched.hub.create(STREAM + 1, Create { watch_id: 7, ..create("a", "", 0) }, 202).unwrap();
-        watched.put("a", "1");
-        assert_eq!(watched.sent(), ["7 created r202", "7 r203: put a r203"]);
-        watched.put("a", "2");
-        watched.hub.progress(STREAM, 204);
-        assert_eq!(watched.sent(), ["7 r204: put a r204"]);
-
-        if on_reader {
-            watched.hub.take_cold_rows().iter().for_each(|row| row.upgrade().unwrap().load().unwrap());
-        } else {
-            watched.hub.load_cold_rows(STREAM);
-        }
-        assert_eq!(
-            watched.sent(),
-            ["0 r203: put a r203 was r2", "0 r204: put a r204 was r203", "-1 progress r204"]
-        );
-        assert!(!watched.hub.has_cold_rows());
-    }
-}
-
-#[test]
-fn too_many_held_events_or_bytes_are_sent_without_a_reader() {
-    let mut watched = with_cold_value(33);
-    watched.put("a", "1");
-    assert_eq!(watched.sent().iter().filter(|sent| sent.ends_with("was r2")).count(), 33);
-
-    let mut watched = with_cold_value(1);
-    let counts = [(); 3].map(|()| {
-        watched.put("a", &"v".repeat(1 << 20));
-        watched.sent().len()
-    });
-    assert_eq!(counts, [0, 0, 3]);
 }
 
 /// The memory estimate includes the watched keys, whose length is limited only by the size of a request.
@@ -311,6 +273,7 @@ fn events_beyond_the_total_limit_come_in_several_passes() {
     let streams = 2 * ALL_QUEUED_BYTES_MAX / QUEUED_BYTES_MAX;
     for stream in 0..streams as u64 {
         watched.hub.open(STREAM + 1 + stream);
+        watched.hub.set_copies_events(STREAM + 1 + stream);
         watched.hub.create(STREAM + 1 + stream, create("a", "", 0), 1).unwrap();
     }
     watched.sent();
@@ -343,7 +306,7 @@ fn synced_watchers_catch_up_after_a_snapshot() {
     watched.put("k", "later");
     let events = |delivery| match delivery {
         Delivery::Events { events, .. } => {
-            events.iter().map(decode).map(|event| event.kv.unwrap().value).collect()
+            decode(events).into_iter().map(|event| event.kv.unwrap().value).collect()
         }
         other => panic!("{other:?}"),
     };
@@ -451,6 +414,7 @@ enum Op {
     Compact(i64),
     Progress(u64),
     Replace,
+    Short(bool),
 }
 
 const KEYS: [&str; 4] = ["a", "b", "c", "d"];
@@ -470,6 +434,7 @@ fn op() -> impl Strategy<Value = Op> {
         1 => (0..4i64).prop_map(Op::Compact),
         3 => (0..2u64).prop_map(Op::Progress),
         1 => Just(Op::Replace),
+        2 => any::<bool>().prop_map(Op::Short),
     ]
 }
 
@@ -510,9 +475,10 @@ impl Clients {
             match delivery {
                 Delivery::Events { stream, watch_id, revision, events, .. } => {
                     let client = self.open.get_mut(&(stream, watch_id)).expect("a watcher that is open");
+                    let events = decode(events);
                     assert!(!events.is_empty() && !client.compacted);
-                    for event in &events {
-                        let kv = decode(event).kv.unwrap();
+                    for event in events {
+                        let kv = event.kv.unwrap();
                         assert!(kv.mod_revision <= revision);
                         client.got.push((kv.mod_revision, kv.key.escape_ascii().to_string()));
                     }
@@ -536,6 +502,7 @@ fn run(ops: &[Op]) {
     let mut watched = Watched::new();
     let mut clients = Clients::default();
     (0..2).for_each(|stream| watched.hub.open(stream));
+    watched.hub.set_pace(0, 10);
     for op in ops {
         let revision = watched.revision();
         match op {
@@ -569,11 +536,13 @@ fn run(ops: &[Op]) {
                 _ = watched.world.mvcc.compact(&mut watched.world.buffer, revision - back);
             }
             Op::Progress(stream) => watched.hub.progress(*stream, revision),
+            Op::Short(is_short) => watched.hub.set_memory_short(*is_short),
             Op::Replace => watched.hub.fall_behind(revision),
         }
         clients.take(&mut watched.hub);
     }
     (0..2).for_each(|stream| watched.hub.set_blocked(stream, false));
+    watched.hub.set_memory_short(false);
     watched.end_pass(100);
     watched.catch_up();
     clients.take(&mut watched.hub);

@@ -73,12 +73,7 @@ impl Server {
                 let outcome = self.member.defragmentation_ended(read_tx);
                 self.with_api(|api, cx| api.defragmented(&outcome, cx));
             }
-            JobResult::Read(
-                done @ (ReadDone::History { .. }
-                | ReadDone::Compaction(_)
-                | ReadDone::Rows
-                | ReadDone::Previous),
-            ) => {
+            JobResult::Read(done @ (ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows)) => {
                 self.member.read_done(done, &mut self.out)?;
             }
             JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {

@@ -1,6 +1,9 @@
 //! One member, and clients on links of limited speed. The links charge and report their output as `net/rpc` does.
 
-use call::{Budget, CONNECTION_BYTES, CallId, Charge, Event, Metadata, Purpose, ResponsePart, Unread};
+use call::{
+    Budget, CONGESTED_BYTES, CallId, Event, Metadata, OutputCharge, ResponsePart, SENT_REPORT_BYTES,
+    SharedBytes,
+};
 use disk::sim::SimDisk;
 use proto::{Message, method::Rpc};
 use server::{
@@ -8,7 +11,7 @@ use server::{
     inline::{InlineDriver, single_member_log},
 };
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::Arc,
 };
 
@@ -17,19 +20,55 @@ const STEP_MS: u64 = 10;
 /// The most turns that the member has in one step.
 const TURNS_PER_STEP: usize = 20;
 
-#[derive(Default)]
-struct Link {
-    bytes_per_ms: usize,
-    queue: VecDeque<(CallId, usize)>,
-    bytes: usize,
-    reported: Unread,
+/// A part of a response that waits in a link.
+struct Queued {
+    id: CallId,
+    left: usize,
+    shared: Option<Arc<SharedBytes>>,
 }
 
-/// The output of a call so far. The chunks of a unary response are joined.
+fn own_bytes<'a>(parts: impl IntoIterator<Item = &'a Queued>) -> usize {
+    parts.into_iter().filter(|part| part.shared.is_none()).map(|part| part.left).sum()
+}
+
+struct Link {
+    bytes_per_ms: usize,
+    queue: VecDeque<Queued>,
+    /// The parts of the streams whose own windows are closed.
+    unread: Vec<Queued>,
+    charge: OutputCharge,
+    is_congested: bool,
+}
+
+/// The output of a call so far. The parts of a message are joined.
 #[derive(Default)]
 pub struct Output {
     pub messages: Vec<Vec<u8>>,
     pub end: Option<Result<(), String>>,
+    incomplete: Vec<u8>,
+    remaining: usize,
+    unreported: usize,
+}
+
+impl Output {
+    fn push(&mut self, part: &ResponsePart, bytes: &[u8]) {
+        self.remaining = match part {
+            ResponsePart::Fail(status) => return self.end = Some(Err(status.message.clone())),
+            ResponsePart::Finish => return self.end = Some(Ok(())),
+            ResponsePart::Chunk { remaining, .. } => *remaining,
+            ResponsePart::Shared(_) => self.remaining - bytes.len(),
+            _ if self.remaining > 0 => panic!("{part:?} interrupts a message"),
+            ResponsePart::Head { remaining, .. } => *remaining,
+            _ => 0,
+        };
+
+        self.incomplete.extend_from_slice(bytes);
+        if self.remaining == 0 {
+            self.messages.push(std::mem::take(&mut self.incomplete));
+            self.end =
+                matches!(part, ResponsePart::Reply { .. } | ResponsePart::Chunk { .. }).then_some(Ok(()));
+        }
+    }
 }
 
 pub struct Links {
@@ -40,8 +79,7 @@ pub struct Links {
     pub peak: usize,
     driver: InlineDriver,
     links: Vec<Link>,
-    unsent: Charge,
-    overhang: Charge,
+    unread: BTreeSet<CallId>,
 }
 
 impl Links {
@@ -59,14 +97,19 @@ impl Links {
             peak: 0,
             driver: InlineDriver::new(committer, 1),
             links: Vec::new(),
-            unsent: budget.charge_for(Purpose::Responses, 0),
-            overhang: budget.charge_for(Purpose::Overhang, 0),
+            unread: BTreeSet::new(),
             budget,
         }
     }
 
     pub fn connect(&mut self, bytes_per_ms: usize) -> u64 {
-        self.links.push(Link { bytes_per_ms, ..Link::default() });
+        self.links.push(Link {
+            bytes_per_ms,
+            queue: VecDeque::new(),
+            unread: Vec::new(),
+            charge: OutputCharge::new(&self.budget),
+            is_congested: false,
+        });
         self.links.len() as u64 - 1
     }
 
@@ -78,11 +121,23 @@ impl Links {
         let id = CallId { connection, stream: self.outputs.len() as u32 };
         let (method, metadata, body) = (rpc as usize, Metadata::default(), request.encode_to_vec().into());
         self.driver.client_events.extend(match rpc {
-            Rpc::Watch => vec![Event::Open { id, method, metadata }, Event::Message { id, body }],
+            Rpc::Watch | Rpc::LeaseKeepAlive => {
+                vec![Event::Open { id, method, metadata }, Event::Message { id, body }]
+            }
             _ => vec![Event::Call { id, method, metadata, body }],
         });
         self.outputs.insert(id, Output::default());
         id
+    }
+
+    /// Sends another request on a stream.
+    pub fn send(&mut self, id: CallId, request: &impl Message) {
+        self.driver.client_events.push(Event::Message { id, body: request.encode_to_vec().into() });
+    }
+
+    /// Closes one stream's window for good.
+    pub fn leave_unread(&mut self, id: CallId) {
+        self.unread.insert(id);
     }
 
     pub fn cancel(&mut self, id: CallId) {
@@ -110,6 +165,10 @@ impl Links {
         for _ in 0..ms / STEP_MS {
             self.driver.now_ms += STEP_MS;
             self.transmit();
+            if self.driver.now_ms % 1000 < STEP_MS {
+                self.links.iter_mut().for_each(|link| link.charge.begin_interval());
+            }
+
             for _ in 0..TURNS_PER_STEP {
                 self.report();
                 let has_input = !self.driver.client_events.is_empty() || !self.driver.job_results.is_empty();
@@ -125,20 +184,13 @@ impl Links {
         self.server.turn(&mut self.driver).unwrap();
         self.driver.run_jobs().unwrap();
         self.driver.responses.drain(|id, part, message| {
+            let shared = if let ResponsePart::Shared(bytes) = &part { Some(bytes.clone()) } else { None };
+            let bytes = shared.as_ref().map_or(message, |bytes| bytes);
+            self.outputs.get_mut(&id).unwrap().push(&part, bytes);
+
             let link = &mut self.links[id.connection as usize];
-            link.queue.push_back((id, message.len()));
-            link.bytes += message.len();
-            let output = self.outputs.get_mut(&id).unwrap();
-            match (&part, output.messages.last_mut()) {
-                (ResponsePart::Chunk { .. }, Some(first)) => first.extend_from_slice(message),
-                (ResponsePart::Finish | ResponsePart::Fail(_), _) => {}
-                _ => output.messages.push(message.to_vec()),
-            }
-            output.end = match part {
-                ResponsePart::Fail(status) => Some(Err(status.message)),
-                ResponsePart::Message { .. } | ResponsePart::Chunk { remaining: 1.., .. } => None,
-                _ => Some(Ok(())),
-            };
+            let queued = Queued { id, left: bytes.len(), shared };
+            if self.unread.contains(&id) { link.unread.push(queued) } else { link.queue.push_back(queued) }
         });
     }
 
@@ -146,34 +198,37 @@ impl Links {
         for link in &mut self.links {
             let mut allowed = link.bytes_per_ms * STEP_MS as usize;
             while allowed > 0
-                && let Some((id, left)) = link.queue.pop_front()
+                && let Some(Queued { id, left, .. }) = link.queue.front_mut()
             {
-                let bytes = left.min(allowed);
+                let bytes = allowed.min(*left);
                 allowed -= bytes;
-                link.bytes -= bytes;
-                self.driver.client_events.push(Event::Sent { id, bytes });
-                if bytes < left {
-                    link.queue.push_front((id, left - bytes));
+                *left -= bytes;
+
+                let unreported = &mut self.outputs.get_mut(id).unwrap().unreported;
+                *unreported += bytes;
+                if *unreported >= SENT_REPORT_BYTES {
+                    self.driver
+                        .client_events
+                        .push(Event::Sent { id: *id, bytes: std::mem::take(unreported) });
+                }
+                if *left == 0 {
+                    link.queue.pop_front();
                 }
             }
         }
     }
 
     fn report(&mut self) {
-        self.unsent.set(self.links.iter().map(|link| link.bytes.min(CONNECTION_BYTES)).sum());
-        self.overhang.set(self.links.iter().map(|link| link.bytes.saturating_sub(CONNECTION_BYTES)).sum());
-        self.peak = self.peak.max(self.budget.used());
         for (connection, link) in (0..).zip(&mut self.links) {
-            let amount = match link.bytes {
-                0 => Unread::Nothing,
-                bytes if bytes <= 1 << 20 => Unread::Little,
-                _ => Unread::Much,
-            };
-            if std::mem::replace(&mut link.reported, amount) != amount {
-                self.driver
-                    .client_events
-                    .push(Event::Unread { id: CallId { connection, stream: 0 }, amount });
+            let sendable = own_bytes(&link.queue);
+            link.charge.set(sendable + own_bytes(&link.unread));
+
+            let is_congested = sendable > CONGESTED_BYTES;
+            if std::mem::replace(&mut link.is_congested, is_congested) != is_congested {
+                let id = CallId { connection, stream: 0 };
+                self.driver.client_events.push(Event::Congestion { id, is_congested });
             }
         }
+        self.peak = self.peak.max(self.budget.used());
     }
 }

@@ -3,6 +3,7 @@
 mod access;
 mod admission;
 mod avoid_leading;
+mod bystander;
 mod clones;
 mod cluster;
 mod hashes;
@@ -25,6 +26,7 @@ mod scrub;
 mod space;
 mod strays;
 mod tokens;
+mod watches;
 
 use cluster::{Cluster, FOLLOWER, LEADER};
 use proto::{

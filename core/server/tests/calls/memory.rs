@@ -8,19 +8,19 @@ use proto::{
 };
 
 /// The speeds of links, in bytes per millisecond.
-const FAST: usize = 100_000;
-const SLOW: usize = 30;
+pub const FAST: usize = 100_000;
+pub const SLOW: usize = 30;
 /// The connection of the writes, which [`start`] opens.
-const WRITER: u64 = 0;
+pub const WRITER: u64 = 0;
 
-fn start(budget_bytes: usize) -> Links {
+pub fn start(budget_bytes: usize) -> Links {
     let mut links = Links::start(budget_bytes);
     assert_eq!(links.connect(FAST), WRITER);
     links
 }
 
 /// Writes `count` keys, with one revision for each hundred.
-fn fill(links: &mut Links, prefix: &str, count: usize, value_bytes: usize) {
+pub fn fill(links: &mut Links, prefix: &str, count: usize, value_bytes: usize) {
     let put = |n| pb::PutRequest {
         key: format!("{prefix}/{n:06}").into(),
         value: vec![7; value_bytes].into(),
@@ -35,7 +35,7 @@ fn fill(links: &mut Links, prefix: &str, count: usize, value_bytes: usize) {
     }
 }
 
-fn list(prefix: &str) -> pb::RangeRequest {
+pub fn list(prefix: &str) -> pb::RangeRequest {
     pb::RangeRequest {
         key: format!("{prefix}/").into(),
         range_end: format!("{prefix}0").into(),
@@ -94,7 +94,7 @@ fn slow_watchers_stop_neither_lists_nor_fast_watchers_and_lose_nothing() {
         assert_eq!(listed(&mut links, Rpc::Range, call, 100), 100);
     }
     let waits = Work::ALL.map(|work| links.server.api().memory_waits().total_ms(work));
-    assert!(waits[0] >= 5000 && waits[1..] == [0, 0], "{waits:?}");
+    assert_eq!(waits, [0; 3], "the watchers share their events");
     slow.iter().for_each(|watch| links.set_speed(watch.connection, FAST));
     links.run(3000);
     assert!(slow.iter().all(|watch| versions_seen(&links, *watch) == 30));
@@ -118,7 +118,7 @@ fn one_huge_message_to_a_slow_watcher_stops_nobody_else() {
     );
     links.call(WRITER, Rpc::DeleteRange, &delete);
     links.run(100);
-    assert!(links.budget.used() > 7 << 20);
+    assert!(links.budget.used() < 2 << 20, "the message is produced as its client reads");
     let fast = watch(&mut links, WRITER, "k");
     fill(&mut links, "k", 1, 500_000);
     let call = links.call(WRITER, Rpc::Range, &list("k"));

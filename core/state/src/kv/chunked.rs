@@ -27,8 +27,8 @@ pub struct ChunkedResponse {
     /// Number of rows of the first section that are already encoded.
     encoded_rows: usize,
     remaining: usize,
-    /// Whether the next chunk contains the whole remainder.
-    disable_chunking: bool,
+    /// The target size of the next chunk.
+    chunk_bytes: usize,
 }
 
 /// Consecutive rows of one repeated field.
@@ -57,7 +57,7 @@ impl ChunkedResponse {
             sections,
             encoded_rows: 0,
             remaining: len,
-            disable_chunking: false,
+            chunk_bytes: CHUNK_BYTES,
         }
     }
 
@@ -79,19 +79,25 @@ impl ChunkedResponse {
 
     /// Makes the next chunk contain the whole remainder, so that the view can be released.
     pub fn disable_chunking(&mut self) {
-        self.disable_chunking = true;
+        self.chunk_bytes = usize::MAX;
+    }
+
+    /// Makes the next chunks smaller than usual, for a slow client. `bytes` must be above 0.
+    pub fn limit_chunks(&mut self, bytes: usize) {
+        self.chunk_bytes = bytes.min(CHUNK_BYTES);
     }
 
     /// Encodes the next chunk. Call it while `remaining` is above zero.
     pub fn next_chunk(&mut self) -> Result<Bytes, Error> {
-        let mut chunk = Vec::with_capacity(if self.disable_chunking { self.remaining } else { 0 });
+        let mut chunk =
+            Vec::with_capacity(if self.remaining <= self.chunk_bytes { self.remaining } else { 0 });
         while self.takes_more(chunk.len()) && self.encode_next(&mut chunk)? {}
         self.remaining -= chunk.len();
         Ok(chunk.into())
     }
 
     fn takes_more(&self, chunk_bytes: usize) -> bool {
-        chunk_bytes < CHUNK_BYTES || self.disable_chunking || self.remaining - chunk_bytes <= TAIL_BYTES
+        chunk_bytes < self.chunk_bytes || self.remaining - chunk_bytes <= TAIL_BYTES
     }
 
     /// Appends the next part of the skeleton or the next row. Returns false at the end.

@@ -20,6 +20,8 @@ pub(crate) struct Printer {
     open: Vec<Open>,
     /// The bytes of an incomplete field.
     rest: Vec<u8>,
+    /// The bytes still to come of a `bytes` field. It is printed as they arrive, since a value may be large.
+    value_left: usize,
 }
 
 #[derive(Debug)]
@@ -39,7 +41,7 @@ impl Printer {
         escape: Escape,
         out: &mut Vec<u8>,
     ) -> Printer {
-        let mut printer = Printer { escape, open: Vec::new(), rest: Vec::new() };
+        let mut printer = Printer { escape, open: Vec::new(), rest: Vec::new(), value_left: 0 };
         printer.begin(*message, length, out);
         printer
     }
@@ -48,12 +50,35 @@ impl Printer {
     pub(crate) fn push(&mut self, bytes: &[u8], out: &mut Vec<u8>) {
         let joined = (!self.rest.is_empty()).then(|| [&std::mem::take(&mut self.rest), bytes].concat());
         let mut bytes = joined.as_deref().unwrap_or(bytes);
-        while self.end(out)
+        while self.continue_value(&mut bytes, out)
+            && self.end(out)
             && let Some(rest) = self.field(bytes, out)
         {
             bytes = rest;
         }
         self.rest = bytes.to_vec();
+    }
+
+    /// True if the whole message is printed.
+    pub(crate) fn is_finished(&self) -> bool {
+        self.open.is_empty()
+    }
+
+    /// Prints more of an open `bytes` field. Returns false if it needs more input.
+    fn continue_value(&mut self, bytes: &mut &[u8], out: &mut Vec<u8>) -> bool {
+        if self.value_left == 0 {
+            return true;
+        }
+
+        // Base64 pads a group of fewer than three bytes, which only the last one may be.
+        let ends = bytes.len() >= self.value_left;
+        let (content, rest) = bytes.split_at(if ends { self.value_left } else { bytes.len() / 3 * 3 });
+        put_base64(content, out);
+        out.extend(ends.then_some(b'"'));
+
+        self.value_left -= content.len();
+        *bytes = rest;
+        ends
     }
 
     fn begin(&mut self, message: MessageDescriptor, length: usize, out: &mut Vec<u8>) {
@@ -81,6 +106,14 @@ impl Printer {
             self.begin(message, length, out);
             return Some(rest);
         }
+        if let (Some(Kind::Bytes), Value::Bytes(length @ 1..)) = (field.map(|f| f.kind), value) {
+            open.left = open.left.checked_sub(bytes.len() - rest.len() + length)?;
+            open.name(field?, out);
+            out.push(b'"');
+            self.value_left = length;
+            return Some(rest);
+        }
+
         let value_bytes = if let Value::Bytes(length) = value { length } else { 0 };
         let (content, rest) = rest.split_at_checked(value_bytes)?;
         open.left = open.left.checked_sub(bytes.len() - rest.len())?;
@@ -92,7 +125,7 @@ impl Printer {
         open.name(field, out);
         match (field.kind, value) {
             (Kind::String, Value::Bytes(_)) => put_text(&String::from_utf8_lossy(content), self.escape, out),
-            (_, Value::Bytes(_)) => put_bytes(content, out),
+            (_, Value::Bytes(_)) => out.extend_from_slice(b"\"\""),
             (kind, Value::Varint(number)) => put_number(&kind, number, out),
         }
         Some(rest)
@@ -117,13 +150,11 @@ impl Open {
     }
 }
 
-fn put_bytes(bytes: &[u8], out: &mut Vec<u8>) {
-    out.push(b'"');
+fn put_base64(bytes: &[u8], out: &mut Vec<u8>) {
     let begun = out.len();
     out.resize(begun + bytes.len().div_ceil(3) * 4, 0);
     let length = STANDARD.encode_slice(bytes, &mut out[begun..]).expect("there is room");
     out.truncate(begun + length);
-    out.push(b'"');
 }
 
 fn put_number(kind: &Kind, number: u64, out: &mut Vec<u8>) {

@@ -286,3 +286,44 @@ fn streams_fail_in_a_line_of_their_own() {
     harness.outbox.finish(id);
     assert_eq!(harness.responses(), ["open 200 ", "finish"]);
 }
+
+#[test]
+fn a_shared_event_is_printed_as_its_client_reads() {
+    let mut harness = Harness::new();
+    let client = harness.request("POST", "watch", "", true);
+    let Event::Open { id, .. } = harness.event() else { panic!("a stream") };
+    let kv = KeyValue { value: vec![0; 900_001].into(), lease: 1, ..KeyValue::default() };
+    let events = vec![proto::mvccpb::Event { kv: Some(kv), ..Default::default() }];
+    let bytes = WatchResponse { events, ..WatchResponse::default() }.encode_to_vec();
+    harness.outbox.begin(id, bytes.len(), |_| {});
+    harness.outbox.push(id, ResponsePart::Shared(call::SharedBytes::new(bytes, &call::Budget::new(0))));
+    harness.outbox.finish(id);
+
+    let mut text = harness.responses().concat();
+    assert!(text.len() < 400_000 && harness.responses().is_empty());
+    for _ in 0..4 {
+        harness.gateway.event(Event::Sent { id: client, bytes: usize::MAX });
+        text += &harness.responses().concat().replace("part ", "");
+    }
+
+    let event = format!(r#"{{"kv":{{"value":"{}==","lease":"1"}}}}"#, "A".repeat(1_200_002));
+    assert!(text == format!("open 200 {{\"result\":{{\"events\":[{event}]}}}}\nfinish"));
+}
+
+#[test]
+fn half_a_message_times_out_and_an_idle_stream_does_not() {
+    let mut harness = Harness::new();
+    let [_idle, stopped] = ["{}\n", "{}\n{"].map(|body| harness.request("POST", "watch", body, true));
+    harness.gateway.take();
+    let start = std::time::Instant::now();
+    harness.gateway.tick(start);
+
+    harness.gateway.event(Event::HttpBody { id: stopped, bytes: "\"".into(), end: false });
+    harness.gateway.tick(start + call::INCOMPLETE_MESSAGE_TIMEOUT);
+    assert!(harness.gateway.take().is_empty());
+
+    harness.gateway.tick(start + 2 * call::INCOMPLETE_MESSAGE_TIMEOUT);
+    let turn = harness.gateway.take();
+    assert!(matches!(turn.events[..], [Event::Closed { .. }]));
+    assert!(matches!(turn.responses[..], [_, (id, ResponsePart::HttpFinish)] if id == stopped));
+}

@@ -5,6 +5,7 @@
 //! this module sends the error, and the API never sees the call.
 
 mod exchanges;
+mod incomplete;
 
 use super::{
     head::{self, CallHead, Head, ResponseHeaders},
@@ -16,12 +17,13 @@ use super::{
 use crate::{
     CallId, Event, Limits, Metadata, Origin, Status,
     counts::Counts,
-    http2::{self, Block, CACHED_BLOCKS, Connection, Fatal, Input, Keepalive, Key},
-    sent_bytes::SentBytes,
+    http2::{self, Block, CACHED_BLOCKS, Connection, Fatal, Input, Keepalive, Key, Size},
+    sent_bytes::{SentBytes, push_report},
 };
 use bytes::{Bytes, BytesMut};
-use call::{Budget, Headers, code};
+use call::{Budget, Headers, SharedBytes, code};
 use std::{
+    collections::BTreeMap,
     net::SocketAddr,
     sync::Arc,
     time::{Duration, Instant},
@@ -142,6 +144,10 @@ pub(crate) struct Session {
     heads: [Option<Head>; CACHED_BLOCKS],
     /// Total size of all streams' incomplete messages and bodies.
     partial_bytes: usize,
+    /// The time at which each of those streams last received data. An ended stream may stay until its timeout.
+    progress: BTreeMap<u32, Instant>,
+    /// The socket takes no more. Messages of streams then wait in their queues, where they count as unsent.
+    pub(crate) is_socket_full: bool,
     counts: Arc<Counts>,
 }
 
@@ -170,6 +176,8 @@ impl Session {
             origin: Origin::default(),
             heads: Default::default(),
             partial_bytes: 0,
+            progress: BTreeMap::new(),
+            is_socket_full: false,
             counts,
         }
     }
@@ -185,7 +193,11 @@ impl Session {
         while let Some(event) = self.http2.poll(input, cx.now, out)? {
             match event {
                 http2::Event::Request { stream, block, end } => self.request(stream, block, end, cx, out),
-                http2::Event::Data { key, payload, end } => self.data(key, payload, end, cx, out),
+                http2::Event::Data { key, payload, end } => {
+                    let stream = self.http2.stream_id(key);
+                    self.data(key, payload, end, cx, out);
+                    self.note_progress(stream, cx.now);
+                }
                 http2::Event::Reset { stream, state } => self.on_reset(stream, &state, cx),
             }
         }
@@ -284,9 +296,21 @@ impl Session {
         self.partial_bytes
     }
 
-    /// Response bytes in the streams' queues.
-    pub(crate) fn queued(&self) -> usize {
-        self.http2.queued_bytes()
+    pub(crate) fn queued_size(&self) -> Size {
+        self.http2.queued_size()
+    }
+
+    pub(crate) fn blocked_size(&self) -> Size {
+        self.http2.blocked_size()
+    }
+
+    /// See [`Connection::reset_unread`].
+    pub(crate) fn reset_unread(&mut self, patience: Duration, cx: &mut Context, out: &mut BytesMut) {
+        for event in self.http2.reset_unread(patience, cx.now, out) {
+            if let http2::Event::Reset { stream, state } = event {
+                self.on_reset(stream, &state, cx);
+            }
+        }
     }
 
     /// Handles the client's END_STREAM.
@@ -316,6 +340,7 @@ impl Session {
 
     fn on_reset(&mut self, stream: u32, state: &Stream, cx: &mut Context) {
         self.partial_bytes -= state.buffered_bytes();
+        self.progress.remove(&stream);
         if state.record_cancellation(&self.counts) {
             cx.events.push(Event::Closed { id: cx.id(stream) });
         }
@@ -340,7 +365,7 @@ impl Session {
 
     /// Sends a unary response and ends the call.
     pub(crate) fn reply(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) {
-        if let Some(key) = self.message(stream, message, out) {
+        if let Some(key) = self.message(stream, message, false, out) {
             self.finish_at(key, 0, status::OK, out);
         }
     }
@@ -348,11 +373,35 @@ impl Session {
     /// Sends one message of a streaming response. Returns the byte count to report in an [`Event::Sent`], if a report
     /// is due.
     pub(crate) fn send(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) -> Option<usize> {
-        let key = self.message(stream, message, out)?;
+        let key = self.message(stream, message, self.is_socket_full, out)?;
         let queued = self.http2.queued(key);
         let call = self.call(key)?;
         call.sent_bytes.sent(message.len());
         call.sent_bytes.report(queued)
+    }
+
+    /// Begins a message of a streaming response, with `remaining` shared bytes to follow. It is not compressed, since
+    /// that would give each stream a copy.
+    pub(crate) fn begin(&mut self, stream: u32, head: &[u8], remaining: usize, out: &mut BytesMut) {
+        let Some(key) = self.http2.find(stream) else { return };
+        let Some(call) = self.call(key) else { return };
+        call.sent_bytes.sent(head.len());
+        let method = call.method;
+        self.counts.sent(method, head.len() + remaining);
+
+        self.open_response(key, out);
+        self.http2.queue_data(key, |queue| {
+            queue.reserve(message::PREFIX_BYTES + head.len());
+            message::begin(queue, head.len() + remaining);
+            queue.extend_from_slice(head);
+        });
+    }
+
+    pub(crate) fn send_shared(&mut self, stream: u32, bytes: Arc<SharedBytes>) {
+        let Some(key) = self.http2.find(stream) else { return };
+        let Some(call) = self.call(key) else { return };
+        call.sent_bytes.sent(bytes.len());
+        self.http2.queue_shared(key, bytes);
     }
 
     /// Sends a chunk of a unary response, always uncompressed, with `remaining` bytes to follow. Returns the byte count
@@ -372,7 +421,7 @@ impl Session {
         if begins {
             self.counts.sent(method, length);
         }
-        self.http2.data(key, out, |out| {
+        self.payload(key, self.is_socket_full, out, |out| {
             if begins {
                 message::begin(out, length);
             }
@@ -388,16 +437,27 @@ impl Session {
         call.sent_bytes.report(queued)
     }
 
-    fn message(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) -> Option<Key> {
+    fn message(&mut self, stream: u32, message: &[u8], must_queue: bool, out: &mut BytesMut) -> Option<Key> {
         let key = self.http2.find(stream)?;
         let gzip = self.open_response(key, out)?;
         if let Some(Stream::Call(call)) = self.http2.state(key) {
             self.counts.sent(call.method, message.len());
         }
-        self.http2.data(key, out, |out| {
+        self.payload(key, must_queue, out, |out| {
             if gzip { message::write_gzip(out, message) } else { message::write(out, message) }
         });
         Some(key)
+    }
+
+    #[inline]
+    fn payload(
+        &mut self,
+        key: Key,
+        must_queue: bool,
+        out: &mut BytesMut,
+        encode: impl FnOnce(&mut BytesMut),
+    ) {
+        if must_queue { self.http2.queue_data(key, encode) } else { self.http2.data(key, out, encode) }
     }
 
     pub(crate) fn finish(&mut self, stream: u32, out: &mut BytesMut) {
@@ -454,8 +514,15 @@ impl Session {
     pub(crate) fn pump(&mut self, connection: u64, out: &mut BytesMut, events: &mut Vec<Event>) {
         self.http2.pump(out, |stream, state, queued| {
             let id = CallId { connection, stream };
-            events.extend(state.sent_bytes().report(queued).map(|bytes| Event::Sent { id, bytes }));
+            if let Some(bytes) = state.sent_bytes().report(queued) {
+                push_report(events, id, bytes);
+            }
         });
+    }
+
+    #[inline]
+    pub(crate) fn can_pump(&self) -> bool {
+        self.http2.can_pump()
     }
 
     pub(crate) fn tick(&mut self, now: Instant, out: &mut BytesMut) -> Keepalive {
@@ -476,7 +543,7 @@ impl Session {
     }
 }
 
-fn too_many_partial() -> Status {
+pub(crate) fn too_many_partial() -> Status {
     Status {
         code: code::RESOURCE_EXHAUSTED,
         message: "grpc: incomplete messages of the connection exceed the memory for them".into(),

@@ -10,6 +10,7 @@ use super::{
     frame::{self, Code, HEADER_BYTES, Header, PAYLOAD_BYTES_MAX, kind, setting},
     hpack::{Block, Decoder, Fields, LIST_BYTES_MAX},
     keepalive::{Keepalive, Pings, Timers},
+    queue::Size,
     streams::{Key, Streams},
 };
 use bytes::{Bytes, BytesMut};
@@ -33,7 +34,7 @@ pub(crate) struct Settings {
     /// Limit on concurrent streams. With `u32::MAX`, no limit is advertised.
     pub(crate) streams_max: u32,
     pub(crate) timers: Timers,
-    /// New streams are refused while more payload bytes than this wait in the streams' queues.
+    /// New streams are refused while more unshared bytes than this wait in the streams' queues.
     pub(crate) queued_bytes_max: usize,
     /// No frames are handled while the output has more bytes than this, since any frame may produce more output.
     pub(crate) output_bytes_max: usize,
@@ -141,7 +142,9 @@ struct Backlog {
     /// the initial window size.
     blocked: BTreeSet<(i64, u32)>,
     /// Total size of all streams' queues.
-    bytes: usize,
+    size: Size,
+    /// The part of `size` that belongs to the streams in `blocked`.
+    blocked_size: Size,
     bytes_max: usize,
 }
 
@@ -151,7 +154,7 @@ impl Backlog {
     }
 
     fn is_full(&self) -> bool {
-        self.bytes > self.bytes_max
+        self.size.own > self.bytes_max
     }
 
     fn clear(&mut self) {
@@ -289,9 +292,14 @@ impl<T> Connection<T> {
         self.streams.len()
     }
 
-    /// Payload that waits in the streams' queues, in bytes.
-    pub(crate) fn queued_bytes(&self) -> usize {
-        self.backlog.bytes
+    /// The payload that waits in the streams' queues.
+    pub(crate) fn queued_size(&self) -> Size {
+        self.backlog.size
+    }
+
+    /// The part of the queued payload that waits for its own stream's window.
+    pub(crate) fn blocked_size(&self) -> Size {
+        self.backlog.blocked_size
     }
 
     /// Removes all streams of a closing connection, and returns those that the application has not finished.

@@ -46,6 +46,7 @@ pub(crate) mod setting {
 pub(crate) enum Code {
     NoError = 0,
     Protocol = 1,
+    Internal = 2,
     FlowControl = 3,
     StreamClosed = 5,
     FrameSize = 6,

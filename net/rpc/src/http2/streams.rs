@@ -2,10 +2,11 @@
 
 use super::{
     flow::{Inbound, Outbound},
+    queue::{Queue, Size},
     stream_index::StreamIndex,
 };
-use bytes::BytesMut;
 use slab::Slab;
+use std::time::Instant;
 
 /// The slot of an open stream; valid until the stream ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +33,9 @@ pub(super) struct Extras {
     /// Body bytes still expected, if the request had a `content-length`.
     pub(super) content_length: Option<u64>,
     /// Payload that could not be sent yet.
-    pub(super) queue: BytesMut,
+    pub(super) queue: Queue,
+    /// The first check since the last sent frame that found the stream's window closed.
+    pub(super) unread_since: Option<Instant>,
     /// Header block to end the stream with once the queue is empty.
     pub(super) trailers: Option<Vec<u8>>,
 }
@@ -44,7 +47,11 @@ impl<T> Stream<T> {
 
     /// Bytes of queued payload.
     pub(super) fn queued(&self) -> usize {
-        self.extras.as_ref().map_or(0, |extras| extras.queue.len())
+        self.queue_size().total
+    }
+
+    pub(super) fn queue_size(&self) -> Size {
+        self.extras.as_ref().map_or(Size::default(), |extras| extras.queue.size())
     }
 }
 

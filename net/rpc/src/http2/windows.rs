@@ -224,7 +224,9 @@ proptest! {
         // Use up most of the connection's window, so that it limits sending too.
         let key = peer.open();
         peer.send(key, 65_000);
-        peer.connection.pump(&mut peer.out, |_, _, _| {});
+        while peer.connection.can_pump() {
+            peer.connection.pump(&mut peer.out, |_, _, _| {});
+        }
         all -= 65_000;
         peer.sent();
         for step in steps {
@@ -277,6 +279,9 @@ proptest! {
         peer.connection.pump(&mut peer.out, |_, _, _| {});
         record_sent(&mut peer, &mut streams, &mut all, initial);
         let stuck = streams.values().any(|seen| seen.queued > 0 && initial + seen.window > 0);
+        let queued = streams.values().map(|seen| seen.queued as usize).sum::<usize>();
+        prop_assert_eq!(peer.connection.queued_size().total, queued);
+        prop_assert!(all == 0 || peer.connection.blocked_size().total == queued);
         prop_assert!(all == 0 || !stuck, "a stream has room and is not served");
     }
 }

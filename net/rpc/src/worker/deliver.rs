@@ -1,6 +1,9 @@
 //! Encodes the API's responses into the connections' output buffers. [`ConnectionWorker::flush`] writes them out.
 
-use crate::{CallId, Event, connection::Protocol, grpc::Session, http1::Exchange, worker::ConnectionWorker};
+use crate::{
+    CallId, connection::Protocol, grpc::Session, http1::Exchange, sent_bytes::push_report,
+    worker::ConnectionWorker,
+};
 use bytes::BytesMut;
 use call::{Batch, ResponsePart};
 use std::time::SystemTime;
@@ -24,6 +27,12 @@ impl ConnectionWorker {
             }
             ResponsePart::Message { .. } => {
                 self.stream(id, |session, out| session.send(id.stream, message, out))
+            }
+            ResponsePart::Head { remaining, .. } => {
+                self.with_session(id, |session, out| session.begin(id.stream, message, remaining, out))
+            }
+            ResponsePart::Shared(bytes) => {
+                self.with_session(id, |session, _| session.send_shared(id.stream, bytes))
             }
             ResponsePart::Finish => self.with_session(id, |session, out| session.finish(id.stream, out)),
             ResponsePart::Fail(status) => {
@@ -60,11 +69,13 @@ impl ConnectionWorker {
         }
     }
 
-    /// Sends part of a streaming response, and emits [`Event::Sent`] if a report is due.
+    /// Sends part of a streaming response, and emits [`crate::Event::Sent`] if a report is due.
     fn stream(&mut self, id: CallId, send: impl FnOnce(&mut Session, &mut BytesMut) -> Option<usize>) {
         let mut sent = None;
         self.with_session(id, |session, out| sent = send(session, out));
-        self.events.extend(sent.map(|bytes| Event::Sent { id, bytes }));
+        if let Some(bytes) = sent {
+            push_report(&mut self.events, id, bytes);
+        }
     }
 
     fn with_session(&mut self, id: CallId, act: impl FnOnce(&mut Session, &mut BytesMut)) {
@@ -74,6 +85,7 @@ impl ConnectionWorker {
             connection.out = self.spare.pop().unwrap_or_default();
         }
         if let Protocol::Grpc(session) = &mut connection.protocol {
+            session.is_socket_full = connection.flags.blocked;
             act(session, &mut connection.out);
             if connection.flags.blocked {
                 // No flush will do this.

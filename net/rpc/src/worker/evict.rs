@@ -1,21 +1,21 @@
-//! Closes connections for the memory that their output holds. A client that reads waits for its turn instead, which the API decides.
+//! Frees the memory of clients that have stopped: in the middle of a request, or with unread output.
+//!
+//! A stream whose own window is closed is reset alone, so that the other calls on its connection go on.
 
 use super::ConnectionWorker;
 use crate::Limits;
-use call::Work;
+use call::CHARGE_STEP_BYTES;
 use link::remote_text;
 use std::time::{Duration, Instant};
 
-/// Closing a connection with fewer bytes of output does not help against an excess.
+/// Evicting a prompt connection with fewer bytes of output does not help against an excess.
 const HELD_BYTES_MIN: usize = 64 << 10;
 
-/// The time for which a client may seem not to read. It shrinks with the harm to others, because a slow reader's socket
+/// The time for which a client may seem not to read. It is long unless others would wait, because a slow reader's socket
 /// takes data in steps of about 100 kB, and looks stopped between them.
-pub(super) fn patience(held_bytes: usize, Limits { stall_timeout, budget, .. }: &Limits) -> Duration {
-    if held_bytes > budget.response_bytes_max() {
+fn patience(own_bytes: usize, Limits { stall_timeout, budget, .. }: &Limits) -> Duration {
+    if own_bytes >= CHARGE_STEP_BYTES && budget.overhang_excess() > 0 {
         *stall_timeout / 60
-    } else if budget.room(Work::Watchers) == 0 {
-        *stall_timeout / 4
     } else if budget.is_short() {
         *stall_timeout
     } else {
@@ -23,47 +23,122 @@ pub(super) fn patience(held_bytes: usize, Limits { stall_timeout, budget, .. }: 
     }
 }
 
+/// A candidate for eviction. The greatest goes first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Holder {
+    is_lagging: bool,
+    bytes: usize,
+    slot: usize,
+}
+
 impl ConnectionWorker {
-    /// Closes the connection, and returns true, if memory is short and its client has stopped reading. Call it at each sweep.
+    /// Evicts what the client has stopped reading, if memory is short. Returns true if that has closed the connection.
+    /// Call it at each sweep.
     pub(super) fn evict_if_stalled(&mut self, slot: usize, now: Instant) -> bool {
         // The kernel calls a socket writable only when a third of its buffer is free, for which a slow reader needs minutes.
         // A write shows its progress sooner.
         if std::mem::take(&mut self.connections[slot].flags.blocked) {
-            self.write(slot, 1);
+            self.write(slot);
         }
+
         let connection = &mut self.connections[slot];
-        let bytes = connection.unsent_bytes();
-        let evicts = connection.stall.is_stalled(bytes > 0, patience(bytes, &self.service.limits), now);
-        if evicts {
-            log::warn!(peer:% = remote_text(connection.peer()), bytes; "memory for clients is short; closed one that does not read");
+        let unsent = connection.unsent();
+        let patience = patience(unsent.all.own, &self.service.limits);
+        let closes = connection.stall.is_stalled(unsent.sendable() > 0, patience, now);
+        if closes {
+            let peer = remote_text(connection.peer());
+            log::warn!(peer:%, bytes = unsent.all.total; "memory for clients is short; closed one that does not read");
             self.evict(slot);
+        } else if unsent.blocked.total > 0 {
+            self.evict_streams(slot, patience, now);
         }
-        evicts
+        closes
     }
 
-    /// Closes the connections with the most unread output, while there is a [`call::Budget::excess`].
-    pub(super) fn evict_excess(&mut self) {
+    /// Evicts the holders of the most unread output, while there is a [`call::Budget::excess`].
+    pub(super) fn evict_excess(&mut self, now: Instant) {
         if self.service.limits.budget.excess() == 0 {
             return;
         }
-        let blocked = self.connections.iter().filter(|(_, connection)| connection.waits_for_client());
-        let holders = blocked.map(|(slot, connection)| (connection.unsent_bytes(), slot));
-        let mut holders: Vec<(usize, usize)> =
-            holders.filter(|(bytes, _)| *bytes >= HELD_BYTES_MIN).collect();
-        holders.sort_unstable();
-        // A single message may be larger than the whole budget, such as the events of a large deletion.
-        let largest = holders.last().map_or(0, |(bytes, _)| *bytes);
-        while self.service.limits.budget.excess() > largest
-            && let Some((bytes, slot)) = holders.pop()
+
+        let mut holders = Vec::new();
+        // A single response may be as large as the whole budget.
+        let mut tolerated = 0;
+        for (slot, connection) in
+            self.connections.iter().filter(|(_, connection)| connection.waits_for_client())
         {
-            let peer = remote_text(self.connections[slot].peer());
-            log::warn!(peer:%, bytes; "memory for clients is exhausted; closed the one with the most unread responses");
-            self.evict(slot);
+            let (size, is_lagging) = (connection.unsent().all, connection.holdings.is_lagging());
+            tolerated = tolerated.max(size.own);
+            if is_lagging || size.total >= HELD_BYTES_MIN {
+                holders.push(Holder { is_lagging, bytes: size.total, slot });
+            }
+        }
+        holders.sort_unstable();
+
+        while let Some(Holder { is_lagging, bytes, slot }) = holders.pop() {
+            // Other threads need a moment to free their part, or to evict their own lagging clients.
+            let budget = &self.service.limits.budget;
+            let margin = if is_lagging { 0 } else { budget.response_bytes_max() / 8 };
+            if budget.excess() <= tolerated + margin {
+                break;
+            }
+
+            if self.connections[slot].unsent().blocked.total > bytes / 2 {
+                self.evict_streams(slot, Duration::ZERO, now);
+            } else {
+                let peer = remote_text(self.connections[slot].peer());
+                log::warn!(peer:%, bytes; "memory for clients is exhausted; closed the one with the most unread responses");
+                self.evict(slot);
+            }
         }
     }
 
     fn evict(&mut self, slot: usize) {
         self.service.evicted();
         self.close_slot(slot);
+    }
+
+    fn evict_streams(&mut self, slot: usize, patience: Duration, now: Instant) {
+        let bytes = self.with_context(slot, now, |connection, cx| connection.reset_unread(patience, cx));
+        if bytes > 0 {
+            let peer = remote_text(self.connections[slot].peer());
+            log::warn!(peer:%, bytes; "memory for clients is short; reset the streams that one does not read");
+            self.service.evicted();
+            self.schedule(slot);
+        }
+    }
+
+    /// Keeps room for new requests by failing the incomplete ones that have been silent longest. Otherwise the newest
+    /// request would fail, although its client is the most likely to finish.
+    pub(super) fn drop_stale_requests(&mut self, now: Instant) {
+        let Limits { budget, message_bytes_max, .. } = &self.service.limits;
+        let reserve = message_bytes_max.saturating_mul(2).min(budget.limit() / 4);
+        if budget.remaining() >= reserve {
+            return;
+        }
+
+        // A worker that holds less than the reserve is not the cause.
+        let mut held: usize =
+            self.connections.iter().map(|(_, connection)| connection.incomplete_bytes()).sum();
+        if held <= reserve {
+            return;
+        }
+
+        let mut requests = Vec::new();
+        for (slot, connection) in &self.connections {
+            requests
+                .extend(connection.incomplete_requests().into_iter().map(|(stream, at)| (at, slot, stream)));
+        }
+        requests.sort_unstable();
+
+        for (_, slot, stream) in requests {
+            if held <= reserve || self.service.limits.budget.remaining() >= reserve {
+                break;
+            }
+            held -= self.connections[slot].incomplete_bytes();
+            self.with_context(slot, now, |connection, cx| connection.drop_incomplete(stream, cx));
+            held += self.connections[slot].incomplete_bytes();
+            self.schedule(slot);
+        }
     }
 }

@@ -1,8 +1,10 @@
 //! Eviction and timeouts of connections. The tests supply the timestamps and never wait.
 
+mod streams;
+
 use super::*;
 use crate::{HttpResponse, Protocols, fuzz};
-use call::{Budget, Charge, Outbox, Purpose, ResponsePart, Unread};
+use call::{Budget, Charge, Outbox, Purpose, ResponsePart};
 use mio::net::UnixStream;
 
 /// The size of each response. It is far more than a socket buffer holds, so nearly all of it stays in the worker.
@@ -22,13 +24,17 @@ impl Harness {
         let budget = Budget::new(16 * RESPONSE_BYTES);
         let limits =
             Limits { budget: budget.clone(), stall_timeout: Duration::from_secs(120), ..fuzz::limits() };
-        let mut worker = ConnectionWorker::new(0, Arc::new(Service::new(Vec::new(), limits))).unwrap();
+        let mut worker = ConnectionWorker::new(
+            0,
+            Arc::new(Service::new(vec![crate::Method { path: "/a.A/Many", client_stream: true }], limits)),
+        )
+        .unwrap();
         // Postpone the periodic timeout check (the sweep). `poll` would run it with the real clock instead of the
         // test's timestamps.
         worker.sweep_timer.next += Duration::from_secs(365 * 24 * 3600);
         Harness {
             worker,
-            other_memory: budget.charge_for(Purpose::Responses, 0),
+            other_memory: budget.charge_for(Purpose::Events, 0),
             budget,
             clients: Vec::new(),
             start: Instant::now(),
@@ -140,22 +146,24 @@ fn only_a_client_that_has_stopped_reading_is_evicted_and_only_while_memory_is_sh
 }
 
 #[test]
-fn a_client_has_less_time_once_prompt_clients_wait() {
-    for (quarters, timeout_ms) in [(1, 120_000), (2, 30_000)] {
+fn a_client_has_two_seconds_once_prompt_clients_could_wait_for_it() {
+    for (purpose, timeout_ms) in [(Purpose::Events, 120_000), (Purpose::Overhang, 2000)] {
         let mut harness = Harness::new();
         let stopped = harness.stalled(0);
-        harness.other_memory.set(harness.budget.limit() / 4 * quarters);
+        let _others = harness.budget.charge_for(purpose, harness.budget.limit());
         assert_eq!([0, timeout_ms - 1].map(|ms| harness.sweep_at(ms)), [[], []]);
         assert_eq!(harness.sweep_at(timeout_ms), [stopped]);
     }
 }
 
 #[test]
-fn a_client_that_alone_holds_an_excess_has_two_seconds() {
-    let limits =
-        Limits { budget: Budget::new(1 << 20), stall_timeout: Duration::from_secs(120), ..fuzz::limits() };
-    let patience = [64 << 20, (64 << 20) + 1].map(|held_bytes| evict::patience(held_bytes, &limits));
-    assert_eq!(patience, [Duration::MAX, Duration::from_secs(2)]);
+fn a_lagging_client_is_evicted_before_one_with_more_output() {
+    let mut harness = Harness::new();
+    let lagging = harness.stalled(0);
+    harness.read(0, RESPONSE_BYTES);
+    assert_eq!([0, 1000].map(|ms| harness.sweep_at(ms)), [[], []]);
+    harness.stalled(1);
+    assert_eq!(harness.poll_with_excess(3 * RESPONSE_BYTES), [lagging]);
 }
 
 #[test]
@@ -170,13 +178,13 @@ fn unread_output_is_reported_until_it_is_read_or_its_connection_closes() {
     }
     let reports = |call| {
         let amount = |event: &Event| match event {
-            Event::Unread { id, amount } if *id == call => Some(*amount),
+            Event::Congestion { id, is_congested } if *id == call => Some(*is_congested),
             _ => None,
         };
         harness.worker.events.iter().filter_map(amount).collect::<Vec<_>>()
     };
-    assert_eq!(reports(reader), [Unread::Much, Unread::Little, Unread::Nothing]);
-    assert_eq!(reports(leaver), [Unread::Much, Unread::Nothing]);
+    assert_eq!(reports(reader), [true, false]);
+    assert_eq!(reports(leaver), [true, false]);
     assert_eq!(harness.budget.used(), 0);
 }
 

@@ -225,7 +225,7 @@ impl Service {
                     self.outbox.push(id, ResponsePart::HttpFinish);
                 }
             }
-            Event::Unread { .. } | Event::Woken => {}
+            Event::Congestion { .. } | Event::Woken => {}
         }
     }
 

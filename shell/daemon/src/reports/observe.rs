@@ -84,6 +84,7 @@ pub fn memory(metrics: &Metrics, api: &Api, server: &Server, config: &Config) {
             .set((api.memory_waits().current_ms(work) / 1000) as i64);
     }
     raise(&metrics.client_memory_evictions.with([]), server.evictions() as u64);
+    raise(&metrics.client_memory_refused_watchers.with([]), api.refused_watchers());
 }
 
 pub fn handovers(metrics: &Metrics, upkeep: &upkeep::Upkeep) {

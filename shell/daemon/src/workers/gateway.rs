@@ -18,11 +18,16 @@ use call::{
     http::{text_error, with_headers},
 };
 use config::Http;
-use std::{collections::BTreeMap, io, mem, sync::mpsc, thread};
+use std::{
+    collections::BTreeMap,
+    io, mem,
+    sync::mpsc,
+    thread,
+    time::{Duration, Instant},
+};
 
-/// Limit on the exchanges of one HTTP/2 connection, the oldest, that learn of its unread output. It bounds the work for one
-/// event. Further exchanges are held back only by their own backlogs.
-const TOLD_EXCHANGES_MAX: usize = 100;
+/// The interval at which the gateway checks its timeouts.
+const TICK: Duration = Duration::from_secs(1);
 
 /// A job for the gateway thread. The `Charge` counts the job's data against the client memory budget until it is done.
 enum Job {
@@ -98,13 +103,6 @@ impl Gateway {
             }
             Event::HttpBody { id, .. } => self.submit(id, event, outbox),
             Event::Sent { id, .. } if self.exchanges.contains_key(&id) => self.submit(id, event, outbox),
-            Event::Unread { id, amount } => {
-                for (&id, _) in self.exchanges.range(CallId::all_of(id.connection)).take(TOLD_EXCHANGES_MAX) {
-                    self.send(Job::Event(Event::Unread { id, amount }, self.budget.charge(0)));
-                }
-                // The connection may carry gRPC too.
-                return Some(event);
-            }
             Event::Closed { id } if self.exchanges.contains_key(&id) => self.cancel(id),
             event => return Some(event),
         }
@@ -139,7 +137,7 @@ impl Gateway {
     pub fn deliver(&self, outbox: &mut Outbox) {
         let batch = &mut outbox.batches_mut()[self.worker];
         if !batch.is_empty() {
-            let charge = self.budget.charge_for(Purpose::Responses, batch.memory_bytes());
+            let charge = self.budget.charge_for(Purpose::Transit, batch.memory_bytes());
             self.send(Job::Responses(mem::take(batch), charge));
         }
     }
@@ -176,15 +174,30 @@ impl Gateway {
 }
 
 fn work(mut gateway: ::gateway::Gateway, queue: &mpsc::Receiver<Job>, to_main: &ResultSender) {
-    while let Ok(job) = queue.recv() {
-        match job {
-            Job::Event(event, _charge) => gateway.event(event),
-            Job::Stop(final_turn) => {
+    let mut next_tick = Instant::now();
+    loop {
+        let wait = match (gateway.has_work(), gateway.has_calls()) {
+            (true, _) => Duration::ZERO,
+            (false, true) => TICK,
+            (false, false) => Duration::MAX,
+        };
+        match queue.recv_timeout(wait) {
+            Ok(Job::Event(event, _charge)) => gateway.event(event),
+            Ok(Job::Responses(mut batch, _charge)) => gateway.deliver(&mut batch),
+            Ok(Job::Stop(final_turn)) => {
                 gateway.stop();
                 return drop(final_turn.send(gateway.take()));
             }
-            Job::Responses(mut batch, _charge) => gateway.deliver(&mut batch),
+            Err(mpsc::RecvTimeoutError::Timeout) => {}
+            Err(mpsc::RecvTimeoutError::Disconnected) => return,
         }
+
+        let now = Instant::now();
+        if now >= next_tick {
+            next_tick = now + TICK;
+            gateway.tick(now);
+        }
+
         let turn = gateway.take();
         if !turn.is_empty() {
             to_main.send(Done::Gateway(turn));

@@ -20,7 +20,7 @@ const FEW_THREADS: usize = 4;
 const MANY_THREADS: usize = 2;
 
 /// Sends jobs to the threads of their [`Waiter`]. The queues need no limit of their own: the server submits at most one job
-/// per call in flight, plus one scan of the history for lagging watchers and the reads of the watch events that are held back.
+/// per call in flight, plus one scan of the history for lagging watchers.
 #[derive(Debug)]
 pub struct Readers {
     entry: mpsc::Sender<ReadJob>,

@@ -103,6 +103,8 @@ impl Driver for SimDriver<'_, '_> {
                 ResponsePart::Reply { .. } => Frame::Reply(message),
                 ResponsePart::Chunk { remaining, .. } => Frame::Chunk { bytes: message, remaining },
                 ResponsePart::Message { .. } => Frame::Message(message),
+                ResponsePart::Head { remaining, .. } => Frame::Head { bytes: message, remaining },
+                ResponsePart::Shared(bytes) => Frame::Shared(Bytes::copy_from_slice(&bytes)),
                 ResponsePart::Finish => Frame::Finish,
                 ResponsePart::Fail(status) => Frame::Fail(*status),
                 http => unreachable!("no client asked for {http:?}"),

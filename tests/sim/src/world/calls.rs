@@ -44,6 +44,8 @@ pub(super) struct OpenCall {
     requires_leader_since: Option<Micros>,
     /// For a response that comes in chunks, the number of bytes still to come according to the latest chunk.
     announced: Option<usize>,
+    /// The parts of an incomplete message of a stream, and its whole size.
+    incomplete: Option<(Vec<u8>, usize)>,
 }
 
 impl OpenCall {
@@ -76,6 +78,7 @@ impl World {
             attempt: None,
             requires_leader_since: None,
             announced: None,
+            incomplete: None,
         };
         self.calls.insert(call, open);
     }
@@ -206,6 +209,29 @@ impl World {
         }
     }
 
+    /// Reads the next bytes of a stream's message.
+    fn read_part(&mut self, call: CallId, part: &[u8]) {
+        let Some(open) = self.calls.get_mut(&call) else { return };
+        open.taken += part.len();
+        let bytes = open.taken;
+
+        open.incomplete.as_mut().expect("a message begins with its head").0.extend_from_slice(part);
+        if let Some((message, _)) = open.incomplete.take_if(|(message, len)| message.len() == *len) {
+            let message = Bytes::from(message);
+            match open.actor {
+                Actor::Watcher(n) => self.watched(n, call, &message),
+                _ => open.messages.push(message),
+            }
+        }
+
+        if bytes >= TAKEN_BYTES
+            && let Some(open) = self.calls.get_mut(&call)
+        {
+            open.taken = 0;
+            self.send_to_member(call, call::Event::Sent { id: call, bytes });
+        }
+    }
+
     fn read(&mut self, call: CallId, frame: Frame) {
         let Some(open) = self.calls.get_mut(&call) else { return };
         match frame {
@@ -213,21 +239,14 @@ impl World {
                 open.messages.push(message);
                 self.end(call, None);
             }
-            Frame::Message(message) => {
-                open.taken += message.len();
-                let bytes = open.taken;
-                if let Actor::Watcher(n) = open.actor {
-                    self.watched(n, call, &message);
-                } else {
-                    open.messages.push(message);
+            Frame::Message(bytes) => self.read(call, Frame::Head { bytes, remaining: 0 }),
+            Frame::Head { bytes, remaining } => {
+                if open.incomplete.replace((Vec::new(), bytes.len() + remaining)).is_some() {
+                    self.env.fail("a message of a stream does not have the announced length");
                 }
-                if bytes >= TAKEN_BYTES
-                    && let Some(open) = self.calls.get_mut(&call)
-                {
-                    open.taken = 0;
-                    self.send_to_member(call, call::Event::Sent { id: call, bytes });
-                }
+                self.read_part(call, &bytes);
             }
+            Frame::Shared(bytes) => self.read_part(call, &bytes),
             Frame::Chunk { bytes, remaining } => {
                 if open
                     .announced

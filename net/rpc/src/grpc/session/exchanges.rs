@@ -96,7 +96,7 @@ impl Session {
             }
             _ => return None,
         }
-        self.http2.data(key, out, |out| out.extend_from_slice(part));
+        self.payload(key, self.is_socket_full, out, |out| out.extend_from_slice(part));
         let queued = self.http2.queued(key);
         self.http2.state(key)?.sent_bytes().report(queued)
     }

@@ -292,10 +292,10 @@ impl<T> Connection<T> {
         Ok(self.streams.find(stream).and_then(|key| self.forget(key)))
     }
 
-    fn forget(&mut self, key: Key) -> Option<Event<T>> {
+    pub(super) fn forget(&mut self, key: Key) -> Option<Event<T>> {
         self.remove_from_blocked(key);
         let stream = self.streams.remove(key);
-        self.backlog.bytes -= stream.queued();
+        self.backlog.size -= stream.queue_size();
         if self.backlog.ready.len() > 2 * self.streams.len() + WAITING_SLACK {
             let streams = &mut self.streams;
             self.backlog.ready.retain(|&id| streams.find(id).is_some());

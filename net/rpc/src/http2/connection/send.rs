@@ -1,19 +1,26 @@
 //! Sends headers, payload and trailers. Payload that flow control blocks waits in its stream's queue, and the queues
 //! are served in round-robin order.
 
-use super::Connection;
+use super::{Connection, Event};
 use crate::http2::{
     flood::CONTROL_PER_DATA,
     flow::WINDOW_DEFAULT,
     frame::{self, Code, HEADER_BYTES, Header, flag, kind},
+    queue::{Queue, Size},
     streams::Key,
 };
 use bytes::{Buf, BytesMut};
+use call::SharedBytes;
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 /// Limit on the DATA frames that one call of [`Connection::pump`] produces.
 const FRAMES_PER_PUMP: usize = 1024;
-/// One call of [`Connection::pump`] stops once it has added more than this many bytes to the output.
-const BYTES_PER_PUMP: usize = 256 << 10;
+/// One call of [`Connection::pump`] stops once it has added more than this many bytes to the output. A
+/// connection whose socket fills up is left with a copy of that much shared payload.
+const BYTES_PER_PUMP: usize = 48 << 10;
 
 /// Payload that cannot be sent yet goes from the output buffer to its stream's queue. Up to this many bytes are always
 /// copied, so that the output buffer can be reused. For larger payload, the buffer itself may become the queue.
@@ -68,13 +75,10 @@ impl<T> Connection<T> {
     pub(crate) fn data(&mut self, key: Key, out: &mut BytesMut, encode: impl FnOnce(&mut BytesMut)) {
         let stream = self.streams.get_mut(key);
         assert!(stream.state.is_some(), "payload after the end");
-        let before = stream.queued();
-        if before > 0 {
-            let queue = &mut stream.extras().queue;
-            encode(queue);
-            self.backlog.bytes += queue.len() - before;
-            return;
+        if stream.queued() > 0 {
+            return self.queue_data(key, encode);
         }
+
         let start = out.len();
         out.extend_from_slice(&[0; HEADER_BYTES]);
         encode(out);
@@ -90,7 +94,7 @@ impl<T> Connection<T> {
             let frames = split_into_frames(out, start, stream.id, frame_bytes);
             return frames.for_each(|length| self.sent(key, length));
         }
-        let queue = &mut stream.extras().queue;
+        let queue = &mut stream.extras().queue.own;
         if length > start.max(MOVED_BYTES_MIN) {
             // Move the buffer into the queue. With a copy, a client that does not read would tie up two large buffers.
             let sent_before = BytesMut::from(&out[..start]);
@@ -100,8 +104,33 @@ impl<T> Connection<T> {
             queue.extend_from_slice(&out[start + HEADER_BYTES..]);
             out.truncate(start);
         }
-        self.backlog.bytes += length;
+        self.backlog.size += Size::own(length);
         self.schedule(key);
+    }
+
+    /// Like [`Connection::data`], but leaves the payload to [`Connection::pump`] in any case.
+    pub(crate) fn queue_data(&mut self, key: Key, encode: impl FnOnce(&mut BytesMut)) {
+        self.append(key, |queue| encode(&mut queue.own));
+    }
+
+    /// Queues payload that is copied only as it is sent.
+    pub(crate) fn queue_shared(&mut self, key: Key, bytes: Arc<SharedBytes>) {
+        self.append(key, |queue| queue.push_shared(bytes));
+    }
+
+    fn append(&mut self, key: Key, append: impl FnOnce(&mut Queue)) {
+        let stream = self.streams.get_mut(key);
+        let before = stream.queue_size();
+        append(&mut stream.extras().queue);
+        let mut added = stream.queue_size();
+        added -= before;
+
+        self.backlog.size += added;
+        if before.total == 0 {
+            self.schedule(key);
+        } else if !stream.waiting {
+            self.backlog.blocked_size += added;
+        }
     }
 
     /// Ends the stream after its queued payload, with `block` as the trailers unless it is empty. Returns the
@@ -127,6 +156,11 @@ impl<T> Connection<T> {
     /// gets the stream's ID, its state and the bytes still queued.
     pub(crate) fn pump(&mut self, out: &mut BytesMut, mut on_sent: impl FnMut(u32, &mut T, usize)) {
         let (mut frames, end) = (0, self.output_bytes_max.min(out.len() + BYTES_PER_PUMP));
+        out.reserve(
+            (self.backlog.size.total - self.backlog.blocked_size.total).min(BYTES_PER_PUMP)
+                + 4 * HEADER_BYTES,
+        );
+
         while frames < FRAMES_PER_PUMP && out.len() <= end && self.outbound.room(WINDOW_DEFAULT) > 0 {
             self.unblock_one();
             let Some(id) = self.backlog.ready.pop_front() else { break };
@@ -135,15 +169,48 @@ impl<T> Connection<T> {
         }
     }
 
-    /// Schedules one blocked stream whose window was opened by a larger SETTINGS_INITIAL_WINDOW_SIZE.
+    /// True if [`Connection::pump`] has work.
+    #[inline]
+    pub(crate) fn can_pump(&self) -> bool {
+        self.backlog.size.total > 0
+            && self.outbound.room(WINDOW_DEFAULT) > 0
+            && (!self.backlog.ready.is_empty() || self.reopened_stream().is_some())
+    }
+
+    /// Finds a blocked stream whose window was opened by a larger SETTINGS_INITIAL_WINDOW_SIZE.
+    fn reopened_stream(&self) -> Option<u32> {
+        let (difference, id) = *self.backlog.blocked.last()?;
+        (difference + i64::from(self.peer.initial_window) > 0).then_some(id)
+    }
+
     fn unblock_one(&mut self) {
-        if let Some(&(difference, id)) = self.backlog.blocked.last()
-            && difference + i64::from(self.peer.initial_window) > 0
-            && let Some(key) = self.streams.find(id)
-        {
-            self.backlog.blocked.pop_last();
+        if let Some(key) = self.reopened_stream().and_then(|id| self.streams.find(id)) {
+            self.remove_from_blocked(key);
             self.schedule(key);
         }
+    }
+
+    /// Resets the streams whose windows have been closed for `patience`, counted from the first call that found them so.
+    pub(crate) fn reset_unread(
+        &mut self,
+        patience: Duration,
+        now: Instant,
+        out: &mut BytesMut,
+    ) -> Vec<Event<T>> {
+        let mut events = Vec::new();
+        for (_, id) in Vec::from_iter(self.backlog.blocked.iter().copied()) {
+            let key = self.streams.find(id).expect("a blocked stream is open");
+            let since = *self.streams.get_mut(key).extras().unread_since.get_or_insert(now);
+            if now.saturating_duration_since(since) < patience {
+                continue;
+            }
+
+            // With this code, clientv3 resumes a watch, and repeats no write.
+            frame::put_reset(out, id, Code::Internal);
+            self.remember_reset(id);
+            events.extend(self.forget(key));
+        }
+        events
     }
 
     /// Sends one DATA frame from the stream's queue. Returns false if its window is exhausted.
@@ -162,18 +229,19 @@ impl<T> Connection<T> {
         }
         let id = stream.id;
         let Some(extras) = &mut stream.extras else { return false };
-        let length = extras.queue.len().min(room);
-        frame::put(out, kind::DATA, 0, id, &extras.queue[..length]);
-        extras.queue.advance(length);
-        let ended = if extras.queue.is_empty() { extras.trailers.take() } else { None };
-        if extras.queue.is_empty() {
-            extras.queue = BytesMut::new();
-        }
-        let queued = extras.queue.len();
+
+        let length = extras.queue.size().total.min(room);
+        out.extend_from_slice(&Header { length, kind: kind::DATA, flags: 0, stream: id }.bytes());
+        self.backlog.size -= extras.queue.size();
+        extras.queue.pop(length, out);
+        self.backlog.size += extras.queue.size();
+        extras.unread_since = None;
+
+        let queued = extras.queue.size().total;
+        let ended = if queued == 0 { extras.trailers.take() } else { None };
         if let Some(state) = &mut stream.state {
             on_sent(id, state, queued);
         }
-        self.backlog.bytes -= length;
         self.sent(key, length);
         match ended {
             Some(block) => self.end(key, &block, out),
@@ -184,7 +252,7 @@ impl<T> Connection<T> {
 
     /// The number of payload bytes that the stream's next DATA frame may carry.
     fn room(&self, key: Key) -> usize {
-        self.window(key).min(self.peer.frame_bytes_max)
+        self.window(key).min(self.peer.frame_bytes_max).min(BYTES_PER_PUMP)
     }
 
     /// The number of payload bytes that flow control lets the stream send.
@@ -212,6 +280,7 @@ impl<T> Connection<T> {
             self.backlog.ready.push_back(stream.id);
         } else {
             self.backlog.blocked.insert((stream.outbound.difference(), stream.id));
+            self.backlog.blocked_size += stream.queue_size();
         }
     }
 
@@ -219,8 +288,8 @@ impl<T> Connection<T> {
     /// because the set is keyed by the window.
     pub(super) fn remove_from_blocked(&mut self, key: Key) {
         let stream = self.streams.get(key);
-        if !stream.waiting && stream.queued() > 0 {
-            self.backlog.blocked.remove(&(stream.outbound.difference(), stream.id));
+        if !stream.waiting && self.backlog.blocked.remove(&(stream.outbound.difference(), stream.id)) {
+            self.backlog.blocked_size -= stream.queue_size();
         }
     }
 

@@ -18,7 +18,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(10);
 pub fn before_delivery(outbox: &mut Outbox) {
     let mut streams = false;
     for batch in outbox.batches_mut() {
-        batch.each(|_, word, _| streams |= matches!(word, ResponsePart::Message { .. }));
+        batch.each(|_, word, _| {
+            streams |= matches!(word, ResponsePart::Message { .. } | ResponsePart::Head { .. })
+        });
     }
     if streams {
         pass("beforeSendWatchResponse");

@@ -1,0 +1,236 @@
+//! Serves lagging watchers from history, one short pass at a time.
+//!
+//! A pass serves every watcher whose next revision it has read, so watchers that meet go on together. The choice of
+//! where a pass begins rotates among three rules ([`Rule`]), because each of them alone lets some watcher starve.
+
+use super::{Hub, PASS_QUEUED_BYTES_MAX, WATCHERS_PER_SLICE, Watcher, WatcherState};
+use crate::{
+    Change, Mvcc,
+    watch::{CatchUp, Delivery, Events, History, LOADED_EVENTS_MAX, StreamId, changes::Changes},
+};
+use backend::Buffer;
+use std::collections::BTreeSet;
+
+/// Maximum number of watchers that one pass serves, a few milliseconds of work.
+const WATCHERS_PER_PASS_MAX: usize = 2048;
+
+/// A pass ends after examining this many matches between watchers and changes, about a millisecond of work.
+const MATCHES_PER_PASS_MAX: usize = 1 << 19;
+
+#[derive(Clone, Copy, Debug, Default)]
+enum Rule {
+    /// The watcher nearest to the head. A lock, or a watch that follows a list, needs only one such pass.
+    #[default]
+    Nearest,
+    /// The stream that has waited longest. It moves however many others arrive.
+    LongestWaiting,
+    /// The watcher furthest behind. It reaches the others, and then shares their passes.
+    Furthest,
+}
+
+#[derive(Debug, Default)]
+enum Stage {
+    #[default]
+    Idle,
+    Reading,
+    /// The pass is long, and its previous values are being found in slices.
+    Preparing(Box<History>),
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Passes {
+    rule: Rule,
+    stage: Stage,
+}
+
+impl Hub {
+    /// True if [`Hub::catch_up`] has work.
+    #[inline]
+    pub fn may_catch_up(&self) -> bool {
+        match self.passes.stage {
+            Stage::Idle => self.behind.has_due() && self.room() > 0,
+            Stage::Reading => false,
+            Stage::Preparing(_) => true,
+        }
+    }
+
+    /// Does a slice of work for lagging watchers. The caller reads a returned pass, and then calls [`Hub::caught_up`].
+    pub fn catch_up(&mut self, mvcc: &Mvcc, buffer: &mut Buffer) -> Option<CatchUp> {
+        if !self.may_catch_up() {
+            return None;
+        }
+        if let Stage::Preparing(history) = std::mem::take(&mut self.passes.stage) {
+            self.caught_up(history, mvcc, buffer);
+            return None;
+        }
+
+        for _ in 0..WATCHERS_PER_SLICE {
+            if !self.settle_one(mvcc) {
+                let (from, stream) = self.choose_start()?;
+                self.passes.stage = Stage::Reading;
+                return Some(CatchUp { from, to: mvcc.revision(), stream, next_key: self.next_key });
+            }
+        }
+        None
+    }
+
+    /// Handles a lagging watcher whose next revision is compacted, or has yet to be written. False if there is none.
+    fn settle_one(&mut self, mvcc: &Mvcc) -> bool {
+        let (revision, compact_revision) = (mvcc.revision(), mvcc.compact_revision());
+        let compacted = self.behind.furthest().filter(|(next, _)| *next < compact_revision);
+        let current = self.behind.nearest().filter(|(next, _)| *next > revision);
+        let Some((next, stream_id)) = compacted.or(current) else { return false };
+
+        let stream = self.streams.get_mut(&stream_id).expect("a closed stream does not lag");
+        let key = stream.lagging(next..=next).next().expect("the stream lags there");
+        let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
+        self.behind.remove(stream, next, key);
+
+        if compacted.is_some() {
+            watcher.state = WatcherState::Compacted;
+            self.out.push(Delivery::Compacted {
+                stream: stream_id,
+                watch_id: watcher.watch_id,
+                compact_revision,
+            });
+        } else {
+            watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
+        }
+        true
+    }
+
+    fn choose_start(&mut self) -> Option<(i64, StreamId)> {
+        match self.passes.rule {
+            Rule::Nearest => {
+                self.passes.rule = Rule::LongestWaiting;
+                self.behind.nearest()
+            }
+            Rule::LongestWaiting => {
+                self.passes.rule = Rule::Furthest;
+                let id = self.behind.first_in_line()?;
+                let stream = self.streams.get_mut(&id)?;
+                self.behind.move_to_back(stream);
+                Some((stream.begin_turn(), id))
+            }
+            Rule::Furthest => {
+                self.passes.rule = Rule::Nearest;
+                self.behind.furthest()
+            }
+        }
+    }
+
+    /// Completes a pass. Watchers that have now seen the store's revision become synced.
+    pub fn caught_up(&mut self, mut history: Box<History>, mvcc: &Mvcc, buffer: &mut Buffer) {
+        let keys = self.watchers_of(&history);
+
+        let wants_previous = |watcher: &Watcher| {
+            watcher.selection.prev_kv && !history.within(&watcher.selection.range).is_empty()
+        };
+        let mut previous_rows = None;
+        if history.is_long() && keys.iter().any(|key| wants_previous(&self.watchers[key])) {
+            previous_rows = history.find_previous_rows(mvcc);
+            if previous_rows.is_none() {
+                self.passes.stage = Stage::Preparing(history);
+                return;
+            }
+        }
+        self.passes.stage = Stage::Idle;
+
+        let mut changes = Changes::new(&history.changes, mvcc, buffer);
+        changes.view = Some(history.view.clone());
+        changes.previous_rows = previous_rows;
+
+        // The first watcher is served whatever the turn has queued, so that every pass makes progress.
+        let queued_max = self.queued + self.room().clamp(1, PASS_QUEUED_BYTES_MAX);
+        let mut examined = 0;
+        for key in keys {
+            let matches = history.within(&self.watchers[&key].selection.range);
+            if matches.is_empty() || self.queued < queued_max && examined < MATCHES_PER_PASS_MAX {
+                examined += self.serve(key, matches, &mut changes, history.next, mvcc.revision());
+            }
+        }
+    }
+
+    /// The keys of the watchers that a pass can serve, those of its own stream first.
+    fn watchers_of(&self, history: &History) -> Vec<usize> {
+        let revisions = history.pass.from..=history.next - 1;
+        let mut seen = BTreeSet::new();
+
+        std::iter::once(history.pass.stream)
+            .chain(self.behind.streams_at(&revisions))
+            .filter(|id| seen.insert(*id))
+            .filter_map(|id| self.streams.get(&id).filter(|stream| !stream.is_blocked()))
+            .flat_map(|stream| stream.lagging(revisions.clone()))
+            .take(WATCHERS_PER_PASS_MAX)
+            .filter(|key| *key < history.pass.next_key)
+            .collect()
+    }
+
+    /// Moves a watcher towards `end`, as far as its stream has room. Returns the number of matches that it has examined.
+    fn serve(
+        &mut self,
+        key: usize,
+        matches: &[usize],
+        changes: &mut Changes<'_>,
+        end: i64,
+        revision: i64,
+    ) -> usize {
+        let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
+        let stream = self.streams.get_mut(&watcher.stream).expect("a closed stream does not lag");
+        let room = stream.room(self.epoch, self.is_memory_short);
+        if room == 0 && !matches.is_empty() {
+            return 0;
+        }
+
+        self.behind.remove(stream, watcher.next, key);
+        let (events, next) = select(watcher, matches, changes, room, end);
+        if let Some(events) = events {
+            self.queued += stream.queue(self.epoch, &events);
+            // Clients resume after the header's revision, so it must not be the store's.
+            self.out.push(watcher.receive(events, next - 1));
+        }
+
+        // A pass that serves the whole stream counts as its turn. Otherwise a crowd would fill the line.
+        if stream.lags_only_at(next) {
+            self.behind.move_to_back(stream);
+        }
+        watcher.next = next;
+        watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
+        matches.len()
+    }
+}
+
+/// Returns about `room` bytes of the watcher's events, and its next revision after them.
+fn select(
+    watcher: &Watcher,
+    matches: &[usize],
+    changes: &mut Changes<'_>,
+    room: usize,
+    end: i64,
+) -> (Option<Events>, i64) {
+    let first_unseen = changes.all.partition_point(|change| change.revision.main < watcher.next);
+    let unseen = matches.iter().copied().filter(|index| *index >= first_unseen);
+    if matches.len() > LOADED_EVENTS_MAX {
+        let span = unseen.clone().min().zip(unseen.max());
+        return (span.map(|(first, last)| changes.stored(&watcher.selection, first..=last)), end);
+    }
+
+    let mut indexes: Vec<usize> = unseen.collect();
+    indexes.sort_unstable();
+    let (taken, left) = indexes.split_at(count_within(room, &indexes, changes.all));
+    let next = left.first().map_or(end, |index| changes.all[*index].revision.main);
+    (changes.events(&watcher.selection, taken.iter().copied()), next)
+}
+
+/// Counts the changes of the whole revisions that begin within `room` bytes.
+fn count_within(room: usize, indexes: &[usize], changes: &[Change]) -> usize {
+    let (mut count, mut bytes) = (0, 0);
+    for revision in indexes.chunk_by(|a, b| changes[*a].revision.main == changes[*b].revision.main) {
+        if bytes >= room {
+            break;
+        }
+        count += revision.len();
+        bytes += revision.iter().map(|index| changes[*index].kv.len()).sum::<usize>();
+    }
+    count
+}

@@ -1,0 +1,255 @@
+//! Events that a reader thread loads from the database, as fast as their client reads.
+//!
+//! A gRPC message begins with its length, so the rows are walked twice: to measure a message, and to send it. Both walks
+//! must see the same rows. A view guarantees that, and so does any later view until a compaction reaches them.
+
+use super::{Event, selection::Selection};
+use crate::{Change, Error, Mvcc, Revision, history, store::scan::missing};
+use backend::{RowCursor, View};
+use bytes::Bytes;
+use std::sync::{
+    Arc,
+    atomic::{AtomicUsize, Ordering::Relaxed},
+};
+
+/// The bytes of rows that one job may read, a millisecond or two of work.
+const READ_BYTES_MAX: usize = 2 << 20;
+
+/// A shorter row counts as this many bytes of work.
+const ROW_BYTES_MIN: usize = 512;
+
+/// The place of a change's previous value. All watchers of the change share it.
+#[derive(Debug)]
+pub(super) struct PreviousRow {
+    at: Option<Revision>,
+    /// The row's size, or 0 until it is known. Only the first watcher reads the row to measure it.
+    len: AtomicUsize,
+}
+
+impl PreviousRow {
+    pub fn find(change: &Change, mvcc: &Mvcc) -> PreviousRow {
+        let at = has_previous(change, mvcc).then(|| mvcc.row(change.key(), change.revision.main - 1));
+        PreviousRow { at: at.flatten(), len: AtomicUsize::new(0) }
+    }
+}
+
+/// False if the change has created its key, or if the revision before it is compacted.
+pub(super) fn has_previous(change: &Change, mvcc: &Mvcc) -> bool {
+    !change.created && change.revision.main > mvcc.compact_revision()
+}
+
+/// The bytes that a job may still read and return. Its last event may exceed them.
+#[derive(Debug)]
+pub struct Allowance {
+    read_bytes: usize,
+    event_bytes: usize,
+}
+
+impl Allowance {
+    pub fn new(event_bytes: usize) -> Allowance {
+        Allowance { read_bytes: READ_BYTES_MAX, event_bytes }
+    }
+
+    fn is_spent(&self) -> bool {
+        self.read_bytes == 0 || self.event_bytes == 0
+    }
+
+    fn count_row(&mut self, row: &[u8]) {
+        self.read_bytes = self.read_bytes.saturating_sub(row.len().max(ROW_BYTES_MIN));
+    }
+}
+
+/// A part of a response.
+#[derive(Debug)]
+pub enum Part {
+    /// A message begins, whose events have this many bytes. If it is a fragment, another message follows.
+    Begin {
+        bytes: usize,
+        is_fragment: bool,
+    },
+    Events(Vec<Event>),
+}
+
+/// A place among consecutive changes.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Cursor {
+    /// The next row is the first one at or after this revision.
+    pub at: Revision,
+    pub index: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Phase {
+    Measuring { next: Cursor, bytes: usize },
+    Sending { remaining: usize, is_fragment: bool },
+    Finished,
+}
+
+/// One watcher's events among consecutive changes. Cloning is cheap.
+#[derive(Clone, Debug)]
+pub struct StoredEvents {
+    view: Arc<View>,
+    selection: Selection,
+    /// One item for each change, if the watcher wants previous values.
+    previous: Option<Arc<Vec<PreviousRow>>>,
+    unsent: Cursor,
+    /// The index after the last change.
+    end: usize,
+    /// A message with several events has fewer bytes of them than this.
+    fragment_bytes: usize,
+    phase: Phase,
+}
+
+impl StoredEvents {
+    pub(super) fn new(
+        view: Arc<View>,
+        selection: Selection,
+        previous: Option<Arc<Vec<PreviousRow>>>,
+        first: Cursor,
+        end: usize,
+    ) -> StoredEvents {
+        let phase = Phase::Measuring { next: first, bytes: 0 };
+        StoredEvents { view, selection, previous, unsent: first, end, fragment_bytes: usize::MAX, phase }
+    }
+
+    pub fn set_fragment_bytes(&mut self, bytes: usize) {
+        self.fragment_bytes = bytes;
+    }
+
+    pub fn is_finished(&self) -> bool {
+        matches!(self.phase, Phase::Finished)
+    }
+
+    /// Estimates the bytes that the events will add to their stream.
+    pub fn estimated_bytes(&self) -> usize {
+        (self.end - self.unsent.index + 1) * ROW_BYTES_MIN
+    }
+
+    /// The bytes of memory in use, with an equal part of the shared ones.
+    pub fn memory_bytes(&self) -> usize {
+        let share = |rows: &Arc<Vec<PreviousRow>>| {
+            rows.capacity() * size_of::<PreviousRow>() / Arc::strong_count(rows)
+        };
+        size_of::<StoredEvents>() + self.previous.as_ref().map_or(0, share)
+    }
+
+    /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a
+    /// compaction may have removed rows that are still needed.
+    pub fn renew_view(&mut self, view: &Arc<View>, mvcc: &Mvcc) -> bool {
+        let has_all_rows = mvcc.compact_revision() < self.unsent.at.main;
+        if has_all_rows {
+            self.view = view.clone();
+        }
+        has_all_rows
+    }
+
+    /// Returns the next parts, or none while a long message is measured. Runs on any thread.
+    pub fn read(&mut self, allowance: &mut Allowance) -> Result<Vec<Part>, Error> {
+        let mut parts = Vec::new();
+        while !allowance.is_spent() {
+            self.phase = match self.phase {
+                Phase::Measuring { next, bytes } => self.measure(next, bytes, allowance, &mut parts)?,
+                Phase::Sending { remaining, is_fragment } => {
+                    self.load(remaining, is_fragment, allowance, &mut parts)?
+                }
+                Phase::Finished => break,
+            };
+        }
+        Ok(parts)
+    }
+
+    fn measure(
+        &self,
+        mut next: Cursor,
+        mut bytes: usize,
+        allowance: &mut Allowance,
+        parts: &mut Vec<Part>,
+    ) -> Result<Phase, Error> {
+        let mut rows = self.view.rows(next.at.main, next.at.sub)?;
+        let mut is_fragment = false;
+        while next.index < self.end {
+            if allowance.is_spent() {
+                return Ok(Phase::Measuring { next, bytes });
+            }
+            let index = next.index;
+            let Some(change) = self.select_next(&mut rows, &mut next, allowance)? else { continue };
+
+            let len = Event::measure(&change, self.previous_len(index, allowance)?);
+            is_fragment = bytes > 0 && bytes + len >= self.fragment_bytes;
+            if is_fragment {
+                break;
+            }
+            bytes += len;
+        }
+
+        // The filters may have left nothing.
+        if bytes == 0 {
+            return Ok(Phase::Finished);
+        }
+        parts.push(Part::Begin { bytes, is_fragment });
+        Ok(Phase::Sending { remaining: bytes, is_fragment })
+    }
+
+    fn load(
+        &mut self,
+        mut remaining: usize,
+        is_fragment: bool,
+        allowance: &mut Allowance,
+        parts: &mut Vec<Part>,
+    ) -> Result<Phase, Error> {
+        let mut next = self.unsent;
+        let mut rows = self.view.rows(next.at.main, next.at.sub)?;
+        let mut events = Vec::new();
+        while remaining > 0 && !allowance.is_spent() {
+            let index = next.index;
+            let Some(change) = self.select_next(&mut rows, &mut next, allowance)? else { continue };
+
+            let event = Event::new(&change, self.previous_row(index, allowance)?);
+            remaining = remaining.checked_sub(event.encoded_len()).expect("these rows were measured");
+            allowance.event_bytes = allowance.event_bytes.saturating_sub(event.encoded_len());
+            events.push(event);
+        }
+
+        self.unsent = next;
+        parts.extend((!events.is_empty()).then_some(Part::Events(events)));
+        Ok(match remaining {
+            0 if is_fragment => Phase::Measuring { next, bytes: 0 },
+            0 => Phase::Finished,
+            _ => Phase::Sending { remaining, is_fragment },
+        })
+    }
+
+    /// Advances by one change, and returns it if the watcher wants it.
+    fn select_next(
+        &self,
+        rows: &mut RowCursor,
+        next: &mut Cursor,
+        allowance: &mut Allowance,
+    ) -> Result<Option<Change>, Error> {
+        let (at, row) = rows.next()?.ok_or_else(|| missing(next.at))?;
+        allowance.count_row(&row);
+        *next = Cursor { at: Revision { main: at.main, sub: at.sub + 1 }, index: next.index + 1 };
+
+        let change = history::change(at, row)?;
+        let Selection { range, filters, .. } = &self.selection;
+        Ok((range.contains(change.key()) && filters.allow(&change)).then_some(change))
+    }
+
+    fn previous_len(&self, index: usize, allowance: &mut Allowance) -> Result<Option<usize>, Error> {
+        match self.previous.as_ref().map_or(0, |rows| rows[index].len.load(Relaxed)) {
+            0 => Ok(self.previous_row(index, allowance)?.map(|row| row.len())),
+            len => Ok(Some(len)),
+        }
+    }
+
+    fn previous_row(&self, index: usize, allowance: &mut Allowance) -> Result<Option<Bytes>, Error> {
+        let Some(PreviousRow { at: Some(at), len }) = self.previous.as_ref().map(|rows| &rows[index]) else {
+            return Ok(None);
+        };
+
+        let row = self.view.row((*at).into())?.ok_or_else(|| missing(*at))?;
+        allowance.count_row(&row);
+        len.store(row.len(), Relaxed);
+        Ok(Some(row))
+    }
+}

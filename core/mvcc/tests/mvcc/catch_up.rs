@@ -1,0 +1,72 @@
+//! Lagging watchers are served fairly, counted in passes over history of one revision each.
+
+use crate::watch::{STREAM, Watched, create};
+use mvcc::watch::Create;
+
+/// The last revision, at which the key `quiet` changes.
+const HEAD: i64 = 60;
+
+fn with_history() -> Watched {
+    let mut watched = Watched::new();
+    (2..HEAD).for_each(|_| watched.put("busy", ""));
+    watched.put("quiet", "");
+    watched
+}
+
+fn resume(watched: &mut Watched, stream: u64, watch_id: i64, from: i64) {
+    watched.hub.open(stream);
+    watched.hub.create(stream, Create { watch_id, ..create("quiet", "", from) }, HEAD).unwrap();
+}
+
+/// Counts the passes until a watcher has its event. Before each pass, a newcomer arrives at each of `arrivals`.
+fn passes_beside(from: i64, arrivals: &[i64], shares_stream: bool) -> i64 {
+    let mut watched = with_history();
+    resume(&mut watched, STREAM, 1, from);
+
+    let mut ids = 100..;
+    let is_served = |_: &i64| {
+        for (from, id) in arrivals.iter().zip(&mut ids) {
+            resume(&mut watched, if shares_stream { STREAM } else { id as u64 }, id, *from);
+        }
+        watched.begin_pass();
+        watched.end_pass(1);
+        watched.sent().iter().any(|sent| sent.starts_with("1 r"))
+    };
+    (1..1000).find(is_served).expect("the watcher starves")
+}
+
+#[test]
+fn no_stream_of_newcomers_stops_a_watcher() {
+    for shares_stream in [false, true] {
+        assert_eq!(passes_beside(HEAD, &[2], shares_stream), 1);
+        assert!(passes_beside(2, &[2], shares_stream) <= 3 * HEAD);
+        assert!(passes_beside(HEAD - 10, &[2, HEAD], shares_stream) <= 5 * HEAD);
+    }
+}
+
+#[test]
+fn watchers_that_resume_together_share_their_passes() {
+    let mut watched = with_history();
+    (2..HEAD).for_each(|from| resume(&mut watched, 100 + from as u64, 1, from));
+
+    let mut passes = 0;
+    while watched.begin_pass() {
+        watched.end_pass(1);
+        passes += 1;
+    }
+    assert!(passes <= 3 * HEAD && watched.hub.slow_count() == 0, "{passes}");
+}
+
+#[test]
+fn a_pass_in_flight_does_not_serve_a_watcher_that_began_after_a_compaction() {
+    let mut watched = with_history();
+    resume(&mut watched, STREAM, 1, 2);
+    watched.begin_pass();
+    watched.world.mvcc.compact(&mut watched.world.buffer, 9).unwrap();
+    resume(&mut watched, STREAM, 2, 2);
+    watched.sent();
+
+    watched.end_pass(100);
+    watched.catch_up();
+    assert_eq!(watched.sent(), ["1 r60: put quiet r60", "2 compacted 9"]);
+}

@@ -1,0 +1,60 @@
+//! The hub leaves large revisions and cold previous values to a reader thread, which finds the same events.
+
+use crate::watch::{STREAM, Watched, create, decode};
+use mvcc::watch::{Create, Delivery, Events, Filters, LOADED_EVENTS_MAX};
+
+/// Runs the hub until it is idle, and returns the events that it has queued.
+fn take_events(watched: &mut Watched) -> Vec<Events> {
+    watched.catch_up();
+    let events = |delivery| if let Delivery::Events { events, .. } = delivery { Some(events) } else { None };
+    watched.hub.take().into_iter().filter_map(events).collect()
+}
+
+#[test]
+fn a_cold_previous_value_is_stored_only_for_the_watchers_that_want_it() {
+    let mut watched = Watched::new();
+    watched.put("a", &"v".repeat(1 << 20));
+    (0..200).for_each(|_| watched.put("filler", &"v".repeat(100)));
+    watched.world.commit_all();
+    for prev_kv in [false, true] {
+        watched.hub.create(STREAM, Create { prev_kv, ..create("a", "", 0) }, 202).unwrap();
+    }
+
+    watched.put("a", "1");
+    let mut events = take_events(&mut watched);
+    assert!(matches!(events[..], [Events::Loaded(_), Events::Stored(_)]));
+    assert_eq!(decode(events.remove(1))[0].prev_kv.as_ref().unwrap().value.len(), 1 << 20);
+}
+
+#[test]
+fn each_watcher_gets_its_part_of_a_large_revision_live_and_from_history() {
+    let keys = Vec::from_iter((0..2 * LOADED_EVENTS_MAX + 100).map(|n| format!("k{n:04}")));
+    let mut watched = Watched::new();
+    keys.iter().for_each(|key| watched.put(key, key));
+    let revision = watched.revision() + 1;
+
+    let no_delete = Filters { no_delete: true, no_put: false };
+    let requests = [
+        Create { prev_kv: true, ..create("k1000", "k4000", revision) },
+        create("k2000", "\0", revision),
+        Create { filters: no_delete, ..create("k", "l", revision) },
+    ];
+    for first_stream in [10, 20] {
+        for (stream, request) in (first_stream..).zip(&requests) {
+            watched.hub.open(stream);
+            watched.hub.create(stream, request.clone(), watched.revision()).unwrap();
+        }
+        watched.delete("k", "l");
+
+        let deliveries = take_events(&mut watched);
+        assert!(matches!(deliveries[..], [Events::Stored(_), Events::Stored(_), Events::Stored(_)]));
+        let mut deliveries = Vec::from_iter(deliveries.into_iter().map(decode));
+        deliveries.sort_by_key(Vec::len);
+
+        assert!(deliveries[0].is_empty() && deliveries[1].iter().all(|event| event.prev_kv.is_none()));
+        assert!(deliveries[1].iter().map(|event| &event.kv.as_ref().unwrap().key).eq(&keys[2000..]));
+        assert!(
+            deliveries[2].iter().map(|event| &event.prev_kv.as_ref().unwrap().value).eq(&keys[1000..4000])
+        );
+    }
+}

@@ -1,0 +1,126 @@
+//! The memory of watches: shared events, large revisions in chunks, and the limit on watchers. All times are simulated.
+
+use crate::{
+    links::Links,
+    memory::{FAST, WRITER, fill, list, start},
+};
+use call::{CallId, Purpose};
+use proto::{
+    etcdserverpb::{self as pb, watch_request::RequestUnion},
+    method::Rpc,
+};
+
+/// The keys of a large deletion. With their values, they need two fragments.
+const KEYS: usize = 2600;
+
+fn create(start_revision: i64, fragment: bool) -> pb::WatchRequest {
+    let pb::RangeRequest { key, range_end, .. } = list("k");
+    let create = pb::WatchCreateRequest {
+        key,
+        range_end,
+        start_revision,
+        fragment,
+        prev_kv: true,
+        ..Default::default()
+    };
+    pb::WatchRequest { request_union: Some(RequestUnion::CreateRequest(create)) }
+}
+
+fn watch(links: &mut Links, speed: usize, request: &pb::WatchRequest) -> CallId {
+    let connection = links.connect(speed);
+    links.call(connection, Rpc::Watch, request)
+}
+
+/// Returns the revision of the deletion.
+fn delete_all(links: &mut Links) -> i64 {
+    let pb::RangeRequest { key, range_end, .. } = list("k");
+    let call =
+        links.call(WRITER, Rpc::DeleteRange, &pb::DeleteRangeRequest { key, range_end, prev_kv: false });
+    links.finish::<pb::DeleteRangeResponse>(call, 100).unwrap()[0].header.unwrap().revision
+}
+
+/// Returns the responses after the first, and checks that they begin with the whole deletion.
+fn after_deletion(links: &Links, watch: CallId) -> Vec<pb::WatchResponse> {
+    let responses = links.messages::<pb::WatchResponse>(watch).split_off(1);
+    let mut events = responses.iter().flat_map(|response| &response.events);
+    for n in 0..KEYS {
+        let previous = events.next().unwrap().prev_kv.as_ref().unwrap();
+        assert_eq!((&previous.key[..], previous.value.len()), (format!("k/{n:06}").as_bytes(), 1000));
+    }
+    responses
+}
+
+#[test]
+fn an_event_is_charged_once_for_live_and_resumed_watchers() {
+    let mut links = start(16 << 20);
+    let mut watches = vec![watch(&mut links, 0, &create(0, false)), watch(&mut links, 0, &create(0, false))];
+    fill(&mut links, "k", 1, 500_000);
+    for start_revision in [1, 2, 1] {
+        watches.push(watch(&mut links, 0, &create(start_revision, false)));
+        links.run(50);
+    }
+    assert!(watches.iter().all(|watch| links.outputs[watch].messages.len() == 2));
+    assert!((500_000..510_000).contains(&links.peak), "{}", links.peak);
+
+    watches.iter().for_each(|watch| links.set_speed(watch.connection, FAST));
+    links.run(50);
+    assert_eq!(links.budget.used_for(Purpose::Events), 0);
+}
+
+#[test]
+fn a_large_revision_is_one_message_unless_its_client_wants_fragments() {
+    let mut links = start(16 << 20);
+    fill(&mut links, "k", KEYS, 1000);
+    let [whole, fragmented] = [false, true].map(|fragment| watch(&mut links, 0, &create(0, fragment)));
+    let revision = delete_all(&mut links);
+    let resumed = watch(&mut links, 0, &create(revision, false));
+    links.run(200);
+    assert!(links.peak < 1 << 20, "{}", links.peak);
+
+    // Neither a refusal nor a later event may overtake the deletion.
+    links.send(whole, &create(-1, false));
+    fill(&mut links, "k", 1, 1);
+    [whole, fragmented, resumed].into_iter().for_each(|watch| links.set_speed(watch.connection, FAST));
+    links.run(500);
+
+    let counts =
+        |watch| Vec::from_iter(after_deletion(&links, watch).iter().map(|response| response.events.len()));
+    assert_eq!((counts(whole), counts(resumed)), (vec![KEYS, 0, 1], vec![KEYS, 1]));
+    let flags = Vec::from_iter(after_deletion(&links, fragmented).iter().map(|response| response.fragment));
+    assert_eq!(flags, [true, false, false]);
+}
+
+#[test]
+fn a_stream_outlasts_a_compaction_of_its_events_for_a_bounded_time() {
+    let mut links = start(16 << 20);
+    fill(&mut links, "k", KEYS, 1000);
+    let [paused, stopped] = [0; 2].map(|speed| watch(&mut links, speed, &create(0, false)));
+    let revision = delete_all(&mut links);
+    fill(&mut links, "other", 1, 1);
+    links.run(310_000);
+    assert_eq!(links.outputs[&stopped].end, None, "it needs no old view");
+
+    let compaction =
+        links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision: revision + 1, physical: true });
+    links.finish::<()>(compaction, 5000).unwrap();
+    links.run(200);
+    links.set_speed(paused.connection, FAST);
+    links.run(500);
+    assert_eq!(after_deletion(&links, paused).len(), 1);
+
+    assert!(links.finish::<()>(stopped, 300_000).unwrap_err().contains("not read in time"));
+}
+
+#[test]
+fn watchers_are_refused_only_beyond_the_unused_budget() {
+    let mut links = start(256 << 10);
+    let stream = watch(&mut links, FAST, &create(0, false));
+    (0..1100).for_each(|_| links.send(stream, &create(0, false)));
+    links.run(10);
+
+    let responses = links.messages::<pb::WatchResponse>(stream);
+    let refused =
+        responses.iter().filter(|response| response.cancel_reason == "etcdserver: too many requests").count();
+    assert!((1..100).contains(&refused), "{refused}");
+    assert_eq!(links.server.api().refused_watchers(), refused as u64);
+}

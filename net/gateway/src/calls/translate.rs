@@ -1,0 +1,143 @@
+//! Translates the API's responses to JSON. Streams take turns, and each gets only a little more than its client has read.
+
+use super::Gateway;
+use crate::{
+    json::{Escape, Printer},
+    response,
+};
+use call::{Batch, CallId, Event, ResponsePart, SENT_REPORT_BYTES, SharedBytes};
+
+/// Limit on a stream's unsent JSON in bytes. It covers the round trip through the main loop and a connection worker.
+const UNSENT_BYTES_MAX: usize = 256 << 10;
+
+/// That limit while memory is short. Below [`SENT_REPORT_BYTES`], no report would end a stream's pause.
+const UNSENT_BYTES_MIN: usize = 2 * SENT_REPORT_BYTES;
+
+/// The bytes of JSON after which the gateway hands over its output and looks for new input.
+const SLICE_BYTES: usize = 512 << 10;
+
+impl Gateway {
+    /// Takes the API's responses to the gateway's calls.
+    pub fn deliver(&mut self, batch: &mut Batch) {
+        batch.drain(|id, part, message| self.translate(id, part, message));
+    }
+
+    /// True if [`Gateway::take`] would print more without new input.
+    pub fn has_work(&self) -> bool {
+        !self.printable.is_empty()
+    }
+
+    /// Handles the report that `bytes` of JSON were sent to the client. The API counts protobuf bytes, so it is told
+    /// the proportional number of those.
+    pub(super) fn on_sent(&mut self, client: CallId, bytes: usize) {
+        let Some(&id) = self.clients.get(&client) else { return };
+        let Some(call) = self.calls.get_mut(&id) else { return };
+
+        let (text, messages) = call.sent;
+        let bytes = bytes.min(text);
+        let sent_bytes = if bytes == text { messages } else { messages * bytes / text };
+        call.sent = (text - bytes, messages - sent_bytes);
+        self.turn.events.push(Event::Sent { id, bytes: sent_bytes });
+
+        if !call.lines.is_empty() {
+            self.schedule(id);
+        }
+    }
+
+    fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
+        let Some(call) = self.calls.get_mut(&id) else { return };
+        let Some((method, _)) = call.announced else { return };
+        let mut begin_line = |remaining| {
+            self.counts.sent(method, message.len() + remaining);
+            call.lines.begin_message(SharedBytes::new(message.to_vec(), &self.limits.budget), remaining);
+        };
+
+        match part {
+            ResponsePart::Reply { .. } => {
+                self.counts.sent(method, message.len());
+                let response = response::reply(&call.route.response, message);
+                return self.end(id, 0, ResponsePart::Http(Box::new(response)));
+            }
+            ResponsePart::Chunk { remaining, .. } => return self.translate_chunk(id, message, remaining),
+            ResponsePart::Message { .. } => begin_line(0),
+            ResponsePart::Head { remaining, .. } => begin_line(remaining),
+            ResponsePart::Shared(bytes) => call.lines.continue_message(bytes),
+            ResponsePart::Finish => call.outcome = Some(Ok(())),
+            ResponsePart::Fail(status) => call.outcome = Some(Err(*status)),
+            ResponsePart::Http(_)
+            | ResponsePart::HttpOpen(_)
+            | ResponsePart::HttpPart(_)
+            | ResponsePart::HttpFinish
+            | ResponsePart::HttpUpgrade(_) => unreachable!("the API sends no HTTP responses to calls"),
+        }
+
+        if call.lines.is_empty() { self.end_if_due(id) } else { self.schedule(id) }
+    }
+
+    fn translate_chunk(&mut self, id: CallId, message: &[u8], remaining: usize) {
+        let Some(call) = self.calls.get_mut(&id) else { return };
+        let length = message.len() + remaining;
+        if let (None, Some((method, _))) = (&call.printer, call.announced) {
+            self.counts.sent(method, length);
+        }
+
+        let mut text = Vec::with_capacity(message.len() / 2 * 3);
+        let begin = || Printer::new(&call.route.response, length, Escape::Needed, &mut text);
+        let mut printer = call.printer.take().unwrap_or_else(begin);
+        printer.push(message, &mut text);
+        call.printer = Some(printer);
+
+        call.sent = (call.sent.0 + text.len(), call.sent.1 + message.len());
+        if !text.is_empty() {
+            self.send(id, text);
+        }
+        if remaining == 0 {
+            self.end(id, 0, ResponsePart::HttpFinish);
+        }
+    }
+
+    fn schedule(&mut self, id: CallId) {
+        if let Some(call) = self.calls.get_mut(&id)
+            && !std::mem::replace(&mut call.is_printable, true)
+        {
+            self.printable.push_back(id);
+        }
+    }
+
+    pub(super) fn print_slice(&mut self) {
+        let unsent_max = if self.limits.budget.is_short() { UNSENT_BYTES_MIN } else { UNSENT_BYTES_MAX };
+        let mut printed = 0;
+        while printed < SLICE_BYTES
+            && let Some(id) = self.printable.pop_front()
+        {
+            while let Some(call) = self.calls.get_mut(&id) {
+                call.is_printable = false;
+                if call.lines.is_empty() || call.sent.0 >= unsent_max {
+                    break;
+                }
+
+                let bytes_max = (unsent_max - call.sent.0).max(SENT_REPORT_BYTES);
+                let (text, consumed) = call.lines.print(&call.route.response, bytes_max);
+                call.sent = (call.sent.0 + text.len(), call.sent.1 + consumed);
+                printed += text.len();
+                self.send(id, text);
+            }
+            self.end_if_due(id);
+        }
+    }
+
+    /// Ends a response that the API has ended, once all its lines are printed.
+    fn end_if_due(&mut self, id: CallId) {
+        let Some(call) = self.calls.get_mut(&id).filter(|call| call.lines.is_empty()) else { return };
+        match call.outcome.take() {
+            None => {}
+            Some(Err(status)) => self.fail(id, &status),
+            Some(Ok(())) => {
+                if !call.opened {
+                    self.send(id, Vec::new());
+                }
+                self.end(id, 0, ResponsePart::HttpFinish);
+            }
+        }
+    }
+}
