@@ -48,6 +48,7 @@ const CHECKS: &[Check] = &[
     space::compaction,
     memory::waits,
     memory::evictions,
+    memory::refused_watchers,
     speed::syncs,
     speed::round_trips,
     speed::lag,

@@ -1,4 +1,4 @@
-//! Checks whether clients wait for memory, or were disconnected for it. Go etcd has no such metrics.
+//! Checks whether clients wait for memory, or were disconnected or refused for it. Go etcd has no such metrics.
 
 use super::span;
 use crate::{
@@ -9,6 +9,7 @@ use crate::{
 
 const WAITING: &str = "quorate_client_memory_waiting_seconds";
 const EVICTIONS: &str = "quorate_client_memory_evictions_total";
+const REFUSED_WATCHERS: &str = "quorate_client_memory_refused_watchers_total";
 /// A shorter wait is the queue of a burst. This one is as long as the default timeout of `etcdctl`.
 const WAITING_SECONDS_MIN: f64 = 5.0;
 
@@ -39,11 +40,28 @@ pub fn evictions(survey: &Survey, _: &Shell, report: &mut Report) {
     for (member, answer) in survey.answering() {
         let Some(count) = answer.last.metric(EVICTIONS).filter(|count| *count > 0.0) else { continue };
         let message = format!(
-            "{} has closed connections because of their unread responses ({count} since its start); its log has their addresses",
+            "{} has closed connections or streams because of their unread responses ({count} since its start); its log has their addresses",
             member.label()
         );
         let goes_on = answer.growth(EVICTIONS, |_| true) > Some(0.0);
         let finding = Finding::new("memory-evictions", Severity::Warning, message);
         report.add_if(goes_on, finding.about([member]).figure(count, "connections").fix([advice()]));
+    }
+}
+
+pub fn refused_watchers(survey: &Survey, _: &Shell, report: &mut Report) {
+    for (member, answer) in survey.answering() {
+        let Some(count) = answer.last.metric(REFUSED_WATCHERS).filter(|count| *count > 0.0) else { continue };
+        let message = format!(
+            "{} has refused watchers for lack of memory ({count} since its start); their limit follows from --quorate-client-memory-bytes",
+            member.label()
+        );
+        let advice = Step::note(
+            "Look for a client that leaks watchers with `quorate top`. If they are needed, give the member more memory or raise that flag (docs/tuning.md#memory).",
+        );
+
+        let goes_on = answer.growth(REFUSED_WATCHERS, |_| true) > Some(0.0);
+        let finding = Finding::new("watchers-refused", Severity::Warning, message);
+        report.add_if(goes_on, finding.about([member]).figure(count, "watchers").fix([advice]));
     }
 }

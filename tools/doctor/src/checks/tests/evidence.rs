@@ -150,3 +150,12 @@ fn waits_for_memory_are_a_finding_once_they_reach_other_clients_than_the_slow() 
     set_metrics(&mut survey, &[1], "quorate_client_memory_evictions_total 3");
     has(&expect(&survey, &[]), "note memory-evictions: m1 has closed connections");
 }
+
+#[test]
+fn refused_watchers_name_the_flag() {
+    let mut survey = cluster(1);
+    set_metrics(&mut survey, &[1], "quorate_client_memory_refused_watchers_total 3");
+    let report = expect(&survey, &[]);
+    has(&report, "note watchers-refused: m1 has refused watchers");
+    has(&report, "--quorate-client-memory-bytes");
+}
