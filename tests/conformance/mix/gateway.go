@@ -88,14 +88,14 @@ func (g gateway) list(ctx context.Context, s span) error {
 }
 
 // watch is a watchSource.
-func (g gateway) watch(w *watcher) error {
+func (g gateway) watch(ctx context.Context, w *watcher) error {
 	request := object{"create_request": object{
 		"key":            []byte(w.prefix),
 		"range_end":      []byte(clientv3.GetPrefixRangeEnd(w.prefix)),
 		"start_revision": w.startRevision,
 		"prev_kv":        w.wantsPrevKv,
 	}}
-	return g.post(context.Background(), "/v3/watch", request, func(decoder *json.Decoder) error {
+	return g.post(ctx, "/v3/watch", request, func(decoder *json.Decoder) error {
 		for {
 			var line struct {
 				Result jsonResponse

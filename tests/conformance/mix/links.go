@@ -20,7 +20,7 @@ const fast = 0
 // Lifts every throttle.
 var linksAreFast atomic.Bool
 
-// A link dials the single connection of one client. Every client reads, so a second dial is a failure.
+// A link dials the single connection of one client. That client reads, so a second dial is a failure.
 type link struct {
 	rate      int
 	hasDialed atomic.Bool
@@ -65,11 +65,15 @@ func (c slowConnection) Read(buffer []byte) (int, error) {
 	return n, err
 }
 
-func connect(m member, rate int) *clientv3.Client {
+func connect(m member, rate int, options ...grpc.DialOption) *clientv3.Client {
+	return newClient(m, (&link{rate: rate}).dial, options...)
+}
+
+func newClient(m member, dial func(context.Context, string) (net.Conn, error), options ...grpc.DialOption) *clientv3.Client {
 	return must(clientv3.New(clientv3.Config{
 		Endpoints:   []string{m.url},
 		Logger:      zap.NewNop(),
-		DialOptions: []grpc.DialOption{grpc.WithContextDialer((&link{rate: rate}).dial)},
+		DialOptions: append([]grpc.DialOption{grpc.WithContextDialer(dial)}, options...),
 	}))
 }
 

@@ -1,15 +1,17 @@
-// Command mix runs a seeded mix of ordinary clients, and checks their results and the members' anonymous memory.
+// Command mix runs a seeded mix of clients beside a bystander, and measures their calls and the members' memory.
 //
-// It runs under `kit up --members 3`, and prints one row of run.sh's table. The exit code is 1 if a call fails or a
-// member exceeds the memory.
+// It runs under `kit up --members 3`, prints its figures, and saves them as a report. `mix judge OURS [GO]` then gives
+// the verdict on such reports.
+//
+// A run has two stages, each with its own verdict. The neighbours often push Go etcd beyond the memory, and that must
+// not excuse Quorate from serving the ordinary clients within it.
 package main
 
 import (
+	"context"
 	"flag"
-	"fmt"
 	"log"
 	"os"
-	"slices"
 )
 
 func must[T any](value T, err error) T {
@@ -21,35 +23,46 @@ func must[T any](value T, err error) T {
 
 func main() {
 	seed := flag.Uint64("seed", 0, "selects the data and the clients")
-	mib := flag.Int("mib", 128, "the memory of each member, in MiB")
+	mib := flag.Int("mib", 128, "the memory of each member, in MiB, or 0 for no limit")
+	names := flag.String("neighbours", "", "the kinds of neighbours, separated by spaces; by default the seed selects them")
+	path := flag.String("report", os.DevNull, "the file for the report")
 	flag.Parse()
+	if flag.Arg(0) == "judge" {
+		os.Exit(judge(flag.Arg(1), flag.Arg(2)))
+	}
 
-	members := findMembers()
-	peaks := samplePeaks(members)
-	p := newPlan(*seed, *mib, members)
+	p := newPlan(*seed, *mib, findMembers())
 	d := drawData(p)
-	if d.load(p.shared[leader]) {
-		// The follower catches up with full caches.
-		listAll("list before the pause", members[paused], d.collections()...)
-		drawWrites(p, d)
-		drawLists(p, d)
-		drawSnapshot(p)
-		drawPause(p, d)
-		watchers := drawWatchers(p, d)
-		p.run()
-		// A slow client notices a closed connection only after it has read its socket's backlog.
-		linksAreFast.Store(true)
-		checkWatchers(watchers, d)
-	}
+	kinds := selectNeighbours(p.fork(0), *names)
 
-	used := peaks()
-	summary, hasFailures := results.summary()
-	fmt.Printf("%6d %8d %6d %s\n", used[leader], used[follower], used[paused], summary)
-	isOver := slices.Max(used) >= *mib
-	if isOver {
-		fmt.Printf("    a member exceeded %d MiB\n", *mib)
+	report{
+		measure("ordinary", p, func() { runOrdinary(p, d) }),
+		measure("neighbours", p, func() { runNeighbours(p, d, kinds) }),
+	}.save(*path)
+}
+
+// runOrdinary loads the data, and runs clients that all read their responses.
+func runOrdinary(p *plan, d *data) {
+	if !d.load(p.shared[leader]) {
+		return
 	}
-	if hasFailures || isOver {
-		os.Exit(1)
-	}
+	// The follower catches up with full caches.
+	listAll("list before the pause", p.members[paused], d.collections()...)
+
+	watching, endWatches := context.WithCancel(context.Background())
+	defer endWatches()
+	drawWrites(p, d)
+	drawLists(p, d)
+	drawSnapshot(p)
+	drawPause(p, d)
+	watchers := drawWatchers(watching, p, d)
+
+	b := startBystander(p.members)
+	p.run()
+	b.stop()
+
+	// A slow client notices a closed connection only after it has read its socket's backlog.
+	linksAreFast.Store(true)
+	checkWatchers(watchers, d)
+	linksAreFast.Store(false)
 }

@@ -19,6 +19,8 @@ const (
 	paused
 )
 
+var roleNames = []string{leader: "leader", follower: "follower"}
+
 const sampleInterval = 20 * time.Millisecond
 
 type member struct {

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"math"
 	"math/rand/v2"
 	"sync"
@@ -12,11 +13,17 @@ import (
 // All actions begin within this time.
 const duration = 15 * time.Second
 
+// Members without a limit get the load for this memory, in MiB. More data would only lengthen the run.
+const unlimitedLoadMiB = 512
+
 // A plan is a timetable of actions. Every random number is drawn before the first action, and no action waits for
 // another, so a seed gives each server the same work.
 type plan struct {
 	*rand.Rand
-	// The memory of a member, in bytes.
+	seed uint64
+	// The memory of a member, or 0 for no limit.
+	limitMiB int
+	// The memory that the load suits, in bytes.
 	memory  int
 	members []member
 	// One connection to the leader and one to the follower, which many clients use at once.
@@ -31,11 +38,21 @@ type action struct {
 
 func newPlan(seed uint64, mib int, members []member) *plan {
 	return &plan{
-		Rand:    rand.New(rand.NewPCG(seed, uint64(mib))),
-		memory:  mib << 20,
-		members: members,
-		shared:  []*clientv3.Client{connect(members[leader], fast), connect(members[follower], fast)},
+		Rand:     rand.New(rand.NewPCG(seed, uint64(mib))),
+		seed:     seed,
+		limitMiB: mib,
+		memory:   cmp.Or(mib, unlimitedLoadMiB) << 20,
+		members:  members,
+		shared:   []*clientv3.Client{connect(members[leader], fast), connect(members[follower], fast)},
 	}
+}
+
+// fork returns an empty plan whose random numbers depend on no other draw.
+func (p *plan) fork(number int) *plan {
+	forked := *p
+	forked.Rand = rand.New(rand.NewPCG(p.seed, uint64(1+number)<<32|uint64(p.limitMiB)))
+	forked.actions = nil
+	return &forked
 }
 
 func (p *plan) between(low, high int) int { return low + p.IntN(high-low+1) }

@@ -1,74 +1,107 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 )
 
-const (
-	// Limits each call. It is long, because the subject is memory and the machine may be busy.
-	deadline = 30 * time.Second
-	// Limits the errors that are printed below a row.
-	errorsMax = 8
+var (
+	// This deadline is long, because the subject of these calls is memory and the machine may be busy.
+	results = tally{deadline: deadline}
+	// This deadline is far beyond the verdict's bound, and keeps a run with an endless wait short.
+	bystanderResults = tally{deadline: 10 * time.Second}
 )
 
-var results = tally{failures: map[string]int{}}
+// Limits each call, except the bystander's.
+const deadline = 30 * time.Second
 
+// A tally records the calls of one stage.
 type tally struct {
+	deadline time.Duration
+
 	sync.Mutex
-	calls, failed int
-	// The number of failures and the first failure of each kind of call.
-	failures    map[string]int
-	first       []failure
-	slowest     time.Duration
-	slowestKind string
+	kinds map[string]*kindTally
 }
 
-type failure struct {
-	kind string
-	err  error
+type kindTally struct {
+	totals
+	name                      string
+	slowestBegan, firstFailed time.Time
+	firstError                error
 }
+
+type totals struct {
+	Calls, Failed int
+	Slowest       time.Duration
+}
+
+func call(kind string, run func(context.Context) error) bool { return results.call(kind, run) }
 
 // call runs and records one call, and reports whether it succeeded.
-func call(kind string, run func(context.Context) error) bool {
-	ctx, cancel := context.WithTimeout(context.Background(), deadline)
+func (t *tally) call(kind string, run func(context.Context) error) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), t.deadline)
 	defer cancel()
 	start := time.Now()
 	err := run(ctx)
-	results.count(kind, time.Since(start))
+	t.count(kind, start, time.Since(start))
 	if err != nil {
-		results.fail(kind, err)
+		t.fail(kind, err)
 	}
 	return err == nil
 }
 
-func (t *tally) count(kind string, took time.Duration) {
-	t.Lock()
-	defer t.Unlock()
-	t.calls++
-	if took > t.slowest {
-		t.slowest, t.slowestKind = took, kind
-	}
+func (t *tally) count(kind string, start time.Time, took time.Duration) {
+	t.update(kind, func(k *kindTally) {
+		k.Calls++
+		if took >= k.Slowest {
+			k.Slowest, k.slowestBegan = took, start
+		}
+	})
 }
 
 func (t *tally) fail(kind string, err error) {
-	t.Lock()
-	defer t.Unlock()
-	t.failed++
-	t.failures[kind]++
-	if t.failures[kind] == 1 && len(t.first) < errorsMax {
-		t.first = append(t.first, failure{kind, err})
-	}
+	t.update(kind, func(k *kindTally) {
+		k.Failed++
+		if k.Failed == 1 {
+			k.firstError, k.firstFailed = err, time.Now()
+		}
+	})
 }
 
-func (t *tally) summary() (text string, hasFailures bool) {
+func (t *tally) update(kind string, change func(*kindTally)) {
 	t.Lock()
 	defer t.Unlock()
-	text = fmt.Sprintf("%6d %6d %5.1f s %s", t.calls, t.failed, t.slowest.Seconds(), t.slowestKind)
-	for _, f := range t.first {
-		text += fmt.Sprintf("\n    %d × %s: %.200v", t.failures[f.kind], f.kind, f.err)
+	if t.kinds == nil {
+		t.kinds = map[string]*kindTally{}
 	}
-	return text, t.failed > 0
+	if t.kinds[kind] == nil {
+		t.kinds[kind] = &kindTally{name: kind}
+	}
+	change(t.kinds[kind])
 }
+
+// drain empties the tally. Its text has a line for each kind of call, with the slowest first.
+func (t *tally) drain() (sum totals, text string) {
+	t.Lock()
+	defer t.Unlock()
+	slowestFirst := func(a, b *kindTally) int { return cmp.Compare(b.Slowest, a.Slowest) }
+	for _, k := range slices.SortedFunc(maps.Values(t.kinds), slowestFirst) {
+		sum = totals{sum.Calls + k.Calls, sum.Failed + k.Failed, max(sum.Slowest, k.Slowest)}
+		if k.Calls > 0 {
+			text += fmt.Sprintf("    %s %5.2f s, the slowest of %4d × %s\n", clock(k.slowestBegan), k.Slowest.Seconds(), k.Calls, k.name)
+		}
+		if k.Failed > 0 {
+			text += fmt.Sprintf("    %s the first of %d failures of %s: %.200v\n", clock(k.firstFailed), k.Failed, k.name, k.firstError)
+		}
+	}
+	t.kinds = nil
+	return sum, text
+}
+
+// clock gives the time of day, for a comparison with the members' logs.
+func clock(moment time.Time) string { return moment.Format("15:04:05.00") }

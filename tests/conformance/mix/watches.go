@@ -8,15 +8,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// A watchSource passes events to a watcher until the watch fails.
-type watchSource func(*watcher) error
+// A watchSource passes events to a watcher until the watch fails or is canceled.
+type watchSource func(context.Context, *watcher) error
 
-func drawWatchers(p *plan, d *data) []*watcher {
+func drawWatchers(ctx context.Context, p *plan, d *data) []*watcher {
 	var watchers []*watcher
 	add := func(kind string, source watchSource, c collection, prefix string, start time.Duration) *watcher {
 		w := &watcher{kind: kind, prefix: prefix, value: c.value(), wantsPrevKv: p.oneIn(2)}
 		watchers = append(watchers, w)
-		p.at(start, func() { go func() { w.fail(source(w)) }() })
+		p.at(start, func() { go func() { w.fail(source(ctx, w)) }() })
 		return w
 	}
 	early := func() time.Duration { return p.moment() / 8 }
@@ -49,12 +49,12 @@ func drawWatchers(p *plan, d *data) []*watcher {
 
 // overGRPC puts all its watchers on one stream.
 func overGRPC(client *clientv3.Client) watchSource {
-	return func(w *watcher) error {
+	return func(ctx context.Context, w *watcher) error {
 		options := []clientv3.OpOption{clientv3.WithPrefix(), clientv3.WithCreatedNotify(), clientv3.WithRev(w.startRevision)}
 		if w.wantsPrevKv {
 			options = append(options, clientv3.WithPrevKV())
 		}
-		for response := range client.Watch(context.Background(), w.prefix, options...) {
+		for response := range client.Watch(ctx, w.prefix, options...) {
 			if err := response.Err(); err != nil {
 				return err
 			}
