@@ -11,7 +11,6 @@
 use crate::{
     Mailbox, Stream,
     listener::remote_text,
-    lower_thread_priority,
     session::{self, HandshakeError, Progress, Session, log_alert_error},
 };
 use mio::{Events, Poll, Token, Waker};
@@ -175,12 +174,11 @@ struct Inbox {
 }
 
 impl Handshakes {
-    /// Starts threads named `<name>-0`, `<name>-1` and so on. `in_flight_max` applies to each thread. Unless `urgent`
-    /// is set, the threads run at a lower priority.
+    /// Starts threads named `<name>-0`, `<name>-1` and so on. `in_flight_max` applies to each thread.
     ///
     /// # Errors
     /// A poll instance or a thread cannot be created.
-    pub fn start(name: &str, threads: usize, in_flight_max: usize, urgent: bool) -> io::Result<Handshakes> {
+    pub fn start(name: &str, threads: usize, in_flight_max: usize, _: bool) -> io::Result<Handshakes> {
         let start = |number| {
             let poll = Poll::new()?;
             let inbox = Arc::new(Mailbox::new(Arc::new(Waker::new(poll.registry(), WAKER)?)));
@@ -196,13 +194,8 @@ impl Handshakes {
                 last_token: 0,
                 lookups: Arc::default(),
             };
-            let run = move || {
-                if !urgent {
-                    lower_thread_priority();
-                }
-                worker.run();
-            };
-            let thread = thread::Builder::new().name(format!("{name}-{number}")).spawn(run)?;
+            let thread =
+                thread::Builder::new().name(format!("{name}-{number}")).spawn(move || worker.run())?;
             Ok(Thread { inbox, handle: Some(thread) })
         };
         let named = |error: io::Error| io::Error::new(error.kind(), format!("start thread {name}: {error}"));

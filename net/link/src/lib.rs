@@ -9,7 +9,6 @@ mod handshakes;
 pub mod http1;
 mod listener;
 mod mailbox;
-mod priority;
 mod session;
 mod stream;
 
@@ -17,5 +16,4 @@ pub use blocking::Blocking;
 pub use handshakes::{Failure, Handshake, HandshakeCallback, Handshakes, Side};
 pub use listener::{Address, Listener, bind_port, remote_text};
 pub use mailbox::Mailbox;
-pub use priority::lower_thread_priority;
 pub use stream::Stream;

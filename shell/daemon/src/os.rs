@@ -4,5 +4,6 @@ pub mod clock;
 pub mod descriptors;
 pub mod init;
 pub mod memory;
+pub mod priority;
 pub mod restart;
 pub mod signals;

@@ -21,6 +21,7 @@ mod tools;
 use kit::{Invocation, wait};
 use site::Site;
 use std::{
+    fs,
     os::unix::{fs::symlink, process::CommandExt},
     path::Path,
 };
@@ -84,4 +85,29 @@ fn a_member_that_waits_for_its_first_quorum_is_explained() {
     let mut site = Site::stopped(2);
     site.start(1, "");
     expect_hint(&site, "no answer; ");
+}
+
+/// A lowered thread also yields to other programs, which logins and handshakes must not.
+#[test]
+fn only_bulk_work_runs_at_a_lower_priority() {
+    let site = Site::stopped(1);
+    let mut member = site.describe(1, "--auto-tls");
+    member.client_urls.push("unixs://localhost:31".to_owned());
+    member.start().expect("it runs");
+    site.until("user add alice:password @1", 0, "created");
+
+    let process = Path::new("/proc").join(member.pid().unwrap().to_string());
+    let name_and_niceness = |task: &Path| {
+        let stat = fs::read_to_string(task.join("stat")).ok()?;
+        let fields: Vec<_> = stat.split(' ').collect();
+        Some((fields[1].to_owned(), fields[18].to_owned()))
+    };
+    let (_, usual) = name_and_niceness(&process).unwrap();
+    let tasks = fs::read_dir(process.join("task")).unwrap();
+    let threads: Vec<_> = tasks.filter_map(|task| name_and_niceness(&task.ok()?.path())).collect();
+
+    assert!(threads.iter().any(|(name, _)| name == "(tls-0)"), "{threads:?}");
+    for (name, niceness) in threads {
+        assert!(niceness == usual || name.starts_with("(reader-") || name == "(scrape)", "{name}");
+    }
 }

@@ -3,7 +3,10 @@
 //! Connections take turns, and a job reads a few megabytes, so one client cannot occupy the readers. Background work has
 //! its own thread. That thread times the rests of a hash, as the committer times the rests of a defragmentation.
 
-use crate::workers::stages::{Done, ResultSender};
+use crate::{
+    os::priority,
+    workers::stages::{Done, ResultSender},
+};
 use call::fair_queue::FairQueue;
 use member::reader::{self, ReadJob, Waiter};
 use std::{
@@ -45,7 +48,7 @@ impl Readers {
             let jobs = Turns::jobs(turns.clone());
             start_thread(&format!("reader-{n}"), to_main, move |to_main| {
                 // Lower the priority, so that large reads do not delay small reads and writes.
-                link::lower_thread_priority();
+                priority::lower_thread_priority();
                 run_whole(jobs, to_main);
             })?;
         }
@@ -114,7 +117,7 @@ struct Paused {
 
 /// Lets the jobs take turns. There are only a few: one of each policy, and those of single clients.
 fn run_in_slices(queue: &mpsc::Receiver<ReadJob>, to_main: &ResultSender) {
-    link::lower_thread_priority();
+    priority::lower_thread_priority();
     let mut jobs: Vec<Paused> = Vec::new();
     loop {
         jobs.sort_by_key(|paused| paused.due);

@@ -3,7 +3,7 @@
 //! The thread also checks certificate expiry and follows the secret file, both of which read files.
 
 use crate::{
-    os::clock::Clock,
+    os::{clock::Clock, priority},
     reports::certificates::Certificates,
     web::http::{self, Headers},
     workers::stages::{Done, ResultSender},
@@ -43,7 +43,7 @@ impl Scraper {
         thread::Builder::new()
             .name("scrape".into())
             .spawn(move || {
-                link::lower_thread_priority();
+                priority::lower_thread_priority();
                 let interval = certificates.interval();
                 let mut check_certificates = || certificates.check((clock.unix_ms() / 1000) as i64, &metrics);
                 check_certificates();

@@ -99,10 +99,7 @@ impl Secrets {
                 let (secret_settings, to_main) = (secret_settings.clone(), to_main.clone());
                 thread::Builder::new()
                     .name(format!("secret-{n}"))
-                    .spawn(move || {
-                        link::lower_thread_priority();
-                        work(&queue, &cache, &secret_settings, &to_main);
-                    })
+                    .spawn(move || work(&queue, &cache, &secret_settings, &to_main))
                     .map_err(notation::os_context(format!("start thread secret-{n}")))?;
             }
             io::Result::Ok(jobs)

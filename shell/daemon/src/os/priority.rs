@@ -1,5 +1,7 @@
-//! Lowers the priority of threads that work for new or unauthenticated clients, so that they take little CPU time from
-//! established clients.
+//! Lowers the priority of threads that do bulk work, so that they take little CPU time from short calls.
+//!
+//! A lowered thread also yields to the other programs on the host. So logins and TLS handshakes, which must end within a
+//! client's dial timeout, keep the normal priority. The number of their threads limits what a flood of them can take.
 
 use rustix::process::{getpid, getpriority_process, setpriority_process};
 
