@@ -1,7 +1,11 @@
 //! Runs the etcdctl binary without a server, and checks its output and exit codes.
 
-use std::io::Write as _;
+use std::fs::File;
+use std::io::{Read as _, Write as _};
 use std::process::{Command, Stdio};
+
+use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
+use rustix::termios::{LocalModes, tcgetattr};
 
 /// An endpoint without a listener: port 1 is privileged, and no test binds it.
 const DEAD: &str = "--endpoints=127.0.0.1:1";
@@ -180,4 +184,28 @@ fn the_bash_script_can_be_loaded() {
     bash.stdin.take().unwrap().write_all(script.as_bytes()).unwrap();
     let output = bash.wait_with_output().unwrap();
     assert_eq!(String::from_utf8(output.stdout).unwrap(), "complete -F __etcdctl_complete etcdctl\n");
+}
+
+#[test]
+fn a_prompt_hides_the_password_without_other_programs_and_restores_the_terminal() {
+    for (keys, error) in [("one\ntwo\n", "passwords are different"), ("on\x03", "interrupted")] {
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let mut keyboard = File::from(openpt(flags).unwrap());
+        unlockpt(&keyboard).unwrap();
+        let terminal = ioctl_tiocgptpeer(&keyboard, flags).unwrap();
+        let settings = || tcgetattr(&terminal).unwrap();
+        let before = format!("{:?}", settings());
+
+        let mut command = Command::new(env!("CARGO_BIN_EXE_etcdctl"));
+        command.args([DEAD, "user", "add", "alice"]).env_clear().env("PATH", "/nonexistent");
+        command.stdin(terminal.try_clone().unwrap()).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+        child.stdout.as_mut().unwrap().read_exact(&mut [0]).unwrap();
+        assert!(!settings().local_modes.contains(LocalModes::ECHO));
+
+        keyboard.write_all(keys.as_bytes()).unwrap();
+        let errors = String::from_utf8(child.wait_with_output().unwrap().stderr).unwrap();
+        assert!(errors.contains(error), "{errors}");
+        assert_eq!(format!("{:?}", settings()), before);
+    }
 }
