@@ -1,7 +1,10 @@
 //! The Lease service. Grants and revocations go through the log. Only the leader knows each lease's remaining TTL.
 //!
 //! A leader may have been replaced without knowing it. Unless it is the only voter, it confirms its leadership before it
-//! renews a lease or reports a TTL.
+//! answers a renewal or reports a TTL.
+//!
+//! A renewal that has to wait extends its lease twice: on arrival, so that the lease does not expire meanwhile, and with
+//! the response, from which the client counts the TTL.
 //!
 //! `tests/models/reads.pml` checks these rules.
 
@@ -65,10 +68,8 @@ impl Leases {
 
     pub fn on_keep_alive(&mut self, id: CallId, body: Bytes, env: &mut Env<'_>) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        match stream.enqueue(body, env) {
-            Ok(()) => self.advance(id, env, |_, _| {}),
-            Err(status) => self.fail_stream(id, &status, env),
-        }
+        let state = stream.on_request(body, env);
+        self.track(id, state, env);
     }
 
     pub fn on_half_close(&mut self, id: CallId, env: &mut Env<'_>) {
@@ -80,6 +81,11 @@ impl Leases {
     }
 
     pub fn on_forwarded_renewals(&mut self, id: RequestId, renewals: Renewals, env: &mut Env<'_>) {
+        // The follower has checked the permissions.
+        for lease in [renewals.lease].iter().chain(&renewals.further) {
+            env.member.extend_lease(*lease);
+        }
+
         let confirmation = if is_confirmed_by(renewals.follower, env) {
             Confirmation::GIVEN
         } else {
@@ -168,7 +174,13 @@ impl Leases {
     fn advance(&mut self, id: CallId, env: &mut Env<'_>, change: impl FnOnce(&mut Stream, &mut Env<'_>)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         change(stream, env);
-        match stream.serve(env) {
+        let state = stream.serve(env);
+        self.track(id, state, env);
+    }
+
+    /// Schedules the next attempt of a stream that has just been served, or ends the stream.
+    fn track(&mut self, id: CallId, state: Result<StreamState, Status>, env: &mut Env<'_>) {
+        match state {
             Ok(StreamState::Open) => {}
             Ok(StreamState::AwaitsRevocation) => self.expired.push(Waiter::Stream(id)),
             Ok(StreamState::AwaitsConfirmation(confirmation)) => {

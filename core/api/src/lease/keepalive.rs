@@ -96,13 +96,35 @@ impl Stream {
         self.requires_leader
     }
 
-    pub fn enqueue(&mut self, body: Bytes, env: &Env<'_>) -> Result<(), Status> {
+    pub fn on_request(&mut self, body: Bytes, env: &mut Env<'_>) -> Result<StreamState, Status> {
         let request = pb::LeaseKeepAliveRequest::decode(&body[..])
             .map_err(|error| status::undecodable_in_stream(&error))?;
+        let request = KeepAlive { lease: request.id, confirmation: env.member.next_confirmation() };
+        self.enqueue(request, env)?;
+
+        let state = self.serve(env)?;
+        if self.oldest.request.is_some() {
+            self.prepare(request, env);
+        }
+        Ok(state)
+    }
+
+    /// Does the part of a waiting request that must not wait for the requests before it.
+    fn prepare(&self, request: KeepAlive, env: &mut Env<'_>) {
+        // As in Go etcd, this check sees only the applied keys. The response has a check of its own.
+        if env.is_leader() && self.is_permitted(request.lease, env) {
+            env.member.extend_lease(request.lease);
+        }
+    }
+
+    fn is_permitted(&self, lease: i64, env: &mut Env<'_>) -> bool {
+        access::check_leased_keys(&self.credentials, Access::Write, Some(lease), env).is_ok()
+    }
+
+    fn enqueue(&mut self, request: KeepAlive, env: &Env<'_>) -> Result<(), Status> {
         if 1 + self.queue.len() >= QUEUED_MAX {
             return Err(status::too_many_requests());
         }
-        let request = KeepAlive { lease: request.id, confirmation: env.member.next_confirmation() };
         match self.oldest.request {
             None => self.oldest.request = Some(request),
             Some(_) => self.queue.push_back(request),

@@ -93,6 +93,12 @@ impl Member {
         renewal
     }
 
+    /// Keeps `lease` from expiring while its renewal waits. That promises nothing to a client, so it needs neither a
+    /// confirmation nor a cleared checkpoint.
+    pub fn extend_lease(&mut self, lease: i64) {
+        self.expiry.deadlines.extend(lease, self.expiry.clock.now_ms());
+    }
+
     /// The remaining TTL in seconds. `None` if this member is not the leader or the lease is unknown.
     pub fn remaining(&self, lease: i64) -> Option<i64> {
         self.expiry.deadlines.remaining(lease, self.expiry.clock.now_ms())

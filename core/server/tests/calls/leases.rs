@@ -1,7 +1,7 @@
 //! Lease calls to a leader that has to confirm its leadership.
 
 use crate::{
-    cluster::{Cluster, FOLLOWER, LEADER, Process},
+    cluster::{Cluster, FOLLOWER, HEARTBEAT_MS, LEADER, Process},
     hosts::Hosts,
 };
 use call::{CallId, Event, ResponsePart};
@@ -138,4 +138,39 @@ fn a_new_leader_extends_leases_for_longer_if_a_voter_may_be_go() {
         hosts.until(|all| all[1].member().remaining(LEASE).is_some());
         assert_eq!(hosts.all[1].member().remaining(LEASE), Some(100 + extension_s));
     }
+}
+
+fn pass(cluster: &mut Cluster, ms: u64) {
+    for _ in 0..ms / HEARTBEAT_MS {
+        cluster.processes.iter_mut().for_each(|process| process.driver.now_ms += HEARTBEAT_MS);
+        cluster.run();
+    }
+}
+
+fn remaining(cluster: &Cluster, lease: i64) -> i64 {
+    cluster.processes[LEADER].server.member().remaining(lease).unwrap()
+}
+
+#[test]
+fn a_permitted_renewal_extends_its_lease_on_arrival_and_with_its_response() {
+    let (queued, forbidden) = (8, 9);
+    let mut cluster = crate::cluster_with_users();
+    for (id, key) in [(queued, "own"), (forbidden, "secret")] {
+        cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id, ttl: 100 });
+        cluster.write("Put", &pb::PutRequest { key: key.into(), lease: id, ..Default::default() });
+    }
+    let all_remaining = |cluster: &Cluster| [LEASE, queued, forbidden].map(|id| remaining(cluster, id));
+    pass(&mut cluster, 2300);
+
+    cluster.leader_is_cut_off = true;
+    let call = cluster.send(LEADER, "alice", "LeaseKeepAlive", keep_alive());
+    renew_at_once(&mut cluster, LEADER, call, [queued, forbidden].into_iter());
+    assert_eq!(all_remaining(&cluster), [100, 100, 97]);
+
+    pass(&mut cluster, HEARTBEAT_MS);
+    assert_eq!((all_remaining(&cluster), cluster.messages.get(&call)), ([99, 99, 97], None));
+
+    cluster.leader_is_cut_off = false;
+    cluster.response::<()>(call).unwrap();
+    assert_eq!(all_remaining(&cluster), [100, 100, 97]);
 }

@@ -150,6 +150,14 @@ impl Deadlines {
         Renewal::Renewed { ttl }
     }
 
+    /// Gives a lease at least its full TTL from now, unless it has expired: its revocation may be in the log already.
+    pub fn extend(&mut self, id: i64, now_ms: u64) {
+        if let Some(deadline) = self.by_id.get_mut(&id).filter(|deadline| deadline.at_ms > now_ms) {
+            // An early item in `by_time` is harmless, because `expired` moves it.
+            deadline.at_ms = deadline.at_ms.max(now_ms.saturating_add(ms(deadline.ttl)));
+        }
+    }
+
     /// Seconds left, truncated toward zero and negative after expiry. `None` for an unknown lease or on a non-leader.
     pub fn remaining(&self, id: i64, now_ms: u64) -> Option<i64> {
         self.by_id.get(&id).map(|deadline| (deadline.at_ms as i64 - now_ms as i64) / 1000)

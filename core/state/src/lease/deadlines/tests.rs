@@ -134,3 +134,17 @@ fn a_revoked_lease_leaves_no_deadline() {
     assert_eq!(deadlines.next_ms(), None);
     assert!(deadlines.by_id.is_empty() && deadlines.checkpoints.is_empty());
 }
+
+#[test]
+fn an_extension_neither_shortens_nor_revives_a_lease() {
+    let mut deadlines = Deadlines::new(Timing::default());
+    deadlines.promote(&leases(&[(1, 10)]), 0, 2000);
+    deadlines.extend(1, 0);
+    assert_eq!(deadlines.remaining(1, 0), Some(12));
+
+    deadlines.extend(1, 11_000);
+    assert!(deadlines.expired(20_999).is_empty());
+
+    deadlines.extend(1, 21_000);
+    assert_eq!(deadlines.expired(21_000), [1]);
+}
