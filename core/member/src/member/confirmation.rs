@@ -29,6 +29,8 @@ pub(super) struct Confirmations {
     confirmed: u64,
     /// The read token of round `begun`, while that round is in flight.
     token: Option<u64>,
+    /// The time at which round `begun` began.
+    begun_ms: u64,
     /// True if a request waits for a round that has not begun.
     is_wanted: bool,
 }
@@ -40,6 +42,11 @@ impl Confirmations {
 
     pub fn owns(&self, token: u64) -> bool {
         self.token == Some(token)
+    }
+
+    /// The age of the round in flight, or 0 without one.
+    pub fn waited_ms(&self, now_ms: u64) -> u64 {
+        self.token.map_or(0, |_| now_ms.saturating_sub(self.begun_ms))
     }
 
     /// Gives up the round in flight, and returns its token.
@@ -91,6 +98,7 @@ impl Member {
         if rounds.is_due() {
             let token = self.proposer.ids.draw();
             (rounds.begun, rounds.token, rounds.is_wanted) = (rounds.begun + 1, Some(token), false);
+            rounds.begun_ms = self.now_ms;
             self.consensus.read(token);
         }
     }

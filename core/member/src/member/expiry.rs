@@ -71,7 +71,13 @@ impl Expiry {
 impl Member {
     pub(super) fn advance_clocks(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
-        self.expiry.clock.update(now_ms, self.queue.applied_index, self.consensus.status().commit);
+        let unconfirmed_ms = self.expiry.confirmations.waited_ms(now_ms);
+        self.expiry.clock.update(
+            now_ms,
+            self.queue.applied_index,
+            self.consensus.status().commit,
+            unconfirmed_ms,
+        );
     }
 
     /// Gives every lease a deadline, on a new leader.

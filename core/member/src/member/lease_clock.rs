@@ -3,6 +3,9 @@
 //! A renewal needs a turn of the main loop, and may have to wait until the entries that were committed before it are
 //! applied. Each such wait counts as at most one *step*, however long it takes. So a single stall expires no lease that
 //! its client renews, and an endless series of stalls still expires the leases of dead clients.
+//!
+//! A wait for a confirmation of the leadership counts as at most two steps, so that the round trip to distant members does
+//! not slow the clock. Renewals that queue at a follower meanwhile cannot extend their leases.
 
 use std::mem::take;
 
@@ -39,13 +42,15 @@ impl LeaseClock {
         ms.saturating_add(self.skipped_ms)
     }
 
-    pub fn update(&mut self, member_ms: u64, applied_index: u64, commit: u64) {
+    /// `unconfirmed_ms` is the age of the confirmation in flight.
+    pub fn update(&mut self, member_ms: u64, applied_index: u64, commit: u64, unconfirmed_ms: u64) {
         let elapsed_ms = member_ms.saturating_sub(self.updated_ms);
         let counted_ms = elapsed_ms.min(self.left_ms);
         self.updated_ms += elapsed_ms;
         self.skipped_ms += elapsed_ms - counted_ms;
         self.left_ms -= counted_ms;
         if applied_index >= self.awaited_index
+            && unconfirmed_ms <= self.step_ms
             && (take(&mut self.has_applied_long_entry) || member_ms >= self.followers_busy_until_ms)
         {
             (self.awaited_index, self.left_ms) = (commit, self.step_ms);
@@ -67,14 +72,14 @@ mod tests {
     /// Updates the clock every 100 ms for `ms`, and returns how much has counted.
     fn run(clock: &mut LeaseClock, ms: u64, applied_index: u64, commit: u64) -> u64 {
         let before_ms = clock.now_ms();
-        (0..ms / 100).for_each(|_| clock.update(clock.updated_ms + 100, applied_index, commit));
+        (0..ms / 100).for_each(|_| clock.update(clock.updated_ms + 100, applied_index, commit, 0));
         clock.now_ms() - before_ms
     }
 
     #[test]
     fn only_a_wait_for_the_same_entries_stops_the_clock() {
         let mut clock = LeaseClock::new(1000);
-        clock.update(0, 0, 0);
+        clock.update(0, 0, 0, 0);
         assert_eq!(run(&mut clock, 5000, 0, 0), 5000);
         assert_eq!((0..50).map(|index| run(&mut clock, 100, index, index + 1)).sum::<u64>(), 5000);
         assert_eq!(run(&mut clock, 60_000, 49, 50), 200);

@@ -174,3 +174,19 @@ fn a_permitted_renewal_extends_its_lease_on_arrival_and_with_its_response() {
     cluster.response::<()>(call).unwrap();
     assert_eq!(all_remaining(&cluster), [100, 100, 97]);
 }
+
+#[test]
+fn a_long_wait_for_a_confirmation_takes_little_from_a_lease() {
+    let mut cluster = Cluster::start();
+    cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
+    pass(&mut cluster, 500);
+
+    cluster.leader_is_cut_off = true;
+    cluster.send(LEADER, "root", "LeaseKeepAlive", pb::LeaseKeepAliveRequest { id: 8 }.encode_to_vec());
+    pass(&mut cluster, 900);
+    assert_eq!(remaining(&cluster, LEASE), 99);
+
+    cluster.leader_is_cut_off = false;
+    pass(&mut cluster, 2000);
+    assert_eq!(remaining(&cluster, LEASE), 97);
+}
