@@ -3,7 +3,7 @@
 //
 // Stands for:
 //   core/member/src/raft/node/reads.rs       confirm_read is_majority_with accept_read_index number_read
-//   core/member/src/member/confirmation.rs   next_confirmation is_confirmed_by awaits_confirmation
+//   core/member/src/member/confirmation.rs   next_confirmation is_confirmed_by awaits_confirmation awaits_catch_up
 //   core/member/src/raft/node.rs             leads_alone leads_as_removed mistakes_itself_for_sole_voter
 //   core/member/src/restart.rs               implied_commit
 //   core/api/src/lease.rs                    on_forwarded_renewals on_forwarded_time_to_live

@@ -86,8 +86,6 @@ pub enum LeaseStep {
     RenewForPeer(Renewals, Confirmation),
     /// Tell a follower a lease's TTL. The leadership is confirmed already.
     ConfirmedTimeToLive(pb::LeaseTimeToLiveRequest),
-    /// Check the permission to renew, once a read index has brought this follower up to date.
-    CheckRenewal,
     TimeToLive(pb::LeaseTimeToLiveRequest, Credentials),
 }
 

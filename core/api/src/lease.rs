@@ -10,7 +10,7 @@
 
 mod keepalive;
 
-use self::keepalive::{Stream, StreamState};
+use self::keepalive::{Proof, Stream, StreamState};
 use crate::{
     auth::{access, credentials::Credentials},
     call_map::{CallMap, KeyedHash},
@@ -48,9 +48,9 @@ pub struct Leases {
     streams: CallMap<Stream>,
     /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
     expired: Vec<Waiter>,
-    /// Renewals that wait for a confirmation of the leadership, in the order in which they began to wait.
+    /// Renewals that wait for a read round, in the order in which they began to wait.
     /// Each has the time at which its wait began.
-    unconfirmed: VecDeque<(Waiter, Confirmation, u64)>,
+    unconfirmed: VecDeque<(Waiter, Proof, u64)>,
 }
 
 impl Leases {
@@ -115,8 +115,8 @@ impl Leases {
 
     /// Retries the renewals that wait for a confirmation or a revocation.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
-        while let Some(&(_, confirmation, since_ms)) = self.unconfirmed.front() {
-            let awaits = env.member.awaits_confirmation(confirmation);
+        while let Some(&(_, proof, since_ms)) = self.unconfirmed.front() {
+            let awaits = proof.is_pending(env);
             if awaits && env.now_ms < since_ms + env.member.settings().request_timeout_ms {
                 break;
             }
@@ -183,8 +183,8 @@ impl Leases {
         match state {
             Ok(StreamState::Open) => {}
             Ok(StreamState::AwaitsRevocation) => self.expired.push(Waiter::Stream(id)),
-            Ok(StreamState::AwaitsConfirmation(confirmation)) => {
-                self.unconfirmed.push_back((Waiter::Stream(id), confirmation, env.now_ms))
+            Ok(StreamState::AwaitsProof(proof)) => {
+                self.unconfirmed.push_back((Waiter::Stream(id), proof, env.now_ms))
             }
             Ok(StreamState::Finished) => {
                 self.close(id);
@@ -210,7 +210,7 @@ impl Leases {
         if env.member.awaits_confirmation(confirmation) {
             return self.unconfirmed.push_back((
                 Waiter::Peer(id, renewals, confirmation),
-                confirmation,
+                Proof::Leadership(confirmation),
                 env.now_ms,
             ));
         }

@@ -63,17 +63,32 @@ struct Progress {
     /// The response's header and revision. They are read first, so that the revision is never newer than the renewal.
     header: Option<(HeaderFields, i64)>,
     has_waited_for_apply: bool,
-    has_read_index: bool,
-    /// The length of the queue when the read index was requested. That index is too old for later requests.
-    queued_at_read: Option<usize>,
+}
+
+/// The result of a read round that a renewal waits for.
+#[derive(Clone, Copy, Debug)]
+pub enum Proof {
+    Leadership(Confirmation),
+    /// This follower knows the keys that the lease had when the request arrived.
+    CurrentKeys(Confirmation),
+}
+
+impl Proof {
+    /// Starts a round if necessary.
+    pub fn is_pending(self, env: &mut Env<'_>) -> bool {
+        match self {
+            Proof::Leadership(round) => env.member.awaits_confirmation(round),
+            Proof::CurrentKeys(round) => env.member.awaits_catch_up(round),
+        }
+    }
 }
 
 pub enum StreamState {
     Open,
     /// The lease of the oldest request has expired. Call [`Stream::retry`] after the next turn.
     AwaitsRevocation,
-    /// Call [`Stream::retry`] once the oldest request no longer awaits its confirmation.
-    AwaitsConfirmation(Confirmation),
+    /// Call [`Stream::retry`] once the proof is no longer pending.
+    AwaitsProof(Proof),
     /// The client has closed its side, and all its requests are answered.
     Finished,
 }
@@ -115,6 +130,16 @@ impl Stream {
         if env.is_leader() && self.is_permitted(request.lease, env) {
             env.member.extend_lease(request.lease);
         }
+
+        // Start the round now, so that it overlaps the forwarding of earlier requests. A Go leader takes one at a time.
+        self.awaits_current_keys(request.confirmation, env);
+    }
+
+    /// True if this follower's keys may be too old for a check of the permission. Starts a round if necessary.
+    fn awaits_current_keys(&self, confirmation: Confirmation, env: &mut Env<'_>) -> bool {
+        !env.is_leader()
+            && access::is_restricted_user(&self.credentials, env)
+            && env.member.awaits_catch_up(confirmation)
     }
 
     fn is_permitted(&self, lease: i64, env: &mut Env<'_>) -> bool {
@@ -149,7 +174,6 @@ impl Stream {
     /// Records a successful wait, so that the next attempt does not repeat it.
     pub fn end_wait(&mut self, waited_for: WaitFor) {
         self.oldest.has_waited_for_apply |= matches!(waited_for, WaitFor::Applied(_));
-        self.oldest.has_read_index |= waited_for == WaitFor::Read;
         self.retry();
     }
 
@@ -189,11 +213,16 @@ impl Stream {
                 .get_or_insert_with(|| (headers::fields(env.member), env.member.state().revision()));
             self.oldest.is_waiting = true;
             if env.member.awaits_confirmation(confirmation) {
-                return Ok(StreamState::AwaitsConfirmation(confirmation));
+                return Ok(StreamState::AwaitsProof(Proof::Leadership(confirmation)));
             }
-            if self.wait_if_stale(env) {
+            if self.awaits_current_keys(confirmation, env) {
+                return Ok(StreamState::AwaitsProof(Proof::CurrentKeys(confirmation)));
+            }
+            if self.must_apply_first(env) {
+                env.wait_for_apply(self.id, LeaseStep::Renew);
                 break;
             }
+
             access::check_leased_keys(&self.credentials, Access::Write, Some(lease), env)?;
             let next = LeaseStep::Renew;
             match env.member.renew(lease) {
@@ -214,33 +243,21 @@ impl Stream {
 
     /// Forwards the oldest request, and the next ones up to the first that is not known to be permitted.
     fn forward(&mut self, lease: i64, env: &mut Env<'_>) {
-        let count = self.further_max.min(self.oldest.queued_at_read.unwrap_or(usize::MAX));
-        let is_permitted = |lease: &i64| {
-            access::check_leased_keys(&self.credentials, Access::Write, Some(*lease), env).is_ok()
-        };
-        let further =
-            self.queue.iter().take(count).map(|request| request.lease).take_while(is_permitted).collect();
+        let further = self.queue.iter().take(self.further_max).take_while(|request| {
+            !self.awaits_current_keys(request.confirmation, env) && self.is_permitted(request.lease, env)
+        });
+        let further = further.map(|request| request.lease).collect();
+
         // All responses share this header, so it must not be older than any of the requests.
         self.oldest.header = Some((headers::fields(env.member), env.member.state().revision()));
         env.forward(self.id, LeaseStep::Forward(Renewals { lease, follower: None, further }));
     }
 
-    /// Starts a wait, and returns true, if the local state may be too old to decide the oldest request.
-    fn wait_if_stale(&mut self, env: &mut Env<'_>) -> bool {
-        let (is_leader, has_read_index) = (env.is_leader(), self.oldest.has_read_index);
-        let needs_current_keys = |env: &mut Env<'_>| access::is_restricted_user(&self.credentials, env);
-        if is_leader
+    /// True if this leader's state may be too old to decide the oldest request.
+    fn must_apply_first(&self, env: &mut Env<'_>) -> bool {
+        env.is_leader()
             && !self.is_caught_up(env)
-            && (!env.config.renews_before_apply || needs_current_keys(env))
-        {
-            env.wait_for_apply(self.id, LeaseStep::Renew);
-        } else if !is_leader && !has_read_index && needs_current_keys(env) {
-            self.oldest.queued_at_read = Some(self.queue.len());
-            env.wait_for_read_index(self.id, LeaseStep::CheckRenewal, env.server_deadline());
-        } else {
-            return false;
-        }
-        true
+            && (!env.config.renews_before_apply || access::is_restricted_user(&self.credentials, env))
     }
 
     fn is_caught_up(&self, env: &Env<'_>) -> bool {

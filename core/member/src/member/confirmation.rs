@@ -7,6 +7,9 @@
 //! A follower that forwards a request names the term in which it was after the request's arrival. If it and the leader of
 //! that term are a majority, that is the same proof, and saves the round.
 //!
+//! A follower uses the same rounds to learn that it has applied all that was committed when a renewal arrived. It can then
+//! check the permission for the lease's keys.
+//!
 //! `tests/models/reads.pml` checks these rules.
 
 use super::Member;
@@ -21,12 +24,23 @@ impl Confirmation {
     pub const GIVEN: Confirmation = Confirmation(0);
 }
 
+/// A round that has succeeded.
+#[derive(Clone, Copy, Debug, Default)]
+struct Round {
+    number: u64,
+    read_index: u64,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Confirmations {
     /// The number of rounds begun so far.
     begun: u64,
-    /// The number of the last round that has succeeded.
-    confirmed: u64,
+    /// The last round that has succeeded.
+    confirmed: Round,
+    /// The number of the last round whose read index is known to be applied.
+    applied: u64,
+    /// The round that raises `applied` next. Under load, a follower may never reach the index of the last one.
+    applying: Round,
     /// The read token of round `begun`, while that round is in flight.
     token: Option<u64>,
     /// The time at which round `begun` began.
@@ -49,18 +63,25 @@ impl Confirmations {
         self.token.map_or(0, |_| now_ms.saturating_sub(self.begun_ms))
     }
 
-    /// Gives up the round in flight, and returns its token.
-    pub fn cancel(&mut self) -> Option<u64> {
-        self.is_wanted = false;
-        self.token.take()
+    /// Asks for a further round, unless `round` has succeeded or one in flight stands for it.
+    fn request(&mut self, round: u64) {
+        self.is_wanted |= round > self.confirmed.number && (round > self.begun || self.token.is_none());
+    }
+
+    fn observe_applied(&mut self, index: u64) {
+        while self.applied < self.confirmed.number && self.applying.read_index <= index {
+            (self.applied, self.applying) = (self.applying.number, self.confirmed);
+        }
     }
 
     /// Takes the outcome of the round in flight out of `turn`.
     pub fn observe(&mut self, turn: &mut Turn) {
         let Some(token) = self.token else { return };
         let take = |tokens: &mut Vec<u64>| tokens.extract_if(.., |other| *other == token).next().is_some();
-        if turn.rounds.iter_mut().any(|round| take(&mut round.tokens)) {
-            (self.confirmed, self.token) = (self.begun, None);
+        let read_index =
+            turn.rounds.iter_mut().find_map(|round| take(&mut round.tokens).then_some(round.index));
+        if let Some(read_index) = read_index {
+            (self.confirmed, self.token) = (Round { number: self.begun, read_index }, None);
         } else if take(&mut turn.cut_off) {
             self.token = None;
         }
@@ -83,17 +104,44 @@ impl Member {
     /// each turn: the wait ends with the round or with the leadership, which ends if no majority responds.
     pub fn awaits_confirmation(&mut self, Confirmation(round): Confirmation) -> bool {
         let rounds = &mut self.expiry.confirmations;
-        if round <= rounds.confirmed
+        if round <= rounds.confirmed.number
             || !self.expiry.deadlines.is_primary()
             || self.consensus.node().leads_alone()
         {
             return false;
         }
-        rounds.is_wanted |= round > rounds.begun || rounds.token.is_none();
+        rounds.request(round);
         true
     }
 
+    /// True if this follower may lack entries that were committed when a request arrived. Starts a round if necessary.
+    /// Ask again after each turn.
+    pub fn awaits_catch_up(&mut self, Confirmation(round): Confirmation) -> bool {
+        if self.consensus.is_leader() {
+            return false;
+        }
+
+        let rounds = &mut self.expiry.confirmations;
+        rounds.request(round);
+        rounds.observe_applied(self.queue.applied_index);
+        round > rounds.applied
+    }
+
+    /// Gives up the round in flight. A request that still waits starts another.
+    pub(super) fn cancel_confirmation(&mut self) {
+        let rounds = &mut self.expiry.confirmations;
+        rounds.is_wanted = false;
+        if let Some(token) = rounds.token.take() {
+            self.consensus.forget_reads(|other| other == token);
+        }
+    }
+
     pub(super) fn begin_confirmation(&mut self) {
+        // A follower without a leader would otherwise repeat the round long after its requests have timed out.
+        if self.expiry.confirmations.waited_ms(self.now_ms) > self.settings.request_timeout_ms {
+            self.cancel_confirmation();
+        }
+
         let rounds = &mut self.expiry.confirmations;
         if rounds.is_due() {
             let token = self.proposer.ids.draw();
@@ -101,5 +149,23 @@ impl Member {
             rounds.begun_ms = self.now_ms;
             self.consensus.read(token);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_follower_that_stays_behind_the_last_round_still_completes_earlier_ones() {
+        let mut rounds = Confirmations::default();
+        for number in 1..5 {
+            rounds.confirmed = Round { number, read_index: 10 * number };
+            rounds.observe_applied(10 * number - 1);
+            assert_eq!(rounds.applied, number - 1);
+        }
+
+        rounds.observe_applied(40);
+        assert_eq!(rounds.applied, 4);
     }
 }

@@ -143,9 +143,7 @@ impl Member {
     /// Forgets the leader-only proposals after a loss of leadership, because their results may never arrive.
     pub(super) fn forget_leader_proposals(&mut self) {
         self.expiry.demote();
-        if let Some(token) = self.expiry.confirmations.cancel() {
-            self.consensus.forget_reads(|other| other == token);
-        }
+        self.cancel_confirmation();
         self.proposer.internal.retain(|_, (kind, _)| !kind.needs_leader());
     }
 

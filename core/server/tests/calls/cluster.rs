@@ -8,7 +8,7 @@ use call::{
 };
 use disk::{Disk, sim::SimDisk};
 use member::restart::{self, Bootstrap, InitialMember, Layout, NewCluster};
-use proto::{Message, raftpb};
+use proto::{Message, etcdserverpb::LeaseKeepAliveRequest, raftpb};
 use server::{Config, Exit, Output, PeerEvent, Server, inline::InlineDriver};
 use std::{collections::HashMap, sync::Arc};
 
@@ -61,6 +61,10 @@ pub struct Cluster {
     pub leader_is_cut_off: bool,
     /// If true, requests to the peer port of [`LEADER`] get no response.
     pub leader_ignores_requests: bool,
+    /// If true, forwarded renewals lose the fields that Go etcd neither sends nor reads.
+    pub renews_like_go: bool,
+    /// If present, responses on the peer port wait here, with their receivers.
+    pub held_responses: Option<Vec<(usize, PeerEvent)>>,
     /// The messages that each call has received.
     pub messages: HashMap<CallId, Vec<Vec<u8>>>,
     /// The data of the entry that was replicated last.
@@ -161,7 +165,10 @@ impl Cluster {
                 }
                 let id = RequestId(self.peer_requests.len() as u64);
                 self.peer_requests.push((from, request.token));
-                let (method, path, body) = (request.method.into(), request.path, request.body);
+                let (method, path, mut body) = (request.method.into(), request.path, request.body);
+                if self.renews_like_go && path == "/leases" {
+                    body = LeaseKeepAliveRequest::decode(body).unwrap().encode_to_vec().into();
+                }
                 let headers =
                     request.headers.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
                 let request = HttpRequest { method, path, query: String::new(), headers, body };
@@ -171,7 +178,11 @@ impl Cluster {
                 let (to, token) = self.peer_requests[id as usize];
                 let answer =
                     ReceivedResponse { status: response.status, headers: Vec::new(), body: response.body };
-                (to, PeerEvent::Response { token, result: Ok(answer) })
+                let event = PeerEvent::Response { token, result: Ok(answer) };
+                match &mut self.held_responses {
+                    Some(held) => return held.push((to, event)),
+                    None => (to, event),
+                }
             }
             Output::Secret(job) => return self.secret_jobs.push(job),
             _ => return,

@@ -190,3 +190,22 @@ fn a_long_wait_for_a_confirmation_takes_little_from_a_lease() {
     pass(&mut cluster, 2000);
     assert_eq!(remaining(&cluster, LEASE), 97);
 }
+
+/// A Go follower needs one round trip for each renewal, and none for a read index.
+#[test]
+fn a_follower_gets_the_read_index_of_queued_renewals_while_it_forwards() {
+    let mut cluster = crate::cluster_with_users();
+    (cluster.renews_like_go, cluster.held_responses) = (true, Some(Vec::new()));
+    let call = cluster.send(FOLLOWER, "alice", "LeaseKeepAlive", keep_alive());
+    renew_at_once(&mut cluster, FOLLOWER, call, [LEASE; 2].into_iter());
+
+    // No further read index arrives, and the earlier ones are too old for this renewal.
+    cluster.follower_is_cut_off = true;
+    renew_at_once(&mut cluster, FOLLOWER, call, [LEASE].into_iter());
+
+    for (to, response) in cluster.held_responses.take().unwrap() {
+        cluster.processes[to].driver.peer_events.push(response);
+    }
+    (0..3).for_each(|_| cluster.run());
+    assert_eq!(renewals(&cluster, call), [(LEASE, 100); 3]);
+}
