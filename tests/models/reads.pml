@@ -1,6 +1,10 @@
 // Reads and lease renewals across changes of leader and of members. A read sees every entry that was committed before it
 // began. A renewal succeeds only if no later leader had been elected when it began, since such a leader counts the TTL from then.
 //
+// The exception is a renewal that a Go follower forwards, which the leader answers at once. The search with GO_FOLLOWER shows
+// that this breaks the promise, as a Go leader does. Only time protects such a lease: see take_over_leases.
+// A renewal also extends its lease on arrival. That answers nothing, so it is left out.
+//
 // Stands for:
 //   core/member/src/raft/node/reads.rs       confirm_read is_majority_with accept_read_index number_read
 //   core/member/src/member/confirmation.rs   next_confirmation is_confirmed_by awaits_confirmation awaits_catch_up
@@ -26,6 +30,11 @@
 // search MEMBERS=2 TERMS=2 ENTRIES=1 V0=3 V1=2 V2=2 FAULT=ignores_own_removal | breaks renewal_holds
 // search MEMBERS=5 TERMS=2 ENTRIES=2 V0=7 V1=15 V2=31 FAULT=forgets_commit    | breaks renewal_holds
 // search MEMBERS=5 TERMS=2 ENTRIES=1 V0=31 V1=31 V2=31 FAULT=reuses_name      | breaks renewal_holds
+// search MEMBERS=3 TERMS=2 ENTRIES=1 V0=7 V1=7 V2=7 GO_FOLLOWER=1             | breaks renewal_holds
+
+#ifndef GO_FOLLOWER
+#define GO_FOLLOWER 0
+#endif
 
 #define PER_TERM 3
 #define LED_AT_START BIT(1)
@@ -146,6 +155,7 @@ inline answer_without_heartbeats() {
         for (i : 0 .. MEMBERS - 1) {
             landmark(by_follower, is_majority_with(i) && !leads_alone && term[i] == term[me]);
             if
+            :: GO_FOLLOWER && i != me && HAS(voters, i) -> renew()
             :: leads_alone || is_majority_with(i) && (HAS(witnesses, i) || planted(ignores_named_term)) -> renew()
             :: else
             fi;

@@ -1,7 +1,7 @@
 //! The Lease service. Grants and revocations go through the log. Only the leader knows each lease's remaining TTL.
 //!
 //! A leader may have been replaced without knowing it. Unless it is the only voter, it confirms its leadership before it
-//! answers a renewal or reports a TTL.
+//! answers a renewal or reports a TTL. The one exception is a renewal from a Go follower.
 //!
 //! A renewal that has to wait extends its lease twice: on arrival, so that the lease does not expire meanwhile, and with
 //! the response, from which the client counts the TTL.
@@ -86,7 +86,10 @@ impl Leases {
             env.member.extend_lease(*lease);
         }
 
-        let confirmation = if is_confirmed_by(renewals.follower, env) {
+        // Go names no term, and forwards one renewal of a stream at a time. A round for each would halve the leases that
+        // the stream keeps alive. So it is answered as by a Go leader, and the next leader allows for that.
+        let is_from_go = renewals.follower.is_none() && env.member.may_have_go_voter();
+        let confirmation = if is_from_go || is_confirmed_by(renewals.follower, env) {
             Confirmation::GIVEN
         } else {
             env.member.next_confirmation()

@@ -82,13 +82,17 @@ impl Member {
 
     /// Gives every lease a deadline, on a new leader.
     ///
-    /// A Go leader that is cut off renews leases until it notices that, for up to two election timeouts. An election
-    /// may take no time at all, so the deadlines allow for both timeouts if the former leader may be Go etcd.
+    /// A leader that is cut off notices that after up to two election timeouts. Until then it renews leases, if it or the
+    /// forwarding follower is Go etcd. An election may take no time at all, so the deadlines then allow for both timeouts.
     pub(super) fn take_over_leases(&mut self) {
-        let may_be_go = |id: u64| id != self.settings.member_id && !self.consensus.honors_tags(id);
-        let timeouts = if self.state.members().voters().any(|voter| may_be_go(voter.id)) { 2 } else { 1 };
+        let timeouts = if self.may_have_go_voter() { 2 } else { 1 };
         let Expiry { deadlines, clock, .. } = &mut self.expiry;
         deadlines.promote(self.state.leases(), clock.now_ms(), timeouts * self.settings.election_ms);
+    }
+
+    pub fn may_have_go_voter(&self) -> bool {
+        let may_be_go = |id: u64| id != self.settings.member_id && !self.consensus.honors_tags(id);
+        self.state.members().voters().any(|voter| may_be_go(voter.id))
     }
 
     /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first.

@@ -209,3 +209,22 @@ fn a_follower_gets_the_read_index_of_queued_renewals_while_it_forwards() {
     (0..3).for_each(|_| cluster.run());
     assert_eq!(renewals(&cluster, call), [(LEASE, 100); 3]);
 }
+
+/// Earlier builds name no term either.
+#[test]
+fn a_renewal_that_names_no_term_skips_the_confirmation_only_if_a_voter_may_be_go() {
+    for is_go in [true, false] {
+        let mut cluster = Cluster::start();
+        for (peer, honored) in [(FOLLOWER, !is_go), (THIRD, true)] {
+            let id = cluster.processes[peer].server.member().settings().member_id;
+            cluster.processes[LEADER].driver.peer_events.push(PeerEvent::TermTags { id, honored });
+        }
+        cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
+        pass(&mut cluster, 2000);
+
+        (cluster.renews_like_go, cluster.leader_is_cut_off) = (true, true);
+        let call = cluster.send(FOLLOWER, "root", "LeaseKeepAlive", keep_alive());
+        assert_eq!(cluster.messages.contains_key(&call), is_go);
+        assert_eq!(remaining(&cluster, LEASE), 100, "a forwarded renewal extends its lease on arrival");
+    }
+}
