@@ -228,7 +228,7 @@ impl Services {
         self.watches.close(id, env);
         self.ranges.cancel(id, wait, env);
         self.leases.close(id);
-        self.maintenance.cancel(id);
+        self.maintenance.cancel(id, env);
         self.health.cancel(id);
     }
 

@@ -141,8 +141,8 @@ impl Maintenance {
         self.backups.on_room(id);
     }
 
-    pub fn cancel(&mut self, id: CallId) {
-        self.backups.cancel(id);
+    pub fn cancel(&mut self, id: CallId, env: &mut Env<'_>) {
+        self.backups.close(id, env);
         self.hashes.cancel(id);
     }
 

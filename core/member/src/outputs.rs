@@ -104,6 +104,10 @@ pub enum Notice {
     },
     /// The backend is over its quota; the alarm is being raised.
     QuotaExceeded,
+    /// A client has received a snapshot of the database, or has stopped asking for it.
+    BackupEnded {
+        took_ms: u64,
+    },
     LeasesExpired {
         count: usize,
     },

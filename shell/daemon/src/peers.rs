@@ -209,9 +209,7 @@ impl Peers {
             Event::Refused(id) => PeerEvent::Refused(id),
             Event::Unreachable(id) => PeerEvent::Unreachable(id),
             Event::SnapshotSent { to, delivered, took } => {
-                if delivered {
-                    observe::snapshot_sent(metrics, to, took);
-                }
+                observe::snapshot_sent(metrics, to, delivered, took);
                 PeerEvent::SnapshotSent { to, delivered }
             }
             Event::SnapshotReceived { message, request_id: answer } => {

@@ -117,11 +117,31 @@ fn maintenance(left: &mut Unmoved, a: &Node) {
     left.by(a, "health_success healthcheck", || ["/health", "/livez"].map(get));
     left.by(a, "alarms health_failures", || (alarm("ACTIVATE"), get("/health")));
     alarm("DEACTIVATE");
-    let _unread_backup = a.endpoint().send(gateway("maintenance/snapshot", "")).unwrap();
+    let unread_backup = a.endpoint().send(gateway("maintenance/snapshot", "")).unwrap();
     left.expect(a, "open_read", |_, family| {
         put(a, 1, 4);
         family.series.values().any(|value| *value != 1.0)
     });
+
+    // An abandoned snapshot counts like a complete one.
+    drop(unread_backup);
+    await_snapshots(a, 1.0);
+}
+
+fn await_snapshots(node: &Node, count: f64) {
+    eventually(|| match node.metrics().value("etcd_disk_backend_snapshot_duration_seconds_count") {
+        Some(value) if value == count => Ok(()),
+        other => Err(format!("{other:?} snapshots")),
+    });
+}
+
+#[test]
+fn a_saved_snapshot_is_counted() {
+    let node = Node::start("a", free_ports(), "");
+    put(&node, 1, 4);
+
+    node.endpoint().request(gateway("maintenance/snapshot", "")).unwrap();
+    await_snapshots(&node, 1.0);
 }
 
 /// A second member joins by snapshot, and is promoted.

@@ -2,8 +2,12 @@
 
 use crate::{call_queue::StreamQueue, continuation::MaintenanceStep, env::Env, waits::Ticket};
 use call::CallId;
-use member::reader::{Chunk, ImageReader, ReadJob};
+use member::{
+    Notice,
+    reader::{Chunk, ImageReader, ReadJob},
+};
 use proto::etcdserverpb as pb;
+use std::collections::BTreeMap;
 
 /// Limit on the reader jobs in flight, whose results no charge covers. It keeps both threads for long reads busy.
 const JOBS_MAX: usize = 4;
@@ -20,10 +24,14 @@ pub struct Backups {
     /// The backups for which no reader job is running.
     waiting: StreamQueue<Backup>,
     jobs: Vec<Ticket>,
+    /// The start of each backup, also while a reader job has its image.
+    started_ms: BTreeMap<CallId, u64>,
 }
 
 impl Backups {
     pub fn start(&mut self, id: CallId, env: &Env<'_>) {
+        self.started_ms.insert(id, env.now_ms);
+
         let state = env.member.state();
         let version = state.storage_version().map(|v| v.to_string()).unwrap_or_default();
         self.waiting.push(
@@ -75,7 +83,10 @@ impl Backups {
             env.backlogs.add(id, env.outbox.send_message(id, &response));
         }
         match image.is_finished() {
-            true => env.finish(id),
+            true => {
+                self.close(id, env);
+                env.finish(id);
+            }
             false => self.waiting.push(id, Backup { image, version }, env.backlogs),
         }
     }
@@ -84,8 +95,11 @@ impl Backups {
         self.waiting.on_room(id);
     }
 
-    pub fn cancel(&mut self, id: CallId) {
+    pub fn close(&mut self, id: CallId, env: &mut Env<'_>) {
         self.waiting.remove(id);
+        if let Some(started_ms) = self.started_ms.remove(&id) {
+            env.out.notices.push(Notice::BackupEnded { took_ms: env.now_ms - started_ms });
+        }
     }
 
     pub fn is_empty(&self) -> bool {

@@ -188,6 +188,9 @@ pub fn write(notice: &Notice, member: &Member, config: &Config) {
             "waiting for ReadIndex response took too long, retrying"
         ),
         Notice::QuotaExceeded => log::warn!("message exceeded backend quota; raising alarm"),
+        Notice::BackupEnded { took_ms } => {
+            log::debug!("took-ms" = took_ms; "closed a client's database snapshot")
+        }
         Notice::LeasesExpired { count } => log::debug!(count; "revoking expired leases"),
     }
 }

@@ -141,9 +141,12 @@ pub fn committed(metrics: &Metrics, took: &CommitTiming, open_commits: usize) {
     metrics.db_open_reads.set((open_commits as i64 - 1).max(1));
 }
 
-pub fn snapshot_sent(metrics: &Metrics, to: u64, took: Duration) {
+pub fn snapshot_sent(metrics: &Metrics, to: u64, delivered: bool, took: Duration) {
+    // As in etcd, this metric says how long the database was held open, whatever the outcome.
     metrics.backend_snapshot.observe_time(took);
-    metrics.snapshot_send.with([&hex(to)]).observe_time(took);
+    if delivered {
+        metrics.snapshot_send.with([&hex(to)]).observe_time(took);
+    }
 }
 
 pub fn snapshot_accepted(metrics: &Metrics, from: u64, took: Duration, totals: &peer::Totals) {
@@ -177,6 +180,9 @@ pub fn notice(metrics: &Metrics, notice: &Notice, applying: Duration) {
             metrics.compaction_keys.add(*removed);
             let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |d| d.as_secs());
             metrics.compaction_last.set(now as i64);
+        }
+        Notice::BackupEnded { took_ms } => {
+            metrics.backend_snapshot.observe_time(Duration::from_millis(*took_ms))
         }
         Notice::LeasesExpired { count } => metrics.lease_expired.add(*count as u64),
         _ => {}
