@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use proto::etcdserverpb as pb;
 use proto::mvccpb::Event;
+use tokio::sync::mpsc;
 use tonic::Code;
 
 use crate::call::CallOptions;
@@ -181,6 +182,19 @@ impl Watcher {
                 Err(error) => self.handle_stream_error(&error),
             }
         }
+    }
+
+    /// Receives the notifications in a task of their own, so that a slow consumer does not fall behind a compaction.
+    /// As in clientv3, the queue has no limit: a full one would lose events.
+    #[must_use]
+    pub fn read_ahead(mut self) -> mpsc::UnboundedReceiver<Notification> {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        tokio::spawn(async move {
+            while let Some((_, notification)) = self.next().await
+                && sender.send(notification).is_ok()
+            {}
+        });
+        receiver
     }
 
     async fn handle_response(&mut self, response: pb::WatchResponse) {

@@ -17,6 +17,7 @@ mod site;
 mod spare;
 mod stoppable;
 mod tools;
+mod watch;
 
 use kit::{Invocation, wait};
 use site::Site;

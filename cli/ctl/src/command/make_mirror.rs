@@ -117,7 +117,9 @@ impl Mirror {
         };
         let mut watcher = Watcher::without_leader(&self.from);
         watcher.create(request).await?;
-        while let Some((_, notification)) = watcher.next().await {
+
+        let mut notifications = watcher.read_ahead();
+        while let Some(notification) = notifications.recv().await {
             if notification.compact_revision != 0
                 && let Some(error) = notification.error()
             {

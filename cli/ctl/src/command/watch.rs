@@ -1,4 +1,7 @@
 //! `watch`, including interactive mode and running a command for each event.
+//!
+//! As in Go, the stream is read on while a command runs or the output blocks, and the events wait in memory. Otherwise a
+//! compaction could remove them first.
 
 use cobra::complain;
 use std::ffi::OsString;
@@ -11,6 +14,7 @@ use notation::quote;
 use proto::etcdserverpb as pb;
 use proto::mvccpb::{Event, KeyValue, event::EventType};
 use tokio::sync::mpsc;
+use tokio::task::{self, JoinSet};
 
 use super::child::{signal_text, spawn_text};
 use crate::cli::Invocation;
@@ -25,6 +29,9 @@ use cobra::resolve::HELP;
 
 /// The maximum number of queued input lines in interactive mode.
 const LINE_QUEUE: usize = 16;
+
+/// The maximum number of notifications that share one switch to another thread.
+const BATCH_MAX: usize = 256;
 
 const BAD_NUMBER: &str = "bad number of arguments";
 const CONFLICTING_KEY: &str = "bad number of arguments (found conflicting environment key)";
@@ -73,11 +80,47 @@ pub async fn run(run: &mut Invocation, argv: &[Arg]) -> Outcome {
     if let Err(error) = watcher.create(request).await {
         complain!("watch was canceled ({error})");
     }
-    while let Some((_, notification)) = watcher.next().await {
-        print(&session.printer, &notification)?;
-        run_command(&target.command, &notification)?;
-    }
+
+    consume(watcher.read_ahead(), session.printer, target.command).await?;
     Err(Failure::new(exit::INTERRUPTED, "watch is canceled by the server"))
+}
+
+/// Prints the notifications of one watch and runs its command, in order. Both may block, so they run on another thread.
+async fn consume(
+    mut queue: mpsc::UnboundedReceiver<Notification>,
+    printer: Printer,
+    command: Vec<Arg>,
+) -> Outcome {
+    loop {
+        let (mut batch, command) = (Vec::new(), command.clone());
+        if queue.recv_many(&mut batch, BATCH_MAX).await == 0 {
+            return Ok(());
+        }
+
+        let handle = move |notification| {
+            print(&printer, &notification)?;
+            run_command(&command, &notification)
+        };
+        task::spawn_blocking(|| batch.into_iter().try_for_each(handle))
+            .await
+            .map_err(exit::with(exit::ERROR))??;
+    }
+}
+
+/// The consumers of interactive mode. Each watch has its own, so that a slow command delays no other watch.
+struct Consumers {
+    printer: Printer,
+    /// Indexed by [`WatchNumber`].
+    queues: Vec<mpsc::UnboundedSender<Notification>>,
+    tasks: JoinSet<Outcome>,
+}
+
+impl Consumers {
+    fn add(&mut self, command: Vec<Arg>) {
+        let (sender, receiver) = mpsc::unbounded_channel();
+        self.queues.push(sender);
+        self.tasks.spawn(consume(receiver, self.printer, command));
+    }
 }
 
 fn print(printer: &Printer, notification: &Notification) -> Outcome {
@@ -201,7 +244,7 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
     let session = Session::open(run)?;
     let client = session.client().await?;
     let mut watcher = Watcher::new(&client);
-    let mut commands: Vec<Vec<Arg>> = Vec::new();
+    let mut consumers = Consumers { printer: session.printer, queues: Vec::new(), tasks: JoinSet::new() };
     let mut lines = read_lines().map_err(exit::with(exit::ERROR))?;
     loop {
         tokio::select! {
@@ -210,12 +253,11 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
                     let text = "error reading watch request line: EOF";
                     return Err(Failure::new(exit::INVALID_INPUT, text));
                 };
-                execute_line(&line, defaults, &mut watcher, &mut commands).await?;
+                execute_line(&line, defaults, &mut watcher, &mut consumers).await?;
             }
-            (number, notification) = next(&mut watcher) => {
-                print(&session.printer, &notification)?;
-                run_command(&commands[number], &notification)?;
-            }
+            // A queue closes only when its consumer fails, which the last branch reports.
+            (number, notification) = next(&mut watcher) => drop(consumers.queues[number].send(notification)),
+            Some(ended) = consumers.tasks.join_next() => ended.map_err(exit::with(exit::ERROR))??,
         }
     }
 }
@@ -228,7 +270,7 @@ async fn next(watcher: &mut Watcher) -> (WatchNumber, Notification) {
     }
 }
 
-/// Executes one line of interactive input: `watch …` or `progress`. `commands` holds the command of each watch.
+/// Executes one line of interactive input: `watch …` or `progress`.
 ///
 /// Some mistakes, such as an unknown first word, only print a message. An invalid escape in a quoted word or an error
 /// from [`from_line`] is returned as a failure, which ends the process.
@@ -236,7 +278,7 @@ async fn execute_line(
     line: &[u8],
     defaults: &Defaults,
     watcher: &mut Watcher,
-    commands: &mut Vec<Vec<Arg>>,
+    consumers: &mut Consumers,
 ) -> Outcome {
     let shown = String::from_utf8_lossy(line);
     let words = words(line).map_err(exit::with(exit::INVALID_INPUT))?;
@@ -249,7 +291,7 @@ async fn execute_line(
             let (flags, target) = from_line(&words, defaults).map_err(super::bad_args)?;
             match create_request(&flags, &target.keys) {
                 Ok(request) => {
-                    commands.push(target.command);
+                    consumers.add(target.command);
                     if let Err(error) = watcher.create(request).await {
                         complain!("watch was canceled ({error})");
                     }
