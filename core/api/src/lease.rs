@@ -1,13 +1,16 @@
 //! The Lease service. Grants and revocations go through the log. Only the leader knows each lease's remaining TTL.
 //!
 //! A leader may have been replaced without knowing it. Unless it is the only voter, it confirms its leadership before it
-//! renews a lease or reports a TTL.
+//! answers a renewal or reports a TTL. The one exception is a renewal from a Go follower.
+//!
+//! A renewal that has to wait extends its lease twice: on arrival, so that the lease does not expire meanwhile, and with
+//! the response, from which the client counts the TTL.
 //!
 //! `tests/models/reads.pml` checks these rules.
 
 mod keepalive;
 
-use self::keepalive::{Stream, StreamState};
+use self::keepalive::{Proof, Stream, StreamState};
 use crate::{
     auth::{access, credentials::Credentials},
     call_map::{CallMap, KeyedHash},
@@ -45,9 +48,9 @@ pub struct Leases {
     streams: CallMap<Stream>,
     /// Renewals of leases that have expired and are being revoked. They are retried after each turn.
     expired: Vec<Waiter>,
-    /// Renewals that wait for a confirmation of the leadership, in the order in which they began to wait.
+    /// Renewals that wait for a read round, in the order in which they began to wait.
     /// Each has the time at which its wait began.
-    unconfirmed: VecDeque<(Waiter, Confirmation, u64)>,
+    unconfirmed: VecDeque<(Waiter, Proof, u64)>,
 }
 
 impl Leases {
@@ -65,10 +68,8 @@ impl Leases {
 
     pub fn on_keep_alive(&mut self, id: CallId, body: Bytes, env: &mut Env<'_>) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
-        match stream.enqueue(body, env) {
-            Ok(()) => self.advance(id, env, |_, _| {}),
-            Err(status) => self.fail_stream(id, &status, env),
-        }
+        let state = stream.on_request(body, env);
+        self.track(id, state, env);
     }
 
     pub fn on_half_close(&mut self, id: CallId, env: &mut Env<'_>) {
@@ -80,7 +81,15 @@ impl Leases {
     }
 
     pub fn on_forwarded_renewals(&mut self, id: RequestId, renewals: Renewals, env: &mut Env<'_>) {
-        let confirmation = if is_confirmed_by(renewals.follower, env) {
+        // The follower has checked the permissions.
+        for lease in [renewals.lease].iter().chain(&renewals.further) {
+            env.member.extend_lease(*lease);
+        }
+
+        // Go names no term, and forwards one renewal of a stream at a time. A round for each would halve the leases that
+        // the stream keeps alive. So it is answered as by a Go leader, and the next leader allows for that.
+        let is_from_go = renewals.follower.is_none() && env.member.may_have_go_voter();
+        let confirmation = if is_from_go || is_confirmed_by(renewals.follower, env) {
             Confirmation::GIVEN
         } else {
             env.member.next_confirmation()
@@ -109,8 +118,8 @@ impl Leases {
 
     /// Retries the renewals that wait for a confirmation or a revocation.
     pub fn after_turn(&mut self, env: &mut Env<'_>) {
-        while let Some(&(_, confirmation, since_ms)) = self.unconfirmed.front() {
-            let awaits = env.member.awaits_confirmation(confirmation);
+        while let Some(&(_, proof, since_ms)) = self.unconfirmed.front() {
+            let awaits = proof.is_pending(env);
             if awaits && env.now_ms < since_ms + env.member.settings().request_timeout_ms {
                 break;
             }
@@ -168,11 +177,17 @@ impl Leases {
     fn advance(&mut self, id: CallId, env: &mut Env<'_>, change: impl FnOnce(&mut Stream, &mut Env<'_>)) {
         let Some(stream) = self.streams.get_mut(&id) else { return };
         change(stream, env);
-        match stream.serve(env) {
+        let state = stream.serve(env);
+        self.track(id, state, env);
+    }
+
+    /// Schedules the next attempt of a stream that has just been served, or ends the stream.
+    fn track(&mut self, id: CallId, state: Result<StreamState, Status>, env: &mut Env<'_>) {
+        match state {
             Ok(StreamState::Open) => {}
             Ok(StreamState::AwaitsRevocation) => self.expired.push(Waiter::Stream(id)),
-            Ok(StreamState::AwaitsConfirmation(confirmation)) => {
-                self.unconfirmed.push_back((Waiter::Stream(id), confirmation, env.now_ms))
+            Ok(StreamState::AwaitsProof(proof)) => {
+                self.unconfirmed.push_back((Waiter::Stream(id), proof, env.now_ms))
             }
             Ok(StreamState::Finished) => {
                 self.close(id);
@@ -198,7 +213,7 @@ impl Leases {
         if env.member.awaits_confirmation(confirmation) {
             return self.unconfirmed.push_back((
                 Waiter::Peer(id, renewals, confirmation),
-                confirmation,
+                Proof::Leadership(confirmation),
                 env.now_ms,
             ));
         }

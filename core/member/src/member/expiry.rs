@@ -71,18 +71,28 @@ impl Expiry {
 impl Member {
     pub(super) fn advance_clocks(&mut self, now_ms: u64) {
         self.now_ms = now_ms;
-        self.expiry.clock.update(now_ms, self.queue.applied_index, self.consensus.status().commit);
+        let unconfirmed_ms = self.expiry.confirmations.waited_ms(now_ms);
+        self.expiry.clock.update(
+            now_ms,
+            self.queue.applied_index,
+            self.consensus.status().commit,
+            unconfirmed_ms,
+        );
     }
 
     /// Gives every lease a deadline, on a new leader.
     ///
-    /// A Go leader that is cut off renews leases until it notices that, for up to two election timeouts. An election
-    /// may take no time at all, so the deadlines allow for both timeouts if the former leader may be Go etcd.
+    /// A leader that is cut off notices that after up to two election timeouts. Until then it renews leases, if it or the
+    /// forwarding follower is Go etcd. An election may take no time at all, so the deadlines then allow for both timeouts.
     pub(super) fn take_over_leases(&mut self) {
-        let may_be_go = |id: u64| id != self.settings.member_id && !self.consensus.honors_tags(id);
-        let timeouts = if self.state.members().voters().any(|voter| may_be_go(voter.id)) { 2 } else { 1 };
+        let timeouts = if self.may_have_go_voter() { 2 } else { 1 };
         let Expiry { deadlines, clock, .. } = &mut self.expiry;
         deadlines.promote(self.state.leases(), clock.now_ms(), timeouts * self.settings.election_ms);
+    }
+
+    pub fn may_have_go_voter(&self) -> bool {
+        let may_be_go = |id: u64| id != self.settings.member_id && !self.consensus.honors_tags(id);
+        self.state.members().voters().any(|voter| may_be_go(voter.id))
     }
 
     /// Handles a keep-alive for `lease`. The result says whether the lease was renewed, or what must happen first.
@@ -91,6 +101,12 @@ impl Member {
         let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.expiry.clock.now_ms());
         self.stats.totals.leases_renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));
         renewal
+    }
+
+    /// Keeps `lease` from expiring while its renewal waits. That promises nothing to a client, so it needs neither a
+    /// confirmation nor a cleared checkpoint.
+    pub fn extend_lease(&mut self, lease: i64) {
+        self.expiry.deadlines.extend(lease, self.expiry.clock.now_ms());
     }
 
     /// The remaining TTL in seconds. `None` if this member is not the leader or the lease is unknown.

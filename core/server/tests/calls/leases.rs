@@ -1,7 +1,7 @@
 //! Lease calls to a leader that has to confirm its leadership.
 
 use crate::{
-    cluster::{Cluster, FOLLOWER, LEADER, Process},
+    cluster::{Cluster, FOLLOWER, HEARTBEAT_MS, LEADER, Process},
     hosts::Hosts,
 };
 use call::{CallId, Event, ResponsePart};
@@ -137,5 +137,94 @@ fn a_new_leader_extends_leases_for_longer_if_a_voter_may_be_go() {
         hosts.all[0].server.member_mut().transfer_leader(ids[1]);
         hosts.until(|all| all[1].member().remaining(LEASE).is_some());
         assert_eq!(hosts.all[1].member().remaining(LEASE), Some(100 + extension_s));
+    }
+}
+
+fn pass(cluster: &mut Cluster, ms: u64) {
+    for _ in 0..ms / HEARTBEAT_MS {
+        cluster.processes.iter_mut().for_each(|process| process.driver.now_ms += HEARTBEAT_MS);
+        cluster.run();
+    }
+}
+
+fn remaining(cluster: &Cluster, lease: i64) -> i64 {
+    cluster.processes[LEADER].server.member().remaining(lease).unwrap()
+}
+
+#[test]
+fn a_permitted_renewal_extends_its_lease_on_arrival_and_with_its_response() {
+    let (queued, forbidden) = (8, 9);
+    let mut cluster = crate::cluster_with_users();
+    for (id, key) in [(queued, "own"), (forbidden, "secret")] {
+        cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id, ttl: 100 });
+        cluster.write("Put", &pb::PutRequest { key: key.into(), lease: id, ..Default::default() });
+    }
+    let all_remaining = |cluster: &Cluster| [LEASE, queued, forbidden].map(|id| remaining(cluster, id));
+    pass(&mut cluster, 2300);
+
+    cluster.leader_is_cut_off = true;
+    let call = cluster.send(LEADER, "alice", "LeaseKeepAlive", keep_alive());
+    renew_at_once(&mut cluster, LEADER, call, [queued, forbidden].into_iter());
+    assert_eq!(all_remaining(&cluster), [100, 100, 97]);
+
+    pass(&mut cluster, HEARTBEAT_MS);
+    assert_eq!((all_remaining(&cluster), cluster.messages.get(&call)), ([99, 99, 97], None));
+
+    cluster.leader_is_cut_off = false;
+    cluster.response::<()>(call).unwrap();
+    assert_eq!(all_remaining(&cluster), [100, 100, 97]);
+}
+
+#[test]
+fn a_long_wait_for_a_confirmation_takes_little_from_a_lease() {
+    let mut cluster = Cluster::start();
+    cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
+    pass(&mut cluster, 500);
+
+    cluster.leader_is_cut_off = true;
+    cluster.send(LEADER, "root", "LeaseKeepAlive", pb::LeaseKeepAliveRequest { id: 8 }.encode_to_vec());
+    pass(&mut cluster, 900);
+    assert_eq!(remaining(&cluster, LEASE), 99);
+
+    cluster.leader_is_cut_off = false;
+    pass(&mut cluster, 2000);
+    assert_eq!(remaining(&cluster, LEASE), 97);
+}
+
+/// A Go follower needs one round trip for each renewal, and none for a read index.
+#[test]
+fn a_follower_gets_the_read_index_of_queued_renewals_while_it_forwards() {
+    let mut cluster = crate::cluster_with_users();
+    (cluster.renews_like_go, cluster.held_responses) = (true, Some(Vec::new()));
+    let call = cluster.send(FOLLOWER, "alice", "LeaseKeepAlive", keep_alive());
+    renew_at_once(&mut cluster, FOLLOWER, call, [LEASE; 2].into_iter());
+
+    // No further read index arrives, and the earlier ones are too old for this renewal.
+    cluster.follower_is_cut_off = true;
+    renew_at_once(&mut cluster, FOLLOWER, call, [LEASE].into_iter());
+
+    for (to, response) in cluster.held_responses.take().unwrap() {
+        cluster.processes[to].driver.peer_events.push(response);
+    }
+    (0..3).for_each(|_| cluster.run());
+    assert_eq!(renewals(&cluster, call), [(LEASE, 100); 3]);
+}
+
+/// Earlier builds name no term either.
+#[test]
+fn a_renewal_that_names_no_term_skips_the_confirmation_only_if_a_voter_may_be_go() {
+    for is_go in [true, false] {
+        let mut cluster = Cluster::start();
+        for (peer, honored) in [(FOLLOWER, !is_go), (THIRD, true)] {
+            let id = cluster.processes[peer].server.member().settings().member_id;
+            cluster.processes[LEADER].driver.peer_events.push(PeerEvent::TermTags { id, honored });
+        }
+        cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
+        pass(&mut cluster, 2000);
+
+        (cluster.renews_like_go, cluster.leader_is_cut_off) = (true, true);
+        let call = cluster.send(FOLLOWER, "root", "LeaseKeepAlive", keep_alive());
+        assert_eq!(cluster.messages.contains_key(&call), is_go);
+        assert_eq!(remaining(&cluster, LEASE), 100, "a forwarded renewal extends its lease on arrival");
     }
 }
