@@ -46,7 +46,7 @@ pub fn run(
 /// Opens bursts of `count` connections until `stop` is set. Returns the connections per second. Only the TLS handshakes
 /// are timed, not the TCP connects.
 pub fn connections(target: &Target, count: u32, stop: &AtomicBool) -> io::Result<f64> {
-    let handshakes = Handshakes::start("storm", 1, count as usize, true)?;
+    let handshakes = Handshakes::start("storm", 1, count as usize)?;
     let (mut made, mut spent) = (0, Duration::ZERO);
     while !stop.load(Relaxed) {
         let streams: Vec<Stream> = (0..count)

@@ -178,7 +178,7 @@ impl Handshakes {
     ///
     /// # Errors
     /// A poll instance or a thread cannot be created.
-    pub fn start(name: &str, threads: usize, in_flight_max: usize, _: bool) -> io::Result<Handshakes> {
+    pub fn start(name: &str, threads: usize, in_flight_max: usize) -> io::Result<Handshakes> {
         let start = |number| {
             let poll = Poll::new()?;
             let inbox = Arc::new(Mailbox::new(Arc::new(Waker::new(poll.registry(), WAKER)?)));

@@ -46,7 +46,7 @@ impl Admission {
         if !matches!(security, Security::Plain) && self.handshakes.is_none() {
             let threads = self.service.limits.worker_threads.max(1);
             let in_flight_max = HANDSHAKES_MAX.min(self.service.limits.connections_max / threads).max(1);
-            self.handshakes = Some(Handshakes::start("tls", threads, in_flight_max, false)?);
+            self.handshakes = Some(Handshakes::start("tls", threads, in_flight_max)?);
         }
         Ok(())
     }

@@ -56,7 +56,7 @@ impl StreamAddresses {
 
 impl Dials {
     pub(super) fn new() -> io::Result<Dials> {
-        let handshakes = Handshakes::start("peer-tls-out", 1, HANDSHAKES_MAX, true)?;
+        let handshakes = Handshakes::start("peer-tls-out", 1, HANDSHAKES_MAX)?;
         Ok(Dials {
             lookups: HashMap::new(),
             stream_addresses: StreamAddresses::default(),

@@ -30,7 +30,7 @@ impl Listeners {
         for (index, listener) in listeners.iter_mut().enumerate() {
             listener.socket.register(registry, Token(WAKER.0 - 1 - index))?;
         }
-        let handshakes = Handshakes::start("peer-tls-in", 1, handshakes_max, true)?;
+        let handshakes = Handshakes::start("peer-tls-in", 1, handshakes_max)?;
         Ok(Listeners { listeners, handshakes, handshakes_in_flight: 0, handshakes_max, needs_retry: false })
     }
 
