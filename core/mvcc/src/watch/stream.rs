@@ -17,6 +17,9 @@ const DELIVERY_BYTES: usize = 100;
 /// stream could each match every change of a turn.
 pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 
+/// Limit on the streams that a pass searches for watchers between their ends. The others still have their own turns.
+const SPREAD_STREAMS_MAX: usize = 1024;
+
 /// A revision and a watcher key.
 type Position = (i64, usize);
 
@@ -107,9 +110,9 @@ impl Stream {
         copied
     }
 
-    /// The keys of the lagging watchers whose next revision is among `revisions`.
-    pub fn lagging(&self, revisions: RangeInclusive<i64>) -> impl Iterator<Item = usize> {
-        self.behind.range((*revisions.start(), 0)..=(*revisions.end(), usize::MAX)).map(|(_, key)| *key)
+    /// The lagging watchers whose next revision is among `revisions`.
+    pub fn lagging(&self, revisions: RangeInclusive<i64>) -> impl Iterator<Item = Position> {
+        self.behind.range((*revisions.start(), 0)..=(*revisions.end(), usize::MAX)).copied()
     }
 
     /// True if no watcher lags anywhere else than at `revision`.
@@ -138,6 +141,8 @@ pub(super) struct Behind {
     ends: BTreeSet<(i64, StreamId)>,
     /// The due streams, the one that has waited longest first.
     line: BTreeSet<(u64, StreamId)>,
+    /// The due streams whose ends differ. They may have watchers at any revision in between.
+    spread: BTreeSet<StreamId>,
     turns: u64,
     /// The number of waiting watchers, including those of blocked streams.
     count: usize,
@@ -172,6 +177,11 @@ impl Behind {
         self.ends
             .range((*revisions.start(), 0)..=(*revisions.end(), StreamId::MAX))
             .map(|(_, stream)| *stream)
+    }
+
+    /// Streams that [`Behind::streams_at`] may miss, since it sees only their ends.
+    pub fn spread(&self) -> impl Iterator<Item = StreamId> {
+        self.spread.iter().copied().take(SPREAD_STREAMS_MAX)
     }
 
     pub fn move_to_back(&mut self, stream: &mut Stream) {
@@ -210,10 +220,12 @@ impl Behind {
                 self.ends.remove(&(next, stream.id));
             }
             self.line.remove(&(turn, stream.id));
+            self.spread.remove(&stream.id);
         }
         if let Some(Due { ends, turn }) = due {
             self.ends.extend(ends.map(|next| (next, stream.id)));
             self.line.insert((turn, stream.id));
+            self.spread.extend((ends[0] != ends[1]).then_some(stream.id));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Lagging watchers are served fairly, counted in passes over history of one revision each.
 
 use crate::watch::{STREAM, Watched, create};
-use mvcc::watch::Create;
+use mvcc::watch::{Create, Delivery};
 
 /// The last revision, at which the key `quiet` changes.
 const HEAD: i64 = 60;
@@ -55,6 +55,29 @@ fn watchers_that_resume_together_share_their_passes() {
         passes += 1;
     }
     assert!(passes <= 3 * HEAD && watched.hub.slow_count() == 0, "{passes}");
+}
+
+#[test]
+fn an_endless_fleet_is_served_within_two_sweeps() {
+    for streams in [1, 7, 1000] {
+        let mut watched = with_history();
+        let mut waiting = std::collections::BTreeSet::new();
+
+        // Each watcher's ID is the number of the pass before which it arrives.
+        for pass in 1..10 * HEAD {
+            resume(&mut watched, pass as u64 % streams, pass, 2 + pass * pass % (HEAD - 1));
+            waiting.insert(pass);
+            watched.begin_pass();
+            watched.end_pass(1);
+
+            for delivery in watched.hub.take() {
+                if let Delivery::Events { watch_id, .. } = delivery {
+                    waiting.remove(&watch_id);
+                }
+            }
+            assert!(waiting.first().is_none_or(|oldest| pass - oldest <= 2 * 3 * HEAD), "{streams} streams");
+        }
+    }
 }
 
 #[test]

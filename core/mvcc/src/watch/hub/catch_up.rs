@@ -9,7 +9,7 @@ use crate::{
     watch::{CatchUp, Delivery, Events, History, LOADED_EVENTS_MAX, StreamId, changes::Changes},
 };
 use backend::Buffer;
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, ops::Range};
 
 /// Maximum number of watchers that one pass serves, a few milliseconds of work.
 const WATCHERS_PER_PASS_MAX: usize = 2048;
@@ -24,8 +24,9 @@ enum Rule {
     Nearest,
     /// The stream that has waited longest. It moves however many others arrive.
     LongestWaiting,
-    /// The watcher furthest behind. It reaches the others, and then shares their passes.
-    Furthest,
+    /// The next watcher of a sweep from the furthest one to the head, which takes along all that it meets. An older
+    /// newcomer waits for the next sweep.
+    Sweep,
 }
 
 #[derive(Debug, Default)]
@@ -41,6 +42,8 @@ enum Stage {
 pub(super) struct Passes {
     rule: Rule,
     stage: Stage,
+    /// The revisions that the sweep has yet to cover. It ends at the head of its start, or it could follow writes for ever.
+    sweep: Range<i64>,
 }
 
 impl Hub {
@@ -66,7 +69,7 @@ impl Hub {
 
         for _ in 0..WATCHERS_PER_SLICE {
             if !self.settle_one(mvcc) {
-                let (from, stream) = self.choose_start()?;
+                let (from, stream) = self.choose_start(mvcc.revision())?;
                 self.passes.stage = Stage::Reading;
                 return Some(CatchUp { from, to: mvcc.revision(), stream, next_key: self.next_key });
             }
@@ -82,7 +85,7 @@ impl Hub {
         let Some((next, stream_id)) = compacted.or(current) else { return false };
 
         let stream = self.streams.get_mut(&stream_id).expect("a closed stream does not lag");
-        let key = stream.lagging(next..=next).next().expect("the stream lags there");
+        let (_, key) = stream.lagging(next..=next).next().expect("the stream lags there");
         let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
         self.behind.remove(stream, next, key);
 
@@ -99,24 +102,37 @@ impl Hub {
         true
     }
 
-    fn choose_start(&mut self) -> Option<(i64, StreamId)> {
+    fn choose_start(&mut self, revision: i64) -> Option<(i64, StreamId)> {
         match self.passes.rule {
             Rule::Nearest => {
                 self.passes.rule = Rule::LongestWaiting;
                 self.behind.nearest()
             }
             Rule::LongestWaiting => {
-                self.passes.rule = Rule::Furthest;
+                self.passes.rule = Rule::Sweep;
                 let id = self.behind.first_in_line()?;
                 let stream = self.streams.get_mut(&id)?;
                 self.behind.move_to_back(stream);
                 Some((stream.begin_turn(), id))
             }
-            Rule::Furthest => {
+            Rule::Sweep => {
                 self.passes.rule = Rule::Nearest;
-                self.behind.furthest()
+                let (from, stream) = self.next_in_sweep().or_else(|| {
+                    self.passes.sweep.end = revision + 1;
+                    self.behind.furthest()
+                })?;
+                self.passes.sweep.start = from;
+                Some((from, stream))
             }
         }
+    }
+
+    fn next_in_sweep(&self) -> Option<(i64, StreamId)> {
+        let Range { start, end } = self.passes.sweep;
+        let revisions = (start < end).then(|| start..=end - 1)?;
+
+        let first_of = |id| Some((self.streams[&id].lagging(revisions.clone()).next()?.0, id));
+        self.behind.streams_at(&revisions).take(1).chain(self.behind.spread()).filter_map(first_of).min()
     }
 
     /// Completes a pass. Watchers that have now seen the store's revision become synced.
@@ -134,7 +150,11 @@ impl Hub {
                 return;
             }
         }
+
         self.passes.stage = Stage::Idle;
+        if history.pass.from == self.passes.sweep.start {
+            self.passes.sweep.start = history.next;
+        }
 
         let mut changes = Changes::new(&history.changes, mvcc, buffer);
         changes.view = Some(history.view.clone());
@@ -158,10 +178,12 @@ impl Hub {
 
         std::iter::once(history.pass.stream)
             .chain(self.behind.streams_at(&revisions))
+            .chain(self.behind.spread())
             .filter(|id| seen.insert(*id))
             .filter_map(|id| self.streams.get(&id).filter(|stream| !stream.is_blocked()))
             .flat_map(|stream| stream.lagging(revisions.clone()))
             .take(WATCHERS_PER_PASS_MAX)
+            .map(|(_, key)| key)
             .filter(|key| *key < history.pass.next_key)
             .collect()
     }
