@@ -30,8 +30,10 @@ const SLOW_MS_MIN: u64 = 2;
 const EXACT_PER_TURN: u32 = 4;
 /// The most messages for which one sample counts. The mean is half of it.
 const GAP_MAX: u64 = 48;
-/// A message of this many bytes is not small.
+/// A request of this many bytes is not small.
 const LARGE_BYTES: usize = 4096;
+/// Likewise for a part of a response. It is higher, because counting an event costs more than sharing it with a stream.
+const LARGE_PART_BYTES: u64 = 64 << 10;
 /// Only this many bytes of a key are kept.
 const KEY_BYTES_MAX: usize = 128;
 
@@ -153,7 +155,8 @@ impl Activity {
         key: impl FnOnce() -> &'a [u8],
         tokens: &Tokens,
     ) {
-        let Some(weight) = self.sampler.weigh(counts.bytes_in + counts.bytes_out < LARGE_BYTES as u64) else {
+        let is_small = counts.bytes_in < LARGE_BYTES as u64 && counts.bytes_out < LARGE_PART_BYTES;
+        let Some(weight) = self.sampler.weigh(is_small) else {
             return;
         };
         let Some(call) = self.calls.get_mut(&id) else { return };

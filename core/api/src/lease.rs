@@ -182,6 +182,7 @@ impl Leases {
     }
 
     /// Schedules the next attempt of a stream that has just been served, or ends the stream.
+    #[inline(always)]
     fn track(&mut self, id: CallId, state: Result<StreamState, Status>, env: &mut Env<'_>) {
         match state {
             Ok(StreamState::Open) => {}

@@ -77,6 +77,7 @@ impl ResponsePart {
     }
 
     /// Bytes that this part occupies in the batch's buffer.
+    #[inline]
     fn len(&self) -> usize {
         match self {
             ResponsePart::Reply { len }
@@ -222,6 +223,7 @@ impl Batch {
     }
 
     /// Like [`Batch::each`], but empties the batch.
+    #[inline]
     pub fn drain(&mut self, mut each: impl FnMut(CallId, ResponsePart, &[u8])) {
         let mut at = 0;
         for BatchEntry { id, part } in self.entries.drain(..) {

@@ -136,6 +136,7 @@ impl Stream {
     }
 
     /// True if this follower's keys may be too old for a check of the permission. Starts a round if necessary.
+    #[inline]
     fn awaits_current_keys(&self, confirmation: Confirmation, env: &mut Env<'_>) -> bool {
         !env.is_leader()
             && access::is_restricted_user(&self.credentials, env)

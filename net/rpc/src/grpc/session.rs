@@ -195,7 +195,7 @@ impl Session {
                 http2::Event::Request { stream, block, end } => self.request(stream, block, end, cx, out),
                 http2::Event::Data { key, payload, end } => {
                     let stream = self.http2.stream_id(key);
-                    self.data(key, payload, end, cx, out);
+                    self.data(key, stream, payload, end, cx, out);
                     self.note_progress(stream, cx.now);
                 }
                 http2::Event::Reset { stream, state } => self.on_reset(stream, &state, cx),
@@ -246,8 +246,15 @@ impl Session {
         }
     }
 
-    fn data(&mut self, key: Key, mut payload: Bytes, end: bool, cx: &mut Context, out: &mut BytesMut) {
-        let stream = self.http2.stream_id(key);
+    fn data(
+        &mut self,
+        key: Key,
+        stream: u32,
+        mut payload: Bytes,
+        end: bool,
+        cx: &mut Context,
+        out: &mut BytesMut,
+    ) {
         let call = match self.http2.state(key) {
             Some(Stream::Call(call)) => call,
             Some(Stream::Web(_)) => return self.web_data(key, &payload, end, cx, out),

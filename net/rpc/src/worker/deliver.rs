@@ -14,10 +14,8 @@ impl ConnectionWorker {
         batch.drain(|id, part, message| self.deliver_part(id, part, message));
     }
 
-    fn deliver_part(&mut self, id: CallId, mut part: ResponsePart, message: &[u8]) {
-        if let ResponsePart::Http(response) | ResponsePart::HttpOpen(response) = &mut part {
-            response.headers.push(("Date", httpdate::fmt_http_date(SystemTime::now())));
-        }
+    #[inline]
+    fn deliver_part(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
         match part {
             ResponsePart::Reply { .. } => {
                 self.with_session(id, |session, out| session.reply(id.stream, message, out))
@@ -38,6 +36,17 @@ impl ConnectionWorker {
             ResponsePart::Fail(status) => {
                 self.with_session(id, |session, out| session.fail(id.stream, &status, out))
             }
+            http => self.deliver_http(id, http),
+        }
+    }
+
+    #[inline(never)]
+    fn deliver_http(&mut self, id: CallId, mut part: ResponsePart) {
+        if let ResponsePart::Http(response) | ResponsePart::HttpOpen(response) = &mut part {
+            response.headers.push(("Date", httpdate::fmt_http_date(SystemTime::now())));
+        }
+
+        match part {
             ResponsePart::HttpOpen(response) if id.stream > 0 => {
                 self.stream(id, |session, out| session.open(id.stream, &response, out));
             }
@@ -66,6 +75,7 @@ impl ConnectionWorker {
                 self.with_exchange(id, |exchange, out| exchange.send(&bytes, out))
             }
             ResponsePart::HttpFinish => self.with_exchange(id, |exchange, out| exchange.finish(out)),
+            grpc => unreachable!("{grpc:?} is not HTTP"),
         }
     }
 
