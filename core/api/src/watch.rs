@@ -47,10 +47,14 @@ struct Stream {
 }
 
 impl Stream {
-    /// Stops the stream's events if its backlog, or the responses that it holds, exceed its limit.
+    /// Stops the stream's events if the queue that they would join, the held responses or else the backlog, is full.
     fn block_if_full(&mut self, id: StreamId, env: &mut Env<'_>) {
         let call = self.sender.call;
-        if env.backlogs.is_over_limit(call) || self.sender.held_weight() > env.backlogs.limit(call) {
+        let is_full = match self.sender.is_holding() {
+            true => self.sender.held_weight() > env.backlogs.limit(call),
+            false => env.backlogs.is_over_limit(call),
+        };
+        if is_full {
             self.is_blocked = true;
             env.member.hub_mut().set_blocked(id, true);
         }

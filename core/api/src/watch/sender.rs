@@ -55,7 +55,7 @@ impl Held {
         let content = match self {
             Held::Message { bytes, .. } => bytes.len(),
             Held::Shared(bytes) => bytes.len(),
-            Held::Stored { events, .. } => events.estimated_bytes(),
+            Held::Stored { events, .. } => events.weight(),
         };
         size_of::<Held>() + content
     }
@@ -84,7 +84,7 @@ impl Sender {
         self.held.len()
     }
 
-    /// Estimates the bytes that the held responses will add to the backlog.
+    /// The bytes that the held responses count towards the stream's limit.
     pub fn held_weight(&self) -> usize {
         self.held_weight
     }

@@ -141,13 +141,8 @@ impl<'a> Changes<'a> {
             || Arc::new(self.all.iter().map(|change| PreviousRow::find(change, self.mvcc)).collect());
         let previous = selection.prev_kv.then(|| self.previous_rows.get_or_insert_with(find_all).clone());
 
-        let first = Cursor { at: self.all[*indexes.start()].revision, index: *indexes.start() };
-        Events::Stored(Box::new(StoredEvents::new(
-            view,
-            selection.clone(),
-            previous,
-            first,
-            indexes.end() + 1,
-        )))
+        let [first, last] =
+            [*indexes.start(), *indexes.end()].map(|index| Cursor { at: self.all[index].revision, index });
+        Events::Stored(Box::new(StoredEvents::new(view, selection.clone(), previous, first, last)))
     }
 }

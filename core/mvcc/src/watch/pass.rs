@@ -57,7 +57,7 @@ impl History {
         &rest[..rest.partition_point(|index| range.contains(key(index)))]
     }
 
-    /// True if the previous values are too many to find in one turn. A pass never ends within a revision.
+    /// True if the pass has a large revision, within which it cannot end. Its previous values then need several turns.
     pub(super) fn is_long(&self) -> bool {
         self.changes.len() > LOOKUPS_PER_SLICE
     }

@@ -93,8 +93,7 @@ pub struct StoredEvents {
     /// One item for each change, if the watcher wants previous values.
     previous: Option<Arc<Vec<PreviousRow>>>,
     unsent: Cursor,
-    /// The index after the last change.
-    end: usize,
+    last: Cursor,
     /// A message with several events has fewer bytes of them than this.
     fragment_bytes: usize,
     phase: Phase,
@@ -106,10 +105,10 @@ impl StoredEvents {
         selection: Selection,
         previous: Option<Arc<Vec<PreviousRow>>>,
         first: Cursor,
-        end: usize,
+        last: Cursor,
     ) -> StoredEvents {
         let phase = Phase::Measuring { next: first, bytes: 0 };
-        StoredEvents { view, selection, previous, unsent: first, end, fragment_bytes: usize::MAX, phase }
+        StoredEvents { view, selection, previous, unsent: first, last, fragment_bytes: usize::MAX, phase }
     }
 
     pub fn set_fragment_bytes(&mut self, bytes: usize) {
@@ -120,9 +119,11 @@ impl StoredEvents {
         matches!(self.phase, Phase::Finished)
     }
 
-    /// Estimates the bytes that the events will add to their stream.
-    pub fn estimated_bytes(&self) -> usize {
-        (self.end - self.unsent.index + 1) * ROW_BYTES_MIN
+    /// The bytes that count towards the stream's limits. The size of a revision does not matter: its rows take no
+    /// memory yet, and a stream that is read at once must not lose its next events to a compaction because of them.
+    pub fn weight(&self) -> usize {
+        let revisions = (self.last.at.main - self.unsent.at.main) as usize;
+        size_of::<StoredEvents>() + revisions.min(self.last.index) * ROW_BYTES_MIN
     }
 
     /// The bytes of memory in use, with an equal part of the shared ones.
@@ -167,7 +168,7 @@ impl StoredEvents {
     ) -> Result<Phase, Error> {
         let mut rows = self.view.rows(next.at.main, next.at.sub)?;
         let mut is_fragment = false;
-        while next.index < self.end {
+        while next.index <= self.last.index {
             if allowance.is_spent() {
                 return Ok(Phase::Measuring { next, bytes });
             }

@@ -98,7 +98,7 @@ impl Stream {
 
         let mut copied = DELIVERY_BYTES;
         match events {
-            Events::Stored(stored) => self.queued.1 += stored.estimated_bytes(),
+            Events::Stored(stored) => self.queued.1 += stored.weight(),
             Events::Loaded(events) => {
                 for event in events {
                     let len = event.encoded_len();

@@ -58,3 +58,24 @@ fn each_watcher_gets_its_part_of_a_large_revision_live_and_from_history() {
         );
     }
 }
+
+#[test]
+fn one_pass_over_a_large_revision_serves_more_watchers_than_their_stream_has_room_for() {
+    let keys = Vec::from_iter((0..2 * LOADED_EVENTS_MAX + 100).map(|n| format!("k{n:04}")));
+    let mut watched = Watched::new();
+    keys.iter().for_each(|key| watched.put(key, key));
+    watched.delete("k", "l");
+
+    watched.hub.set_memory_short(true);
+    watched.hub.set_pace(STREAM, 1000);
+    for key in &keys {
+        let request = Create { prev_kv: true, ..create(key, "", watched.revision()) };
+        watched.hub.create(STREAM, request, watched.revision()).unwrap();
+    }
+    watched.begin_pass();
+    watched.end_pass(1);
+    assert!(!watched.begin_pass());
+
+    let previous = |events| decode(events).remove(0).prev_kv.unwrap().value;
+    assert!(take_events(&mut watched).into_iter().map(previous).eq(keys));
+}

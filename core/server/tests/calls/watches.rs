@@ -96,17 +96,18 @@ fn a_stream_outlasts_a_compaction_of_its_events_for_a_bounded_time() {
     fill(&mut links, "k", KEYS, 1000);
     let [paused, stopped] = [0; 2].map(|speed| watch(&mut links, speed, &create(0, false)));
     let revision = delete_all(&mut links);
-    fill(&mut links, "other", 1, 1);
+    (0..2).for_each(|_| fill(&mut links, "k", 1, 1));
     links.run(310_000);
     assert_eq!(links.outputs[&stopped].end, None, "it needs no old view");
 
     let compaction =
-        links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision: revision + 1, physical: true });
+        links.call(WRITER, Rpc::Compact, &pb::CompactionRequest { revision: revision + 2, physical: true });
     links.finish::<()>(compaction, 5000).unwrap();
     links.run(200);
     links.set_speed(paused.connection, FAST);
     links.run(500);
-    assert_eq!(after_deletion(&links, paused).len(), 1);
+    let counts = Vec::from_iter(after_deletion(&links, paused).iter().map(|response| response.events.len()));
+    assert_eq!(counts, [KEYS, 1, 1]);
 
     assert!(links.finish::<()>(stopped, 300_000).unwrap_err().contains("not read in time"));
 }

@@ -6,16 +6,26 @@
 use super::{Hub, PASS_QUEUED_BYTES_MAX, WATCHERS_PER_SLICE, Watcher, WatcherState};
 use crate::{
     Change, Mvcc,
-    watch::{CatchUp, Delivery, Events, History, LOADED_EVENTS_MAX, StreamId, changes::Changes},
+    watch::{
+        CatchUp, Delivery, Events, History, LOADED_EVENTS_MAX, StreamId, changes::Changes,
+        stored::PreviousRow,
+    },
 };
 use backend::Buffer;
-use std::{collections::BTreeSet, ops::Range};
+use std::{
+    collections::{BTreeSet, VecDeque},
+    ops::Range,
+    sync::Arc,
+};
 
-/// Maximum number of watchers that one pass serves, a few milliseconds of work.
-const WATCHERS_PER_PASS_MAX: usize = 2048;
+/// Maximum number of watchers that a pass serves in one turn, a few milliseconds of work. A short pass ends then.
+const WATCHERS_PER_TURN_MAX: usize = 2048;
 
-/// A pass ends after examining this many matches between watchers and changes, about a millisecond of work.
-const MATCHES_PER_PASS_MAX: usize = 1 << 19;
+/// A long pass is costly to repeat, so it serves this many watchers, in several turns.
+const WATCHERS_PER_LONG_PASS_MAX: usize = 32 << 10;
+
+/// Limit on the matches between watchers and changes that one turn examines, about a millisecond of work.
+const MATCHES_PER_TURN_MAX: usize = 1 << 19;
 
 #[derive(Clone, Copy, Debug, Default)]
 enum Rule {
@@ -34,8 +44,16 @@ enum Stage {
     #[default]
     Idle,
     Reading,
-    /// The pass is long, and its previous values are being found in slices.
-    Preparing(Box<History>),
+    /// The pass is long, and needs another turn.
+    Serving(Serving),
+}
+
+#[derive(Debug)]
+struct Serving {
+    history: Box<History>,
+    /// The watchers that are still to be served.
+    keys: VecDeque<usize>,
+    previous_rows: Option<Arc<Vec<PreviousRow>>>,
 }
 
 #[derive(Debug, Default)]
@@ -53,7 +71,7 @@ impl Hub {
         match self.passes.stage {
             Stage::Idle => self.behind.has_due() && self.room() > 0,
             Stage::Reading => false,
-            Stage::Preparing(_) => true,
+            Stage::Serving(_) => true,
         }
     }
 
@@ -62,8 +80,8 @@ impl Hub {
         if !self.may_catch_up() {
             return None;
         }
-        if let Stage::Preparing(history) = std::mem::take(&mut self.passes.stage) {
-            self.caught_up(history, mvcc, buffer);
+        if let Stage::Serving(serving) = std::mem::take(&mut self.passes.stage) {
+            self.serve_slice(serving, mvcc, buffer);
             return None;
         }
 
@@ -136,43 +154,50 @@ impl Hub {
     }
 
     /// Completes a pass. Watchers that have now seen the store's revision become synced.
-    pub fn caught_up(&mut self, mut history: Box<History>, mvcc: &Mvcc, buffer: &mut Buffer) {
-        let keys = self.watchers_of(&history);
-
-        let wants_previous = |watcher: &Watcher| {
-            watcher.selection.prev_kv && !history.within(&watcher.selection.range).is_empty()
-        };
-        let mut previous_rows = None;
-        if history.is_long() && keys.iter().any(|key| wants_previous(&self.watchers[key])) {
-            previous_rows = history.find_previous_rows(mvcc);
-            if previous_rows.is_none() {
-                self.passes.stage = Stage::Preparing(history);
-                return;
-            }
-        }
-
+    pub fn caught_up(&mut self, history: Box<History>, mvcc: &Mvcc, buffer: &mut Buffer) {
         self.passes.stage = Stage::Idle;
         if history.pass.from == self.passes.sweep.start {
             self.passes.sweep.start = history.next;
         }
 
+        let keys = self.watchers_of(&history);
+        self.serve_slice(Serving { history, keys, previous_rows: None }, mvcc, buffer);
+    }
+
+    fn serve_slice(&mut self, mut serving: Serving, mvcc: &Mvcc, buffer: &mut Buffer) {
+        let Serving { history, keys, previous_rows } = &mut serving;
         let mut changes = Changes::new(&history.changes, mvcc, buffer);
         changes.view = Some(history.view.clone());
-        changes.previous_rows = previous_rows;
+        changes.previous_rows = previous_rows.clone();
 
         // The first watcher is served whatever the turn has queued, so that every pass makes progress.
         let queued_max = self.queued + self.room().clamp(1, PASS_QUEUED_BYTES_MAX);
         let mut examined = 0;
-        for key in keys {
-            let matches = history.within(&self.watchers[&key].selection.range);
-            if matches.is_empty() || self.queued < queued_max && examined < MATCHES_PER_PASS_MAX {
-                examined += self.serve(key, matches, &mut changes, history.next, mvcc.revision());
+        for _ in 0..WATCHERS_PER_TURN_MAX {
+            let Some(key) = keys.pop_front() else { break };
+            let Some(watcher) = self.watchers.get(&key) else { continue };
+            let matches = history.within(&watcher.selection.range);
+            let has_time = self.queued < queued_max && examined < MATCHES_PER_TURN_MAX;
+            let lacks_previous = history.is_long() && watcher.selection.prev_kv && previous_rows.is_none();
+
+            if matches.is_empty() || has_time && !lacks_previous {
+                examined += self.serve(key, matches, &mut changes, history, mvcc.revision());
+            } else if history.is_long() {
+                keys.push_front(key);
+                if lacks_previous {
+                    *previous_rows = history.find_previous_rows(mvcc);
+                }
+                break;
             }
+        }
+
+        if !keys.is_empty() {
+            self.passes.stage = Stage::Serving(serving);
         }
     }
 
     /// The keys of the watchers that a pass can serve, those of its own stream first.
-    fn watchers_of(&self, history: &History) -> Vec<usize> {
+    fn watchers_of(&self, history: &History) -> VecDeque<usize> {
         let revisions = history.pass.from..=history.next - 1;
         let mut seen = BTreeSet::new();
 
@@ -182,30 +207,30 @@ impl Hub {
             .filter(|id| seen.insert(*id))
             .filter_map(|id| self.streams.get(&id).filter(|stream| !stream.is_blocked()))
             .flat_map(|stream| stream.lagging(revisions.clone()))
-            .take(WATCHERS_PER_PASS_MAX)
+            .take(if history.is_long() { WATCHERS_PER_LONG_PASS_MAX } else { WATCHERS_PER_TURN_MAX })
             .map(|(_, key)| key)
             .filter(|key| *key < history.pass.next_key)
             .collect()
     }
 
-    /// Moves a watcher towards `end`, as far as its stream has room. Returns the number of matches that it has examined.
+    /// Moves a watcher through a pass, as far as its stream has room. Returns the number of matches that it has examined.
     fn serve(
         &mut self,
         key: usize,
         matches: &[usize],
         changes: &mut Changes<'_>,
-        end: i64,
+        history: &History,
         revision: i64,
     ) -> usize {
         let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
-        let stream = self.streams.get_mut(&watcher.stream).expect("a closed stream does not lag");
-        let room = stream.room(self.epoch, self.is_memory_short);
-        if room == 0 && !matches.is_empty() {
+        let Some(stream) = self.streams.get_mut(&watcher.stream) else { return 0 };
+        let room = if stream.is_blocked() { 0 } else { stream.room(self.epoch, self.is_memory_short) };
+        if room == 0 && !matches.is_empty() && !history.is_long() {
             return 0;
         }
 
         self.behind.remove(stream, watcher.next, key);
-        let (events, next) = select(watcher, matches, changes, room, end);
+        let (events, next) = select(watcher, matches, changes, room, history.next);
         if let Some(events) = events {
             self.queued += stream.queue(self.epoch, &events);
             // Clients resume after the header's revision, so it must not be the store's.
@@ -222,7 +247,7 @@ impl Hub {
     }
 }
 
-/// Returns about `room` bytes of the watcher's events, and its next revision after them.
+/// Returns about `room` bytes of the watcher's events, and its next revision after them. Stored events need no room.
 fn select(
     watcher: &Watcher,
     matches: &[usize],
@@ -232,7 +257,7 @@ fn select(
 ) -> (Option<Events>, i64) {
     let first_unseen = changes.all.partition_point(|change| change.revision.main < watcher.next);
     let unseen = matches.iter().copied().filter(|index| *index >= first_unseen);
-    if matches.len() > LOADED_EVENTS_MAX {
+    if room == 0 || matches.len() > LOADED_EVENTS_MAX {
         let span = unseen.clone().min().zip(unseen.max());
         return (span.map(|(first, last)| changes.stored(&watcher.selection, first..=last)), end);
     }
