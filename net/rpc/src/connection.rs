@@ -169,6 +169,13 @@ impl Connection {
         }
     }
 
+    /// The time since which the connection, or one of its streams, has left output unread.
+    pub(crate) fn unread_since(&mut self) -> Option<Instant> {
+        let stream =
+            if let Protocol::Grpc(session) = &mut self.protocol { session.unread_since() } else { None };
+        stream.into_iter().chain(self.holdings.waiting_since.filter(|_| self.waits_for_client())).min()
+    }
+
     /// Resets the streams whose windows have been closed for `patience`. Returns the bytes that they had queued.
     pub(crate) fn reset_unread(&mut self, patience: Duration, cx: &mut Context) -> usize {
         let Protocol::Grpc(session) = &mut self.protocol else { return 0 };

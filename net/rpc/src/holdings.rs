@@ -2,6 +2,10 @@
 
 use crate::http2::Size;
 use call::{Budget, CHARGE_STEP_BYTES, CONGESTED_BYTES, Charge, OutputCharge};
+use std::time::Instant;
+
+/// A write of fewer bytes shows no progress. A client's library reads the answers to its pings even if the client has stopped.
+const PROGRESS_BYTES_MIN: usize = 1 << 10;
 
 /// The output of a connection.
 #[derive(Clone, Copy, Debug, Default)]
@@ -23,8 +27,8 @@ pub(crate) struct Holdings {
     input: Charge,
     output: OutputCharge,
     is_congested: bool,
-    /// The number of sweeps since the connection last had no output.
-    sweeps_with_output: u8,
+    /// The time since which output has waited without progress.
+    pub(crate) waiting_since: Option<Instant>,
 }
 
 impl Holdings {
@@ -33,7 +37,7 @@ impl Holdings {
             input: budget.charge(0),
             output: OutputCharge::new(budget),
             is_congested: false,
-            sweeps_with_output: 0,
+            waiting_since: None,
         }
     }
 
@@ -43,21 +47,22 @@ impl Holdings {
         self.input.set(input - input % CHARGE_STEP_BYTES);
         self.output.set(output.all.own);
         if output.all.total == 0 {
-            self.sweeps_with_output = 0;
+            self.waiting_since = None;
+        } else {
+            self.waiting_since.get_or_insert_with(Instant::now);
         }
 
         let is_congested = output.all.own - output.blocked.own > CONGESTED_BYTES;
         (std::mem::replace(&mut self.is_congested, is_congested) != is_congested).then_some(is_congested)
     }
 
-    /// Call this at each sweep, and then [`Holdings::update`].
     pub(crate) fn on_sweep(&mut self) {
         self.output.begin_interval();
-        self.sweeps_with_output = self.sweeps_with_output.saturating_add(1);
     }
 
-    /// True if the connection has had output for the whole time between two sweeps, and ever since.
-    pub(crate) fn is_lagging(&self) -> bool {
-        self.sweeps_with_output >= 2
+    pub(crate) fn on_written(&mut self, bytes: usize) {
+        if bytes >= PROGRESS_BYTES_MIN {
+            self.waiting_since = None;
+        }
     }
 }

@@ -500,6 +500,7 @@ fn write_once(connection: &mut Connection) -> usize {
     match connection.stream.write(&connection.out) {
         Ok(written) => {
             connection.stall.record_write(written);
+            connection.holdings.on_written(written);
             if written == connection.out.len() {
                 connection.out.clear();
             } else {

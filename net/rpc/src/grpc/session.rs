@@ -311,6 +311,10 @@ impl Session {
         self.http2.blocked_size()
     }
 
+    pub(crate) fn unread_since(&mut self) -> Option<Instant> {
+        self.http2.unread_since()
+    }
+
     /// See [`Connection::reset_unread`].
     pub(crate) fn reset_unread(&mut self, patience: Duration, cx: &mut Context, out: &mut BytesMut) {
         for event in self.http2.reset_unread(patience, cx.now, out) {

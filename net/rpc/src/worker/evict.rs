@@ -8,8 +8,8 @@ use call::CHARGE_STEP_BYTES;
 use link::remote_text;
 use std::time::{Duration, Instant};
 
-/// Evicting a prompt connection with fewer bytes of output does not help against an excess.
-const HELD_BYTES_MIN: usize = 64 << 10;
+/// Output that has moved within this time is evicted only if the excess keeps growing.
+const MOVING: Duration = Duration::from_secs(1);
 
 /// The time for which a client may seem not to read. It is long unless others would wait, because a slow reader's socket
 /// takes data in steps of about 100 kB, and looks stopped between them.
@@ -21,14 +21,6 @@ fn patience(own_bytes: usize, Limits { stall_timeout, budget, .. }: &Limits) -> 
     } else {
         Duration::MAX
     }
-}
-
-/// A candidate for eviction. The greatest goes first.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Holder {
-    is_lagging: bool,
-    bytes: usize,
-    slot: usize,
 }
 
 impl ConnectionWorker {
@@ -55,7 +47,7 @@ impl ConnectionWorker {
         closes
     }
 
-    /// Evicts the holders of the most unread output, while there is a [`call::Budget::excess`].
+    /// Evicts the output that has been unread longest, while there is a [`call::Budget::excess`].
     pub(super) fn evict_excess(&mut self, now: Instant) {
         if self.service.limits.budget.excess() == 0 {
             return;
@@ -64,30 +56,34 @@ impl ConnectionWorker {
         let mut holders = Vec::new();
         // A single response may be as large as the whole budget.
         let mut tolerated = 0;
-        for (slot, connection) in
-            self.connections.iter().filter(|(_, connection)| connection.waits_for_client())
-        {
-            let (size, is_lagging) = (connection.unsent().all, connection.holdings.is_lagging());
-            tolerated = tolerated.max(size.own);
-            if is_lagging || size.total >= HELD_BYTES_MIN {
-                holders.push(Holder { is_lagging, bytes: size.total, slot });
+        for (slot, connection) in &mut self.connections {
+            if let Some(since) = connection.unread_since() {
+                tolerated = tolerated.max(connection.unsent().all.own);
+                holders.push((since, slot));
             }
         }
         holders.sort_unstable();
 
-        while let Some(Holder { is_lagging, bytes, slot }) = holders.pop() {
-            // Other threads need a moment to free their part, or to evict their own lagging clients.
+        for (since, slot) in holders {
+            let age = now.saturating_duration_since(since);
+
+            // Other threads need a moment to free their part, or to evict their own stopped clients.
             let budget = &self.service.limits.budget;
-            let margin = if is_lagging { 0 } else { budget.response_bytes_max() / 8 };
+            let margin = if age >= MOVING { 0 } else { budget.response_bytes_max() / 8 };
             if budget.excess() <= tolerated + margin {
                 break;
             }
 
-            if self.connections[slot].unsent().blocked.total > bytes / 2 {
+            // The age may be that of some streams only.
+            if self.evict_streams(slot, age, now) {
+                continue;
+            }
+            let unsent = self.connections[slot].unsent();
+            if unsent.blocked.total > unsent.sendable() {
                 self.evict_streams(slot, Duration::ZERO, now);
             } else {
                 let peer = remote_text(self.connections[slot].peer());
-                log::warn!(peer:%, bytes; "memory for clients is exhausted; closed the one with the most unread responses");
+                log::warn!(peer:%, bytes = unsent.all.total; "memory for clients is exhausted; closed the one that has not read for longest");
                 self.evict(slot);
             }
         }
@@ -98,7 +94,8 @@ impl ConnectionWorker {
         self.close_slot(slot);
     }
 
-    fn evict_streams(&mut self, slot: usize, patience: Duration, now: Instant) {
+    /// Returns true if a stream has been unread for `patience`.
+    fn evict_streams(&mut self, slot: usize, patience: Duration, now: Instant) -> bool {
         let bytes = self.with_context(slot, now, |connection, cx| connection.reset_unread(patience, cx));
         if bytes > 0 {
             let peer = remote_text(self.connections[slot].peer());
@@ -106,6 +103,7 @@ impl ConnectionWorker {
             self.service.evicted();
             self.schedule(slot);
         }
+        bytes > 0
     }
 
     /// Keeps room for new requests by failing the incomplete ones that have been silent longest. Otherwise the newest

@@ -106,18 +106,21 @@ impl Harness {
 }
 
 #[test]
-fn evicts_the_largest_holders_until_the_excess_is_one_response() {
+fn evicts_those_that_have_not_read_for_longest_until_the_excess_is_one_response() {
     let mut harness = Harness::new();
-    let [smallest, largest, middle] = [0; 3].map(|second| harness.stalled(second));
-    for client in [0, 0, 2] {
-        harness.read(client, RESPONSE_BYTES);
-        harness.sweep_at(0);
-    }
-    assert_eq!(harness.poll_with_excess(0), []);
-    assert_eq!(harness.poll_with_excess(RESPONSE_BYTES / 2), [], "one response may exceed the budget");
-    assert_eq!(harness.poll_with_excess(2 * RESPONSE_BYTES), [largest, middle]);
-    assert!(harness.worker.slot(smallest).is_some());
-    assert_eq!(harness.worker.service.open(), 1);
+    let [reader, first, second] = [0; 3].map(|second| harness.stalled(second));
+    harness.read(0, RESPONSE_BYTES);
+    harness.sweep_at(0);
+
+    let mut evicted = |excess, second| {
+        harness.set_excess(excess);
+        harness.worker.evict_excess(harness.start + Duration::from_secs(second));
+        harness.closed()
+    };
+    assert_eq!(evicted(RESPONSE_BYTES / 2, 3600), [], "one response may exceed the budget");
+    assert_eq!(evicted(2 * RESPONSE_BYTES, 0), [], "their output has only just stopped");
+    assert_eq!(evicted(2 * RESPONSE_BYTES, 3600), [first, second]);
+    assert!(harness.worker.slot(reader).is_some());
     assert!(harness.budget.excess() < RESPONSE_BYTES);
 }
 
@@ -154,16 +157,6 @@ fn a_client_has_two_seconds_once_prompt_clients_could_wait_for_it() {
         assert_eq!([0, timeout_ms - 1].map(|ms| harness.sweep_at(ms)), [[], []]);
         assert_eq!(harness.sweep_at(timeout_ms), [stopped]);
     }
-}
-
-#[test]
-fn a_lagging_client_is_evicted_before_one_with_more_output() {
-    let mut harness = Harness::new();
-    let lagging = harness.stalled(0);
-    harness.read(0, RESPONSE_BYTES);
-    assert_eq!([0, 1000].map(|ms| harness.sweep_at(ms)), [[], []]);
-    harness.stalled(1);
-    assert_eq!(harness.poll_with_excess(3 * RESPONSE_BYTES), [lagging]);
 }
 
 #[test]

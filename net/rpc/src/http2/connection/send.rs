@@ -190,6 +190,15 @@ impl<T> Connection<T> {
         }
     }
 
+    /// The time at which [`Connection::reset_unread`] first found the longest of the closed windows.
+    pub(crate) fn unread_since(&mut self) -> Option<Instant> {
+        let since = |(_, id): &(i64, u32)| {
+            let key = self.streams.find(*id)?;
+            self.streams.get(key).extras.as_ref()?.unread_since
+        };
+        self.backlog.blocked.iter().filter_map(since).min()
+    }
+
     /// Resets the streams whose windows have been closed for `patience`, counted from the first call that found them so.
     pub(crate) fn reset_unread(
         &mut self,
