@@ -397,7 +397,7 @@ impl Ranges {
     }
 
     pub fn tick(&mut self, env: &mut Env<'_>) {
-        self.chunked.release_old_views(env);
+        self.chunked.release_old_views(self.scans.has_waiting(), env);
     }
 
     /// Drops the read of a canceled call. `wait` is the call's entry from the table of waits, if any. That entry owns

@@ -19,6 +19,9 @@ const VIEW_MS_MAX: u64 = 60_000;
 /// A client that takes this many milliseconds for a chunk, less than a kilobyte a second, has stopped reading.
 const CHUNK_MS_MAX: u64 = 300_000;
 
+/// That time while other lists wait for the memory of its keys.
+const CONTESTED_CHUNK_MS_MAX: u64 = 2000;
+
 #[derive(Debug, Default)]
 pub struct ChunkedResponses {
     responses: BTreeMap<CallId, Response>,
@@ -95,9 +98,12 @@ impl ChunkedResponses {
         self.jobs.retain(|job| *job != ticket);
     }
 
-    pub fn release_old_views(&mut self, env: &mut Env<'_>) {
+    pub fn release_old_views(&mut self, has_waiting_scans: bool, env: &mut Env<'_>) {
         // All jobs together must not make memory short.
         let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
+        let is_contested = has_waiting_scans && env.budget.used_for(Purpose::Lists) > env.budget.limit();
+        let chunk_ms_max = if is_contested { CONTESTED_CHUNK_MS_MAX } else { CHUNK_MS_MAX };
+
         self.responses.retain(|id, response| {
             let Some(bytes) = response.rest.as_ref().map(|rest| rest.remaining()) else { return true };
             let is_due = env.now_ms >= response.started_ms + VIEW_MS_MAX && self.jobs.len() < JOBS_MAX;
@@ -105,7 +111,7 @@ impl ChunkedResponses {
                 rest.disable_chunking();
                 self.ready.remove(*id);
                 self.jobs.push(request_chunk(*id, rest, env));
-            } else if env.now_ms >= response.last_chunk_ms + CHUNK_MS_MAX && !self.ready.contains(*id) {
+            } else if env.now_ms >= response.last_chunk_ms + chunk_ms_max && !self.ready.contains(*id) {
                 env.fail(*id, &status::response_exceeds_memory(bytes, bytes_max, false));
                 return false;
             }
