@@ -16,7 +16,7 @@ use tungstenite::{
     protocol::{
         Role, WebSocketConfig, WebSocketContext,
         frame::{
-            Frame,
+            FrameHeader,
             coding::{Data, OpCode},
         },
     },
@@ -46,7 +46,7 @@ pub(crate) struct Socket {
 #[derive(Debug, Default)]
 struct Pipe {
     received: BytesMut,
-    sent: BytesMut,
+    sent: Vec<u8>,
 }
 
 /// The messages decoded from a client's input.
@@ -170,23 +170,26 @@ impl Socket {
         if last {
             self.send_part(b"", true);
         }
-        let _ = self.context.flush(&mut self.pipe);
     }
 
     fn send_part(&mut self, part: &[u8], ends: bool) {
-        if part.is_empty() && !self.open_text {
+        // No message may follow a Close frame.
+        if part.is_empty() && !self.open_text || !self.context.can_write() {
             return;
         }
+
         let kind = if self.open_text { Data::Continue } else { Data::Text };
         self.open_text = !ends;
-        let frame = Frame::message(part.to_vec(), OpCode::Data(kind), ends);
-        // The write fails only after a Close frame, when the client no longer reads.
-        let _ = self.context.write(&mut self.pipe, Message::Frame(frame));
+
+        // The frame bypasses tungstenite's buffer, which would keep the size of the largest one for good.
+        let header = FrameHeader { is_final: ends, opcode: OpCode::Data(kind), ..FrameHeader::default() };
+        header.format(part.len() as u64, &mut self.pipe.sent).expect("a vector grows");
+        self.pipe.sent.extend_from_slice(part);
     }
 
     /// Takes the bytes to send to the client.
     pub(crate) fn output(&mut self) -> Bytes {
-        self.pipe.sent.split().freeze()
+        std::mem::take(&mut self.pipe.sent).into()
     }
 }
 
