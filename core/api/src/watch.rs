@@ -247,7 +247,7 @@ impl Watches {
         env.member.hub_mut().set_pace(id, env.backlogs.pace(call));
 
         if stream.sender.is_holding() {
-            self.loading.request(id, call, env);
+            self.loading.request(id, &stream.sender, env);
         }
         if stream.is_blocked && stream.sender.held_weight() < env.backlogs.limit(call) / 2 {
             stream.is_blocked = false;
@@ -321,7 +321,7 @@ impl Watches {
             Events::Stored(mut events) => {
                 events.set_fragment_bytes(fragment_bytes);
                 stream.sender.send_stored(address, events);
-                self.loading.request(id, stream.sender.call, env);
+                self.loading.request(id, &stream.sender, env);
             }
         }
 

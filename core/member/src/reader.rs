@@ -148,6 +148,9 @@ impl ReadJob {
     pub fn waiter(&self) -> Waiter {
         match self {
             ReadJob::Rows(_) => Waiter::Entry,
+            ReadJob::Events { deliveries, wanted, .. } if deliveries.iter().all(StoredEvents::is_short) => {
+                Waiter::Few { party: wanted.connection }
+            }
             ReadJob::Range { fetch, wanted, .. } if fetch.is_small() => {
                 Waiter::Few { party: wanted.connection }
             }

@@ -3,15 +3,15 @@
 //! A stream that waits for its client moves on to the newest view of the database at each tick, so it pins no old pages.
 //! Only after a compaction of its events must it keep a view, for at most [`VIEW_MS_MAX`].
 
-use super::Watches;
+use super::{Watches, sender::Sender};
 use crate::{call_queue::CallQueue, continuation::Continuation, env::Env, status, waits::Ticket};
 use call::{CallId, Charge, Purpose};
 use member::reader::{Interest, ReadDone, ReadJob};
 use mvcc::watch::StreamId;
 use std::{collections::BTreeMap, sync::Arc};
 
-/// Limit on the reader jobs in flight, whose results no charge covers. It keeps both threads for long reads busy.
-const JOBS_MAX: usize = 4;
+/// Limit on a lane's reader jobs in flight, whose results no charge covers. It leaves threads for other short reads.
+const JOBS_MAX: usize = 2;
 
 /// Milliseconds for which a stream may keep a view. A list whose client has stopped gets as long.
 const VIEW_MS_MAX: u64 = 300_000;
@@ -21,42 +21,59 @@ const VIEW_MS_MAX: u64 = 300_000;
 const HELD_MAX: usize = 100_000;
 
 #[derive(Debug, Default)]
-pub struct Loading {
-    /// The streams that hold responses, each with the time at which its views were last current.
-    holding: BTreeMap<StreamId, u64>,
+struct Lane {
     /// The holding streams whose backlog has room, and for which no job runs.
     ready: CallQueue<StreamId>,
     jobs: Vec<(Ticket, StreamId)>,
+}
+
+impl Lane {
+    #[inline]
+    fn has_work(&self) -> bool {
+        !self.ready.is_empty() && self.jobs.len() < JOBS_MAX
+    }
+}
+
+#[derive(Debug, Default)]
+pub struct Loading {
+    /// The streams that hold responses, each with the time at which its views were last current.
+    holding: BTreeMap<StreamId, u64>,
+    /// One lane for long jobs and one for short ones, so that a single event never waits for large revisions.
+    lanes: [Lane; 2],
     /// Covers the held responses as of the last tick.
     charge: Option<Charge>,
 }
 
 impl Loading {
     /// Notes a stream that holds responses, and queues it for a job if its client has room.
-    pub fn request(&mut self, stream: StreamId, call: CallId, env: &Env<'_>) {
+    pub fn request(&mut self, stream: StreamId, sender: &Sender, env: &Env<'_>) {
         self.holding.entry(stream).or_insert(env.now_ms);
 
-        let has_job = self.ready.contains(call) || self.jobs.iter().any(|(_, loaded)| *loaded == stream);
+        // Only the result of its job changes a stream's lane.
+        let (call, lane) = (sender.call, &mut self.lanes[usize::from(sender.is_next_job_short())]);
+        let has_job = lane.ready.contains(call) || lane.jobs.iter().any(|(_, loaded)| *loaded == stream);
         if !has_job && env.backlogs.has_room(call) {
-            self.ready.push(call, stream);
+            lane.ready.push(call, stream);
         }
     }
 
     pub fn remove(&mut self, stream: StreamId, call: CallId) {
         self.holding.remove(&stream);
-        self.ready.remove(call);
+        for lane in &mut self.lanes {
+            lane.ready.remove(call);
+        }
     }
 }
 
 impl Watches {
     #[inline]
     pub fn has_work(&self) -> bool {
-        !self.loading.ready.is_empty() && self.loading.jobs.len() < JOBS_MAX
+        self.loading.lanes.iter().any(Lane::has_work)
     }
 
     pub(super) fn start_jobs(&mut self, env: &mut Env<'_>) {
-        while self.has_work()
-            && let Some((call, id)) = self.loading.ready.pop()
+        while let Some(lane) = self.loading.lanes.iter_mut().find(|lane| lane.has_work())
+            && let Some((call, id)) = lane.ready.pop()
         {
             let deliveries =
                 self.streams.get_mut(&id).expect("a closed stream is not queued").sender.next_job();
@@ -64,12 +81,14 @@ impl Watches {
 
             let (_interest, wanted) = Interest::new(call.connection);
             let job = |tag| ReadJob::Events { tag, wanted, deliveries, bytes };
-            self.loading.jobs.push((env.run_on_reader(call, Continuation::Watch { _interest }, job), id));
+            lane.jobs.push((env.run_on_reader(call, Continuation::Watch { _interest }, job), id));
         }
     }
 
     pub fn on_job_finished(&mut self, ticket: Ticket) {
-        self.loading.jobs.retain(|(job, _)| *job != ticket);
+        for lane in &mut self.loading.lanes {
+            lane.jobs.retain(|(job, _)| *job != ticket);
+        }
     }
 
     pub fn on_loaded(&mut self, call: CallId, done: ReadDone, env: &mut Env<'_>) {

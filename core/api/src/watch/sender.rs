@@ -147,9 +147,15 @@ impl Sender {
         })
     }
 
+    pub fn is_next_job_short(&self) -> bool {
+        matches!(self.held.front(), Some(Held::Stored { events, .. }) if events.is_short())
+    }
+
     /// The deliveries for the next reader job. Its result goes to [`Sender::on_loaded`].
     pub fn next_job(&mut self) -> Vec<StoredEvents> {
-        self.stored_mut().take(DELIVERIES_PER_JOB).map(|events| events.clone()).collect()
+        let is_short = self.is_next_job_short();
+        let deliveries = self.stored_mut().take_while(|events| !is_short || events.is_short());
+        deliveries.take(DELIVERIES_PER_JOB).map(|events| events.clone()).collect()
     }
 
     /// Sends the loaded parts, and the held responses that no longer have to wait. An error ends the stream.

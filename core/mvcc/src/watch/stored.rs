@@ -18,6 +18,9 @@ const READ_BYTES_MAX: usize = 2 << 20;
 /// A shorter row counts as this many bytes of work.
 const ROW_BYTES_MIN: usize = 512;
 
+/// Limit on the changes of a [`StoredEvents::is_short`] delivery, as in a small transaction.
+const SHORT_CHANGES_MAX: usize = 16;
+
 /// The place of a change's previous value. All watchers of the change share it.
 #[derive(Debug)]
 pub(super) struct PreviousRow {
@@ -113,6 +116,11 @@ impl StoredEvents {
 
     pub fn set_fragment_bytes(&mut self, bytes: usize) {
         self.fragment_bytes = bytes;
+    }
+
+    /// True if only a few rows are left, as when one previous value is not in memory.
+    pub fn is_short(&self) -> bool {
+        self.last.index < self.unsent.index + SHORT_CHANGES_MAX
     }
 
     pub fn is_finished(&self) -> bool {
