@@ -11,7 +11,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
 /// Connects a client with `N` streams, whose windows have `window` bytes. The connection's window is wide open.
 fn open<const N: usize>(harness: &mut Harness, window: u32) -> [CallId; N] {
     let settings = frame(4, 0, 0, &[&[0, 4][..], &window.to_be_bytes()].concat());
-    let mut input = [&PREFACE[..], &settings, &frame(8, 0, 0, &[0x70, 0, 0, 0])].concat();
+    let mut input = [PREFACE, &settings, &frame(8, 0, 0, &[0x70, 0, 0, 0])].concat();
     for stream in (1..).step_by(2).take(N) {
         input.extend(frame(1, 4, stream, b"\x83\x86\x04\x09/a.A/Many\x0f\x10\x10application/grpc"));
     }
