@@ -9,7 +9,7 @@ use super::{
     changes::Changes,
     ranges::Ranges,
     selection::Selection,
-    stream::{Behind, Stream},
+    stream::{Behind, QUEUED_BYTES_MAX, Stream},
 };
 use crate::{Change, KeyRange, Mvcc, RangeEnd};
 use backend::Buffer;
@@ -27,7 +27,7 @@ const WATCHERS_PER_CLOSE: usize = 16;
 /// deletion under a prefix with many watchers would otherwise need memory for the product of the two numbers.
 const MATCHES_MAX: usize = 1 << 18;
 
-/// Like [`super::QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams. It
+/// Like [`QUEUED_BYTES_MAX`], but for all streams together, because there may be thousands of streams. It
 /// limits the work of a turn, so shared bytes do not count.
 pub const ALL_QUEUED_BYTES_MAX: usize = 16 << 20;
 
@@ -205,7 +205,8 @@ impl Hub {
         self.withheld = ALL_QUEUED_BYTES_MAX.saturating_sub(bytes);
     }
 
-    /// While memory is short, a turn queues only as much for a stream as [`Hub::set_pace`] allows.
+    /// While memory is short, a turn queues only as much history for a stream as [`Hub::set_pace`] allows. Live events
+    /// are exempt: an idle stream has no pace yet, and would fall behind although its client reads.
     pub fn set_memory_short(&mut self, is_short: bool) {
         self.is_memory_short = is_short;
     }
@@ -395,7 +396,7 @@ impl Hub {
             return;
         };
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
-        if is_full || stream.is_blocked() || stream.room(self.epoch, self.is_memory_short) == 0 {
+        if is_full || stream.is_blocked() || stream.room(self.epoch, QUEUED_BYTES_MAX) == 0 {
             return self.unsync(key, revision);
         }
 

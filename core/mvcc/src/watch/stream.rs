@@ -38,7 +38,7 @@ pub(super) struct Stream {
     is_blocked: bool,
     /// The hub's epoch in which events were last queued for this stream, and the bytes queued in that epoch.
     queued: (u64, usize),
-    /// The bytes that replace [`QUEUED_BYTES_MAX`] while memory is short.
+    /// The bytes that replace [`QUEUED_BYTES_MAX`] for history while memory is short.
     pub paced_bytes: usize,
     /// The stream's receiver copies all events, so sharing them saves nothing.
     pub copies_events: bool,
@@ -83,8 +83,7 @@ impl Stream {
 
     /// The bytes of events that may still be queued for the stream in this epoch.
     #[inline]
-    pub fn room(&self, epoch: u64, is_memory_short: bool) -> usize {
-        let limit = if is_memory_short { self.paced_bytes } else { QUEUED_BYTES_MAX };
+    pub fn room(&self, epoch: u64, limit: usize) -> usize {
         limit.saturating_sub(if self.queued.0 == epoch { self.queued.1 } else { 0 })
     }
 

@@ -93,3 +93,18 @@ fn a_pass_in_flight_does_not_serve_a_watcher_that_began_after_a_compaction() {
     watched.catch_up();
     assert_eq!(watched.sent(), ["1 r60: put quiet r60", "2 compacted 9"]);
 }
+
+#[test]
+fn short_memory_paces_history_and_not_live_events() {
+    let mut watched = Watched::new();
+    watched.hub.set_memory_short(true);
+    watched.hub.set_pace(STREAM, 1);
+    watched.hub.create(STREAM, create("a", "", 0), 1).unwrap();
+    (0..2).for_each(|_| watched.put("a", ""));
+    assert_eq!(watched.sent(), ["0 created r1", "0 r2: put a r2", "0 r3: put a r3"]);
+
+    watched.hub.create(STREAM, create("a", "", 2), 3).unwrap();
+    watched.begin_pass();
+    watched.end_pass(10);
+    assert_eq!(watched.sent(), ["1 created r3", "1 r2: put a r2"]);
+}

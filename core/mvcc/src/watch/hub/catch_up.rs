@@ -7,7 +7,7 @@ use super::{Hub, PASS_QUEUED_BYTES_MAX, WATCHERS_PER_SLICE, Watcher, WatcherStat
 use crate::{
     Change, Mvcc,
     watch::{
-        CatchUp, Delivery, Events, History, LOADED_EVENTS_MAX, StreamId, changes::Changes,
+        CatchUp, Delivery, Events, History, LOADED_EVENTS_MAX, QUEUED_BYTES_MAX, StreamId, changes::Changes,
         stored::PreviousRow,
     },
 };
@@ -224,7 +224,8 @@ impl Hub {
     ) -> usize {
         let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return 0 };
-        let room = if stream.is_blocked() { 0 } else { stream.room(self.epoch, self.is_memory_short) };
+        let limit = if self.is_memory_short { stream.paced_bytes } else { QUEUED_BYTES_MAX };
+        let room = if stream.is_blocked() { 0 } else { stream.room(self.epoch, limit) };
         if room == 0 && !matches.is_empty() && !history.is_long() {
             return 0;
         }
