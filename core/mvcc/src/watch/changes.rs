@@ -5,13 +5,13 @@
 use super::{
     Event, Events, StoredEvents,
     selection::Selection,
-    stored::{Cursor, PreviousRow, has_previous},
+    stored::{PreviousRow, has_previous},
 };
 use crate::{Change, Mvcc};
 use backend::{Buffer, View};
 use bytes::Bytes;
 use rustc_hash::FxHashMap;
-use std::{ops::RangeInclusive, sync::Arc};
+use std::sync::Arc;
 
 /// Limit on the loaded events of one delivery. It is above the usual size of a pass over history.
 pub const LOADED_EVENTS_MAX: usize = 2048;
@@ -61,13 +61,12 @@ impl<'a> Changes<'a> {
     pub fn events(
         &mut self,
         selection: &Selection,
-        mut indexes: impl ExactSizeIterator<Item = usize> + Clone,
+        indexes: impl ExactSizeIterator<Item = usize> + Clone,
     ) -> Option<Events> {
         if let Some(events) = self.load(selection, indexes.clone()) {
             return (!events.is_empty()).then_some(Events::Loaded(events));
         }
-        let first = indexes.next()?;
-        Some(self.stored(selection, first..=indexes.last().unwrap_or(first)))
+        self.stored(selection, indexes)
     }
 
     #[inline]
@@ -133,16 +132,15 @@ impl<'a> Changes<'a> {
         }
     }
 
-    /// Leaves the watcher's events among the changes at `indexes` to a reader thread.
+    /// Like [`Changes::events`], but leaves all loading to a reader thread.
     #[cold]
-    pub fn stored(&mut self, selection: &Selection, indexes: RangeInclusive<usize>) -> Events {
+    pub fn stored(&mut self, selection: &Selection, indexes: impl Iterator<Item = usize>) -> Option<Events> {
         let view = self.view.get_or_insert_with(|| Arc::new(self.buffer.view())).clone();
         let find_all =
             || Arc::new(self.all.iter().map(|change| PreviousRow::find(change, self.mvcc)).collect());
         let previous = selection.prev_kv.then(|| self.previous_rows.get_or_insert_with(find_all).clone());
 
-        let [first, last] =
-            [*indexes.start(), *indexes.end()].map(|index| Cursor { at: self.all[index].revision, index });
-        Events::Stored(Box::new(StoredEvents::new(view, selection.clone(), previous, first, last)))
+        let events = StoredEvents::new(view, selection.clone(), previous, self.all, indexes)?;
+        Some(Events::Stored(Box::new(events)))
     }
 }

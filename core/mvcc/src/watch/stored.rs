@@ -21,6 +21,9 @@ const ROW_BYTES_MIN: usize = 512;
 /// Limit on the changes of a [`StoredEvents::is_short`] delivery, as in a small transaction.
 const SHORT_CHANGES_MAX: usize = 16;
 
+/// A walk seeks past this many unwanted rows or more. Fewer are cheaper to read.
+const GAP_ROWS_MIN: usize = 32;
+
 /// The place of a change's previous value. All watchers of the change share it.
 #[derive(Debug)]
 pub(super) struct PreviousRow {
@@ -75,10 +78,17 @@ pub enum Part {
 
 /// A place among consecutive changes.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Cursor {
+struct Cursor {
     /// The next row is the first one at or after this revision.
-    pub at: Revision,
-    pub index: usize,
+    at: Revision,
+    index: usize,
+}
+
+/// Changes outside the watcher's range. Without skipping them, each of many narrow watchers would walk a whole large revision.
+#[derive(Debug)]
+struct Gap {
+    first_index: usize,
+    end: Cursor,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -97,21 +107,43 @@ pub struct StoredEvents {
     previous: Option<Arc<Vec<PreviousRow>>>,
     unsent: Cursor,
     last: Cursor,
+    gaps: Arc<[Gap]>,
     /// A message with several events has fewer bytes of them than this.
     fragment_bytes: usize,
     phase: Phase,
 }
 
 impl StoredEvents {
+    /// `indexes` ascend, and name the `changes` in the watcher's range. Returns `None` if there are none.
     pub(super) fn new(
         view: Arc<View>,
         selection: Selection,
         previous: Option<Arc<Vec<PreviousRow>>>,
-        first: Cursor,
-        last: Cursor,
-    ) -> StoredEvents {
-        let phase = Phase::Measuring { next: first, bytes: 0 };
-        StoredEvents { view, selection, previous, unsent: first, last, fragment_bytes: usize::MAX, phase }
+        changes: &[Change],
+        mut indexes: impl Iterator<Item = usize>,
+    ) -> Option<StoredEvents> {
+        let cursor = |index: usize| Cursor { at: changes[index].revision, index };
+        let first = cursor(indexes.next()?);
+
+        let mut gaps = Vec::new();
+        let mut last = first.index;
+        for index in indexes {
+            if index - last > GAP_ROWS_MIN {
+                gaps.push(Gap { first_index: last + 1, end: cursor(index) });
+            }
+            last = index;
+        }
+
+        Some(StoredEvents {
+            view,
+            selection,
+            previous,
+            unsent: first,
+            last: cursor(last),
+            gaps: gaps.into(),
+            fragment_bytes: usize::MAX,
+            phase: Phase::Measuring { next: first, bytes: 0 },
+        })
     }
 
     pub fn set_fragment_bytes(&mut self, bytes: usize) {
@@ -139,7 +171,7 @@ impl StoredEvents {
         let share = |rows: &Arc<Vec<PreviousRow>>| {
             rows.capacity() * size_of::<PreviousRow>() / Arc::strong_count(rows)
         };
-        size_of::<StoredEvents>() + self.previous.as_ref().map_or(0, share)
+        size_of::<StoredEvents>() + size_of_val(&*self.gaps) + self.previous.as_ref().map_or(0, share)
     }
 
     /// Moves on to the store's current view, so that the pages of the old one can be reused. Returns false if a
@@ -238,6 +270,10 @@ impl StoredEvents {
         let (at, row) = rows.next()?.ok_or_else(|| missing(next.at))?;
         allowance.count_row(&row);
         *next = Cursor { at: Revision { main: at.main, sub: at.sub + 1 }, index: next.index + 1 };
+        if let Ok(gap) = self.gaps.binary_search_by_key(&next.index, |gap| gap.first_index) {
+            *next = self.gaps[gap].end;
+            *rows = self.view.rows(next.at.main, next.at.sub)?;
+        }
 
         let change = history::change(at, row)?;
         let Selection { range, filters, .. } = &self.selection;

@@ -1,7 +1,7 @@
 //! The hub leaves large revisions and cold previous values to a reader thread, which finds the same events.
 
 use crate::watch::{STREAM, Watched, create, decode};
-use mvcc::watch::{Create, Delivery, Events, Filters, LOADED_EVENTS_MAX};
+use mvcc::watch::{Allowance, Create, Delivery, Events, Filters, LOADED_EVENTS_MAX};
 
 /// Runs the hub until it is idle, and returns the events that it has queued.
 fn take_events(watched: &mut Watched) -> Vec<Events> {
@@ -78,4 +78,26 @@ fn one_pass_over_a_large_revision_serves_more_watchers_than_their_stream_has_roo
 
     let previous = |events| decode(events).remove(0).prev_kv.unwrap().value;
     assert!(take_events(&mut watched).into_iter().map(previous).eq(keys));
+}
+
+#[test]
+fn a_narrow_watcher_skips_the_rows_between_its_events() {
+    let mut watched = Watched::new();
+    (0..5000).for_each(|n| watched.put(&format!("k{n:04}"), ""));
+    let last_put = watched.revision();
+    watched.delete("k", "l");
+
+    // The first watcher uses up the stream's room.
+    watched.hub.set_memory_short(true);
+    watched.hub.set_pace(STREAM, 1);
+    for key in ["k0000", "k4999"] {
+        watched.hub.create(STREAM, create(key, "", last_put), watched.revision()).unwrap();
+    }
+    let Some(Events::Stored(stored)) = take_events(&mut watched).pop() else { panic!("no stored events") };
+
+    let mut one_job = stored.clone();
+    one_job.read(&mut Allowance::new(1000)).unwrap();
+    assert!(one_job.is_finished());
+    let revisions = decode(Events::Stored(stored)).into_iter().map(|event| event.kv.unwrap().mod_revision);
+    assert!(revisions.eq([last_put, last_put + 1]));
 }

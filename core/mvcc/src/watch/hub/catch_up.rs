@@ -257,14 +257,17 @@ fn select(
     end: i64,
 ) -> (Option<Events>, i64) {
     let first_unseen = changes.all.partition_point(|change| change.revision.main < watcher.next);
-    let unseen = matches.iter().copied().filter(|index| *index >= first_unseen);
-    if room == 0 || matches.len() > LOADED_EVENTS_MAX {
-        let span = unseen.clone().min().zip(unseen.max());
-        return (span.map(|(first, last)| changes.stored(&watcher.selection, first..=last)), end);
+    let mut indexes = Vec::from_iter(matches.iter().copied().filter(|index| *index >= first_unseen));
+    if indexes.is_empty() {
+        return (None, end);
     }
 
-    let mut indexes: Vec<usize> = unseen.collect();
-    indexes.sort_unstable();
+    // A deletion is in the order of its keys already, which this sort notices.
+    indexes.sort();
+    if room == 0 || indexes.len() > LOADED_EVENTS_MAX {
+        return (changes.stored(&watcher.selection, indexes.into_iter()), end);
+    }
+
     let (taken, left) = indexes.split_at(count_within(room, &indexes, changes.all));
     let next = left.first().map_or(end, |index| changes.all[*index].revision.main);
     (changes.events(&watcher.selection, taken.iter().copied()), next)
