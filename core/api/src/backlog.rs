@@ -16,7 +16,7 @@ const PERIOD_MS: u64 = 100;
 #[derive(Debug, Default)]
 struct Backlog {
     bytes: usize,
-    /// The period of the last report.
+    /// The period of the last report, or else of the stream's start.
     period: u64,
     sent_in_period: usize,
     sent_in_period_before: usize,
@@ -63,7 +63,7 @@ impl Backlogs {
     }
 
     pub fn open(&mut self, id: CallId) {
-        self.streams.insert(id, Backlog::default());
+        self.streams.insert(id, Backlog { period: self.period, ..Backlog::default() });
     }
 
     pub fn close(&mut self, id: CallId) {
@@ -113,6 +113,11 @@ impl Backlogs {
     /// The size for the stream's next chunk.
     pub fn chunk_bytes(&self, id: CallId) -> usize {
         self.limit(id) / 2
+    }
+
+    /// The time since the stream's last report.
+    pub fn silent_ms(&self, id: CallId) -> u64 {
+        self.streams.get(&id).map_or(0, |backlog| (self.period - backlog.period) * PERIOD_MS)
     }
 
     fn get(&self, id: CallId) -> usize {

@@ -397,7 +397,10 @@ impl Ranges {
     }
 
     pub fn tick(&mut self, env: &mut Env<'_>) {
-        self.chunked.release_old_views(self.scans.has_waiting(), env);
+        self.chunked.release_old_views(env);
+        if self.scans.has_waiting() {
+            self.chunked.evict_stopped(env);
+        }
     }
 
     /// Drops the read of a canceled call. `wait` is the call's entry from the table of waits, if any. That entry owns

@@ -19,8 +19,8 @@ const VIEW_MS_MAX: u64 = 60_000;
 /// A client that takes this many milliseconds for a chunk, less than a kilobyte a second, has stopped reading.
 const CHUNK_MS_MAX: u64 = 300_000;
 
-/// That time while other lists wait for the memory of its keys.
-const CONTESTED_CHUNK_MS_MAX: u64 = 2000;
+/// While other lists wait for the memory of its keys, a list may go unread for only this many milliseconds.
+const SILENT_MS_MAX: u64 = 2000;
 
 #[derive(Debug, Default)]
 pub struct ChunkedResponses {
@@ -98,12 +98,9 @@ impl ChunkedResponses {
         self.jobs.retain(|job| *job != ticket);
     }
 
-    pub fn release_old_views(&mut self, has_waiting_scans: bool, env: &mut Env<'_>) {
+    pub fn release_old_views(&mut self, env: &mut Env<'_>) {
         // All jobs together must not make memory short.
         let bytes_max = env.budget.room(Work::SlowClients) / JOBS_MAX;
-        let is_contested = has_waiting_scans && env.budget.used_for(Purpose::Lists) > env.budget.limit();
-        let chunk_ms_max = if is_contested { CONTESTED_CHUNK_MS_MAX } else { CHUNK_MS_MAX };
-
         self.responses.retain(|id, response| {
             let Some(bytes) = response.rest.as_ref().map(|rest| rest.remaining()) else { return true };
             let is_due = env.now_ms >= response.started_ms + VIEW_MS_MAX && self.jobs.len() < JOBS_MAX;
@@ -111,12 +108,34 @@ impl ChunkedResponses {
                 rest.disable_chunking();
                 self.ready.remove(*id);
                 self.jobs.push(request_chunk(*id, rest, env));
-            } else if env.now_ms >= response.last_chunk_ms + chunk_ms_max && !self.ready.contains(*id) {
+            } else if env.now_ms >= response.last_chunk_ms + CHUNK_MS_MAX && !self.ready.contains(*id) {
                 env.fail(*id, &status::response_exceeds_memory(bytes, bytes_max, false));
                 return false;
             }
             true
         });
+    }
+
+    /// Fails the lists that have been unread longest, until the keys of the others fit the budget.
+    pub fn evict_stopped(&mut self, env: &mut Env<'_>) {
+        let paused = self
+            .responses
+            .iter()
+            .filter(|(id, response)| response.rest.is_some() && !self.ready.contains(**id));
+        let mut paused = Vec::from_iter(paused.map(|(id, _)| (env.backlogs.silent_ms(*id), *id)));
+        paused.sort_unstable();
+
+        while let Some((SILENT_MS_MAX.., id)) = paused.pop()
+            && env.budget.used_for(Purpose::Lists) > env.budget.limit()
+        {
+            let status = status::response_exceeds_memory(
+                env.budget.used_for(Purpose::Lists),
+                env.budget.limit(),
+                false,
+            );
+            env.fail(id, &status);
+            self.cancel(id);
+        }
     }
 
     pub fn cancel(&mut self, id: CallId) {

@@ -58,11 +58,13 @@ pub struct Scans {
 
 /// True if a scan may hold `bytes` beside the `others` of all other scans. It must leave three times as much for smaller ones,
 /// unless the others are so few that it counts as alone. The lists that are being sent have a limit of their own, because their
-/// clients may be slow.
+/// clients may be slow. Smaller scans may go beyond it, so that a page does not wait for whole lists.
 fn fits(bytes: usize, others: usize, budget: &Budget) -> bool {
     let share = budget.limit() / 2;
     let has_room = others <= share / 2 || others + 4 * bytes <= share;
-    bytes <= SMALL_BYTES || has_room && budget.used_for(Purpose::Lists) <= budget.limit()
+    let lists_max = budget.limit().saturating_add(share.saturating_sub(16 * bytes));
+
+    bytes <= SMALL_BYTES || has_room && budget.used_for(Purpose::Lists) <= lists_max
 }
 
 impl Scans {
