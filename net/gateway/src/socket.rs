@@ -259,7 +259,7 @@ mod tests {
         let mut client = (WebSocketContext::new(Role::Client, None), Pipe::default());
         client.0.send_all(&mut client.1, ["{\"a\":1}", "x"]);
         let mut socket = Socket::new(100, &Budget::new(usize::MAX));
-        let bytes = client.1.sent.split();
+        let bytes = std::mem::take(&mut client.1.sent);
         assert!(socket.receive(&bytes[..5]).texts.is_empty());
         let received = socket.receive(&bytes[5..]);
         assert_eq!(received.texts, ["{\"a\":1}", "x"]);
@@ -273,7 +273,7 @@ mod tests {
         }
         let long = "x".repeat(101);
         client.0.send_all(&mut client.1, [long.as_str()]);
-        assert!(socket.receive(&client.1.sent.split()).closed, "too long");
+        assert!(socket.receive(&std::mem::take(&mut client.1.sent)).closed, "too long");
     }
 
     /// An incomplete message stays charged until it completes; pings leave no charge behind.
@@ -283,7 +283,7 @@ mod tests {
         let budget = Budget::new(LENGTH);
         let mut client = (WebSocketContext::new(Role::Client, None), Pipe::default());
         client.0.send_all(&mut client.1, [&*"x".repeat(LENGTH)]);
-        let text = client.1.sent.split();
+        let text = std::mem::take(&mut client.1.sent);
         let mut socket = Socket::new(LENGTH, &budget);
         assert!(!socket.receive(&text[..LENGTH / 2]).closed);
         assert_eq!(budget.used(), LENGTH / 2);
@@ -291,7 +291,7 @@ mod tests {
         for _ in 0..3 {
             client.0.write(&mut client.1, Message::Ping("there?".into())).unwrap();
             client.0.flush(&mut client.1).unwrap();
-            socket.receive(&client.1.sent.split());
+            socket.receive(&std::mem::take(&mut client.1.sent));
         }
         assert_eq!(budget.used(), 0);
         let _others = budget.charge(LENGTH);
