@@ -475,8 +475,9 @@ impl Clients {
             match delivery {
                 Delivery::Events { stream, watch_id, revision, events, .. } => {
                     let client = self.open.get_mut(&(stream, watch_id)).expect("a watcher that is open");
+                    let may_be_empty = matches!(events, Events::Stored(_));
                     let events = decode(events);
-                    assert!(!events.is_empty() && !client.compacted);
+                    assert!((may_be_empty || !events.is_empty()) && !client.compacted);
                     for event in events {
                         let kv = event.kv.unwrap();
                         assert!(kv.mod_revision <= revision);

@@ -226,7 +226,9 @@ impl Hub {
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return 0 };
         let limit = if self.is_memory_short { stream.paced_bytes } else { QUEUED_BYTES_MAX };
         let room = if stream.is_blocked() { 0 } else { stream.room(self.epoch, limit) };
-        if room == 0 && !matches.is_empty() && !history.is_long() {
+
+        // The pace does not hold a watcher back, or those of one stream would spread out, and each need its own passes.
+        if stream.room(self.epoch, QUEUED_BYTES_MAX) == 0 && !matches.is_empty() && !history.is_long() {
             return 0;
         }
 
