@@ -469,7 +469,11 @@ impl Ranges {
     }
 }
 
-fn start_fetch(id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &mut Env<'_>) -> Ticket {
+fn start_fetch(id: CallId, step: FetchStep, mut fetch: Box<RangeFetch>, env: &mut Env<'_>) -> Ticket {
+    if env.budget.is_short() {
+        fetch.start_slowly();
+    }
+
     let may_chunk = matches!(step, FetchStep::Response(_)) && env.outbox.accepts_chunks(id);
     let bounds = Bounds { whole: unchunked_bytes_max(env), chunked: may_chunk.then_some(MESSAGE_BYTES_MAX) };
     run_while_wanted(id, step, env, |tag, wanted| ReadJob::Range { tag, wanted, fetch, bounds })

@@ -157,6 +157,23 @@ fn unread_lists_give_up_their_keys_when_another_list_needs_the_memory() {
 }
 
 #[test]
+fn unread_gets_of_a_large_value_take_a_small_chunk_each() {
+    let mut links = start(8 << 20);
+    let value = Vec::from_iter((0..500_000).map(|n| (n % 251) as u8));
+    let put = pb::PutRequest { key: "k/0".into(), value: value.into(), ..Default::default() };
+    links.call(WRITER, Rpc::Put, &put);
+    for _ in 0..40 {
+        links.run(10);
+        let stopped = links.connect(0);
+        links.call(stopped, Rpc::Range, &list("k"));
+    }
+
+    let call = links.call(WRITER, Rpc::Range, &list("k"));
+    assert!(links.finish::<pb::RangeResponse>(call, 200).unwrap()[0].kvs[0].value == put.value);
+    assert!(links.peak < links.budget.limit() / 2, "{}", links.peak);
+}
+
+#[test]
 fn lists_that_arrive_together_are_queued() {
     let mut links = start(2 << 20);
     fill(&mut links, "k", 2500, 10);

@@ -3,14 +3,15 @@
 //! Only one chunk of rows is in memory at a time. All rows come from one view (an immutable snapshot of the database),
 //! so the response is consistent. The view's pages cannot be reused until the response is dropped.
 
-use super::{backward::Tag, reply::put_field, stored_row};
+use super::{backward::Tag, stored_row};
 use crate::Error;
 use backend::View;
 use bytes::Bytes;
 use mvcc::Revision;
+use proto::put_varint;
 use std::collections::VecDeque;
 
-/// Target bytes per chunk; rows are not split. A chunk delays the work queued behind it by less than a millisecond.
+/// Target bytes per chunk; only smaller chunks split rows. A chunk delays the work queued behind it by less than a millisecond.
 pub(super) const CHUNK_BYTES: usize = 256 << 10;
 
 /// A remainder of up to this many bytes joins the chunk before it, so that a response does not wait a turn for its last fields.
@@ -26,6 +27,8 @@ pub struct ChunkedResponse {
     sections: VecDeque<Section>,
     /// Number of rows of the first section that are already encoded.
     encoded_rows: usize,
+    /// Bytes of the next row that are already encoded.
+    row_offset: usize,
     remaining: usize,
     /// The target size of the next chunk.
     chunk_bytes: usize,
@@ -56,6 +59,7 @@ impl ChunkedResponse {
             skeleton_left,
             sections,
             encoded_rows: 0,
+            row_offset: 0,
             remaining: len,
             chunk_bytes: CHUNK_BYTES,
         }
@@ -100,6 +104,25 @@ impl ChunkedResponse {
         chunk_bytes < self.chunk_bytes || self.remaining - chunk_bytes <= TAIL_BYTES
     }
 
+    /// Appends the rest of a row, or a small chunk's worth of it. Reading it again for the next chunk costs less than
+    /// holding it for a client that may have stopped.
+    fn encode_row(&mut self, tag: Tag, row: &[u8], chunk: &mut Vec<u8>) {
+        if self.row_offset == 0 {
+            chunk.push(tag.byte());
+            put_varint(row.len() as u64, chunk);
+        }
+
+        let rest = &row[self.row_offset..];
+        if self.chunk_bytes < CHUNK_BYTES && rest.len() > self.chunk_bytes {
+            chunk.extend_from_slice(&rest[..self.chunk_bytes]);
+            self.row_offset += self.chunk_bytes;
+        } else {
+            chunk.extend_from_slice(rest);
+            self.row_offset = 0;
+            self.encoded_rows += 1;
+        }
+    }
+
     /// Appends the next part of the skeleton or the next row. Returns false at the end.
     fn encode_next(&mut self, chunk: &mut Vec<u8>) -> Result<bool, Error> {
         let section = self.sections.front();
@@ -117,8 +140,7 @@ impl ChunkedResponse {
         }
         let Some(section) = section else { return Ok(false) };
         if let Some(at) = section.rows.get(self.encoded_rows) {
-            put_field(section.tag, &stored_row(&self.view, *at)?, chunk);
-            self.encoded_rows += 1;
+            self.encode_row(section.tag, &stored_row(&self.view, *at)?, chunk);
         } else {
             self.sections.pop_front();
             self.encoded_rows = 0;

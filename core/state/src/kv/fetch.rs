@@ -18,9 +18,9 @@ use std::cell::Cell;
 const LARGE_ROWS: usize = 64;
 /// A small response has at most this many bytes. It never waits for memory, so there may be one for each call.
 pub(super) const SMALL_BYTES: usize = 64 << 10;
-/// A response of up to this many bytes is encoded directly. A larger one is measured first.
-const SHORT_BYTES: usize = 2 * CHUNK_BYTES;
-/// That limit for a response that cannot be chunked. It covers the usual message of a RangeStream.
+/// A response of up to this many chunks is encoded directly. A larger one is measured first.
+const SHORT_CHUNKS: usize = 2;
+/// That limit in bytes for a response that cannot be chunked. It covers the usual message of a RangeStream.
 const SHORT_UNCHUNKED_BYTES: usize = 4 << 20;
 /// More rows are rarely a short response, and sorting them takes milliseconds.
 const SHORT_ROWS_MAX: usize = 50_000;
@@ -45,6 +45,7 @@ pub struct RangeFetch {
     view: View,
     bytes: usize,
     is_small: bool,
+    first_chunk_bytes: usize,
     stage: FetchStage,
     /// The encoded bytes of each of the draft's lists of stored rows, as far as they are measured.
     lengths: Vec<usize>,
@@ -73,7 +74,16 @@ impl RangeFetch {
     pub(super) fn new(draft: Draft, view: View) -> RangeFetch {
         let stage = if draft.len() > SHORT_ROWS_MAX { FetchStage::Measuring } else { FetchStage::Short };
         let is_small = draft.len() < LARGE_ROWS;
-        RangeFetch { bytes: draft.bytes(), draft, view, is_small, stage, lengths: Vec::new(), next: (0, 0) }
+        RangeFetch {
+            bytes: draft.bytes(),
+            draft,
+            view,
+            is_small,
+            first_chunk_bytes: CHUNK_BYTES,
+            stage,
+            lengths: Vec::new(),
+            next: (0, 0),
+        }
     }
 
     pub fn stage(&self) -> FetchStage {
@@ -82,6 +92,19 @@ impl RangeFetch {
 
     pub fn is_small(&self) -> bool {
         self.is_small
+    }
+
+    /// Makes a response begin with a small chunk, unless it is small itself. It then takes little memory until its client
+    /// has shown that it reads.
+    pub fn start_slowly(&mut self) {
+        if self.has_only_stored_rows() {
+            self.first_chunk_bytes = SMALL_BYTES / SHORT_CHUNKS;
+        }
+    }
+
+    /// True if all rows can be read as their chunks are sent.
+    fn has_only_stored_rows(&self) -> bool {
+        self.draft.stored_rows().iter().map(|rows| rows.len()).sum::<usize>() >= self.draft.len()
     }
 
     /// Does one job.
@@ -110,8 +133,7 @@ impl RangeFetch {
             if !self.measure_slice(bounds)? {
                 return Ok(None);
             }
-            let stored_rows: usize = self.draft.stored_rows().iter().map(|rows| rows.len()).sum();
-            if bounds.chunked.is_none() || stored_rows < self.draft.len() {
+            if bounds.chunked.is_none() || !self.has_only_stored_rows() {
                 self.stage = FetchStage::Whole;
                 return Ok(None);
             }
@@ -128,7 +150,9 @@ impl RangeFetch {
             }
             bytes => Err(EncodeError::TooLarge(bytes)),
         };
-        let short = bounds.chunked.map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| bytes_max.min(SHORT_BYTES));
+        let short = bounds
+            .chunked
+            .map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| bytes_max.min(SHORT_CHUNKS * self.first_chunk_bytes));
         let bytes_max = if self.is_small { short.min(SMALL_BYTES) } else { short };
         writer::encode(&self.draft, bounds.whole.min(bytes_max), &row)
     }
@@ -162,6 +186,7 @@ impl RangeFetch {
         let (skeleton, sections, len) =
             Writer::new(bounds, &row).skip_rows(&self.lengths).write(&self.draft.part)?;
         let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, len));
+        rest.limit_chunks(self.first_chunk_bytes);
         if bounds.chunked.is_none() {
             rest.disable_chunking();
         }

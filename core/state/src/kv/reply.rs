@@ -135,7 +135,7 @@ fn put_row(row: &[u8], out: &mut impl BufMut) {
 }
 
 /// Appends a stored KeyValue as a length-delimited field with the given tag.
-pub(super) fn put_field(tag: Tag, row: &[u8], out: &mut impl BufMut) {
+fn put_field(tag: Tag, row: &[u8], out: &mut impl BufMut) {
     out.put_u8(tag.byte());
     put_varint(row.len() as u64, out);
     out.put_slice(row);
