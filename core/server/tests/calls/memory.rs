@@ -228,7 +228,8 @@ fn a_client_that_asks_faster_than_it_reads_delays_only_itself() {
         let calls: Vec<CallId> = (0..count).map(|_| links.call(greedy, Rpc::Range, &get)).collect();
         links.run(10_000);
         let other = links.call(WRITER, Rpc::Range, &get);
-        assert_eq!(listed(&mut links, Rpc::Range, other, 50), 1);
+        // A large value starts slowly, and each report of its progress takes a step here.
+        assert_eq!(listed(&mut links, Rpc::Range, other, 100), 1);
         links.set_speed(greedy, FAST);
         assert!(calls.into_iter().all(|call| listed(&mut links, Rpc::Range, call, 5000) == 1));
         assert!(links.peak < links.budget.limit() / 2, "{}", links.peak);

@@ -138,12 +138,12 @@ fn only_a_client_that_has_stopped_reading_is_evicted_and_only_while_memory_is_sh
     let mut harness = Harness::new();
     let (_slow, _without_output, stopped) = (harness.stalled(0), harness.request(0), harness.stalled(0));
     for second in (0..200).step_by(10) {
-        if second == 100 {
+        if second == 150 {
             harness.set_excess(0);
         }
         // The worker never hears that the socket is writable.
         harness.read(0, 40 << 10);
-        assert_eq!(harness.sweep_at(1000 * second), Vec::from_iter((second == 100).then_some(stopped)));
+        assert_eq!(harness.sweep_at(1000 * second), Vec::from_iter((second == 150).then_some(stopped)));
     }
     assert_eq!(harness.worker.service.evictions(), 1);
 }
