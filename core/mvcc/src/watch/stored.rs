@@ -108,6 +108,8 @@ pub struct StoredEvents {
     unsent: Cursor,
     last: Cursor,
     gaps: Arc<[Gap]>,
+    /// The number of revisions after the first in which the watcher has events.
+    further_revisions: usize,
     /// A message with several events has fewer bytes of them than this.
     fragment_bytes: usize,
     phase: Phase,
@@ -126,11 +128,13 @@ impl StoredEvents {
         let first = cursor(indexes.next()?);
 
         let mut gaps = Vec::new();
+        let mut further_revisions = 0;
         let mut last = first.index;
         for index in indexes {
             if index - last > GAP_ROWS_MIN {
                 gaps.push(Gap { first_index: last + 1, end: cursor(index) });
             }
+            further_revisions += usize::from(changes[index].revision.main != changes[last].revision.main);
             last = index;
         }
 
@@ -141,6 +145,7 @@ impl StoredEvents {
             unsent: first,
             last: cursor(last),
             gaps: gaps.into(),
+            further_revisions,
             fragment_bytes: usize::MAX,
             phase: Phase::Measuring { next: first, bytes: 0 },
         })
@@ -162,8 +167,7 @@ impl StoredEvents {
     /// The bytes that count towards the stream's limits. The size of a revision does not matter: its rows take no
     /// memory yet, and a stream that is read at once must not lose its next events to a compaction because of them.
     pub fn weight(&self) -> usize {
-        let revisions = (self.last.at.main - self.unsent.at.main) as usize;
-        size_of::<StoredEvents>() + revisions.min(self.last.index) * ROW_BYTES_MIN
+        size_of::<StoredEvents>() + self.further_revisions * ROW_BYTES_MIN
     }
 
     /// The bytes of memory in use, with an equal part of the shared ones.
