@@ -55,10 +55,19 @@ impl<T> CallQueue<T> {
     /// Takes the next call that may add to its long response: memory has room, and its client need not wait.
     #[inline]
     pub fn pop_with_memory(&mut self, env: &mut Env<'_>) -> Option<(CallId, T)> {
-        if !self.has_turns() || env.budget.room(Work::Lists) <= env.outbox.bytes() {
-            return None;
-        }
-        self.pop_unless(|connection| env.backlogs.must_wait(connection))
+        self.may_pop(env).then(|| self.pop_unless(|connection| env.backlogs.must_wait(connection)))?
+    }
+
+    /// Like [`CallQueue::pop_with_memory`], also for a congested connection. A call that holds the keys of a list must not
+    /// be set aside, because other lists may be waiting for that memory.
+    #[inline]
+    pub fn pop_holder_with_memory(&mut self, env: &Env<'_>) -> Option<(CallId, T)> {
+        self.may_pop(env).then(|| self.pop())?
+    }
+
+    #[inline]
+    fn may_pop(&self, env: &Env<'_>) -> bool {
+        self.has_turns() && env.budget.room(Work::Lists) > env.outbox.bytes()
     }
 
     pub fn resume(&mut self, connection: u64) {

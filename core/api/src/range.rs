@@ -47,6 +47,9 @@ const SLICES_PER_TURN: usize = 4;
 /// Maximum number of postponed reads that one turn starts. Each may walk a slice of the index.
 const POSTPONED_PER_TURN: usize = 32;
 
+/// A read whose keys take at most this many bytes, a page of about 500, keeps no other list from its memory.
+const FEW_KEYS_BYTES: usize = 8 << 10;
+
 /// The reads in progress. Each collection is bounded by the number of open calls.
 #[derive(Debug, Default)]
 pub struct Ranges {
@@ -393,7 +396,6 @@ impl Ranges {
         self.postponed.resume(connection);
         self.streams.ready.resume(connection);
         self.fetches.resume_connection(connection);
-        self.chunked.resume_connection(connection);
     }
 
     pub fn tick(&mut self, env: &mut Env<'_>) {

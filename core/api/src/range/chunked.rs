@@ -79,13 +79,9 @@ impl ChunkedResponses {
         }
     }
 
-    pub fn resume_connection(&mut self, connection: u64) {
-        self.ready.resume(connection);
-    }
-
     pub fn advance(&mut self, env: &mut Env<'_>) {
         while self.has_work()
-            && let Some((id, ())) = self.ready.pop_with_memory(env)
+            && let Some((id, ())) = self.ready.pop_holder_with_memory(env)
         {
             let rest = self.responses.get_mut(&id).and_then(|response| response.rest.take());
             let mut rest = rest.expect("a ready response has no job");
@@ -118,11 +114,16 @@ impl ChunkedResponses {
 
     /// Fails the lists that have been unread longest, until the keys of the others fit the budget.
     pub fn evict_stopped(&mut self, env: &mut Env<'_>) {
-        let paused = self
-            .responses
-            .iter()
-            .filter(|(id, response)| response.rest.is_some() && !self.ready.contains(**id));
-        let mut paused = Vec::from_iter(paused.map(|(id, _)| (env.backlogs.silent_ms(*id), *id)));
+        let mut paused = Vec::new();
+        for (id, response) in &self.responses {
+            if response.rest.is_some()
+                && !self.ready.contains(*id)
+                && response.charge.bytes() > super::FEW_KEYS_BYTES
+            {
+                // Before its last chunk, the list may have waited for the server.
+                paused.push((env.backlogs.silent_ms(*id).min(env.now_ms - response.last_chunk_ms), *id));
+            }
+        }
         paused.sort_unstable();
 
         while let Some((SILENT_MS_MAX.., id)) = paused.pop()

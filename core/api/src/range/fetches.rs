@@ -1,6 +1,6 @@
 //! The responses of many rows that wait for a reader thread.
 //!
-//! Each [`FetchStage`] has a queue of its own, and one running job, which bounds the memory of responses that are being built.
+//! Each [`FetchStage`] has queues of its own, and one running job, which bounds the memory of responses that are being built.
 //! A short list therefore never waits for a long one to be measured or built.
 
 use crate::{call_queue::CallQueue, continuation::FetchStep, env::Env, slow::CallTiming, waits::Ticket};
@@ -17,8 +17,23 @@ struct Queued {
 
 #[derive(Debug, Default)]
 struct Stage {
-    queue: CallQueue<Queued>,
+    /// The fetches of few keys, which wait while their connection is congested.
+    few: CallQueue<Queued>,
+    many: CallQueue<Queued>,
+    /// The two queues take turns.
+    prefers_few: bool,
     running: Option<(Ticket, Charge)>,
+}
+
+impl Stage {
+    fn pop(&mut self, env: &mut Env<'_>) -> Option<(CallId, Queued)> {
+        let next = match self.prefers_few {
+            true => self.few.pop_with_memory(env).or_else(|| self.many.pop_holder_with_memory(env)),
+            false => self.many.pop_holder_with_memory(env).or_else(|| self.few.pop_with_memory(env)),
+        };
+        self.prefers_few ^= next.is_some();
+        next
+    }
 }
 
 #[derive(Debug, Default)]
@@ -29,14 +44,15 @@ pub struct Fetches {
 impl Fetches {
     pub fn push(&mut self, id: CallId, step: FetchStep, fetch: Box<RangeFetch>, env: &Env<'_>) {
         let charge = env.budget.charge_for(Purpose::Scans, fetch.bytes());
-        let queue = &mut self.stages[fetch.stage() as usize].queue;
+        let stage = &mut self.stages[fetch.stage() as usize];
+        let queue = if fetch.bytes() <= super::FEW_KEYS_BYTES { &mut stage.few } else { &mut stage.many };
         queue.push(id, Queued { step, fetch, timing: env.timer.current, charge });
     }
 
     /// Starts a job in each idle stage, if there is memory for its response.
     pub fn start(&mut self, env: &mut Env<'_>) {
         for stage in self.stages.iter_mut().filter(|stage| stage.running.is_none()) {
-            if let Some((id, Queued { step, fetch, timing, charge })) = stage.queue.pop_with_memory(env) {
+            if let Some((id, Queued { step, fetch, timing, charge })) = stage.pop(env) {
                 env.timer.current = timing;
                 stage.running = Some((super::start_fetch(id, step, fetch, env), charge));
             }
@@ -45,11 +61,13 @@ impl Fetches {
 
     #[inline]
     pub fn has_work(&self) -> bool {
-        self.stages.iter().any(|stage| stage.queue.has_turns() && stage.running.is_none())
+        self.stages
+            .iter()
+            .any(|stage| (stage.few.has_turns() || stage.many.has_turns()) && stage.running.is_none())
     }
 
     pub fn resume_connection(&mut self, connection: u64) {
-        self.stages.iter_mut().for_each(|stage| stage.queue.resume(connection));
+        self.stages.iter_mut().for_each(|stage| stage.few.resume(connection));
     }
 
     pub fn on_job_finished(&mut self, ticket: Ticket) {
@@ -59,10 +77,13 @@ impl Fetches {
     }
 
     pub fn remove(&mut self, id: CallId) -> Option<FetchStep> {
-        self.stages.iter_mut().find_map(|stage| stage.queue.remove(id)).map(|queued| queued.step)
+        self.stages
+            .iter_mut()
+            .find_map(|stage| stage.few.remove(id).or_else(|| stage.many.remove(id)))
+            .map(|queued| queued.step)
     }
 
     pub fn is_empty(&self) -> bool {
-        self.stages.iter().all(|stage| stage.queue.is_empty())
+        self.stages.iter().all(|stage| stage.few.is_empty() && stage.many.is_empty())
     }
 }

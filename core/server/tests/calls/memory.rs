@@ -142,18 +142,22 @@ fn slow_readers_of_long_lists_do_not_hold_up_a_fast_one() {
 
 #[test]
 fn unread_lists_give_up_their_keys_when_another_list_needs_the_memory() {
-    let (mut links, prefix) = (start(8 << 20), "k".repeat(1000));
-    fill(&mut links, &prefix, 2000, 1);
-    let names = pb::RangeRequest { keys_only: true, ..list(&prefix) };
-    for _ in 0..7 {
-        let stopped = links.connect(0);
-        links.call(stopped, Rpc::Range, &names);
-    }
-    links.run(100);
-    assert!(links.budget.used_for(Purpose::Lists) > links.budget.limit());
+    for connections in [1, 7] {
+        let (mut links, prefix) = (start(8 << 20), "k".repeat(1000));
+        fill(&mut links, &prefix, 2000, 1);
+        let _shortage = links.budget.charge_for(Purpose::Events, 2 << 20);
 
-    let call = links.call(WRITER, Rpc::Range, &names);
-    assert_eq!(listed(&mut links, Rpc::Range, call, 2500), 2000);
+        let names = pb::RangeRequest { keys_only: true, ..list(&prefix) };
+        let stopped = Vec::from_iter((0..connections).map(|_| links.connect(0)));
+        for connection in stopped.into_iter().cycle().take(7) {
+            links.call(connection, Rpc::Range, &names);
+        }
+        links.run(100);
+        assert!(links.budget.used_for(Purpose::Lists) > links.budget.limit());
+
+        let call = links.call(WRITER, Rpc::Range, &names);
+        assert_eq!(listed(&mut links, Rpc::Range, call, 2500), 2000);
+    }
 }
 
 #[test]
