@@ -1,8 +1,8 @@
 //! Finds the highest rates that a server holds for a Kubernetes cluster of a fixed size.
 //!
 //! All runs of a server use the same members. A *search* makes short *steps*, whose rates come from a fixed ladder, so that
-//! servers can be compared step by step. The *confirmation* then makes long runs, downwards from the result of the
-//! searches, until one holds.
+//! servers can be compared step by step. The *confirmation* then searches the same ladder with long runs, from the result of
+//! the searches. So every server ends with a rate that held, and whose next rung failed.
 
 mod chart;
 mod results;
@@ -15,9 +15,6 @@ use std::{fs, io, path::PathBuf, time::Duration};
 
 /// A step holds if 99 % of its writes, and of its gets, take less than this many milliseconds.
 const LIMIT_MS: f64 = 100.0;
-/// After a confirmation whose 99th percentile is above this, the next one skips [`SKIPPED_RUNGS`].
-const FAR_MS: f64 = 500.0;
-const SKIPPED_RUNGS: usize = 2;
 /// The ladder has this many rungs for each factor of ten, so each is 12 % above the last.
 const RUNGS_PER_DECADE: f64 = 20.0;
 /// The rungs of the rates 0.05, 1 and 100.
@@ -53,9 +50,9 @@ fn rate(rung: u32) -> f64 {
     (exact / unit).round() * unit / 10_f64.powf(f64::from(FIRST) / RUNGS_PER_DECADE)
 }
 
-/// `first`, and then the rates of the ladder below it.
-fn downwards(first: f64) -> impl Iterator<Item = f64> {
-    std::iter::once(first).chain((LOWEST..=HIGHEST).rev().map(rate).filter(move |rate| *rate < first))
+/// The highest rung whose rate is at most `limit`.
+fn rung_of(limit: f64) -> u32 {
+    (LOWEST..=HIGHEST).rfind(|rung| rate(*rung) <= limit).unwrap_or(LOWEST)
 }
 
 impl Plan {
@@ -71,26 +68,50 @@ impl Plan {
         let mut held =
             if self.searches == 0 { Some(first) } else { self.search(&mut cluster, server, results)? };
         let searched = if self.searches == 0 { f64::NAN } else { held.unwrap_or_default() };
-        if self.confirmation.is_some() {
-            let mut rates = held.take().into_iter().flat_map(downwards);
-            let mut skipped = 0;
-            while let Some(rate) = rates.nth(skipped) {
-                let (holds, outcome) = run(&mut cluster, name, &self.model.for_confirmation(rate), length)?;
-                held = holds.then_some(rate);
-                results.entry(name.clone()).or_default().confirmed = held;
-                if holds {
-                    println!("{}", report::alone(&format!("{name} at rate {rate}"), &[outcome.figures]));
-                    break;
-                }
-                skipped = if outcome.p99_ms.iter().any(|ms| *ms > FAR_MS) { SKIPPED_RUNGS } else { 0 };
+        if let (Some(first), Some(length)) = (held, self.confirmation) {
+            held = self.confirm(&mut cluster, name, first, length, results)?;
+        }
+
+        let next = held.map_or(LOWEST, |held| rung_of(held) + 1);
+        let failed = if next <= HIGHEST { rate(next) } else { f64::NAN };
+        let held = self.model.for_step(held.unwrap_or_default(), length);
+        let figures = [
+            ("rate in steps", searched),
+            ("rate", held.rate),
+            ("rate that failed", failed),
+            ("calls/s", held.calls_per_second()),
+        ];
+        Ok(figures.map(|(name, value)| Figure { name, value, better: Better::Higher }).to_vec())
+    }
+
+    /// Returns the highest rate that holds for `length`, or `None` if even the lowest rung failed.
+    fn confirm(
+        &self,
+        cluster: &mut Cluster,
+        name: &str,
+        first: f64,
+        length: Duration,
+        results: &mut Results,
+    ) -> io::Result<Option<f64>> {
+        results.entry(name.to_owned()).or_default().confirmed = None;
+        let first = rung_of(first);
+
+        // With a first stride of one rung, a good guess needs only two runs.
+        let held = search(first, 1, |rung| {
+            if rung != first {
                 cluster.compact_history()?;
             }
+
+            let rate = rate(rung);
+            let (holds, outcome) = run(cluster, name, &self.model.for_confirmation(rate), length)?;
+            if holds {
+                println!("{}", report::alone(&format!("{name} at rate {rate}"), &[outcome.figures]));
+                results.entry(name.to_owned()).or_default().confirmed = Some(rate);
+            }
             self.save(results)?;
-        }
-        let held = self.model.for_step(held.unwrap_or_default(), length);
-        let figures =
-            [("rate in steps", searched), ("rate", held.rate), ("calls/s", held.calls_per_second())];
-        Ok(figures.map(|(name, value)| Figure { name, value, better: Better::Higher }).to_vec())
+            Ok(holds)
+        })?;
+        Ok(held.map(rate))
     }
 
     /// Returns the median result of the searches, or `None` if even the lowest rung failed.
@@ -101,8 +122,7 @@ impl Plan {
         results: &mut Results,
     ) -> io::Result<Option<f64>> {
         results.insert(server.name.clone(), Capacity::default());
-        let mut last =
-            server.first_rate.and_then(|first| (LOWEST..=HIGHEST).rfind(|rung| rate(*rung) <= first));
+        let mut last = server.first_rate.map(rung_of);
         let mut found = Vec::new();
         for _ in 0..self.searches {
             last = search(last.unwrap_or(FIRST), STRIDES[usize::from(last.is_some())], |rung| {
@@ -173,14 +193,15 @@ mod tests {
     }
 
     #[test]
-    fn a_confirmation_steps_down_to_the_lowest_rung() {
-        assert_eq!(downwards(0.06).collect::<Vec<_>>(), [0.06, 0.056, 0.05]);
-        assert_eq!(downwards(1.0).nth(1), Some(0.89));
+    fn a_rate_is_rounded_down_to_the_ladder() {
+        assert_eq!([0.06, 0.56, 7.5].map(rung_of).map(rate), [0.056, 0.56, 7.1]);
+        assert!((LOWEST..=HIGHEST).all(|rung| rung_of(rate(rung)) == rung));
     }
 
     #[test]
     fn a_search_finds_every_limit_and_repeats_no_step() {
-        for (limit, stride) in (LOWEST - 1..=HIGHEST).flat_map(|limit| STRIDES.map(|stride| (limit, stride)))
+        for (limit, stride) in
+            (LOWEST - 1..=HIGHEST).flat_map(|limit| [1, 2, 6].map(|stride| (limit, stride)))
         {
             let mut tried = Vec::new();
             let holds = |rung| {
