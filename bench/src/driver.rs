@@ -6,7 +6,9 @@ use crate::connection::{Connection, Done};
 use crate::histogram::Histogram;
 use crate::process::{self, Target, Usage};
 use crate::request::{self, PATHS, path};
+use crate::response;
 use crate::subject::Subject;
+use kit::Member;
 use mio::{Events, Interest, Poll, Token, unix::SourceFd};
 use nix::sys::timerfd::{ClockId, Expiration, TimerFd, TimerFlags, TimerSetTimeFlags};
 use std::io;
@@ -65,6 +67,13 @@ impl Driver {
             stall_timeout: STALL_TIMEOUT,
             timer: None,
         })
+    }
+
+    /// Closes the connection at `index`, without reporting its calls, and polls `connection` in its place.
+    pub fn replace(&mut self, index: usize, mut connection: Connection) -> io::Result<()> {
+        connection.register(self.poll.registry(), Token(index))?;
+        self.connections[index] = connection;
+        Ok(())
     }
 
     /// Makes a turn end at each full millisecond after the returned time. A poll's timeout cannot do that, because it is
@@ -238,6 +247,35 @@ pub fn fill(server: &Subject, mut numbers: Range<u64>, value_bytes: usize) -> io
     complete(&mut driver, FILL.1, count, &mut |body| {
         Request::for_key(numbers.next().expect("one call for each key"), value_bytes, true, body)
     })
+}
+
+/// Makes a linearizable read on a new connection, and returns its revision.
+pub fn read_revision(target: &Target) -> io::Result<u64> {
+    let (mut driver, mut body, mut revision) = (Driver::connect(target, 1)?, Vec::new(), None);
+    request::get(0, false, &mut body);
+    driver.connections[0].call_with_response(path::RANGE, &body, 0);
+
+    while driver.done.is_empty() {
+        driver.turn(STALL_TIMEOUT, &mut |_, message| revision = Some(response::revision(message)))?;
+    }
+    revision.ok_or_else(|| io::Error::other("a linearizable read failed"))
+}
+
+/// Waits until a member that has started serves a linearizable read.
+pub fn wait_for_read(member: &mut Member, target: &Target, limit: Duration) -> io::Result<()> {
+    let start = Instant::now();
+    while let Err(error) = read_revision(target) {
+        if !member.is_running() || start.elapsed() > limit {
+            let (name, waited, log) = (&member.name, start.elapsed(), member.log.display());
+            return Err(io::Error::other(format!(
+                "{name} does not serve after {waited:.0?}: {error}; see {log}"
+            )));
+        }
+
+        // The pause adds at most 1 % to a measured time, and a long start gets few attempts.
+        std::thread::sleep(start.elapsed() / 100);
+    }
+    Ok(member.check_owns_port()?)
 }
 
 /// A request generator. It appends the next request's message to the buffer, and returns the method and the minimum

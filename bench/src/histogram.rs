@@ -1,7 +1,7 @@
 //! A latency histogram with a relative error of at most 1.6 %. Recording takes a few instructions. Values are in
 //! nanoseconds; values above about 155 hours fall into the last bucket.
 
-use std::time::Duration;
+use std::{fmt, time::Duration};
 
 /// The number of buckets between one power of two and the next.
 const STEPS: u64 = 64;
@@ -41,6 +41,13 @@ impl Histogram {
             }
         }
         0.0
+    }
+}
+
+impl fmt::Display for Histogram {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        let [median, p99, max] = [0.5, 0.99, 1.0].map(|quantile| self.quantile_us(quantile) / 1e3);
+        write!(f, "p50 {median:.2}, p99 {p99:.1}, max {max:.0} ms")
     }
 }
 

@@ -11,6 +11,7 @@ mod site;
 mod storage;
 mod table;
 
+use crate::options::select;
 use arguments::{Arguments, Syntax};
 use site::{DISTANT, Host, MEDIUM, NARROW, SMALL, Server, Site, Stage};
 use std::path::PathBuf;
@@ -113,14 +114,6 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Plan>, String> {
     }
     let directory = given.value_or("dir", PathBuf::from("target/bench/hosts"))?;
     Ok(Some(Plan { programs: [given.file("ours")?, given.file("go")?], directory, stages }))
-}
-
-fn select<'a>(given: &'a Arguments, option: &str, known: Vec<&'a str>) -> Result<Vec<&'a str>, String> {
-    let Some(list) = given.text(option) else { return Ok(known) };
-    match list.split(',').find(|name| !known.contains(name)) {
-        Some(name) => Err(format!("--{option} {name}: want one of {}", known.join(", "))),
-        None => Ok(list.split(',').collect()),
-    }
 }
 
 fn run(plan: &Plan) -> io::Result<()> {

@@ -6,6 +6,8 @@
 mod capacity;
 mod connection;
 mod connects;
+mod costs;
+mod disk;
 mod driver;
 mod headers;
 mod held;
@@ -15,8 +17,10 @@ mod kubernetes;
 mod large;
 mod load;
 mod logins;
+mod options;
 mod pauses;
 mod process;
+mod records;
 mod report;
 mod request;
 mod response;
@@ -41,6 +45,8 @@ bench --ours ETCD --go ETCD [options]   compares two servers
 bench --one ETCD [options]              runs one alone, e.g. beside a profiler (its process ID is printed)
 bench kubernetes ...                    either form, with the load of Kubernetes API servers in place of --loads
 bench capacity ...                      either form: finds the highest rates of that load that three members hold
+bench records ...                       either form: 10 million keys and 13,000 writes a second, while members restart
+bench costs ...                         either form: the CPU time of calls, of a quiet member and of a restart
 bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a distance; see bench hosts --help
 
   --loads A,B,...   NAME-CONNECTIONS-CLIENTS with NAME one of
@@ -52,7 +58,7 @@ bench hosts --ours ETCD --go ETCD       compares them on capped volumes and at a
                     storm-N      put latency during bursts of N new connections
                     logins-N     latency of authenticated puts while N other users log in
                     pauses-KEYS  worst put and get latency, alone and during lists, compaction, defragmentation, backup
-                    memory[-KEYS-BYTES] memory, restart time and cost of puts and gets with KEYS values of BYTES
+                    memory[-KEYS-BYTES] memory and cost of puts and gets with KEYS values of BYTES
                     large-GB     restart, hash, snapshot, compaction, defragmentation and backup of such a database
                     held         memory for large and unread responses; cost of puts with many watchers
   --pairs N         runs of each side, alternating with swapped order (5)
@@ -82,8 +88,23 @@ bench capacity always uses three members and mutual TLS. It fills them once for 
   --no-confirm      only search
   --results FILE    keeps each server's results as JSON; the chart also shows the other servers in this file
   --name NAME       the name of --ours or --one in the chart and in --results (Quorate; for --one, its path)
-  --confirm-seconds S  each result must then hold for this long, or is lowered until it does (600)
+  --confirm-seconds S  the search then continues from its result with runs of this length (600)
   --chart FILE      where the chart goes, as SVG (capacity.svg in --dir)
+
+bench records fills three members once, and runs each row for --seconds (600). It takes no --pairs, and:
+  --rows A,B        only these of hot (writes to --hot-keys) and spread (writes to all keys)
+  --keys N          keys in the database (10000000)
+  --hot-keys N      keys that the row hot writes (130000)
+  --value-bytes B   size of a value (256)
+  --rate N          writes per second (13000)
+  --watchers N      watchers on each member; each receives every write (1)
+  --compact-seconds S  time between compactions, and the history that each keeps (60)
+
+bench costs runs --pairs (3) of each row, without TLS. The row quiet measures twice for --seconds (8). It takes:
+  --rows A,B,...    only these of calls, quiet, restart
+  --benchmark FILE  etcd's tools/benchmark, which the row calls needs
+  --calls N         calls of each load with 1,000 clients; a lone client makes a twentieth (30000)
+  --keys N          keys of the member that restarts (500000)
 ";
 
 const CAPACITY_OPTIONS: [&str; 10] = [
@@ -104,6 +125,17 @@ enum Task {
     Loads(Vec<Load>),
     Kubernetes(kubernetes::Model),
     Capacity(Box<capacity::Plan>),
+    Records(records::Plan),
+    Costs(Vec<costs::Row>),
+}
+
+impl Task {
+    fn is_long(&self) -> bool {
+        match self {
+            Task::Loads(loads) => loads.iter().any(|load| matches!(load.kind, load::Kind::Large { .. })),
+            _ => true,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -121,6 +153,19 @@ struct Arguments {
     secure: Option<TlsSetup>,
 }
 
+impl Arguments {
+    fn setup(&self, binary: &Path) -> Setup {
+        Setup {
+            binary: binary.to_owned(),
+            directory: self.directory.clone(),
+            port: self.port,
+            members: self.members,
+            flags: self.flags.clone(),
+            secure: self.secure.clone(),
+        }
+    }
+}
+
 fn main() -> ExitCode {
     if std::env::args().nth(1).as_deref() == Some("hosts") {
         return hosts::main(std::env::args().skip(2));
@@ -136,12 +181,29 @@ fn main() -> ExitCode {
             return ExitCode::from(2);
         }
     };
+
+    if arguments.task.is_long() {
+        match disk::measure_syncs(&arguments.directory) {
+            Ok(text) => println!("{text}"),
+            Err(error) => {
+                eprintln!("--dir {}: {error}", arguments.directory.display());
+                return ExitCode::FAILURE;
+            }
+        }
+    }
+
+    ExitCode::from(u8::from(!run_task(&arguments)))
+}
+
+/// Prints the task's reports and errors. Returns true if it succeeds.
+fn run_task(arguments: &Arguments) -> bool {
     let print = |name: &str, pairs: usize, run: Run| {
-        let measured = measure(&arguments, name, pairs, run);
+        let measured = measure(arguments, name, pairs, run);
         measured.map(|text| println!("{text}")).inspect_err(|text| eprintln!("{name}: {text}")).is_ok()
     };
     let (length, is_ours) = (arguments.length, |setup: &Setup| setup.binary == arguments.ours);
-    let succeeded = match &arguments.task {
+
+    match &arguments.task {
         Task::Loads(loads) => {
             let failed = loads.iter().filter(|load| {
                 !print(&load.to_string(), arguments.pairs, &mut |setup| run::run(setup, **load, length))
@@ -164,25 +226,34 @@ fn main() -> ExitCode {
                 plan.measure(setup, &plan.servers[usize::from(!is_ours(setup))], &mut results)
             })
         }
-    };
-    ExitCode::from(u8::from(!succeeded))
+        Task::Records(plan) => {
+            let holds = |binary: &PathBuf| {
+                let outcome = records::run(&arguments.setup(binary), plan);
+                outcome.inspect_err(|error| eprintln!("{}: {error}", binary.display())).unwrap_or(false)
+            };
+
+            // Go etcd's verdict is only printed.
+            let ours_holds = holds(&arguments.ours);
+            if let Some(go) = &arguments.go {
+                holds(go);
+            }
+            ours_holds
+        }
+        Task::Costs(rows) => {
+            let failed = rows
+                .iter()
+                .filter(|row| !print(&row.to_string(), arguments.pairs, &mut |setup| row.run(setup)));
+            failed.count() == 0
+        }
+    }
 }
 
 /// One run of a load against one server.
 type Run<'a> = &'a mut dyn FnMut(&Setup) -> io::Result<Figures>;
 
 fn measure(arguments: &Arguments, name: &str, pairs: usize, run: Run) -> Result<String, String> {
-    let mut run = |binary: &PathBuf| {
-        let setup = Setup {
-            binary: binary.clone(),
-            directory: arguments.directory.clone(),
-            port: arguments.port,
-            members: arguments.members,
-            flags: arguments.flags.clone(),
-            secure: arguments.secure.clone(),
-        };
-        run(&setup).map_err(|e| format!("{}: {e}", binary.display()))
-    };
+    let mut run =
+        |binary: &PathBuf| run(&arguments.setup(binary)).map_err(|e| format!("{}: {e}", binary.display()));
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
     for pair in 0..pairs {
         match &arguments.go {
@@ -207,14 +278,19 @@ fn measure(arguments: &Arguments, name: &str, pairs: usize, run: Run) -> Result<
 /// Returns `None` for `--help`.
 fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, String> {
     let mut words = words.peekable();
-    let command = words.next_if(|word| ["kubernetes", "capacity"].contains(&word.as_str()));
-    let (own, pairs, seconds) = match command.as_deref() {
-        Some("kubernetes") => ([&kubernetes::Model::OPTIONS[..], &["members"]].concat(), 1, 1200.0),
-        Some(_) => (CAPACITY_OPTIONS.to_vec(), 1, 15.0),
-        None => (vec!["loads", "members"], 5, 5.0),
+    let command =
+        words.next_if(|word| ["kubernetes", "capacity", "records", "costs"].contains(&word.as_str()));
+    let (own, pairs, seconds, members) = match command.as_deref() {
+        Some("kubernetes") => {
+            ([&kubernetes::Model::OPTIONS[..], &["members", "pairs"]].concat(), 1, 1200.0, 1)
+        }
+        Some("records") => (records::Plan::OPTIONS.to_vec(), 1, 600.0, 3),
+        Some("costs") => ([&costs::OPTIONS[..], &["pairs"]].concat(), 3, 8.0, 3),
+        Some(_) => ([&CAPACITY_OPTIONS[..], &["pairs"]].concat(), 1, 15.0, 3),
+        None => (vec!["loads", "members", "pairs"], 5, 5.0, 1),
     };
     let is_capacity = command.as_deref() == Some("capacity");
-    let options = &[&own[..], &["ours", "go", "one", "pairs", "seconds", "port", "dir", "flag"]].concat();
+    let options = &[&own[..], &["ours", "go", "one", "seconds", "port", "dir", "flag"]].concat();
     let switches: &[&str] =
         if is_capacity { &["tls", "help", "no-search", "no-confirm"] } else { &["tls", "help"] };
     let syntax = Syntax { switches, options, ..Syntax::default() };
@@ -222,9 +298,9 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
     if given.has("help") {
         return Ok(None);
     }
+
     let (pairs, length) = (given.value_or("pairs", pairs)?, duration(&given, "seconds", seconds)?);
-    let (members, port) =
-        (given.value_or("members", if is_capacity { 3 } else { 1 })?, given.value_or("port", 21_300)?);
+    let (members, port) = (given.value_or("members", members)?, given.value_or("port", 21_300)?);
     let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
     let (flags, tls) = (given.values("flag")?, given.has("tls") || is_capacity);
     if ![1, 3].contains(&members) {
@@ -241,8 +317,11 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         (None, None, Some(one)) => (one, None),
         _ => return Err("want --ours and --go, or --one".into()),
     };
+
     let default = if tls { load::DEFAULT_SECURE } else { load::DEFAULT };
-    let task = match command {
+    let task = match command.as_deref() {
+        Some("records") => Task::Records(records::Plan::parse(&given, length)?),
+        Some("costs") => Task::Costs(costs::parse(&given, length)?),
         Some(_) if is_capacity => Task::Capacity(Box::new(plan(&given, pairs, length, &directory)?)),
         Some(_) => Task::Kubernetes(model(&given, kubernetes::Model::default())?),
         None => Task::Loads(

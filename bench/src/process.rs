@@ -4,11 +4,13 @@
 
 use crate::secure::TlsSetup;
 use kit::usage;
-use std::io;
+use nix::{time::ClockId, unistd::Pid};
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use std::{fs, io};
 use tls::Connector;
 
 /// The configuration of the servers under test.
@@ -53,6 +55,58 @@ pub fn usage(pid: u32) -> io::Result<Usage> {
         serial: usage::thread_cpu_time(pid, "state")?,
         resident: usage::resident(pid)?,
         resident_anonymous: usage::resident_anonymous(pid)?,
+    })
+}
+
+/// Reads a process's CPU clock. /proc counts in steps of 10 ms, which an idle member takes seconds to use.
+pub fn cpu_time(pid: u32) -> io::Result<Duration> {
+    Ok(ClockId::pid_cpu_clock_id(Pid::from_raw(pid.cast_signed()))?.now()?.into())
+}
+
+/// Makes the kernel measure the peak of a process's resident memory from now on.
+pub fn reset_resident_peak(pid: u32) -> io::Result<()> {
+    fs::write(format!("/proc/{pid}/clear_refs"), "5")
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct Thread {
+    pub name: String,
+    pub cpu: Duration,
+    /// The voluntary context switches. Preemptions do not count, because other processes cause them.
+    pub wake_ups: u64,
+}
+
+/// The threads of a process, by their IDs.
+pub type Threads = BTreeMap<u32, Thread>;
+
+pub fn threads(pid: u32) -> io::Result<Threads> {
+    let tasks = fs::read_dir(format!("/proc/{pid}/task"))?;
+    Ok(tasks.flatten().filter_map(|task| read_thread(&task.path())).collect())
+}
+
+/// Returns `None` if the thread has ended.
+fn read_thread(task: &Path) -> Option<(u32, Thread)> {
+    let status = fs::read_to_string(task.join("status")).ok()?;
+    let times = fs::read_to_string(task.join("schedstat")).ok()?;
+    let value = |name: &str| status.lines().find_map(|line| line.strip_prefix(name)).map(str::trim);
+
+    let thread = Thread {
+        name: value("Name:")?.to_owned(),
+        cpu: Duration::from_nanos(times.split(' ').next()?.parse().ok()?),
+        wake_ups: value("voluntary_ctxt_switches:")?.parse().ok()?,
+    };
+    Some((value("Pid:")?.parse().ok()?, thread))
+}
+
+/// Returns the usage of each thread between two samples, except for threads that have ended.
+pub fn usage_between(before: &Threads, after: &Threads) -> impl Iterator<Item = Thread> {
+    after.iter().map(|(id, thread)| {
+        let earlier = before.get(id).cloned().unwrap_or_default();
+        Thread {
+            name: thread.name.clone(),
+            cpu: thread.cpu.saturating_sub(earlier.cpu),
+            wake_ups: thread.wake_ups.saturating_sub(earlier.wake_ups),
+        }
     })
 }
 

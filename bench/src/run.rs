@@ -22,7 +22,7 @@ use std::time::{Duration, Instant};
 /// The put load that the `held` and `memory` loads use for their measurements.
 const PUTS: Load = Load { kind: Kind::Unary(Unary::Put), connections: 100, clients: 1000 };
 /// A start reads the whole database.
-const READY_TIMEOUT: Duration = Duration::from_secs(1200);
+pub const READY_TIMEOUT: Duration = Duration::from_secs(1200);
 
 /// Runs `load` for `length` and removes the data directory.
 pub fn run(setup: &Setup, load: Load, length: Duration) -> io::Result<Figures> {
@@ -207,9 +207,7 @@ fn memory(mut server: Subject, data: (u64, usize), length: Duration) -> io::Resu
     let (filled, _) = server.usage()?;
     let written = server.written_per_member() - written_before;
     server.cluster.stop_all()?;
-    let start_time = Instant::now();
     server.start_again()?;
-    let restart = start_time.elapsed();
     let (restarted, _) = server.usage()?;
     let put = measure_existing_keys(&server, data, true, length)?;
     let get = measure_existing_keys(&server, data, false, length)?;
@@ -222,8 +220,6 @@ fn memory(mut server: Subject, data: (u64, usize), length: Duration) -> io::Resu
         figure("bytes written/put", written / keys as f64, Better::Lower),
         figure("resident MiB", filled.resident as f64 / MIB, Better::Lower),
         figure("resident anonymous MiB", filled.resident_anonymous as f64 / MIB, Better::Lower),
-        figure("restart ms", restart.as_secs_f64() * 1e3, Better::Lower),
-        figure("restart CPU ms", restarted.cpu.as_secs_f64() * 1e3, Better::Lower),
         figure("resident after restart MiB", restarted.resident as f64 / MIB, Better::Lower),
         figure("CPU µs/put after restart", cpu(&put), Better::Lower),
         figure("CPU µs/get after restart", cpu(&get), Better::Lower),
