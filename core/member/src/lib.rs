@@ -10,6 +10,7 @@
 //! Start at [`Member`]. [`restart`] loads its parts from a data directory.
 
 pub mod auto_compaction;
+pub mod committed;
 pub mod consensus;
 pub mod fault;
 pub mod journal;

@@ -4,7 +4,7 @@
 //! may be a mount point or a link.
 
 use crate::segment::{SegmentName, parse_hex};
-use disk::Disk;
+use disk::{Disk, OpenMode};
 use std::{io, path::Path};
 
 /// The names of the segments in `dir`, oldest first. A missing directory has none.
@@ -12,6 +12,25 @@ pub fn segment_names(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
     let mut names = if disk.exists(dir)? { disk.list(dir)? } else { Vec::new() };
     names.retain(|name| SegmentName::parse(name).is_some());
     Ok(names)
+}
+
+/// A segment, as a purge weighs it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SegmentSize {
+    /// The entries from this index on were last written to this segment, or to a later one.
+    pub index: u64,
+    pub bytes: u64,
+}
+
+/// Measures the segments in `dir`, oldest first. The size of the last one includes its preallocated space.
+pub fn segment_sizes(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<SegmentSize>> {
+    let mut sizes = Vec::new();
+    for name in disk.list(dir)? {
+        if let Some(SegmentName { index, .. }) = SegmentName::parse(&name) {
+            sizes.push(SegmentSize { index, bytes: disk.open(&dir.join(name), OpenMode::Read)?.len()? });
+        }
+    }
+    Ok(sizes)
 }
 
 /// Durably moves all segments of `from` into `to`, whose parent must be durable. Other files stay.

@@ -8,9 +8,11 @@ use crate::{
     Error, Result,
     decoder::{Decoder, Segment, Stop},
     records::{self, Record},
+    replay::{check_entry_type, check_state_type},
     segment::{self, SegmentName},
 };
 use disk::{Disk, OpenMode};
+use proto::etcdserverpb::Metadata;
 use std::{io::ErrorKind, path::Path};
 
 /// How a read has ended.
@@ -32,6 +34,9 @@ pub struct Follower {
     last: Option<Bookmark>,
     /// The running CRC after the last record that was read; 0 before the first.
     crc: u32,
+    /// The term of the last hard state, and the first metadata. They reveal a record whose type is damaged.
+    term: u64,
+    metadata: Option<Metadata>,
 }
 
 /// The offset of a record, and the running CRC before it.
@@ -48,8 +53,8 @@ impl Follower {
     /// # Errors
     /// `dir` cannot be listed, or holds no segment.
     pub fn before(disk: &dyn Disk, dir: &Path, index: u64) -> Result<Option<Follower>> {
-        let segment = segment::list(disk, dir)?.into_iter().rfind(|segment| segment.index <= index);
-        Ok(segment.map(|segment| Follower { segment, last: None, crc: 0 }))
+        let segment = segment::list_quietly(disk, dir)?.into_iter().rfind(|segment| segment.index <= index);
+        Ok(segment.map(|segment| Follower { segment, last: None, crc: 0, term: 0, metadata: None }))
     }
 
     /// Appends the next records to `records`, until they exceed `bytes_max`.
@@ -65,7 +70,7 @@ impl Follower {
         records: &mut Vec<Record>,
     ) -> Result<Followed> {
         // A segment is complete once its successor exists, so the names must be listed before the records are read.
-        let names = match segment::list(disk, dir) {
+        let names = match segment::list_quietly(disk, dir) {
             Err(error) if is_missing(&error) => return Ok(Followed::Lost),
             names => names?,
         };
@@ -104,7 +109,7 @@ impl Follower {
         while *bytes_left > 0 {
             let bookmark = Bookmark { offset: decoder.offset(), crc: self.crc };
             match decoder.next_of_any_kind() {
-                Ok(Some(record)) => records.push(records::typed(record, decoder.crc())?),
+                Ok(Some(record)) => records.push(self.check_type(records::typed(record, decoder.crc())?)?),
                 Ok(None) | Err(Stop::Torn(_)) => return Ok(Followed::ToEnd),
                 Err(Stop::Fault(error)) => return Err(error),
             }
@@ -112,6 +117,21 @@ impl Follower {
             (self.last, self.crc) = (Some(bookmark), decoder.crc());
         }
         Ok(Followed::ToLimit)
+    }
+
+    fn check_type(&mut self, record: Record) -> Result<Record> {
+        match &record {
+            Record::Entry(entry) => check_entry_type(entry)?,
+            Record::State(state) => {
+                check_state_type(state, self.term)?;
+                self.term = state.term();
+            }
+            Record::Metadata(metadata) if self.metadata.get_or_insert(*metadata) != metadata => {
+                return Err(Error::MetadataConflict);
+            }
+            Record::Metadata(_) | Record::Crc(_) | Record::Snapshot(_) => {}
+        }
+        Ok(record)
     }
 }
 

@@ -30,7 +30,7 @@ pub mod snap;
 mod tail;
 mod writer;
 
-pub use directory::{move_segments, segment_names};
+pub use directory::{SegmentSize, move_segments, segment_names, segment_sizes};
 pub use encoder::{PENDING_MAX_BYTES, Written};
 pub use follower::{Followed, Follower};
 pub use purge::{purge, purge_except};

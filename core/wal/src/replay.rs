@@ -126,22 +126,14 @@ impl<'a> Replayer<'a> {
         Ok(())
     }
 
-    /// No CRC covers a record's type, and one bit tells an entry from a hard state. An entry that is read as a hard
-    /// state has its type, 0 or 1, in place of the term.
     fn hard_state(&mut self, state: raftpb::HardState) -> Result<()> {
-        let before = self.replay.hard_state.term();
-        if state.term() < before {
-            return Err(Error::Corrupt(format!("the term falls from {before} to {}", state.term())));
-        }
+        check_state_type(&state, self.replay.hard_state.term())?;
         self.replay.hard_state = state;
         Ok(())
     }
 
     fn entry(&mut self, entry: raftpb::Entry) -> Result<()> {
-        // A hard state that is read as an entry has its term in place of the type, and no data.
-        if entry.r#type.unwrap_or(0) != raftpb::EntryType::EntryNormal as i32 && entry.data().is_empty() {
-            return Err(Error::Corrupt("a configuration change without data".into()));
-        }
+        check_entry_type(&entry)?;
         let index = entry.index();
         self.last_index = index;
         if index <= self.start.index() {
@@ -174,6 +166,23 @@ impl<'a> Replayer<'a> {
         }
         Ok(())
     }
+}
+
+/// No CRC covers a record's type, and one bit tells an entry from a hard state. An entry that is read as a hard state has
+/// its type, 0 or 1, in place of the term.
+pub(crate) fn check_state_type(state: &raftpb::HardState, term_before: u64) -> Result<()> {
+    if state.term() < term_before {
+        return Err(Error::Corrupt(format!("the term falls from {term_before} to {}", state.term())));
+    }
+    Ok(())
+}
+
+/// A hard state that is read as an entry has its term in place of the type, and no data.
+pub(crate) fn check_entry_type(entry: &raftpb::Entry) -> Result<()> {
+    if entry.r#type.unwrap_or(0) != raftpb::EntryType::EntryNormal as i32 && entry.data().is_empty() {
+        return Err(Error::Corrupt("a configuration change without data".into()));
+    }
+    Ok(())
 }
 
 pub(crate) fn parse<M: Message + Default>(kind: Kind, data: Bytes) -> Result<M> {

@@ -51,12 +51,21 @@ pub(crate) fn parse_hex(digits: &str) -> Option<u64> {
 /// # Errors
 /// [`Error::FileNotFound`] when there is none.
 pub(crate) fn list(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>> {
+    list_with(disk, dir, |name| log::warn!(path:% = name; "ignored file in WAL directory"))
+}
+
+/// Like [`list`], for callers that list again and again, and so must not log each foreign file.
+pub(crate) fn list_quietly(disk: &dyn Disk, dir: &Path) -> Result<Vec<SegmentName>> {
+    list_with(disk, dir, |_| {})
+}
+
+fn list_with(disk: &dyn Disk, dir: &Path, on_foreign: fn(&str)) -> Result<Vec<SegmentName>> {
     let mut segments = Vec::new();
     for name in disk.list(dir)? {
         match SegmentName::parse(&name) {
             Some(segment) => segments.push(segment),
             None if name.ends_with(".tmp") || name == DAMAGED_DIR => {}
-            None => log::warn!(path:% = name; "ignored file in WAL directory"),
+            None => on_foreign(&name),
         }
     }
     if segments.is_empty() {

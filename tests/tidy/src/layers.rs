@@ -188,8 +188,8 @@ const LAYERS: &[Layer] = &[
         "follow",
         "tools/follow",
         &[
-            "ctl", "client", "cobra", "terminal", "state", "mvcc", "backend", "bolt", "wal", "disk", "proto",
-            "messages", "notation",
+            "ctl", "client", "cobra", "terminal", "member", "state", "mvcc", "backend", "bolt", "wal",
+            "disk", "proto", "messages", "notation",
         ],
     ),
     layer(

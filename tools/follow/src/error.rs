@@ -2,6 +2,7 @@
 
 use std::{io, path::PathBuf};
 
+use member::committed::Gap;
 use notation::{os_error, si_size};
 
 #[derive(Debug, thiserror::Error)]
@@ -54,6 +55,15 @@ pub enum Lost {
     Diverged(u64),
     #[error("the member's log has not reached entry {0}, which is committed; check --data-dir and --wal-dir")]
     Behind(u64),
+}
+
+impl From<Gap> for Lost {
+    fn from(gap: Gap) -> Lost {
+        match gap {
+            Gap::Skipped(index) => Lost::Skipped(index),
+            Gap::Diverged(index) => Lost::Diverged(index),
+        }
+    }
 }
 
 /// Adds the remedy to a refusal for lack of rights.

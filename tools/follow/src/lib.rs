@@ -17,6 +17,7 @@ mod replica;
 mod scratch;
 mod tail;
 
+pub use ::member::committed::Position;
 pub use base::{Base, CHECKSUM_BYTES, LABEL_KEY};
 pub use error::{Error, Lost};
 pub use event_loop::event_loop;
@@ -27,4 +28,4 @@ pub use remote::Remote;
 pub use replica::{Kind, Replica};
 pub use scratch::Scratch;
 pub use state::ApplyChecks;
-pub use tail::{Log, LogEnd, Position, Tail};
+pub use tail::{Log, LogEnd, Tail};

@@ -1,0 +1,253 @@
+//! Picks the committed entries out of a log's records.
+//!
+//! The log also holds entries that a later leader has overwritten, and stale ones from before a received snapshot. So an
+//! entry counts only once a hard state *after it in the file* commits it, or once the caller knows it as committed with its
+//! term. The log's end needs the second rule: neither Go etcd nor Quorate logs a commit index until it has more entries to log.
+
+use proto::{
+    Message as _,
+    raftpb::{ConfChange, Entry, EntryType},
+};
+use std::collections::VecDeque;
+use wal::Record;
+
+/// Identifies an entry across members and restores. A restored cluster reuses indexes and terms, but not request IDs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    pub index: u64,
+    pub term: u64,
+    /// 0 if the entry has no request ID, or if it is unknown.
+    pub request: u64,
+}
+
+impl Position {
+    pub fn of(entry: &Entry) -> Position {
+        let request = match entry.r#type() {
+            EntryType::EntryNormal => state::command::request_id(entry.data()),
+            _ => ConfChange::decode(entry.data()).ok().and_then(|change| change.id),
+        };
+        Position { index: entry.index(), term: entry.term(), request: request.unwrap_or(0) }
+    }
+
+    /// True unless the two are known to be different entries.
+    pub fn agrees(self, other: Position) -> bool {
+        (self.index, self.term) == (other.index, other.term)
+            && (self.request == other.request || self.request == 0 || other.request == 0)
+    }
+}
+
+/// Why the records do not continue the committed entry with this index.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Gap {
+    /// A received snapshot stands for the entries after it.
+    Skipped(u64),
+    /// The log has another entry in its place, or none.
+    Diverged(u64),
+}
+
+/// Takes records in the order of the file, and yields the committed entries after a start, in order and once.
+#[derive(Clone, Debug)]
+pub struct CommittedEntries {
+    start: Position,
+    /// The last entry that is known to be committed.
+    committed: Position,
+    /// Set until the log is known to hold `start` for good.
+    search: Option<Search>,
+    /// The entries after `committed`.
+    uncommitted: VecDeque<Entry>,
+    /// The entries up to `committed` that have not been taken.
+    ready: VecDeque<Entry>,
+    ready_bytes: usize,
+    /// See [`CommittedEntries::take_overwritten`].
+    overwritten: Option<u64>,
+}
+
+/// Before its commit, an entry may have been written, overwritten and written again.
+#[derive(Clone, Debug)]
+struct Search {
+    sought: Sought,
+    /// True if the log, as far as it was read, holds the start.
+    is_present: bool,
+}
+
+#[derive(Clone, Debug)]
+enum Sought {
+    /// The entry that the log has last written at the start's index.
+    Index,
+    /// `seen` is the first entry that agreed with the start. A forced start writes another with the same index and term.
+    Entry { seen: Option<Entry> },
+}
+
+impl CommittedEntries {
+    /// Starts after the committed entry `start`.
+    pub fn after(start: Position) -> CommittedEntries {
+        CommittedEntries::new(start, Sought::Entry { seen: None })
+    }
+
+    /// Starts after whichever entry is committed at `index`.
+    pub fn after_index(index: u64) -> CommittedEntries {
+        CommittedEntries::new(Position { index, term: 0, request: 0 }, Sought::Index)
+    }
+
+    fn new(start: Position, sought: Sought) -> CommittedEntries {
+        CommittedEntries {
+            start,
+            committed: start,
+            search: Some(Search { sought, is_present: false }),
+            uncommitted: VecDeque::new(),
+            ready: VecDeque::new(),
+            ready_bytes: 0,
+            overwritten: None,
+        }
+    }
+
+    /// The start with all that the log tells about it, once it is known to be committed.
+    pub fn start(&self) -> Option<Position> {
+        self.search.is_none().then_some(self.start)
+    }
+
+    /// The index of the last entry that is known to be committed.
+    pub fn committed(&self) -> u64 {
+        self.committed.index
+    }
+
+    /// Bytes of the entries that wait for [`CommittedEntries::take`].
+    pub fn ready_bytes(&self) -> usize {
+        self.ready_bytes
+    }
+
+    /// Returns the highest index of the entries that the log has replaced since the last call.
+    pub fn take_overwritten(&mut self) -> Option<u64> {
+        self.overwritten.take()
+    }
+
+    /// Takes the next committed entry, if it is ready and its index is at most `index_max`.
+    pub fn take(&mut self, index_max: u64) -> Option<Entry> {
+        self.ready.front().filter(|entry| entry.index() <= index_max)?;
+        self.ready.pop_front().inspect(|entry| self.ready_bytes -= weight(entry))
+    }
+
+    /// Takes the next record. After an error, no further entry may be taken as committed.
+    pub fn on_record(&mut self, record: Record) -> Result<(), Gap> {
+        match record {
+            Record::Entry(entry) => self.on_entry(entry),
+            Record::State(state) => self.on_commit(state.commit()),
+            Record::Snapshot(snapshot) => self.on_snapshot(snapshot.index(), snapshot.term()),
+            Record::Metadata(_) | Record::Crc(_) => Ok(()),
+        }
+    }
+
+    /// Takes the caller's word that this entry is committed, if the log holds it. Call this only at the log's end, because
+    /// a later record could write the entry again.
+    pub fn confirm(&mut self, index: u64, term: u64) {
+        if self.holds(index, term) {
+            self.commit(index);
+        }
+    }
+
+    fn on_entry(&mut self, entry: Entry) -> Result<(), Gap> {
+        match (entry.index().checked_sub(self.committed.index + 1), &mut self.search) {
+            // Only a forced start overwrites a committed entry.
+            (None, None) => return Err(Gap::Diverged(self.committed.index)),
+            (None, Some(search)) => {
+                self.uncommitted.clear();
+                search.on_entry(entry, &mut self.start);
+                self.committed = self.start;
+            }
+            (Some(_), Some(Search { is_present: false, .. })) => {}
+            (Some(slot), _) if slot > self.uncommitted.len() as u64 => {
+                return Err(Gap::Skipped(self.committed.index));
+            }
+            (Some(slot), _) => {
+                let last_dropped =
+                    self.uncommitted.drain(slot as usize..).next_back().map(|entry| entry.index());
+                self.overwritten = self.overwritten.max(last_dropped);
+                self.uncommitted.push_back(entry);
+            }
+        }
+        Ok(())
+    }
+
+    fn on_commit(&mut self, index: u64) -> Result<(), Gap> {
+        match index.checked_sub(self.committed.index) {
+            None => Ok(()),
+            Some(_) if !self.holds(self.committed.index, self.committed.term) => {
+                Err(Gap::Diverged(self.committed.index))
+            }
+            Some(count) if count > self.uncommitted.len() as u64 => Err(Gap::Skipped(self.committed.index)),
+            Some(_) => {
+                self.commit(index);
+                Ok(())
+            }
+        }
+    }
+
+    /// A snapshot from a leader commits an index whose entries in this log may be stale.
+    fn on_snapshot(&mut self, index: u64, term: u64) -> Result<(), Gap> {
+        if index < self.committed.index || self.holds(index, term) {
+            return Ok(());
+        }
+
+        // The log can go on from the snapshot only if that is the start.
+        let snapshot = Position { index, term, request: 0 };
+        let is_start = |search: &&mut Search| match search.sought {
+            Sought::Index => index == self.start.index,
+            Sought::Entry { .. } => snapshot == self.start,
+        };
+        self.search.as_mut().filter(is_start).ok_or(Gap::Skipped(self.committed.index))?.is_present = true;
+        self.start = snapshot;
+        self.committed = snapshot;
+        self.uncommitted.clear();
+        Ok(())
+    }
+
+    /// True if the log holds this entry, and it is `committed` or follows it.
+    fn holds(&self, index: u64, term: u64) -> bool {
+        let found = match index.checked_sub(self.committed.index) {
+            None => None,
+            Some(0) => Some(self.committed.term),
+            Some(count) => self.uncommitted.get(count as usize - 1).map(Entry::term),
+        };
+        self.search.as_ref().is_none_or(|search| search.is_present) && found == Some(term)
+    }
+
+    fn commit(&mut self, index: u64) {
+        self.search = None;
+
+        let count = (index - self.committed.index) as usize;
+        if let Some(last) = count.checked_sub(1) {
+            self.committed = Position::of(&self.uncommitted[last]);
+        }
+        for entry in self.uncommitted.drain(..count) {
+            self.ready_bytes += weight(&entry);
+            self.ready.push_back(entry);
+        }
+    }
+}
+
+impl Search {
+    /// Takes an entry at or before `start`, and completes `start` if it is that entry.
+    fn on_entry(&mut self, entry: Entry, start: &mut Position) {
+        self.is_present = false;
+        if entry.index() != start.index {
+            return;
+        }
+
+        let found = Position::of(&entry);
+        self.is_present = match &mut self.sought {
+            Sought::Index => true,
+            Sought::Entry { seen } => {
+                let agrees = found == *start || Position { request: 0, ..found } == *start;
+                agrees && *seen.get_or_insert_with(|| entry.clone()) == entry
+            }
+        };
+        if self.is_present {
+            *start = found;
+        }
+    }
+}
+
+/// The memory that an entry occupies, in bytes.
+fn weight(entry: &Entry) -> usize {
+    size_of::<Entry>() + entry.data().len()
+}
