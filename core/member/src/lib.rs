@@ -14,6 +14,7 @@ pub mod committed;
 pub mod consensus;
 pub mod fault;
 pub mod journal;
+pub mod log_reader;
 pub mod log_writer;
 mod member;
 pub mod outputs;
@@ -22,6 +23,7 @@ pub mod raft;
 pub mod reader;
 pub mod request_id;
 pub mod restart;
+pub mod retention;
 pub mod timeline;
 pub mod times;
 

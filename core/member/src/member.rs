@@ -15,6 +15,7 @@ mod leader_entries;
 mod lease_clock;
 mod long_entry;
 mod markers;
+mod returns;
 mod settings;
 mod snapshot_pauses;
 mod snapshots;
@@ -165,6 +166,7 @@ impl Member {
         self.consensus.tick();
         self.batches.tick();
         self.queue.tick();
+        self.forget_transfers();
         self.consensus.expire(self.settings.request_timeout_ms);
     }
 
@@ -300,6 +302,10 @@ impl Member {
                 self.compaction_walked(read, out);
                 Ok(())
             }
+            ReadDone::Log(chunk) => {
+                self.consensus.node_mut().log_read(*chunk);
+                Ok(())
+            }
             ReadDone::Rows => {
                 self.queue.rows_loaded();
                 Ok(())
@@ -317,6 +323,7 @@ impl Member {
         self.release_batches(out);
         self.leader_duties(out);
         self.begin_confirmation();
+        self.advance_returns(out);
         self.consensus.hold(self.batches.is_backlogged());
         let turn = self.consensus.turn(now_ms);
         self.take_turn(turn, out);
@@ -370,7 +377,7 @@ impl Member {
         }
         let is_snapshot = |message: &raftpb::Message| message.r#type() == raftpb::MessageType::MsgSnap;
         while let Some(index) = turn.messages.iter().position(is_snapshot) {
-            self.snapshot_wanted(turn.messages.remove(index));
+            self.begin_return(turn.messages.remove(index).to());
         }
         append(&mut out.messages, turn.messages);
         if let Some(last) = turn.committed.last() {
@@ -521,7 +528,7 @@ impl Member {
 
     fn changed_members(&mut self, change: raftpb::ConfChange, out: &mut Outputs) {
         self.consensus.node_mut().apply_conf_change(&change);
-        self.resume_snapshots(change.node_id());
+        self.snapshots.pauses.forget(change.node_id());
         self.queue.apply_rule.changes += 1;
         out.notices.push(Notice::MembersChanged(change));
     }

@@ -16,5 +16,5 @@ pub use convert::Refused;
 pub use guard::check_snapshot;
 pub use node::{
     Conflict, LostEntries, Node, NodeConfig, NodeLog, Output, PeerProgress, Persist, RaftStatus, ReadIndex,
-    Reluctance, Role,
+    Reluctance, Return, ReturnStage, Role, WalPolicy,
 };

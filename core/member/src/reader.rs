@@ -3,6 +3,7 @@
 //! The `etcd` program calls [`run_slice`] on reader threads, and the simulation calls [`run`]. A job's `tag` is copied
 //! into its result, so that the main loop can find the call that waits for it.
 
+use crate::log_reader::{LogChunk, LogRead};
 use backend::{FileHash, HashScope, ReadTx, Slice, View};
 use bytes::{Bytes, BytesMut};
 use mvcc::{
@@ -35,6 +36,8 @@ pub enum ReadJob {
     Compaction(CompactionRead),
     /// Loads the rows that the next entry needs.
     Rows(ColdRows),
+    /// Reads entries from the WAL for a follower.
+    Log(Box<LogRead>),
     /// Loads about `bytes` of a watch stream's next events.
     Events {
         tag: u64,
@@ -125,6 +128,8 @@ impl Interest {
 
 /// The party of the reads for watchers. No connection has this number.
 const WATCHERS: u64 = u64::MAX;
+/// The party of the reads for followers. A quorum may wait for them, so they are no bulk work.
+const FOLLOWERS: u64 = u64::MAX - 1;
 
 /// The scheduling class of a job, named after what waits for the result. Jobs of different classes never wait for each
 /// other. Within a class, the parties take turns: each connection is one.
@@ -148,6 +153,7 @@ impl ReadJob {
     pub fn waiter(&self) -> Waiter {
         match self {
             ReadJob::Rows(_) => Waiter::Entry,
+            ReadJob::Log(_) => Waiter::Few { party: FOLLOWERS },
             ReadJob::Events { deliveries, wanted, .. } if deliveries.iter().all(StoredEvents::is_short) => {
                 Waiter::Few { party: wanted.connection }
             }
@@ -180,6 +186,7 @@ pub enum ReadDone {
     Compaction(CompactionRead),
     /// The rows for the next entry are in memory.
     Rows,
+    Log(Box<LogChunk>),
     /// The new parts and the remainder of each of the job's deliveries.
     Events {
         tag: u64,
@@ -291,6 +298,7 @@ pub fn run_slice(job: ReadJob) -> Result<ControlFlow<ReadDone, ReadJob>, state::
             ReadDone::History(Box::new(pass.read(view, REVISIONS_PER_PASS_MAX).map_err(fault)?))
         }
         ReadJob::Compaction(read) => ReadDone::Compaction(read.run().map_err(fault)?),
+        ReadJob::Log(read) => ReadDone::Log(Box::new(read.run())),
         ReadJob::Rows(rows) => {
             rows.warm()?;
             ReadDone::Rows

@@ -25,7 +25,7 @@ pub use newer::check_release;
 pub(crate) use received::of_snapshot;
 pub use received::{check_received, install, lacks_newest_write};
 
-use crate::raft::NodeLog;
+use crate::{log_reader::LogFiles, raft::NodeLog};
 use backend::{Committer, ReadTx, meta};
 use disk::Disk;
 use mvcc::{Indexer, SpawnThread};
@@ -58,22 +58,8 @@ impl Layout {
         self.snap_dir.with_file_name("damaged.json")
     }
 
-    /// Deletes released segments and snapshot files beyond these counts, and returns their names. Freeing a segment is
-    /// slow, so do not call this on the log writer's thread. The received database with the index `installing` stays.
-    pub fn purge(
-        &self,
-        disk: &dyn Disk,
-        wals_max: usize,
-        snapshots_max: usize,
-        installing: Option<u64>,
-    ) -> wal::Result<Vec<String>> {
-        let mut gone = wal::purge(disk, &self.wal_dir, "wal", wals_max)?;
-        // Each torn write leaves a copy of its segment, which only serves a diagnosis.
-        gone.extend(wal::purge(disk, &self.wal_dir, "wal.broken", 1)?);
-        gone.extend(wal::purge(disk, &self.snap_dir, "snap", snapshots_max)?);
-        let spared = installing.map(|index| format!("{index:016x}.snap.db"));
-        gone.extend(wal::purge_except(disk, &self.snap_dir, "snap.db", snapshots_max, spared.as_deref())?);
-        Ok(gone)
+    fn log_files(&self, disk: &Arc<dyn Disk>) -> Option<LogFiles> {
+        Some(LogFiles { disk: disk.clone(), dir: self.wal_dir.clone() })
     }
 }
 
@@ -397,7 +383,7 @@ fn create(
     wal.sync()?;
     sync_directories(&**disk, layout)?;
     let state = State::open(committer.reader(), options)?;
-    let log = NodeLog { index: 0, term: 0, hard_state, conf_state, entries };
+    let log = NodeLog { index: 0, term: 0, hard_state, conf_state, entries, files: layout.log_files(disk) };
     Ok(Opened {
         member_id,
         cluster_id,
@@ -495,6 +481,7 @@ fn resume(
         hard_state: raftpb::HardState { commit: Some(commit), ..replay.hard_state },
         conf_state: state.members().conf_state(),
         entries: replay.entries,
+        files: layout.log_files(disk),
     };
     let opened = Opened {
         member_id: replay.metadata.node_id(),

@@ -11,6 +11,7 @@ use member::{
     log_writer::{LogDone, LogJob},
     raft::Refused,
     reader::{ReadDone, ReadJob},
+    retention::Retention,
 };
 use proto::raftpb::Message;
 use state::State;
@@ -32,8 +33,7 @@ pub enum Output {
     /// Reported with [`JobResult::Secret`].
     Secret(SecretJob),
     /// Delete the oldest log segments and snapshot files beyond the configured counts. The driver reports no result.
-    /// The received database with the index `installing` must stay.
-    Purge { installing: Option<u64> },
+    Purge(Retention),
     /// Raft messages for other members. The list is not empty.
     Messages(Vec<Message>),
     /// Reported with [`PeerEvent::SnapshotSent`].

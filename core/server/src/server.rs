@@ -29,6 +29,7 @@ use member::{
     raft::{Node, NodeLog},
     request_id::RequestIds,
     restart,
+    retention::Retention,
 };
 use messages::{members::MemberNote, stoppable::StopAction};
 use state::State;
@@ -306,10 +307,15 @@ impl Server {
         let connected = self.api.connected_mut().active_count();
         (0..self.timers.take_advance(connected, has_leader, now_ms)).for_each(|_| self.member.tick());
         if self.timers.take_purge(now_ms) {
-            driver.execute(Output::Purge { installing: self.member.installing_index() });
+            driver.execute(Output::Purge(self.retention()));
         }
         driver.observe(Phase::Ticked, self);
         Ok(())
+    }
+
+    fn retention(&mut self) -> Retention {
+        let connected = self.api.connected_mut();
+        self.member.retention(|id| connected.is_active(id))
     }
 
     /// Runs raft and applies committed entries.

@@ -78,6 +78,11 @@ impl Timers {
         due
     }
 
+    /// Makes the next purge due at once.
+    pub fn hasten_purge(&mut self) {
+        self.next_purge_ms = 0;
+    }
+
     /// Returns true at the start, which may be all that a failing member reaches, and then once in each purge interval.
     pub fn take_purge(&mut self, now_ms: u64) -> bool {
         let due = now_ms >= self.next_purge_ms;

@@ -15,8 +15,9 @@ pub fn segment_names(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
 }
 
 /// A segment, as a purge weighs it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub struct SegmentSize {
+    pub name: String,
     /// The entries from this index on were last written to this segment, or to a later one.
     pub index: u64,
     pub bytes: u64,
@@ -27,7 +28,8 @@ pub fn segment_sizes(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<SegmentSize>
     let mut sizes = Vec::new();
     for name in disk.list(dir)? {
         if let Some(SegmentName { index, .. }) = SegmentName::parse(&name) {
-            sizes.push(SegmentSize { index, bytes: disk.open(&dir.join(name), OpenMode::Read)?.len()? });
+            let bytes = disk.open(&dir.join(&name), OpenMode::Read)?.len()?;
+            sizes.push(SegmentSize { name, index, bytes });
         }
     }
     Ok(sizes)

@@ -21,9 +21,30 @@ pub fn purge_except(
     keep: usize,
     spared: Option<&str>,
 ) -> Result<Vec<String>> {
+    let mut names = list(disk, dir, suffix);
+    names.retain(|name| Some(name.as_str()) != spared);
+    delete(disk, dir, &names, keep, suffix == "wal")
+}
+
+/// Like [`purge`] for segments, but also keeps the one with the name `first_spared`, and all after it.
+pub fn purge_segments(
+    disk: &dyn Disk,
+    dir: &Path,
+    keep: usize,
+    first_spared: Option<&str>,
+) -> Result<Vec<String>> {
+    let names = list(disk, dir, "wal");
+    let spared = names.iter().skip_while(|name| Some(name.as_str()) != first_spared).count();
+    delete(disk, dir, &names, keep.max(spared), true)
+}
+
+fn list(disk: &dyn Disk, dir: &Path, suffix: &str) -> Vec<String> {
     let mut names = disk.list(dir).inspect_err(warn).unwrap_or_default();
-    names.retain(|name| is_numbered(name, suffix) && Some(name.as_str()) != spared);
-    let is_log = suffix == "wal";
+    names.retain(|name| is_numbered(name, suffix));
+    names
+}
+
+fn delete(disk: &dyn Disk, dir: &Path, names: &[String], keep: usize, is_log: bool) -> Result<Vec<String>> {
     let mut deleted = Vec::new();
     for (at, name) in names.iter().enumerate().take(names.len().saturating_sub(keep)) {
         let path = dir.join(name);

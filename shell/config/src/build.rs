@@ -148,8 +148,11 @@ fn storage(flags: &Flags) -> Storage {
     Storage {
         snapshot_count: or_default(flags.uint("snapshot-count"), SNAPSHOT_COUNT_DEFAULT),
         catchup_entries: or_default(flags.uint("snapshot-catchup-entries"), CATCHUP_ENTRIES_DEFAULT),
+        is_catchup_given: flags.is_given("snapshot-catchup-entries")
+            && flags.uint("snapshot-catchup-entries") != 0,
         snapshots_max: flags.uint("max-snapshots"),
         wals_max: flags.uint("max-wals"),
+        is_wals_max_given: flags.is_given("max-wals"),
         quota_bytes: u64::try_from(quota).ok(),
         quota_reported: quota,
         no_fsync: flags.bool("unsafe-no-fsync"),

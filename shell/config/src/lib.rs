@@ -276,12 +276,16 @@ pub struct Keepalive {
 pub struct Storage {
     /// Applied entries between two snapshots on disk.
     pub snapshot_count: u64,
-    /// The number of applied entries kept in memory, so that a slow follower can catch up without a snapshot.
+    /// The number of applied entries kept in memory for slow followers.
     pub catchup_entries: u64,
+    /// True if the operator has set that number. A follower that is further behind then gets a snapshot.
+    pub is_catchup_given: bool,
     /// The number of snapshot files to keep; 0 keeps all.
     pub snapshots_max: u64,
     /// The number of WAL segment files to keep; 0 keeps all.
     pub wals_max: u64,
+    /// True if the operator has set that number. No further segments then stay for an absent member.
+    pub is_wals_max_given: bool,
     /// The database size beyond which writes are refused; `None` for no quota.
     pub quota_bytes: Option<u64>,
     /// The quota in status responses and the log; negative for no quota.

@@ -26,7 +26,7 @@ pub struct Sizes {
     pub clients: usize,
     /// See [`member::Settings::log_bytes_max`].
     pub log: usize,
-    /// The entries that are kept or queued for a member that is behind.
+    /// The entries that are queued for a member that is behind.
     pub catchup: usize,
     /// Each of the page cache and the row cache.
     pub cache: usize,

@@ -82,7 +82,7 @@ impl Boot {
                 trim_entries: self.limits.trim_entries,
                 log_bytes_max: self.limits.log_bytes_max,
                 queued_bytes_max: self.limits.log_bytes_max,
-                catchup_bytes_max: 4 * self.limits.log_bytes_max,
+                sends_from_wal: self.limits.sends_from_wal,
                 entry_keys_max: 2,
                 free_bytes_min: 16 << 10,
                 quota_bytes: self.features.quota_bytes.or(defaults.member.quota_bytes),

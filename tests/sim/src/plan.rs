@@ -21,6 +21,8 @@ pub struct Limits {
     pub drift_ppm_max: u64,
     pub snapshot_entries: u64,
     pub catchup_entries: u64,
+    /// False stands for an explicit `--snapshot-catchup-entries`.
+    pub sends_from_wal: bool,
     pub trim_entries: u64,
     /// Limit on a member's in-memory log, in bytes. A typical entry here has about a hundred bytes.
     pub log_bytes_max: u64,

@@ -19,7 +19,7 @@ use call::{
     peer::{self, RequestId},
 };
 use disk::Disk;
-use member::{Fault, Member, Notice, SnapshotJob, log_writer::LogWriter};
+use member::{Fault, Member, Notice, SnapshotJob, log_writer::LogWriter, retention::Retention};
 use proto::raftpb;
 use seeded::Rng;
 use server::{Exit, JobResult, PeerEvent, Server};
@@ -41,9 +41,7 @@ pub enum Due {
     Commit,
     /// The read job with this number finishes.
     Read(u64),
-    Purge {
-        installing: Option<u64>,
-    },
+    Purge(Retention),
     Peer(PeerEvent),
 }
 
@@ -54,7 +52,7 @@ impl Due {
             Due::Log => "log",
             Due::Commit => "commit",
             Due::Read(_) => "read",
-            Due::Purge { .. } => "purge",
+            Due::Purge(_) => "purge",
             Due::Peer(_) => "event of the transport",
         }
     }
@@ -255,7 +253,7 @@ impl Process {
             Due::Log => host.results.push_back(JobResult::Logged(host.log.end()?)),
             Due::Commit => host.results.extend(host.commit.end()?),
             Due::Read(number) => host.results.push_back(JobResult::Read(host.read.end(number)?)),
-            Due::Purge { installing } => host.commit.purge(installing)?,
+            Due::Purge(retention) => host.commit.purge(retention)?,
             Due::Peer(event) => host.peer_events.push(event),
         }
         self.plan_turn(cx.now, cx);

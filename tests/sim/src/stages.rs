@@ -15,6 +15,7 @@ use member::{
     log_writer::{LogDone, LogJob, LogWriter},
     reader::{self, ReadDone, ReadJob},
     restart::{self, Layout},
+    retention::Retention,
 };
 use seeded::Rng;
 use server::JobResult;
@@ -169,8 +170,8 @@ impl CommitStage {
     }
 
     /// Deletes old log segments and snapshot files.
-    pub fn purge(&self, installing: Option<u64>) -> Result<(), Fault> {
-        self.layout.purge(&*self.disk, 2, 2, installing).map(drop).map_err(Fault::from)
+    pub fn purge(&self, retention: Retention) -> Result<(), Fault> {
+        retention.purge(&*self.disk, &self.layout, 2, 2).map(drop).map_err(Fault::from)
     }
 
     pub fn queue(&mut self, batch: Batch) {

@@ -175,7 +175,7 @@ impl Services {
             | ReadDone::Chunk { tag, .. }
             | ReadDone::Events { tag, .. }
             | ReadDone::Image { tag, .. } => *tag,
-            ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows => {
+            ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Log(_) => {
                 unreachable!("the member started this job")
             }
             ReadDone::Scrub(_) | ReadDone::Census(_) | ReadDone::Usage { .. } => {

@@ -6,7 +6,8 @@
 //! committed first. Then the log writer saves the `.snap` file and the marker.
 //!
 //! Once the cluster has had a user or a role, a new member gets a snapshot instead of the whole log. Nothing records which
-//! permission checks the old entries have met, so a replay could give other keys.
+//! permission checks the old entries have met, so a replay could give other keys. For the same reason, the WAL serves only
+//! the entries after the *replay floor*.
 
 use super::Member;
 use crate::{
@@ -37,12 +38,14 @@ pub(super) struct Markers {
     held_at: Option<u64>,
     /// The applied index when the in-memory log was last trimmed.
     trimmed_at: u64,
+    /// The last applied index at which the cluster had never had a user or a role, or had a version below 3.7.
+    unsettled_at: u64,
 }
 
 impl Markers {
     /// `index` is the index of the log's last marker.
     pub fn new(index: u64, forced: bool) -> Markers {
-        Markers { index, bytes: 0, pending: None, forced, held_at: None, trimmed_at: index }
+        Markers { index, bytes: 0, pending: None, forced, held_at: None, trimmed_at: index, unsettled_at: 0 }
     }
 
     pub fn index(&self) -> u64 {
@@ -86,10 +89,24 @@ impl Member {
     /// may have met the permission checks of another release, so a replay could give other keys.
     fn prevent_replay(&mut self) {
         let index = self.queue.applied_index;
+        if !self.state.auth().was_changed() || self.state.may_have_older_go() {
+            self.markers.unsettled_at = index;
+        }
+
         if self.state.auth().was_changed() && index > 0 && self.consensus.node().term_of(0).is_some() {
             let snapshot = self.snapshot_at(index);
             self.consensus.node_mut().compact(1, &snapshot);
         }
+    }
+
+    /// The index up to which entries may have met other permission checks than a returning member would apply. From the
+    /// cluster version 3.7 on, all members have the same checks.
+    pub(super) fn replay_floor(&self) -> u64 {
+        if !self.state.auth().was_changed() {
+            return 0;
+        }
+        // Of the two, only the choice outlasts a restart.
+        self.markers.unsettled_at.max(self.queue.apply_rule.choice.seen_at)
     }
 
     /// Trims the in-memory log and starts a disk snapshot, if either is due.
@@ -160,16 +177,11 @@ impl Member {
 
     fn trim_window(&mut self) {
         let node = self.consensus.node();
-        let (mut entries, mut bytes_max) = (self.settings.catchup_entries, self.settings.log_bytes_max);
-        if self.snapshots.keep_log(self.now_ms) {
-            (entries, bytes_max) = (u64::MAX, self.settings.catchup_bytes_max);
-            if self.kept_bytes() <= bytes_max {
-                return;
-            }
-        }
+        let by_count = self.queue.applied_index.saturating_sub(self.settings.catchup_entries);
         // Trim to half the limit, so that the next trim is not due immediately.
-        let large = node.within(bytes_max / 2, self.queue.applied_index);
-        let keep_from = self.queue.applied_index.saturating_sub(entries).max(large);
+        let by_size = node.within(self.settings.log_bytes_max / 2, self.queue.applied_index);
+        let keep_from = by_count.min(node.read_limit().unwrap_or(u64::MAX)).max(by_size);
+
         self.markers.trimmed_at = self.queue.applied_index;
         let snapshot = self.snapshot_at(self.queue.applied_index);
         self.consensus.node_mut().compact(keep_from, &snapshot);

@@ -16,7 +16,7 @@ pub struct Settings {
     pub request_timeout_ms: u64,
     /// A disk snapshot is taken when more than this many entries were applied since the last one.
     pub snapshot_entries: u64,
-    /// Number of applied entries that stay in memory, so that a lagging follower can catch up without a snapshot.
+    /// Number of applied entries that stay in memory for lagging followers.
     pub catchup_entries: u64,
     /// The in-memory log is trimmed to `catchup_entries` each time this many entries have been applied.
     pub trim_entries: u64,
@@ -25,9 +25,10 @@ pub struct Settings {
     pub log_bytes_max: u64,
     /// The limit on the proposals that wait for raft. Further ones are refused, so it must hold a burst of requests.
     pub queued_bytes_max: u64,
-    /// Replaces `log_bytes_max` for the in-memory log while a peer receives a snapshot. The peer needs the entries that
-    /// follow the snapshot.
-    pub catchup_bytes_max: u64,
+    /// False if a follower that is behind the log in memory gets a snapshot, whatever the WAL holds.
+    pub sends_from_wal: bool,
+    /// False if a purge spares no segments for an absent member.
+    pub keeps_wal_for_absent: bool,
     /// The limit on the backend file's size; `None` if there is no quota.
     pub quota_bytes: Option<u64>,
     pub request_bytes_max: usize,

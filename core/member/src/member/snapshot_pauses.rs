@@ -1,52 +1,74 @@
-//! The pause before the next snapshot for a peer whose last one has failed.
+//! The pause before the next snapshot for a peer that the last one has not brought up to date.
 //!
-//! Raft asks again with every heartbeat, and each attempt reads and sends the database.
+//! Each attempt reads and sends the database. So every one counts, whether it broke, was refused, or was delivered in vain.
 
 use std::collections::BTreeMap;
 
-/// The pause is one election timeout, and doubles with each further failure up to this many.
+/// The pause is one election timeout, and doubles with each further transfer up to this many.
 const PAUSE_TIMEOUTS_MAX: u64 = 30;
+/// The transfers to a peer that stays behind are forgotten after this many election timeouts without another.
+const MEMORY_TIMEOUTS: u64 = 600;
 
 #[derive(Clone, Copy, Debug, Default)]
-struct Failures {
+struct Transfers {
     count: u32,
-    last_ms: u64,
-}
-
-impl Failures {
-    fn pause_ms(self, election_ms: u64) -> u64 {
-        2u64.saturating_pow(self.count.saturating_sub(1)).min(PAUSE_TIMEOUTS_MAX) * election_ms
-    }
+    last_end_ms: u64,
+    paused_until_ms: u64,
+    /// True if the last one was an offer. Raft cannot tell whether such a peer still needs a database.
+    is_offer: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct SnapshotPauses {
-    by_peer: BTreeMap<u64, Failures>,
+    by_peer: BTreeMap<u64, Transfers>,
 }
 
 impl SnapshotPauses {
-    pub fn is_paused(&self, peer: u64, now_ms: u64, election_ms: u64) -> bool {
-        self.by_peer
-            .get(&peer)
-            .is_some_and(|failures| now_ms < failures.last_ms + failures.pause_ms(election_ms))
+    pub fn is_paused(&self, peer: u64, now_ms: u64) -> bool {
+        self.by_peer.get(&peer).is_some_and(|transfers| now_ms < transfers.paused_until_ms)
     }
 
-    pub fn failed(&mut self, peer: u64, now_ms: u64, election_ms: u64) {
-        let failures = self.by_peer.entry(peer).or_default();
-        *failures = Failures { count: failures.count.saturating_add(1), last_ms: now_ms };
-        log::warn!(
-            "remote-peer-id":% = format_args!("{peer:x}"), failures = failures.count,
-            "pause-ms" = failures.pause_ms(election_ms), see = "docs/errors.md";
-            "pausing snapshots to a member after a failed transfer"
+    pub fn count(&self, peer: u64) -> u32 {
+        self.by_peer.get(&peer).map_or(0, |transfers| transfers.count)
+    }
+
+    /// Counts a transfer that has ended, and returns the pause after it.
+    pub fn add(&mut self, peer: u64, is_offer: bool, now_ms: u64, election_ms: u64) -> u64 {
+        let before = self.count(peer);
+        let pause_ms = 2u64.saturating_pow(before).min(PAUSE_TIMEOUTS_MAX) * election_ms;
+        let count = before.saturating_add(1);
+        self.by_peer.insert(
+            peer,
+            Transfers { count, last_end_ms: now_ms, paused_until_ms: now_ms + pause_ms, is_offer },
         );
+        pause_ms
     }
 
-    /// Returns to the shortest pause. That one stays, because a failed transfer can itself cause a reconnection.
-    pub fn shorten(&mut self, peer: u64) {
-        self.by_peer.entry(peer).and_modify(|failures| failures.count = 0);
+    /// Ends the pause of a peer that has gone away, since an operator may be mending it. Right after a transfer, it is
+    /// rather the transfer that has broken the connection or the peer.
+    pub fn on_disconnected(&mut self, peer: u64, now_ms: u64, election_ms: u64) {
+        if let Some(transfers) = self.by_peer.get_mut(&peer)
+            && now_ms >= transfers.last_end_ms + election_ms
+        {
+            transfers.paused_until_ms = now_ms;
+        }
     }
 
     pub fn forget(&mut self, peer: u64) {
         self.by_peer.remove(&peer);
+    }
+
+    /// Forgets the peers that need no further snapshot.
+    pub fn expire(
+        &mut self,
+        is_behind: impl Fn(u64) -> bool,
+        is_served: impl Fn(u64) -> bool,
+        now_ms: u64,
+        election_ms: u64,
+    ) {
+        self.by_peer.retain(|peer, transfers| {
+            let is_recent = now_ms < transfers.last_end_ms + MEMORY_TIMEOUTS * election_ms;
+            is_served(*peer) || is_recent && (transfers.is_offer || is_behind(*peer))
+        });
     }
 }

@@ -1,7 +1,7 @@
 //! Sends snapshots to lagging peers, and installs those received from the leader.
 //!
-//! Sending: when raft requests a snapshot, the applied state is committed to the backend, and the message goes out with
-//! exactly that state. The in-memory log is retained meanwhile.
+//! Sending: when the WAL cannot serve a follower, the applied state is committed to the backend, and the message goes out with
+//! exactly that state. The WAL after it is kept until the follower has caught up.
 //!
 //! Receiving: the database is checked and durable before raft sees the message. The snapshot's marker is logged, then
 //! the driver opens the database as a new [`State`], which replaces the old one. Nothing is applied meanwhile. Watchers
@@ -10,21 +10,22 @@
 //! The new state is complete before it replaces the old one, so no order of partial restores has to be right. The server
 //! refuses further snapshots during an installation.
 
-use super::{Member, snapshot_pauses::SnapshotPauses, without_database::Lack};
+use super::{
+    Member,
+    snapshot_pauses::SnapshotPauses,
+    without_database::{Lack, is_offer},
+};
 use crate::{
     outputs::{InstallJob, Notice, Outputs, SnapshotJob},
+    raft::ReturnStage,
     restart,
 };
 use proto::raftpb;
 use state::State;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 
-/// Maximum concurrent outgoing snapshots. Further ones are reported to raft as failed, and raft retries them.
+/// Maximum concurrent outgoing snapshots. Further ones wait.
 const SENDS_MAX: usize = 16;
-
-/// After a snapshot was delivered, the in-memory log is kept for this long, so that the receiver can still get the
-/// entries that follow the snapshot.
-const LOG_KEPT_AFTER_SEND_MS: u64 = 30_000;
 
 /// A snapshot that was received.
 #[derive(Debug)]
@@ -38,14 +39,13 @@ struct Received {
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
-    /// Snapshot messages from raft that have no state attached yet.
+    /// Snapshot messages that have no state attached yet.
     wanted: VecDeque<raftpb::Message>,
     /// Messages that wait for the backend, each with the count of committed batches that it needs.
     waiting: Vec<(u64, raftpb::Message)>,
-    /// Peers with a snapshot in flight.
-    sending: BTreeSet<u64>,
-    pauses: SnapshotPauses,
-    log_kept_until_ms: u64,
+    /// Peers with a snapshot in flight, each with true if that is an offer.
+    sending: BTreeMap<u64, bool>,
+    pub(super) pauses: SnapshotPauses,
     received: VecDeque<Received>,
     /// The number of snapshots that this process has installed.
     installed: u64,
@@ -58,30 +58,45 @@ impl Snapshots {
     pub(super) fn installing(&self) -> bool {
         !self.received.is_empty()
     }
-
-    /// True while the in-memory log should be kept, because a peer may need the entries that follow its snapshot.
-    pub(super) fn keep_log(&self, now_ms: u64) -> bool {
-        !self.sending.is_empty() || now_ms < self.log_kept_until_ms
-    }
 }
 
 impl Member {
-    /// Queues a snapshot message from raft. Reports a failure to raft instead if that peer already has a snapshot in
-    /// flight or has just failed to take one, if [`SENDS_MAX`] is reached, or if this member lacks a database.
-    pub(super) fn snapshot_wanted(&mut self, message: raftpb::Message) {
-        let peer = message.to();
-        if self.lacks_database()
-            || self.snapshots.pauses.is_paused(peer, self.now_ms, self.settings.election_ms)
-            || self.snapshots.sending.len() >= SENDS_MAX
-            || !self.snapshots.sending.insert(peer)
-        {
-            return self.consensus.node_mut().report_snapshot(peer, false);
-        }
+    pub(super) fn may_send_snapshot(&self, peer: u64) -> bool {
+        !self.lacks_database()
+            && !self.is_sending_snapshot(peer)
+            && !self.snapshots.pauses.is_paused(peer, self.now_ms)
+            && self.snapshots.sending.len() < SENDS_MAX
+    }
+
+    pub(super) fn queue_snapshot(&mut self, peer: u64, context: Option<bytes::Bytes>) {
+        let message = raftpb::Message {
+            r#type: Some(raftpb::MessageType::MsgSnap as i32),
+            to: Some(peer),
+            from: Some(self.settings.member_id),
+            term: Some(self.consensus.status().term),
+            context,
+            ..Default::default()
+        };
+        self.snapshots.sending.insert(peer, is_offer(&message));
         self.snapshots.wanted.push_back(message);
+    }
+
+    fn queue_awaited_snapshots(&mut self) {
+        let awaiting = self.consensus.node().returns().filter(|it| it.stage == ReturnStage::AwaitsSnapshot);
+        for peer in awaiting.map(|it| it.peer).collect::<Vec<_>>() {
+            if self.may_send_snapshot(peer)
+                && self.consensus.node_mut().begin_transfer(peer, self.queue.applied_index)
+            {
+                self.queue_snapshot(peer, None);
+            }
+        }
     }
 
     /// Attaches the currently applied state to the requested snapshots.
     pub(super) fn prepare_snapshots(&mut self, out: &mut Outputs) {
+        if self.consensus.node().has_returns() {
+            self.queue_awaited_snapshots();
+        }
         if self.snapshots.wanted.is_empty() || self.snapshots.installing() {
             return;
         }
@@ -117,27 +132,40 @@ impl Member {
     }
 
     pub fn is_sending_snapshot(&self, peer: u64) -> bool {
-        self.snapshots.sending.contains(&peer)
+        self.snapshots.sending.contains_key(&peer)
     }
 
     /// Records the end of a snapshot transfer to `peer`.
     pub fn snapshot_sent(&mut self, peer: u64, delivered: bool) {
-        self.snapshots.sending.remove(&peer);
-        if delivered {
-            self.snapshots.log_kept_until_ms = self.now_ms + LOG_KEPT_AFTER_SEND_MS;
-            self.snapshots.pauses.forget(peer);
-        } else {
-            self.snapshots.pauses.failed(peer, self.now_ms, self.settings.election_ms);
+        let was_offer = self.snapshots.sending.remove(&peer).unwrap_or(false);
+        let pauses = &mut self.snapshots.pauses;
+        let pause_ms = pauses.add(peer, was_offer, self.now_ms, self.settings.election_ms);
+        if !delivered {
+            log::warn!(
+                "remote-peer-id":% = notation::hex(peer), failures = pauses.count(peer), "pause-ms" = pause_ms,
+                see = "docs/errors.md"; "pausing snapshots to a member after a failed transfer"
+            );
+        } else if was_offer {
+            pauses.forget(peer);
         }
+
         self.consensus.node_mut().report_snapshot(peer, delivered);
     }
 
-    /// Ends a long pause after failed snapshots, because `peer` has connected again or its membership has changed.
+    /// The snapshots that were begun for `peer` since it was last up to date.
+    pub fn snapshots_in_a_row(&self, peer: u64) -> u32 {
+        self.snapshots.pauses.count(peer).saturating_add(self.is_sending_snapshot(peer).into())
+    }
+
+    /// Ends a long pause between snapshots, because the connections to `peer` have closed.
     pub fn resume_snapshots(&mut self, peer: u64) {
-        match self.state.members().get(peer) {
-            Some(_) => self.snapshots.pauses.shorten(peer),
-            None => self.snapshots.pauses.forget(peer),
-        }
+        self.snapshots.pauses.on_disconnected(peer, self.now_ms, self.settings.election_ms);
+    }
+
+    pub(super) fn forget_transfers(&mut self) {
+        let (node, Snapshots { pauses, sending, .. }) = (self.consensus.node(), &mut self.snapshots);
+        let is_served = |peer| sending.contains_key(&peer) || node.returns().any(|it| it.peer == peer);
+        pauses.expire(|peer| node.is_behind_memory(peer), is_served, self.now_ms, self.settings.election_ms);
     }
 
     /// Starts to install a snapshot that raft has accepted. Empties the apply queue, whose entries the snapshot covers.

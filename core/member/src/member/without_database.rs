@@ -46,17 +46,10 @@ impl Member {
         self.snapshots.lack.as_ref().is_some_and(|lack| lack.offer.is_none()) && !self.snapshots.installing()
     }
 
-    /// Sends the applied state to `peer`, unless a snapshot is on its way there.
+    /// Sends the applied state to `peer`, unless a snapshot is on its way there or has just failed.
     pub fn offer_database(&mut self, peer: u64) {
-        if !self.is_sending_snapshot(peer) {
-            self.snapshot_wanted(raftpb::Message {
-                r#type: Some(MessageType::MsgSnap as i32),
-                to: Some(peer),
-                from: Some(self.settings.member_id),
-                term: Some(self.consensus.status().term),
-                context: Some(OFFER.into()),
-                ..Default::default()
-            });
+        if self.may_send_snapshot(peer) {
+            self.queue_snapshot(peer, Some(OFFER.into()));
         }
     }
 

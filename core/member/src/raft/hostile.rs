@@ -110,6 +110,7 @@ impl Harness {
     fn new(voters: Vec<u64>) -> Harness {
         let entry = |index| raftpb::Entry::new(raftpb::EntryType::EntryNormal, 1, index, Bytes::new());
         let log = NodeLog {
+            files: None,
             hard_state: raftpb::HardState::new(1, 0, 2),
             conf_state: raftpb::ConfState::simple(voters, vec![]),
             entries: (1..=3).map(entry).collect(),

@@ -28,7 +28,7 @@ pub struct LogWindow {
     compacted_term: u64,
     hard_state: HardState,
     conf_state: ConfState,
-    /// The snapshot for peers that are behind the window. The snapshot sender attaches the database.
+    /// Raft needs it to ask for a snapshot for a peer behind the window. It is never sent.
     snapshot: Snapshot,
 }
 

@@ -13,21 +13,27 @@ mod pace;
 mod probes;
 mod proposals;
 mod reads;
+mod remarks;
 mod repair;
+mod returns;
 mod slow_log;
 mod votes;
+mod window;
 
 pub use conflict::Conflict;
 pub use election::Reluctance;
 pub use repair::LostEntries;
+pub use returns::{Return, ReturnStage, WalPolicy};
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
+use crate::log_reader::LogFiles;
 use election::Election;
 use lateness::Lateness;
 use pace::Pace;
 use proto::raftpb;
-use raft::{Config, ProgressState, RawNode, ReadOnlyOption, SnapshotStatus, StateRole, eraftpb};
+use raft::{Config, ProgressState, RawNode, ReadOnlyOption, StateRole, eraftpb};
 use reads::Reads;
+use returns::Returns;
 use std::{collections::VecDeque, mem::take};
 use votes::Votes;
 
@@ -62,6 +68,8 @@ pub struct NodeLog {
     pub hard_state: raftpb::HardState,
     pub conf_state: raftpb::ConfState,
     pub entries: Vec<raftpb::Entry>,
+    /// The WAL, from which followers get earlier entries.
+    pub files: Option<LogFiles>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -154,6 +162,7 @@ pub struct Node {
     reads: Reads,
     doubts: Doubts,
     lateness: Lateness,
+    returns: Returns,
 }
 
 impl std::fmt::Debug for Node {
@@ -196,6 +205,7 @@ impl Node {
             reads: Reads::default(),
             doubts: Doubts::default(),
             lateness: Lateness::default(),
+            returns: Returns::new(log.files),
         };
         node.redraw_election_timeout();
         Ok(node)
@@ -212,6 +222,7 @@ impl Node {
         } else {
             self.tick_election();
         }
+        self.tick_returns();
         self.redraw_election_timeout();
     }
 
@@ -249,6 +260,7 @@ impl Node {
         if ignored || !self.passes_election(&message) {
             return Ok(());
         }
+        self.observe_return(&message);
         self.adopt_commit_of_candidate(&mut message);
         self.overlap_next_append(&mut message);
         self.number_read(&mut message);
@@ -393,6 +405,9 @@ impl Node {
     fn take_ready(&mut self, output: &mut Output) {
         let mut ready = self.raw.ready();
         let number = ready.number();
+        if !ready.snapshot().is_empty() {
+            self.returns.absorbs_until = Some(u64::MAX);
+        }
         output.committed = self.hand_out(ready.take_committed_entries());
         output.reads.extend(ready.take_read_states().into_iter().filter_map(|state| {
             let context = u64::from_be_bytes(state.request_ctx.try_into().ok()?);
@@ -448,6 +463,7 @@ impl Node {
         match message.msg_type {
             eraftpb::MessageType::MsgRequestVote => message.reject_hint = self.votes.process,
             eraftpb::MessageType::MsgReadIndexResp => reads::remove_number(&mut message),
+            eraftpb::MessageType::MsgAppendResponse => self.add_remarks(&mut message),
             _ => {}
         }
         convert::message_out(message)
@@ -506,56 +522,6 @@ impl Node {
 
     pub fn report_unreachable(&mut self, peer: u64) {
         self.raw.report_unreachable(peer);
-    }
-
-    pub fn report_snapshot(&mut self, peer: u64, delivered: bool) {
-        let status = if delivered { SnapshotStatus::Finish } else { SnapshotStatus::Failure };
-        self.raw.report_snapshot(peer, status);
-    }
-
-    /// Forgets the durable log entries up to `index`; peers behind that will be sent `snapshot`.
-    pub fn compact(&mut self, index: u64, snapshot: &raftpb::Snapshot) {
-        let index = index.min(self.persisted_index());
-        self.raw.mut_store().set_snapshot(snapshot);
-        self.raw.mut_store().compact(index);
-    }
-
-    /// Last index of the log.
-    pub fn last_index(&self) -> u64 {
-        self.raw.raft.raft_log.last_index()
-    }
-
-    /// An entry that is still in memory.
-    pub fn entry(&self, index: u64) -> Option<raftpb::Entry> {
-        self.raw.store().entry(index).cloned().map(convert::entry_out)
-    }
-
-    pub fn term_of(&self, index: u64) -> Option<u64> {
-        self.raw.store().term_of(index)
-    }
-
-    /// Cumulative log bytes through this entry, counted since the process started.
-    pub fn log_bytes(&self, index: u64) -> u64 {
-        self.raw.store().end_of(index)
-    }
-
-    /// Returns the lowest index `i` for which the entries `i + 1..=last` total at most `bytes`.
-    pub fn within(&self, bytes: u64, last: u64) -> u64 {
-        self.raw.store().within(bytes, last)
-    }
-
-    pub fn unapplied_bytes(&self) -> u64 {
-        self.log_bytes(u64::MAX) - self.log_bytes(self.raw.raft.raft_log.applied)
-    }
-
-    /// The bytes of the entries that are not committed, or not durable here.
-    pub fn uncommitted_bytes(&self) -> u64 {
-        self.log_bytes(u64::MAX)
-            - self.log_bytes(self.raw.raft.raft_log.committed.min(self.persisted_index()))
-    }
-
-    pub fn unpersisted_bytes(&self) -> u64 {
-        self.log_bytes(u64::MAX) - self.log_bytes(self.persisted_index())
     }
 
     /// True if the message must wait for the disk, as votes and append responses must. A heartbeat response only states

@@ -101,6 +101,7 @@ pub fn open_without_database(
     }
     let commit = Some(needed.max(implied_commit(&replay.entries)));
     let log = NodeLog {
+        files: layout.log_files(disk),
         index: snapshot.index(),
         term: snapshot.term(),
         hard_state: proto::raftpb::HardState { commit, ..replay.hard_state },

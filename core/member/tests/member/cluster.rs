@@ -1,5 +1,6 @@
 //! Three-member tests: forwarding, snapshots, leadership and versions.
 
+mod returns;
 mod slow_disks;
 mod stalls;
 
@@ -213,31 +214,6 @@ fn a_member_publishes_again_at_once_after_a_snapshot() {
     let World { notices, now_ms: published_ms, .. } = &cluster.worlds[behind];
     assert!(notices.iter().any(|notice| matches!(notice, Notice::SnapshotInstalled { .. })));
     assert!(published_ms - now_ms < request_timeout_ms, "it has waited for the first proposal to time out");
-}
-
-/// The leader keeps more log while a snapshot is in flight, because trimming would force another snapshot. It still
-/// trims at four times the byte limit.
-#[test]
-fn the_log_is_kept_for_a_snapshot_on_its_way_but_not_for_ever() {
-    const BYTES_MAX: usize = 2000;
-    let mut cluster = Cluster::start(|_, settings| {
-        (settings.trim_entries, settings.log_bytes_max) = (30, BYTES_MAX as u64);
-        settings.queued_bytes_max = BYTES_MAX as u64;
-        settings.catchup_bytes_max = 4 * BYTES_MAX as u64;
-    });
-    let leader = cluster.leader();
-    cluster.isolated = Some((leader + 1) % NAMES.len());
-    (0..100).for_each(|n| cluster.put(leader, &format!("k{n}")));
-    (cluster.isolated, cluster.snapshots_hang) = (None, true);
-    (0..NAMES.len()).for_each(|_| cluster.turn());
-    let mut most = 0;
-    for n in 0..1000 {
-        cluster.put(leader, &format!("k{n}"));
-        let node = cluster.worlds[leader].member.consensus().node();
-        let entries = (1..=node.last_index()).rev().map_while(|index| node.entry(index));
-        most = most.max(entries.map(|entry| entry.data().len()).sum());
-    }
-    assert!((2 * BYTES_MAX..4 * BYTES_MAX + 100).contains(&most), "{most} bytes");
 }
 
 /// Raft and the log keep running while a long entry is applied.

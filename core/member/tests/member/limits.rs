@@ -4,6 +4,7 @@ use super::{SimDisk, World, layout};
 use member::{
     Notice,
     proposal::{Payload, Refused},
+    retention::Retention,
 };
 use proto::{Message, etcdserverpb as pb};
 use state::{Reject, lease::Renewal};
@@ -68,7 +69,7 @@ fn files_beyond_a_number_are_deleted() {
     };
     let before = (count(&world, "d/member/wal", ".wal"), count(&world, "d/member/snap", ".snap"));
     assert!(before.0 > 2 && before.1 > 3, "{before:?}");
-    let names = layout().purge(&*world.disk, 2, 3, None).unwrap();
+    let names = Retention::default().purge(&*world.disk, &layout(), 2, 3).unwrap();
     let gone = (before.0 - 2) + (before.1 - 3);
     assert_eq!(names.len(), gone);
     assert_eq!(count(&world, "d/member/wal", ".wal"), 2);
@@ -82,8 +83,13 @@ fn a_database_that_is_being_installed_is_not_deleted() {
     for index in 1..=4 {
         world.disk.open(&layout().snap_dir.join(name(index)), disk::OpenMode::Truncate).unwrap();
     }
-    assert_eq!(layout().purge(&*world.disk, 2, 2, Some(1)).unwrap(), [name(2)]);
-    assert_eq!(layout().purge(&*world.disk, 2, 2, None).unwrap(), [name(1)]);
+    assert_eq!(
+        Retention { installing: Some(1), ..Retention::default() }
+            .purge(&*world.disk, &layout(), 2, 2)
+            .unwrap(),
+        [name(2)]
+    );
+    assert_eq!(Retention::default().purge(&*world.disk, &layout(), 2, 2).unwrap(), [name(1)]);
 }
 
 /// Slow-request logs look up a request's entry and latency breakdown in this way.

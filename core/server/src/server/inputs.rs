@@ -73,7 +73,9 @@ impl Server {
                 let outcome = self.member.defragmentation_ended(read_tx);
                 self.with_api(|api, cx| api.defragmented(&outcome, cx));
             }
-            JobResult::Read(done @ (ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows)) => {
+            JobResult::Read(
+                done @ (ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Log(_)),
+            ) => {
                 self.member.read_done(done, &mut self.out)?;
             }
             JobResult::Read(ReadDone::HashKv { tag, hash }) if upkeep::TOKENS.contains(&tag) => {
@@ -84,7 +86,12 @@ impl Server {
             JobResult::Read(ReadDone::Usage { tag, walk }) => {
                 self.out.reads.extend(self.api.walks().on_slice(tag, walk, &mut self.member, self.now_ms))
             }
-            JobResult::DiskSpace(measured) => self.upkeep.on_disk_space(measured),
+            JobResult::DiskSpace(measured) => {
+                self.upkeep.on_disk_space(measured);
+                if self.retention().is_pressed(measured.log, measured.database) {
+                    self.timers.hasten_purge();
+                }
+            }
             JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
             JobResult::Secret { ticket: root_password::TOKEN, result } => {
                 if let Some(setup) = &mut self.root_setup {
@@ -120,11 +127,11 @@ impl Server {
             PeerEvent::Refused(_) if self.upkeep.is_suspended(&self.member) => {}
             PeerEvent::Refused(id) => self.member.node_mut().peer_died(id),
             PeerEvent::Connected(id) => {
-                self.member.resume_snapshots(id);
                 self.caretaker.on_connection(id, true, self.now_ms);
                 self.api.connected_mut().active(id, self.now_ms)
             }
             PeerEvent::Disconnected(id) => {
+                self.member.resume_snapshots(id);
                 self.caretaker.on_connection(id, false, self.now_ms);
                 self.api.connected_mut().inactive(id)
             }

@@ -286,12 +286,12 @@ impl Driver for Shell {
             }
             Output::Read(job) => readers.submit(job),
             Output::Secret(job) => secrets.submit(job),
-            Output::Purge { installing } => {
+            Output::Purge(retention) => {
                 let limit = |files: u64| if files == 0 { usize::MAX } else { files as usize };
                 stages.purge(
                     limit(self.config.storage.wals_max),
                     limit(self.config.storage.snapshots_max),
-                    installing,
+                    retention,
                 );
             }
             Output::Messages(messages) => self.peers.send(messages),

@@ -18,6 +18,7 @@ use member::{
     log_writer::{LogDone, LogJob, LogWriter},
     reader::ReadDone,
     restart::Layout,
+    retention::Retention,
 };
 use state::State;
 use std::{
@@ -116,7 +117,7 @@ impl ResultSender {
 #[derive(Debug)]
 enum FileJob {
     MeasureDisks,
-    Purge { wals_max: usize, snapshots_max: usize, installing: Option<u64> },
+    Purge { wals_max: usize, snapshots_max: usize, retention: Retention },
 }
 
 /// Handles to the stage threads, which end with [`Stages::stop`].
@@ -161,8 +162,8 @@ impl Stages {
     }
 
     /// Deletes the oldest WAL segments and snapshot files beyond these limits.
-    pub fn purge(&self, wals_max: usize, snapshots_max: usize, installing: Option<u64>) {
-        let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max, installing });
+    pub fn purge(&self, wals_max: usize, snapshots_max: usize, retention: Retention) {
+        let _ = self.file_jobs.send(FileJob::Purge { wals_max, snapshots_max, retention });
     }
 
     pub fn measure_disks(&self) {
@@ -197,8 +198,8 @@ fn run_file_jobs(disk: &dyn Disk, layout: &Layout, queue: &mpsc::Receiver<FileJo
     while let Ok(file_job) = queue.recv() {
         match file_job {
             FileJob::MeasureDisks => to_main.send(Done::DiskSpace(upkeep::DiskSpace::measure(disk, layout))),
-            FileJob::Purge { wals_max, snapshots_max, installing } => {
-                match layout.purge(disk, wals_max, snapshots_max, installing) {
+            FileJob::Purge { wals_max, snapshots_max, retention } => {
+                match retention.purge(disk, layout, wals_max, snapshots_max) {
                     Ok(names) => to_main.send(Done::Purged(names)),
                     Err(fault) => logging::fault::die(&fault),
                 }

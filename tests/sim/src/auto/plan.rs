@@ -38,6 +38,7 @@ fn limits(entries: u64) -> Limits {
         drift_ppm_max: DRIFT_PPM_MAX,
         snapshot_entries: entries,
         catchup_entries: entries,
+        sends_from_wal: entries.is_multiple_of(2),
         trim_entries: entries,
         log_bytes_max: 1 << 20,
     }

@@ -58,7 +58,7 @@ impl Driver for SimDriver<'_, '_> {
                 let result = users::run_job(job.secret, host.clock.unix_ms(cx.now), cx.draw);
                 host.results.push_back(JobResult::Secret { ticket: job.ticket, result });
             }
-            Output::Purge { installing } => cx.after(MS, Due::Purge { installing }),
+            Output::Purge(retention) => cx.after(MS, Due::Purge(retention)),
             Output::Messages(messages) => cx.effects.extend(messages.into_iter().map(Effect::Send)),
             Output::Snapshot(job) => cx.effects.push(Effect::SendSnapshot(job)),
             Output::Request(request) => cx.effects.push(Effect::PeerRequest(cx.plant.request(request))),

@@ -65,6 +65,7 @@ impl Plan {
             drift_ppm_max: [0, 1000, 20_000][draw.below(3) as usize],
             snapshot_entries,
             catchup_entries: draw.between(1, snapshot_entries),
+            sends_from_wal: snapshot_entries.is_multiple_of(2),
             trim_entries: draw.between(20, 200),
             log_bytes_max: draw.between(1000, 30_000),
         };
@@ -202,7 +203,10 @@ impl Plan {
             }
             WorldScenario::RefillBesideOneVoter | WorldScenario::LateLeader | WorldScenario::Clone => {}
             WorldScenario::SlowLeaderDatabase => self.features.batch_changes_max = Some(4),
-            WorldScenario::BackupDuringInstall => self.common.limits.log_bytes_max = 30_000,
+            WorldScenario::BackupDuringInstall => {
+                self.common.limits.log_bytes_max = 30_000;
+                self.common.limits.sends_from_wal = false;
+            }
         }
     }
 

@@ -92,6 +92,15 @@ impl Node {
         }
     }
 
+    /// True if an overlap would reach an entry that differs between any two pasts.
+    pub(super) fn can_compare(&self) -> bool {
+        let committed = self.raw.raft.raft_log.committed;
+        let overlap = committed.saturating_sub(OVERLAP_ENTRIES) + 1..=committed;
+        overlap
+            .filter_map(|index| self.raw.store().entry(index))
+            .any(|own| own.term > 1 && !own.data.is_empty())
+    }
+
     fn contradicted_index(&self, append: &Message) -> Option<u64> {
         let log = &self.raw.raft.raft_log;
         if append.index > log.committed {

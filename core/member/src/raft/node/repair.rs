@@ -65,8 +65,11 @@ impl Node {
     /// Makes a leader forget which entries `peer` has acknowledged, as a new term would.
     pub fn forget_progress(&mut self, peer: u64) {
         let (own, next) = (self.raw.raft.id, self.last_index() + 1);
+        let is_returning = self.restart_return(peer);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(peer).filter(|_| peer != own) {
-            progress.become_probe();
+            if !is_returning {
+                progress.become_probe();
+            }
             (progress.matched, progress.next_idx) = (0, next);
         }
     }

@@ -93,7 +93,7 @@ fn a_lease_without_renewals_expires_between_long_entries() {
 }
 
 #[test]
-fn the_pause_between_failed_snapshots_grows_until_the_follower_reconnects() {
+fn the_pause_between_failed_snapshots_grows_until_the_follower_is_restarted() {
     let mut cluster = Cluster::start(|_, settings| settings.trim_entries = 30);
     let leader = cluster.leader();
     let behind = (leader + 1) % NAMES.len();
@@ -104,8 +104,14 @@ fn the_pause_between_failed_snapshots_grows_until_the_follower_reconnects() {
     cluster.fail_next_snapshot(leader, id);
     let seconds = [(); 7].map(|()| cluster.fail_next_snapshot(leader, id) / 10);
     assert_eq!(seconds, [1, 2, 4, 8, 16, 30, 30]);
+
+    // The transfer itself may have broken the connection.
     cluster.worlds[leader].member.resume_snapshots(id);
-    assert_eq!([(); 3].map(|()| cluster.fail_next_snapshot(leader, id) / 10), [1, 1, 2]);
+    assert_eq!(cluster.fail_next_snapshot(leader, id) / 10, 30);
+
+    (0..20).for_each(|_| cluster.turn());
+    cluster.worlds[leader].member.resume_snapshots(id);
+    assert_eq!([(); 2].map(|()| cluster.fail_next_snapshot(leader, id) / 10), [0, 30]);
 }
 
 #[test]

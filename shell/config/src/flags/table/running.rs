@@ -88,7 +88,7 @@ pub const ROWS: &[Row] = &[
         Kind::Uint64,
         "5000",
         Features,
-        "Entries kept in memory for members that lag behind.",
+        "Entries kept in memory for members that lag behind. If it is given, a member that lags further gets a snapshot, and not entries from the WAL.",
     )
     .unit("entries"),
     row("force-new-cluster", Kind::Bool, "false", Unsafe, "Remove all other members and continue as a single-member cluster. Acts again only after a start without it, or if the only other voter is gone."),

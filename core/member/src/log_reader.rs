@@ -1,0 +1,179 @@
+//! Reads committed entries back from the WAL, for a follower that is behind the log in memory. It runs on reader threads.
+//!
+//! A *survey* comes first. It reads from the follower's position to the present, and sends nothing. So no entry leaves unless
+//! the log after it is intact, has no gap, and is short enough. No failure here harms this member, whose own start does
+//! not need old segments. The follower then gets a snapshot.
+
+use crate::committed::{CommittedEntries, Gap};
+use disk::Disk;
+use messages::log::EntryId;
+use proto::{Message as _, raftpb::Entry};
+use std::{path::PathBuf, sync::Arc};
+use wal::{Followed, Follower};
+
+/// A job that finds nothing to send ends after this many chunks, so that other reads get their turn.
+const CHUNKS_PER_JOB: usize = 8;
+
+/// A member's WAL directory.
+#[derive(Clone, Debug)]
+pub struct LogFiles {
+    pub disk: Arc<dyn Disk>,
+    pub dir: PathBuf,
+}
+
+/// Why a follower gets a snapshot instead of entries from the WAL.
+#[derive(Debug, thiserror::Error)]
+pub enum SnapshotCause {
+    #[error("it is further behind than --snapshot-catchup-entries")]
+    Limited,
+    #[error("it has no data of this cluster yet")]
+    Empty,
+    #[error("it cannot compare its last entries with this member's")]
+    Incomparable,
+    #[error("the entries that it lacks may have met other permission checks")]
+    OtherChecks,
+    #[error("the entries that it lacks are larger than the database")]
+    Larger,
+    #[error("the WAL no longer has the entries that it lacks")]
+    Purged,
+    #[error("the WAL has a gap among the entries that it lacks")]
+    Gap,
+    #[error("an old WAL segment cannot be read: {0}")]
+    Unreadable(#[from] wal::Error),
+}
+
+impl From<Gap> for SnapshotCause {
+    fn from(_: Gap) -> SnapshotCause {
+        SnapshotCause::Gap
+    }
+}
+
+/// A place in the WAL, with the entries that were read up to it and not yet taken.
+#[derive(Clone, Debug)]
+struct Cursor {
+    follower: Follower,
+    entries: CommittedEntries,
+}
+
+#[derive(Debug)]
+struct Survey {
+    bytes_left: u64,
+    /// The cursor as it was when it had found the start. Sending begins there.
+    beginning: Option<Cursor>,
+}
+
+/// Yields the committed entries after an index.
+#[derive(Debug)]
+pub struct LogReader {
+    files: LogFiles,
+    start: u64,
+    chunk_bytes: usize,
+    cursor: Option<Cursor>,
+    survey: Option<Survey>,
+}
+
+/// A job that advances a reader, but not far beyond `through`. That entry must be committed, and durable here.
+#[derive(Debug)]
+pub struct LogRead {
+    /// Identifies the job in its result.
+    pub number: u64,
+    pub reader: LogReader,
+    pub through: EntryId,
+}
+
+#[derive(Debug)]
+pub struct LogChunk {
+    pub number: u64,
+    pub reader: LogReader,
+    /// The next entries. There are none while the reader still searches or surveys.
+    pub entries: Result<Vec<Entry>, SnapshotCause>,
+}
+
+impl LogRead {
+    pub fn run(mut self) -> LogChunk {
+        let entries = self.reader.advance(self.through);
+        LogChunk { number: self.number, reader: self.reader, entries }
+    }
+}
+
+impl LogReader {
+    /// The survey fails if the entries after `start` exceed `survey_bytes_max`. `None` skips it, for a follower whose data
+    /// at `start` came from this member.
+    pub fn new(files: LogFiles, start: u64, chunk_bytes: usize, survey_bytes_max: Option<u64>) -> LogReader {
+        let survey = survey_bytes_max.map(|bytes_left| Survey { bytes_left, beginning: None });
+        LogReader { files, start, chunk_bytes, cursor: None, survey }
+    }
+
+    /// The term of the entry at the start, once it is found.
+    pub fn start_term(&self) -> Option<u64> {
+        Some(self.cursor.as_ref()?.entries.start()?.term)
+    }
+
+    fn advance(&mut self, through: EntryId) -> Result<Vec<Entry>, SnapshotCause> {
+        let cursor = match &mut self.cursor {
+            Some(cursor) => cursor,
+            none => none.insert(Cursor::before(&self.files, self.start)?),
+        };
+
+        for _ in 0..CHUNKS_PER_JOB {
+            if !cursor.has_reached(through) {
+                cursor.read(&self.files, self.chunk_bytes, through)?;
+            }
+
+            let Some(start) = cursor.entries.start() else { continue };
+            let Some(survey) = &mut self.survey else { return Ok(cursor.take_entries().collect()) };
+
+            // Founders and restores write the first term themselves, with or without keys. So its entries do not show
+            // that the follower has the keys of a restore.
+            if start.term <= EntryId::FIRST.term {
+                return Err(SnapshotCause::Empty);
+            }
+
+            let beginning = survey.beginning.get_or_insert_with(|| cursor.clone());
+            let bytes: usize = cursor.take_entries().map(|entry| entry.encoded_len()).sum();
+            survey.bytes_left = survey.bytes_left.checked_sub(bytes as u64).ok_or(SnapshotCause::Larger)?;
+            if cursor.has_reached(through) {
+                std::mem::swap(cursor, beginning);
+                self.survey = None;
+            }
+        }
+        Ok(Vec::new())
+    }
+}
+
+impl Cursor {
+    fn before(files: &LogFiles, start: u64) -> Result<Cursor, SnapshotCause> {
+        let follower = Follower::before(&*files.disk, &files.dir, start)?.ok_or(SnapshotCause::Purged)?;
+        Ok(Cursor { follower, entries: CommittedEntries::after_index(start) })
+    }
+
+    fn has_reached(&self, entry: EntryId) -> bool {
+        self.entries.start().is_some() && self.entries.committed() >= entry.index
+    }
+
+    fn take_entries(&mut self) -> impl Iterator<Item = Entry> {
+        std::iter::from_fn(|| self.entries.take(u64::MAX))
+    }
+
+    fn read(&mut self, files: &LogFiles, bytes: usize, through: EntryId) -> Result<(), SnapshotCause> {
+        let mut records = Vec::new();
+        let followed = self.follower.read(&*files.disk, &files.dir, bytes, &mut records);
+        for record in records {
+            self.entries.on_record(record)?;
+        }
+
+        let cause = match followed {
+            Ok(Followed::ToLimit) => return Ok(()),
+            Ok(Followed::ToEnd) => SnapshotCause::Gap,
+            Ok(Followed::Lost) => SnapshotCause::Purged,
+            Err(error) => error.into(),
+        };
+
+        // A write in progress can look like damage. It lies beyond `through`, which is durable.
+        self.entries.confirm(through.index, through.term);
+        if self.has_reached(through) { Ok(()) } else { Err(cause) }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,50 @@
+//! The member's part in the return of a follower: when the WAL may serve it, and how much WAL stays for it.
+//! `raft/node/returns.rs` has the mechanism.
+
+use super::Member;
+use crate::{outputs::Outputs, raft::WalPolicy, reader::ReadJob, retention::Retention};
+
+/// One read of the WAL takes this fraction of the limit on the log in memory, within the following bounds.
+const CHUNK_FRACTION: u64 = 64;
+const CHUNK_BYTES_MIN: u64 = 8 << 10;
+const CHUNK_BYTES_MAX: u64 = 1 << 20;
+
+impl Member {
+    /// Handles raft's wish to send a snapshot to `peer`.
+    pub(super) fn begin_return(&mut self, peer: u64) {
+        // Without its state, the member cannot tell which entries are safe to replay either.
+        match self.lacks_database() {
+            true => self.consensus.node_mut().report_snapshot(peer, false),
+            false => self.consensus.node_mut().begin_return(peer),
+        }
+    }
+
+    pub(super) fn advance_returns(&mut self, out: &mut Outputs) {
+        if !self.consensus.node().has_returns() {
+            return;
+        }
+
+        let policy = WalPolicy {
+            bytes_max: self.settings.sends_from_wal.then(|| self.state.read_tx().size()),
+            floor: self.replay_floor(),
+            chunk_bytes: (self.settings.log_bytes_max / CHUNK_FRACTION)
+                .clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX) as usize,
+        };
+        let reads = self.consensus.node_mut().advance_returns(policy);
+        out.reads.extend(reads.into_iter().map(|read| ReadJob::Log(Box::new(read))));
+    }
+
+    /// The files that a purge must spare now. Followers keep the WAL for an absent member too, since they may lead when it returns.
+    pub fn retention(&self, is_connected: impl Fn(u64) -> bool) -> Retention {
+        let node = self.consensus.node();
+        let mut others = self.state.members().iter().filter(|member| member.id != self.settings.member_id);
+        let has_absent = others.any(|member| !is_connected(member.id) || node.is_behind_memory(member.id));
+
+        Retention {
+            installing: self.installing_index(),
+            for_receiver: node.needed_by_receivers(),
+            for_absent: has_absent && self.settings.sends_from_wal && self.settings.keeps_wal_for_absent,
+            database_bytes: self.state.read_tx().size(),
+        }
+    }
+}

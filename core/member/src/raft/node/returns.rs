@@ -1,0 +1,370 @@
+//! The *return* of a follower that is behind its leader's log in memory.
+//!
+//! Raft would send such a follower a snapshot. Instead the leader asks where the follower's log ends, and sends the missed
+//! entries from the WAL if it can. After a snapshot it asks again, and sends what was written meanwhile. All these are
+//! ordinary appends of committed entries, so the follower may be Go etcd.
+//!
+//! The raft crate needs every term at once, so it cannot read from a disk itself. It is made to wait for a snapshot that
+//! never ends, and still counts the acknowledgements. It takes over again when the entries reach those in memory.
+
+mod feed;
+mod peer;
+
+pub use peer::WalPolicy;
+
+use super::{Node, conflict::OVERLAP_ENTRIES, convert};
+use crate::log_reader::{LogChunk, LogFiles, LogRead, SnapshotCause};
+use feed::Append;
+use messages::log::EntryId;
+use notation::hex;
+use peer::{Peer, Reading, Step};
+use raft::{
+    Progress, ProgressState, SnapshotStatus, StateRole,
+    eraftpb::{Message, MessageType},
+};
+use std::{collections::BTreeMap, mem};
+
+/// Election timeouts of silence after which the entries in memory for a follower are dropped.
+const FEED_TIMEOUTS: usize = 3;
+/// Election timeouts of silence after which the receiver of a snapshot counts as any absent member.
+const RECEIVER_TIMEOUTS: usize = 10;
+
+/// A follower's return, as an operator sees it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Return {
+    pub peer: u64,
+    pub stage: ReturnStage,
+    /// The committed entries that it has not acknowledged.
+    pub missing_entries: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReturnStage {
+    FromLog,
+    AwaitsSnapshot,
+    ReceivesSnapshot,
+    AfterSnapshot,
+}
+
+#[derive(Default)]
+pub(super) struct Returns {
+    files: Option<LogFiles>,
+    /// The term in which this node has led `peers`.
+    term: u64,
+    peers: BTreeMap<u64, Peer>,
+    reads_begun: u64,
+    /// This node's own return from a snapshot lasts until it has applied this index; see `remarks.rs`.
+    pub absorbs_until: Option<u64>,
+}
+
+impl Returns {
+    pub fn new(files: Option<LogFiles>) -> Returns {
+        Returns { files, ..Returns::default() }
+    }
+}
+
+impl Node {
+    #[inline]
+    pub fn has_returns(&self) -> bool {
+        !self.returns.peers.is_empty()
+    }
+
+    /// Takes over a follower for which raft has asked for a snapshot.
+    pub fn begin_return(&mut self, id: u64) {
+        self.drop_stale_returns();
+        let Some(progress) = self.led_mut(id).filter(|peer| peer.state == ProgressState::Snapshot) else {
+            return;
+        };
+        progress.become_snapshot(u64::MAX);
+        self.ask(id);
+    }
+
+    fn ask(&mut self, id: u64) {
+        self.returns.peers.entry(id).or_default().step = Step::Asking { since: self.last_index() };
+        self.send_question(id);
+    }
+
+    fn send_question(&mut self, to: u64) {
+        let after = EntryId { term: self.raw.raft.raft_log.last_term(), index: self.last_index() };
+        self.send_append(to, Append { after, entries: Vec::new() });
+    }
+
+    fn send_append(&mut self, to: u64, Append { after, entries }: Append) {
+        let raft = &mut self.raw.raft;
+        let message = Message {
+            msg_type: MessageType::MsgAppend,
+            to,
+            from: raft.id,
+            term: raft.term,
+            index: after.index,
+            log_term: after.term,
+            entries: entries.into(),
+            commit: raft.raft_log.committed,
+            ..Message::default()
+        };
+        raft.msgs.push(message);
+    }
+
+    fn led_mut(&mut self, id: u64) -> Option<&mut Progress> {
+        let leads = self.raw.raft.state == StateRole::Leader;
+        self.raw.raft.mut_prs().get_mut(id).filter(|_| leads)
+    }
+
+    fn drop_stale_returns(&mut self) {
+        let raft = &self.raw.raft;
+        let is_current =
+            mem::replace(&mut self.returns.term, raft.term) == raft.term && raft.state == StateRole::Leader;
+        self.returns.peers.retain(|id, _| is_current && raft.prs().get(*id).is_some());
+    }
+
+    /// Calls `act` for each follower, and forgets those whose return is over.
+    fn for_each_return(&mut self, mut act: impl FnMut(&mut Node, u64, &mut Peer)) {
+        self.drop_stale_returns();
+        let mut peers = mem::take(&mut self.returns.peers);
+        peers.retain(|id, peer| {
+            act(self, *id, peer);
+            peer.is_receiver() || !matches!(peer.step, Step::InRaft)
+        });
+        self.returns.peers = peers;
+    }
+
+    /// Takes note of a validated message, before raft sees it.
+    #[inline]
+    pub(super) fn observe_return(&mut self, message: &Message) {
+        match message.msg_type {
+            MessageType::MsgAppend => self.observe_leaders_commit(message.commit),
+            MessageType::MsgAppendResponse if self.has_returns() || !message.context.is_empty() => {
+                self.observe_response(message)
+            }
+            MessageType::MsgHeartbeatResponse if self.has_returns() => {
+                self.returns.peers.entry(message.from).and_modify(|peer| peer.silent_ticks = 0);
+            }
+            _ => {}
+        }
+    }
+
+    fn observe_response(&mut self, response: &Message) {
+        self.drop_stale_returns();
+        let is_current = response.term == self.raw.raft.term;
+        let Some(matched) = self.led_mut(response.from).filter(|_| is_current).map(|peer| peer.matched)
+        else {
+            return;
+        };
+
+        let peer = self.returns.peers.entry(response.from).or_default();
+        peer.silent_ticks = 0;
+        peer.on_response(response, matched, self.raw.store().compacted());
+    }
+
+    pub(super) fn tick_returns(&mut self) {
+        let election_ticks = self.election_ticks();
+        self.for_each_return(|node, id, peer| {
+            peer.silent_ticks += 1;
+            let silent_timeouts = peer.silent_ticks / election_ticks;
+            match &mut peer.step {
+                // The transport reports the end of each transfer.
+                Step::Transferring => peer.silent_ticks = 0,
+                Step::InRaft if silent_timeouts >= RECEIVER_TIMEOUTS => *peer = Peer::default(),
+                Step::InRaft => {}
+                // Raft asks for a snapshot again when it hears the follower.
+                _ if silent_timeouts >= FEED_TIMEOUTS => node.resume_probing(id, peer, 0),
+                Step::Asking { .. } => node.send_question(id),
+                Step::Sending(sending) => {
+                    if let Some(append) = sending.feed.tick(election_ticks) {
+                        node.send_append(id, append);
+                    }
+                }
+                Step::Answered(_) | Step::NeedsSnapshot(_) => {}
+            }
+        });
+    }
+
+    /// Sends what can be sent, and returns the jobs that read more. Call it before the log in memory is trimmed.
+    pub fn advance_returns(&mut self, policy: WalPolicy) -> Vec<LogRead> {
+        let mut reads = Vec::new();
+        self.for_each_return(|node, id, peer| reads.extend(node.advance_return(id, peer, policy)));
+        reads
+    }
+
+    fn advance_return(&mut self, id: u64, peer: &mut Peer, policy: WalPolicy) -> Option<LogRead> {
+        let (matched, compacted) = (self.led_mut(id)?.matched, self.raw.store().compacted());
+        if matched >= compacted && !matches!(peer.step, Step::InRaft | Step::Sending(_)) {
+            self.resume_replicating(id, peer, matched);
+        }
+
+        if let Step::Answered(answer) = peer.step {
+            let start = peer.choose_start(answer, matched, compacted);
+            if start >= compacted {
+                self.resume_probing(id, peer, start);
+                self.raw.raft.send_append(id);
+            } else {
+                peer.step = peer
+                    .plan(answer, start, self.returns.files.as_ref(), policy)
+                    .unwrap_or_else(Step::NeedsSnapshot);
+            }
+        }
+
+        let Step::Sending(sending) = &mut peer.step else { return None };
+        while let Some(append) = sending.feed.next_append() {
+            self.send_append(id, append);
+        }
+
+        let sent = sending.feed.last_sent().index.max(matched);
+        if sending.feed.has_matched() && sent >= compacted {
+            log::info!("remote-peer-id":% = hex(id), "last-index" = sent; "sent a member its missed entries from the WAL");
+            self.resume_replicating(id, peer, sent);
+            return None;
+        }
+        if sending.feed.wants_entries(compacted) { self.begin_read(&mut sending.reading) } else { None }
+    }
+
+    fn begin_read(&mut self, reading: &mut Reading) -> Option<LogRead> {
+        let index = self.applied_index();
+        let through = EntryId { term: self.term_of(index)?, index };
+        let number = self.returns.reads_begun + 1;
+        match mem::replace(reading, Reading::Running { number, through: index }) {
+            Reading::Idle(reader) => {
+                self.returns.reads_begun = number;
+                Some(LogRead { number, reader: *reader, through })
+            }
+            running => {
+                *reading = running;
+                None
+            }
+        }
+    }
+
+    /// Takes the result of a job from [`Node::advance_returns`]. Its follower may be gone.
+    pub fn log_read(&mut self, chunk: LogChunk) {
+        for peer in self.returns.peers.values_mut() {
+            let Step::Sending(sending) = &mut peer.step else { continue };
+            if !matches!(sending.reading, Reading::Running { number, .. } if number == chunk.number) {
+                continue;
+            }
+
+            let convert = |entry: &_| convert::entry_in(entry).map_err(|_| SnapshotCause::Gap);
+            match chunk.entries.and_then(|entries| entries.iter().map(convert).collect()) {
+                Ok(entries) => {
+                    sending.feed.extend(chunk.reader.start_term().unwrap_or(0), entries);
+                    sending.reading = Reading::Idle(Box::new(chunk.reader));
+                }
+                Err(cause) => peer.step = Step::NeedsSnapshot(cause),
+            }
+            return;
+        }
+    }
+
+    /// Hands the follower back to raft, which does not know whether it has the entry at `index`.
+    fn resume_probing(&mut self, id: u64, peer: &mut Peer, index: u64) {
+        peer.step = Step::InRaft;
+        let index = index.min(self.last_index());
+        if let Some(progress) = self.led_mut(id) {
+            progress.become_snapshot(index);
+            progress.become_probe();
+        }
+    }
+
+    /// Hands the follower back to raft, which goes on after the entry at `sent`.
+    fn resume_replicating(&mut self, id: u64, peer: &mut Peer, sent: u64) {
+        peer.step = Step::InRaft;
+        if let Some(progress) = self.led_mut(id) {
+            progress.become_replicate();
+            progress.optimistic_update(sent);
+        }
+
+        // Raft would wait for the next acknowledgement, and the entries might have left the memory by then.
+        let last = self.last_index();
+        while self.led_mut(id).is_some_and(|progress| progress.next_idx <= last && !progress.is_paused()) {
+            self.raw.raft.send_append(id);
+        }
+    }
+
+    /// Begins a return anew, because the follower has lost its log. Returns false if raft serves that follower.
+    pub(super) fn restart_return(&mut self, id: u64) -> bool {
+        self.drop_stale_returns();
+        match self.returns.peers.get(&id).map(|peer| &peer.step) {
+            None | Some(Step::InRaft) => return false,
+            Some(Step::Transferring) => {}
+            Some(_) => self.ask(id),
+        }
+        true
+    }
+
+    /// Records that the snapshot at `index` goes to a follower that awaits one. Returns false if it does not.
+    pub fn begin_transfer(&mut self, id: u64, index: u64) -> bool {
+        self.drop_stale_returns();
+        let Some(peer) = self.returns.peers.get_mut(&id) else { return false };
+        let Step::NeedsSnapshot(cause) = &peer.step else { return false };
+
+        log::info!("remote-peer-id":% = hex(id), "last-index" = peer.position, reason:% = cause; "a member needs a snapshot");
+        peer.step = Step::Transferring;
+        peer.snapshot = Some(index);
+        true
+    }
+
+    /// Records the end of a transfer, which may also be an offer or of an earlier term.
+    pub fn report_snapshot(&mut self, id: u64, delivered: bool) {
+        self.drop_stale_returns();
+        match self.returns.peers.get_mut(&id) {
+            None | Some(Peer { step: Step::InRaft, .. }) => {
+                self.raw.report_snapshot(
+                    id,
+                    if delivered { SnapshotStatus::Finish } else { SnapshotStatus::Failure },
+                );
+            }
+            Some(peer @ Peer { step: Step::Transferring | Step::NeedsSnapshot(_), .. }) => {
+                // If the follower has acknowledged the snapshot, only the transfer's response was lost.
+                let matched = self.raw.raft.prs().get(id).map_or(0, |progress| progress.matched);
+                peer.snapshot.take_if(|index| !delivered && matched < *index);
+                self.ask(id);
+            }
+            Some(_) => {}
+        }
+    }
+
+    /// The entries after this index should stay in memory, so that a running read of the WAL connects to them.
+    pub fn read_limit(&self) -> Option<u64> {
+        let limit = |peer: &Peer| match &peer.step {
+            Step::Sending(sending) => match sending.reading {
+                Reading::Running { through, .. } => Some(through),
+                Reading::Idle(_) => None,
+            },
+            _ => None,
+        };
+        self.returns.peers.values().filter_map(limit).min()
+    }
+
+    /// The first entry of the WAL that the receiver of a snapshot may still need.
+    pub fn needed_by_receivers(&self) -> Option<u64> {
+        let needed = |(id, peer): (&u64, &Peer)| {
+            // Go etcd tells no commit index. It is served from its last acknowledged entry.
+            let progress = self.raw.raft.prs().get(*id)?;
+            let known =
+                if progress.committed_index > 0 { progress.committed_index } else { progress.matched };
+            let is_served = peer.is_receiver() && !matches!(peer.step, Step::NeedsSnapshot(_));
+            is_served.then(|| known.saturating_sub(OVERLAP_ENTRIES).max(peer.snapshot.unwrap_or(0)))
+        };
+        self.returns.peers.iter().filter_map(needed).min()
+    }
+
+    /// True if this node leads, and the follower is not known to have all entries that have left the memory.
+    pub fn is_behind_memory(&self, id: u64) -> bool {
+        let raft = &self.raw.raft;
+        raft.state == StateRole::Leader
+            && raft.prs().get(id).is_some_and(|peer| peer.matched < raft.store().compacted())
+    }
+
+    pub fn returns(&self) -> impl Iterator<Item = Return> {
+        self.returns.peers.iter().filter_map(|(id, peer)| {
+            let stage = match peer.step {
+                Step::NeedsSnapshot(_) => ReturnStage::AwaitsSnapshot,
+                Step::Transferring => ReturnStage::ReceivesSnapshot,
+                _ if peer.is_receiver() => ReturnStage::AfterSnapshot,
+                Step::InRaft => return None,
+                Step::Asking { .. } | Step::Answered(_) | Step::Sending(_) => ReturnStage::FromLog,
+            };
+            let position = self.raw.raft.prs().get(*id)?.matched.max(peer.position);
+            Some(Return { peer: *id, stage, missing_entries: self.status().commit.saturating_sub(position) })
+        })
+    }
+}

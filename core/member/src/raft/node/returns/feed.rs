@@ -1,0 +1,166 @@
+//! The entries from the WAL that a follower has not acknowledged yet, and the pace at which they are sent.
+//!
+//! A follower that cannot apply as fast as it receives drops entries. So the bytes in flight start small, grow with each
+//! acknowledgement, and start over after a rejection. No timeout guesses at a loss: an empty append asks the follower.
+
+use crate::raft::convert;
+use messages::log::EntryId;
+use raft::eraftpb::Entry;
+use std::collections::VecDeque;
+
+/// At most about this many chunks are in memory for one follower.
+const CHUNKS_AHEAD: usize = 8;
+/// The first message has about this fraction of a chunk.
+const FIRST_FRACTION: usize = 32;
+
+/// The contents of an append message.
+pub struct Append {
+    pub after: EntryId,
+    pub entries: Vec<Entry>,
+}
+
+pub struct Feed {
+    /// The entry before `entries`. Its term is 0 until the first entries have been read.
+    before: EntryId,
+    entries: VecDeque<Entry>,
+    bytes: usize,
+    chunk_bytes: usize,
+    /// The first message reaches at least to this index, so that the follower can compare its committed entries.
+    compared: u64,
+    /// `None` until the follower has shown that its log matches.
+    acknowledged: Option<u64>,
+    /// The number of `entries` in flight.
+    sent: usize,
+    sent_bytes: usize,
+    sent_bytes_max: usize,
+    /// Ticks for which entries have been in flight without an acknowledgement.
+    waited_ticks: usize,
+}
+
+fn weight(entry: &Entry) -> usize {
+    size_of::<Entry>() + entry.data.len() + entry.context.len()
+}
+
+fn id_of(entry: &Entry) -> EntryId {
+    EntryId { term: entry.term, index: entry.index }
+}
+
+impl Feed {
+    pub fn new(start: u64, compared: u64, chunk_bytes: usize) -> Feed {
+        Feed {
+            before: EntryId { term: 0, index: start },
+            entries: VecDeque::new(),
+            bytes: 0,
+            chunk_bytes,
+            compared,
+            acknowledged: None,
+            sent: 0,
+            sent_bytes: 0,
+            sent_bytes_max: chunk_bytes / FIRST_FRACTION,
+            waited_ticks: 0,
+        }
+    }
+
+    pub fn has_matched(&self) -> bool {
+        self.acknowledged.is_some()
+    }
+
+    pub fn last_sent(&self) -> EntryId {
+        self.sent.checked_sub(1).map_or(self.before, |last| id_of(&self.entries[last]))
+    }
+
+    fn last_read(&self) -> u64 {
+        self.before.index + self.entries.len() as u64
+    }
+
+    /// True if more should be read. The entries after `compacted` are in memory anyway.
+    pub fn wants_entries(&self, compacted: u64) -> bool {
+        let has_room = self.bytes < CHUNKS_AHEAD * self.chunk_bytes;
+        self.last_read() < if has_room { compacted } else { self.compared }
+    }
+
+    pub fn extend(&mut self, start_term: u64, entries: Vec<Entry>) {
+        assert!(
+            entries.first().is_none_or(|first| first.index == self.last_read() + 1),
+            "entries have no gap"
+        );
+        if self.before.term == 0 {
+            self.before.term = start_term;
+        }
+
+        self.bytes += entries.iter().map(weight).sum::<usize>();
+        self.entries.extend(entries);
+        self.drop_acknowledged();
+    }
+
+    pub fn on_acknowledged(&mut self, index: u64) {
+        // Before the first message, an acknowledgement can only be a late one.
+        if index >= self.before.index && (self.has_matched() || self.sent > 0) {
+            self.acknowledged = self.acknowledged.max(Some(index));
+            self.drop_acknowledged();
+        }
+    }
+
+    fn drop_acknowledged(&mut self) {
+        while Some(self.before.index) < self.acknowledged
+            && let Some(entry) = self.entries.pop_front()
+        {
+            self.before = id_of(&entry);
+            self.bytes -= weight(&entry);
+            if self.sent > 0 {
+                self.sent -= 1;
+                self.sent_bytes -= weight(&entry);
+                self.sent_bytes_max += weight(&entry);
+                self.waited_ticks = 0;
+            }
+        }
+    }
+
+    /// The follower lacks the entry at `index`. Sending starts over at the next tick.
+    pub fn on_rejected(&mut self, index: u64) {
+        if (self.before.index + 1..=self.last_sent().index).contains(&index) {
+            self.start_over();
+        }
+    }
+
+    fn start_over(&mut self) {
+        self.sent = 0;
+        self.sent_bytes = 0;
+        self.sent_bytes_max = 0;
+        self.waited_ticks = 0;
+    }
+
+    /// Returns an empty append if an acknowledgement is overdue.
+    pub fn tick(&mut self, election_ticks: usize) -> Option<Append> {
+        self.waited_ticks += usize::from(self.sent > 0);
+
+        // The first message is repeated whole. The follower would accept an empty one without comparing anything.
+        if !self.has_matched() && self.waited_ticks >= election_ticks {
+            self.start_over();
+        }
+        self.sent_bytes_max = self.sent_bytes_max.max(self.chunk_bytes / FIRST_FRACTION);
+
+        (self.has_matched() && self.waited_ticks > 1)
+            .then(|| Append { after: self.last_sent(), entries: Vec::new() })
+    }
+
+    pub fn next_append(&mut self) -> Option<Append> {
+        if !self.has_matched() && (self.sent > 0 || self.last_read() < self.compared) {
+            return None;
+        }
+
+        let after = self.last_sent();
+        let bytes_max = self.sent_bytes_max.min(self.sent_bytes + self.chunk_bytes);
+        let mut entries = Vec::new();
+        for entry in self.entries.range(self.sent..) {
+            if self.sent_bytes >= bytes_max && entry.index > self.compared {
+                break;
+            }
+            self.sent_bytes += weight(entry);
+            entries.push(convert::clone_entry(entry));
+        }
+
+        self.sent += entries.len();
+        (!entries.is_empty()).then_some(Append { after, entries })
+    }
+}

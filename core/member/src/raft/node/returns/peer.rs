@@ -1,0 +1,169 @@
+//! The steps by which a leader brings one follower back into its log in memory, and the choice between WAL and snapshot.
+
+use super::feed::Feed;
+use crate::{
+    log_reader::{LogFiles, LogReader, SnapshotCause},
+    raft::node::{conflict::OVERLAP_ENTRIES, remarks::Remarks},
+};
+use raft::eraftpb::Message;
+
+/// After each mismatch, the start goes back this many times as far. Too early a start only costs some reading.
+const SETBACK_FACTOR: u64 = 8;
+
+/// The member's conditions for sending entries from the WAL.
+#[derive(Clone, Copy, Debug)]
+pub struct WalPolicy {
+    /// The size of a snapshot, which the entries must not exceed. `None` if the operator has limited catching up.
+    pub bytes_max: Option<u64>,
+    /// The entries up to this index must not be replayed.
+    pub floor: u64,
+    /// The size of one read, and of one message.
+    pub chunk_bytes: usize,
+}
+
+/// A follower's rejection of the leader's last entry.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Answer {
+    last: u64,
+    /// Go etcd does not tell it.
+    commit: Option<u64>,
+    remarks: Remarks,
+    /// The number of starts that the follower has rejected since.
+    mismatches: u32,
+}
+
+pub(super) enum Reading {
+    Idle(Box<LogReader>),
+    Running { number: u64, through: u64 },
+}
+
+pub(super) struct Sending {
+    answer: Answer,
+    start: u64,
+    pub feed: Feed,
+    pub reading: Reading,
+}
+
+#[derive(Default)]
+pub(super) enum Step {
+    /// Raft serves the follower. In all other steps, it sends only heartbeats.
+    #[default]
+    InRaft,
+    /// Empty appends ask where the follower's log ends. The first one was at the index `since`.
+    Asking {
+        since: u64,
+    },
+    Answered(Answer),
+    Sending(Box<Sending>),
+    NeedsSnapshot(SnapshotCause),
+    Transferring,
+}
+
+#[derive(Default)]
+pub(super) struct Peer {
+    pub step: Step,
+    /// The index of the snapshot that this leader has sent.
+    pub snapshot: Option<u64>,
+    /// True while the follower says that it absorbs a snapshot, which may be an earlier leader's.
+    absorbs_snapshot: bool,
+    /// The follower's last entry, as far as it has told.
+    pub position: u64,
+    pub silent_ticks: usize,
+}
+
+impl Peer {
+    /// True from a snapshot until the follower has caught up. No limit on the log applies to it meanwhile.
+    pub fn is_receiver(&self) -> bool {
+        self.snapshot.is_some() || self.absorbs_snapshot
+    }
+
+    /// `matched` is raft's record from before this response, and `compacted` the last entry that has left the memory.
+    pub fn on_response(&mut self, response: &Message, matched: u64, compacted: u64) {
+        let remarks = Remarks::of(response);
+        self.absorbs_snapshot |= remarks.absorbs_snapshot;
+        if response.reject {
+            return self.on_rejection(response, matched);
+        }
+
+        self.position = self.position.max(response.index);
+        let has_caught_up = response.index >= compacted.max(self.snapshot.unwrap_or(0));
+        match &mut self.step {
+            Step::Sending(sending) => sending.feed.on_acknowledged(response.index),
+            Step::NeedsSnapshot(_) if response.index > matched => {
+                self.step = Step::Asking { since: compacted }
+            }
+            Step::InRaft if has_caught_up && !remarks.absorbs_snapshot => *self = Peer::default(),
+            _ => {}
+        }
+    }
+
+    fn on_rejection(&mut self, response: &Message, matched: u64) {
+        match &mut self.step {
+            // An answer from before the follower's last acknowledgement is out of date.
+            Step::Asking { since } if response.index >= *since && response.reject_hint >= matched => {
+                self.position = response.reject_hint;
+                self.step = Step::Answered(Answer {
+                    last: response.reject_hint,
+                    commit: (response.commit > 0).then_some(response.commit),
+                    remarks: Remarks::of(response),
+                    mismatches: 0,
+                });
+            }
+            Step::Sending(sending) if sending.feed.has_matched() => sending.feed.on_rejected(response.index),
+            Step::Sending(sending) if response.index == sending.start => {
+                self.snapshot = None;
+                self.step =
+                    Step::Answered(Answer { mismatches: sending.answer.mismatches + 1, ..sending.answer });
+            }
+            _ => {}
+        }
+    }
+
+    /// Chooses the entry after which sending begins.
+    pub fn choose_start(&mut self, answer: Answer, matched: u64, compacted: u64) -> u64 {
+        // A snapshot may be delivered, and then lost in a crash.
+        self.snapshot.take_if(|index| match answer.commit {
+            Some(commit) => commit < *index,
+            None => matched < *index && answer.last != *index,
+        });
+
+        let start = match answer.commit {
+            Some(commit) if commit > compacted => commit.saturating_sub(OVERLAP_ENTRIES).max(compacted),
+            Some(commit) => commit.saturating_sub(OVERLAP_ENTRIES),
+            None if matched > 0 => matched,
+            // A Go member's last entries may be those of a deposed leader, and only trying can tell.
+            None => answer.last.min(compacted.saturating_sub(1)),
+        };
+        let setback = SETBACK_FACTOR.saturating_pow(answer.mismatches) - 1;
+        start.saturating_sub(setback).max(self.snapshot.unwrap_or(0))
+    }
+
+    /// Returns the step that sends the entries after `start`, unless there is a reason against it that needs no reading.
+    pub fn plan(
+        &self,
+        answer: Answer,
+        start: u64,
+        files: Option<&LogFiles>,
+        policy: WalPolicy,
+    ) -> Result<Step, SnapshotCause> {
+        let survey_bytes_max = if self.snapshot.is_some() {
+            None
+        } else if start == 0 {
+            return Err(SnapshotCause::Empty);
+        } else if answer.remarks.cannot_compare {
+            return Err(SnapshotCause::Incomparable);
+        } else if self.absorbs_snapshot {
+            Some(u64::MAX)
+        } else if answer.commit.unwrap_or(start) < policy.floor {
+            return Err(SnapshotCause::OtherChecks);
+        } else {
+            Some(policy.bytes_max.ok_or(SnapshotCause::Limited)?)
+        };
+
+        let files = files.ok_or(SnapshotCause::Purged)?.clone();
+        let reader = LogReader::new(files, start, policy.chunk_bytes, survey_bytes_max);
+        let compared = answer.commit.filter(|_| answer.mismatches == 0).unwrap_or(0);
+        let feed = Feed::new(start, compared, policy.chunk_bytes);
+        Ok(Step::Sending(Box::new(Sending { answer, start, feed, reading: Reading::Idle(Box::new(reader)) })))
+    }
+}

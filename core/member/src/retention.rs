@@ -1,0 +1,137 @@
+//! Purges old files, except the WAL segments that other members may need.
+//!
+//! An absent member only gains time from them, so its segments yield to a defragmentation or a snapshot. The receiver of a
+//! snapshot would need the next one without its segments, so those stay until the disk is short.
+
+use crate::restart::Layout;
+use disk::{Disk, Space};
+use wal::SegmentSize;
+
+/// A disk is short if less than this fraction of it is free, and also less than [`MARGIN_BYTES_MAX`].
+const MARGIN_FRACTION: u64 = 5;
+const MARGIN_BYTES_MAX: u64 = 2 << 30;
+/// An automatic defragmentation starts only if this many copies of the database would fit.
+const DATABASE_COPIES: u64 = 2;
+
+/// The files that a purge spares beyond its counts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Retention {
+    /// The index of the received database that is being installed.
+    pub installing: Option<u64>,
+    /// The first entry that the receiver of a snapshot may still need.
+    pub for_receiver: Option<u64>,
+    /// True if as much log as `database_bytes` should stay. A snapshot would be smaller than any more.
+    pub for_absent: bool,
+    pub database_bytes: u64,
+}
+
+impl Retention {
+    /// Deletes released segments and snapshot files beyond these counts, and returns their names. Freeing a segment is
+    /// slow, so do not call this on the log writer's thread.
+    pub fn purge(
+        &self,
+        disk: &dyn Disk,
+        layout: &Layout,
+        wals_max: usize,
+        snapshots_max: usize,
+    ) -> wal::Result<Vec<String>> {
+        let first_spared = self.first_spared(disk, layout);
+        let mut gone = wal::purge_segments(disk, &layout.wal_dir, wals_max, first_spared.as_deref())?;
+        // Each torn write leaves a copy of its segment, which only serves a diagnosis.
+        gone.extend(wal::purge(disk, &layout.wal_dir, "wal.broken", 1)?);
+
+        gone.extend(wal::purge(disk, &layout.snap_dir, "snap", snapshots_max)?);
+        let spared = self.installing.map(|index| format!("{index:016x}.snap.db"));
+        gone.extend(wal::purge_except(disk, &layout.snap_dir, "snap.db", snapshots_max, spared.as_deref())?);
+        Ok(gone)
+    }
+
+    /// True if segments are spared that this disk may have no room for. They should not wait for the next regular purge.
+    pub fn is_pressed(&self, log: Option<Space>, database: Option<Space>) -> bool {
+        let lacks = Lacks::new(log, database, self.database_bytes);
+        self.for_absent && lacks.for_absent > 0 || self.for_receiver.is_some() && lacks.for_receiver > 0
+    }
+
+    /// The name of the oldest segment that should stay. A count would not do, because the log may grow meanwhile.
+    fn first_spared(&self, disk: &dyn Disk, layout: &Layout) -> Option<String> {
+        if !self.for_absent && self.for_receiver.is_none() {
+            return None;
+        }
+
+        let lacks =
+            Lacks::new(disk.space(&layout.wal_dir), disk.space(&layout.snap_dir), self.database_bytes);
+        let segments = wal::segment_sizes(disk, &layout.wal_dir).ok()?;
+        Some(segments[self.choose(&segments, lacks)?].name.clone())
+    }
+
+    fn choose(&self, segments: &[SegmentSize], lacks: Lacks) -> Option<usize> {
+        let first_needed =
+            self.for_receiver.and_then(|index| segments.iter().rposition(|segment| segment.index <= index));
+
+        // The open segment may be nearly empty, whatever its size.
+        let (_, closed) = segments.split_last()?;
+        let mut later_bytes: u64 = closed.iter().map(|segment| segment.bytes).sum();
+        let mut freed_bytes = 0;
+        for (position, segment) in closed.iter().enumerate() {
+            later_bytes -= segment.bytes;
+            let serves_absent = self.for_absent && later_bytes < self.database_bytes;
+            if serves_absent && freed_bytes >= lacks.for_absent
+                || first_needed == Some(position) && freed_bytes >= lacks.for_receiver
+            {
+                return Some(position);
+            }
+            freed_bytes += segment.bytes;
+        }
+        Some(closed.len())
+    }
+}
+
+/// The bytes that a purge must free before it spares a segment.
+#[derive(Clone, Copy, Debug, Default)]
+struct Lacks {
+    for_absent: u64,
+    for_receiver: u64,
+}
+
+impl Lacks {
+    fn new(log: Option<Space>, database: Option<Space>, database_bytes: u64) -> Lacks {
+        let Some(log) = log else { return Lacks::default() };
+        let margin = (log.total_bytes / MARGIN_FRACTION).min(MARGIN_BYTES_MAX);
+
+        // Two volumes of one size are taken for one, which errs on the safe side.
+        let is_shared = database.is_none_or(|database| database.total_bytes == log.total_bytes);
+        let copies = if is_shared { DATABASE_COPIES * database_bytes } else { 0 };
+        Lacks {
+            for_absent: (margin + copies).saturating_sub(log.free_bytes),
+            for_receiver: margin.saturating_sub(log.free_bytes),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Ten segments of 10 bytes and 100 entries each, on a disk of 1,000 bytes, beside a database of 35.
+    fn kept(for_absent: bool, for_receiver: Option<u64>, free_bytes: u64, database_disk: u64) -> usize {
+        let segments: Vec<_> =
+            (0..10).map(|n| SegmentSize { name: String::new(), index: 100 * n, bytes: 10 }).collect();
+        let [log, database] =
+            [1000, database_disk].map(|total_bytes| Some(Space { free_bytes, total_bytes }));
+        let retention = Retention { installing: None, for_receiver, for_absent, database_bytes: 35 };
+        10 - retention.choose(&segments, Lacks::new(log, database, 35)).unwrap()
+    }
+
+    #[test]
+    fn an_absent_member_keeps_the_databases_size_while_two_copies_fit() {
+        assert_eq!([900, 220, 219, 200, 100].map(|free| kept(true, None, free, 1000)), [5, 5, 4, 3, 1]);
+        assert_eq!(kept(true, None, 150, 5000), 5, "the copies go to another disk");
+        assert_eq!(kept(false, None, 900, 1000), 1);
+    }
+
+    #[test]
+    fn a_receiver_keeps_all_that_it_needs_until_the_disk_is_short() {
+        assert_eq!([99, 100, 850].map(|index| kept(false, Some(index), 200, 1000)), [10, 9, 2]);
+        assert_eq!([190, 189].map(|free| kept(false, Some(100), free, 1000)), [9, 1]);
+    }
+}

@@ -1,0 +1,100 @@
+//! A follower that is behind the leader's log in memory: when it gets the WAL, and when a snapshot.
+
+use super::{Cluster, NAMES, Payload, Settings, V3_5, pb};
+use proto::Message;
+
+/// Returns the cluster, and the places of its leader and of a follower.
+fn start(change: impl Fn(&mut Settings)) -> (Cluster, usize, usize) {
+    let mut cluster = Cluster::start(|_, settings| {
+        (settings.trim_entries, settings.sends_from_wal) = (30, true);
+        change(settings);
+    });
+    let leader = cluster.leader();
+    cluster.write(leader, 10);
+    (cluster, leader, (leader + 1) % NAMES.len())
+}
+
+impl Cluster {
+    fn write(&mut self, place: usize, puts: usize) {
+        (0..puts).for_each(|n| self.put(place, &format!("k{n}")));
+    }
+
+    fn propose(&mut self, place: usize, payload: Payload<'_>) {
+        let id = self.worlds[place].member.propose(payload).unwrap();
+        self.until(|c| c.worlds[place].replies.iter().any(|(done, _)| *done == id));
+    }
+
+    fn add_role(&mut self, place: usize) {
+        let auth_role_add = Some(pb::AuthRoleAddRequest { name: "role".into() });
+        self.propose(place, Payload::Other(&pb::InternalRaftRequest { auth_role_add, ..Default::default() }));
+    }
+
+    /// Lets the follower miss `meanwhile` and some puts. Returns the number of snapshots that its return takes.
+    fn snapshots_after(&mut self, behind: usize, meanwhile: impl FnOnce(&mut Cluster)) -> u64 {
+        let (leader, before) = (self.leader(), self.worlds[behind].member.snapshots_installed());
+        self.isolated = Some(behind);
+        self.write(leader, 70);
+        meanwhile(self);
+
+        self.isolated = None;
+        self.until(|c| c.revision(behind) == c.revision(leader));
+        self.write(behind, 5);
+        assert_eq!(self.worlds[leader].member.consensus().node().returns().count(), 0);
+        self.worlds[behind].member.snapshots_installed() - before
+    }
+}
+
+#[test]
+fn the_wal_serves_a_follower_unless_it_is_larger_than_the_database() {
+    let (mut cluster, leader, behind) = start(|_| {});
+    assert_eq!(cluster.snapshots_after(behind, |_| {}), 0);
+
+    // Deleting a missing key adds to the log, and not to the database.
+    let delete = pb::DeleteRangeRequest { key: vec![1; 20_000].into(), ..Default::default() }.encode_to_vec();
+    let deletes = |c: &mut Cluster| (0..10).for_each(|_| c.propose(leader, Payload::DeleteRange(&delete)));
+    assert_eq!(cluster.snapshots_after(behind, deletes), 1);
+}
+
+#[test]
+fn the_wal_serves_no_entries_that_may_have_met_other_permission_checks() {
+    let (mut cluster, leader, behind) = start(|_| {});
+    assert_eq!(cluster.snapshots_after(behind, |c| c.add_role(leader)), 1);
+    assert_eq!(cluster.snapshots_after(behind, |_| {}), 0);
+
+    let (mut cluster, leader, behind) = start(|settings| settings.release = V3_5);
+    assert_eq!(cluster.snapshots_after(behind, |_| {}), 0);
+    cluster.add_role(leader);
+    cluster.write(leader, 10);
+    assert_eq!(cluster.snapshots_after(behind, |_| {}), 1);
+}
+
+#[test]
+fn a_follower_that_has_nothing_to_compare_gets_a_snapshot() {
+    let (mut cluster, leader, behind) = start(|_| {});
+    for _ in 0..4 {
+        cluster.worlds[leader].member.append_empty();
+        cluster.turn();
+    }
+    assert_eq!(cluster.snapshots_after(behind, |_| {}), 1);
+}
+
+#[test]
+fn a_limit_on_catching_up_holds_again_once_a_receiver_has_caught_up() {
+    let (mut cluster, _, behind) = start(|settings| settings.sends_from_wal = false);
+    assert_eq!([(); 2].map(|()| cluster.snapshots_after(behind, |_| {})), [1, 1]);
+}
+
+#[test]
+fn a_snapshot_on_its_way_keeps_the_wal_and_no_memory() {
+    let (mut cluster, leader, behind) = start(|settings| settings.sends_from_wal = false);
+    cluster.isolated = Some(behind);
+    cluster.write(leader, 70);
+    let index = cluster.worlds[leader].member.applied_index();
+    (cluster.isolated, cluster.snapshots_hang) = (None, true);
+    (0..5).for_each(|_| cluster.turn());
+    cluster.write(leader, 200);
+
+    let member = &cluster.worlds[leader].member;
+    assert_eq!(member.retention(|_| true).for_receiver, Some(index));
+    assert_eq!(member.consensus().node().entry(index + 100), None);
+}
