@@ -40,7 +40,8 @@ impl Committer {
         Committer::from_store(Store::open_reading(disk, path, options, Bucket::Key.name(), row)?)
     }
 
-    fn from_store(mut store: Store) -> Result<Committer> {
+    /// Like [`Committer::open`], for a file that is open.
+    pub fn from_store(mut store: Store) -> Result<Committer> {
         let present = store.reader().buckets()?;
         let missing: Vec<_> =
             Bucket::ALL.into_iter().filter(|b| !present.iter().any(|p| p == b.name())).collect();

@@ -35,6 +35,7 @@ pub use read::{Cursor, ReadTx, scrub::Slice};
 pub use store::{
     Store,
     defragment::{Copied, Defragmentation, Progress, ReplacedFile},
+    verified::Verified,
     write::{Phase, WriteTx},
 };
 

@@ -21,6 +21,7 @@ pub struct RowVisitor<'a> {
     pub row: &'a mut dyn FnMut(&[u8], &[u8]),
 }
 
+#[derive(Debug)]
 pub struct Scanned {
     pub free: FreePages,
     /// The pages that a stored freelist itself occupies.

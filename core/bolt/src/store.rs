@@ -5,6 +5,7 @@
 //! file is reopened.
 
 pub mod defragment;
+pub mod verified;
 pub mod write;
 
 use crate::{
@@ -56,7 +57,7 @@ impl Store {
     /// Opens or creates `path`. Takes `flock(LOCK_EX)` on it; `Err(Locked)` when another process holds it.
     /// Free pages are found by walking the tree.
     pub fn open(disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Store> {
-        Store::open_with(disk, path, options, None)
+        Store::open_with(disk, path, options, |file, meta| scan(file, meta, None))
     }
 
     /// Like [`Store::open`], and also passes every key and value of `bucket` to `row`, in key order. This saves the
@@ -68,14 +69,14 @@ impl Store {
         bucket: &[u8],
         row: &mut dyn FnMut(&[u8], &[u8]),
     ) -> Result<Store> {
-        Store::open_with(disk, path, options, Some(RowVisitor { bucket, row }))
+        Store::open_with(disk, path, options, |file, meta| scan(file, meta, Some(RowVisitor { bucket, row })))
     }
 
     fn open_with(
         disk: Arc<dyn Disk>,
         path: &Path,
         options: Options,
-        visitor: Option<RowVisitor<'_>>,
+        scan: impl FnOnce(&PagedFile, &Meta) -> Result<Scanned>,
     ) -> Result<Store> {
         if !options.page_size.is_power_of_two() || !PAGE_SIZES.contains(&options.page_size) {
             return Err(Error::Invalid(format!("page size {}", options.page_size)));
@@ -97,7 +98,7 @@ impl Store {
             disk.sync_dir(parent(path))?;
         }
         let file = Arc::new(PagedFile::new(file, meta.page_size, options.cache_bytes));
-        let Scanned { free, freelist, unchecked_pages, heads } = scan(&file, &meta, visitor)?;
+        let Scanned { free, freelist, unchecked_pages, heads } = scan(&file, &meta)?;
         let inventory = Inventory { heads, free_pages: free.count(), unchecked_pages };
         let commit = Arc::new(Commit::load(file, meta, Some(inventory), None)?);
         let path = path.to_owned();

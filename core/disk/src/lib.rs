@@ -125,6 +125,10 @@ pub trait File: Send + Sync + Debug {
     /// Reserves blocks up to `len` and extends the file to it (`fallocate` mode 0; `set_len` where unsupported). The
     /// real disk also returns `StorageFull` if that would take more than half of the free space.
     fn allocate(&self, len: u64) -> io::Result<()>;
+    /// The device and the inode, which tell whether two open files are one. `None` if they are unknown.
+    fn identity(&self) -> Option<(u64, u64)> {
+        None
+    }
     /// For a file that was removed or replaced: true if a backup may still have it open, or have a hard link to it.
     fn is_used_elsewhere(&self) -> bool {
         false

@@ -238,6 +238,10 @@ impl File for RealFile {
         self.advise(offset, len, PosixFadviseAdvice::POSIX_FADV_DONTNEED);
     }
 
+    fn identity(&self) -> Option<(u64, u64)> {
+        self.metadata().ok().map(|metadata| (metadata.dev(), metadata.ino()))
+    }
+
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         match kind {
             LockKind::OpenFileDescription => self.try_lock_description(),

@@ -419,6 +419,10 @@ impl File for SimFile {
         self.disk.lock().file(self).map(FileNode::uncache)
     }
 
+    fn identity(&self) -> Option<(u64, u64)> {
+        Some((self.epoch, self.inode))
+    }
+
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         let mut state = self.disk.lock();
         let file = state.file(self)?;

@@ -104,6 +104,10 @@ impl File for UnsyncedFile {
         self.0.uncache_range(offset, len)
     }
 
+    fn identity(&self) -> Option<(u64, u64)> {
+        self.0.identity()
+    }
+
     fn try_lock(&self, kind: LockKind) -> io::Result<bool> {
         self.0.try_lock(kind)
     }

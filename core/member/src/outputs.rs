@@ -1,6 +1,6 @@
 //! The outputs of a member's turn.
 
-use crate::{log_writer::LogJob, raft::RaftStatus, reader::ReadJob};
+use crate::{log_writer::LogJob, raft::RaftStatus, reader::ReadJob, restart::Checked};
 use backend::{Batch, ReadTx};
 use proto::raftpb;
 use state::{Reject, Reply};
@@ -53,6 +53,8 @@ pub struct InstallJob {
     pub options: state::Options,
     /// True if the old database is damaged, and is moved aside for inspection.
     pub keeps_old: bool,
+    /// Without this, the file is scanned again.
+    pub checked: Option<Box<Checked>>,
 }
 
 /// An event that the driver logs or counts.

@@ -23,7 +23,7 @@ mod strays;
 pub use force_new_cluster::Forced;
 pub use newer::check_release;
 pub(crate) use received::of_snapshot;
-pub use received::{check_received, install, lacks_newest_write};
+pub use received::{Checked, check_received, install, lacks_newest_write};
 
 use crate::{log_reader::LogFiles, raft::NodeLog};
 use backend::{Committer, ReadTx, meta};
@@ -453,8 +453,8 @@ fn resume(
     if snapshot.index() > index {
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
-        (committer, rows) =
-            received::take(disk, layout, committer, (bolt, options.spawn_thread), snapshot.index(), false)?;
+        received::take(disk, layout, committer, snapshot.index(), false)?;
+        (committer, rows) = open_backend(disk, layout, bolt, options.spawn_thread)?;
     }
     sync_directories(&**disk, layout)?;
     let check =

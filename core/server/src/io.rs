@@ -11,6 +11,7 @@ use member::{
     log_writer::{LogDone, LogJob},
     raft::Refused,
     reader::{ReadDone, ReadJob},
+    restart::Checked,
     retention::Retention,
 };
 use proto::raftpb::Message;
@@ -40,7 +41,7 @@ pub enum Output {
     Snapshot(SnapshotJob),
     /// Reported with [`PeerEvent::Response`], also if it fails or times out.
     Request(Request),
-    /// The response to a [`PeerEvent::Request`] or a [`PeerEvent::SnapshotReceived`].
+    /// The response to a [`PeerEvent::Request`], a [`PeerEvent::SnapshotAnnounced`] or a [`PeerEvent::SnapshotReceived`].
     Response(RequestId, HttpResponse),
     /// A raft message was dropped because a correct member would not send it.
     MessageRefused(Refused),
@@ -76,10 +77,16 @@ pub enum JobResult {
 pub enum PeerEvent {
     /// Raft messages other than snapshots.
     Messages(Vec<Message>),
+    /// A snapshot message whose database has not been read yet. It is read only after a response with the status 204.
+    SnapshotAnnounced {
+        id: RequestId,
+        message: Box<Message>,
+    },
     /// A snapshot message whose database is already durable here.
     SnapshotReceived {
         id: RequestId,
         message: Box<Message>,
+        checked: Option<Box<Checked>>,
     },
     SnapshotSent {
         to: u64,

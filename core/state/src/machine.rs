@@ -86,8 +86,8 @@ impl State {
         self.store.buffer.view()
     }
 
-    /// Switches reads to `read_tx`, a read transaction on the defragmented file. The contents are unchanged.
-    pub fn defragmented(&mut self, read_tx: ReadTx) {
+    /// Switches reads to `read_tx`, a read transaction with the same contents, such as one on the defragmented file.
+    pub fn reopened(&mut self, read_tx: ReadTx) {
         self.store.buffer.defragmented(read_tx);
     }
 

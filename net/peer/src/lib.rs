@@ -44,6 +44,7 @@ pub use transport::Transport;
 
 use proto::raftpb::Message;
 use std::{
+    any::Any,
     io::Read,
     path::{Path, PathBuf},
     sync::Arc,
@@ -108,7 +109,10 @@ pub type DirectorySync = fn(&Path) -> std::io::Result<()>;
 
 /// Checks that a received file is the database that the snapshot message describes. It runs on the receiving thread,
 /// before the file gets its final name and the main loop is notified.
-pub type DatabaseCheck = Arc<dyn Fn(&Path, &Message) -> Result<(), String> + Send + Sync>;
+pub type DatabaseCheck = Arc<dyn Fn(&Path, &Message) -> Result<CheckResult, String> + Send + Sync>;
+
+/// Whatever a [`DatabaseCheck`] has learned about a file. The transport only carries it to the main loop.
+pub type CheckResult = Box<dyn Any + Send>;
 
 /// Input from other members, or the result of sending to them.
 #[derive(Debug)]
@@ -124,9 +128,12 @@ pub enum Event {
     Refused(u64),
     /// The result of [`Transport::send_snapshot`]. Reported exactly once for each call.
     SnapshotSent { to: u64, delivered: bool, took: Duration },
+    /// A snapshot's message has arrived. Its database is read only if the caller sends 204 with [`Transport::respond`]. Any
+    /// other response goes to the sender.
+    SnapshotAnnounced { message: Box<Message>, request_id: RequestId },
     /// A received database is durable as `<index>.snap.db`. The caller must pass the message to raft, then send 204 or
     /// an error with [`Transport::respond`].
-    SnapshotReceived { message: Box<Message>, request_id: RequestId },
+    SnapshotReceived { message: Box<Message>, checked: CheckResult, request_id: RequestId },
     /// A received snapshot was acknowledged with 204. `took` is measured from the start of its request.
     SnapshotAccepted { from: u64, took: Duration },
     /// A periodic report of the smoothed round-trip time to the member `id`; zero until a probe succeeds. As in etcd,

@@ -5,7 +5,7 @@
 
 use crate::{
     Image, Request, RequestId,
-    snapshot::{Saved, Sent},
+    snapshot::{Question, Sent},
 };
 use call::HttpResponse;
 use link::Stream;
@@ -51,7 +51,7 @@ pub(crate) enum Command {
         result: Result<Stream, link::Failure>,
     },
     SnapshotSent(Sent),
-    SnapshotSaved(Saved),
+    SnapshotQuestion(Question),
     /// A thread that received a snapshot has ended. `took` is set if the snapshot was accepted.
     SnapshotReceiverEnded {
         thread: u64,

@@ -252,7 +252,7 @@ impl Node {
             Command::IncomingRejected => self.listeners.on_handshake_ended(),
             Command::OutgoingSecured { id, result } => self.dials.on_handshake_ended(cx, id, result),
             Command::SnapshotSent(sent) => self.snapshots.on_sent(cx, sent),
-            Command::SnapshotSaved(saved) => self.server.on_snapshot_saved(cx, saved),
+            Command::SnapshotQuestion(question) => self.server.on_snapshot_question(cx, question),
             Command::SnapshotReceiverEnded { thread, from, took } => {
                 self.snapshots.on_receiver_ended(cx, thread, from, took)
             }

@@ -6,7 +6,7 @@ mod receive;
 mod send;
 mod socket;
 
-pub(crate) use receive::{Receiver, Saved};
+pub(crate) use receive::{Question, Receiver};
 pub(crate) use send::{Sender, Sent};
 
 /// Bytes of the image that are read or written at once.

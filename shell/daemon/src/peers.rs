@@ -104,8 +104,8 @@ fn database_check(config: &Config, member: &Member) -> peer::DatabaseCheck {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     let (bolt, options) = (settings::bolt_options(config), member.state().options().clone());
     Arc::new(move |path, message| {
-        restart::check_received(&disk, path, bolt.clone(), &options, message)
-            .map_err(|error| error.to_string())
+        let checked = restart::check_received(&disk, path, bolt.clone(), &options, message);
+        Ok(checked.map_err(|error| error.to_string())?)
     })
 }
 
@@ -212,8 +212,11 @@ impl Peers {
                 observe::snapshot_sent(metrics, to, delivered, took);
                 PeerEvent::SnapshotSent { to, delivered }
             }
-            Event::SnapshotReceived { message, request_id: answer } => {
-                PeerEvent::SnapshotReceived { id: answer, message }
+            Event::SnapshotAnnounced { message, request_id } => {
+                PeerEvent::SnapshotAnnounced { id: request_id, message }
+            }
+            Event::SnapshotReceived { message, checked, request_id } => {
+                PeerEvent::SnapshotReceived { id: request_id, message, checked: checked.downcast().ok() }
             }
             Event::Removed => PeerEvent::Removed,
             Event::Stranger { id, urls } => PeerEvent::Stranger { id, urls },

@@ -4,10 +4,16 @@
 
 use crate::boot;
 use backend::ReadTx;
+use call::peer::RequestId;
 use disk::{Disk, OpenMode, sim::SimDisk, small_file};
 use member::restart::{self, Layout};
 use proto::raftpb;
-use std::{io, path::Path, sync::Arc};
+use server::PeerEvent;
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 #[derive(Debug)]
 pub struct Transfer {
@@ -49,14 +55,26 @@ pub fn is_accepted(message: &raftpb::Message, image: &[u8]) -> bool {
         && restart::check_received(&disk, path, boot::bolt_options(), &boot::state_options(), message).is_ok()
 }
 
+/// The event for a saved snapshot. No request has the ID 0, so the server's response is dropped.
+pub fn received(disk: &SimDisk, message: raftpb::Message) -> PeerEvent {
+    let disk: Arc<dyn Disk> = Arc::new(disk.clone());
+    let path = saved_path(&boot::layout(), &message);
+    let checked =
+        restart::check_received(&disk, &path, boot::bolt_options(), &boot::state_options(), &message).ok();
+    PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message), checked }
+}
+
+fn saved_path(layout: &Layout, message: &raftpb::Message) -> PathBuf {
+    let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
+    layout.snap_dir.join(format!("{:016x}.snap.db", metadata.map_or(0, |metadata| metadata.index())))
+}
+
 /// Saves a received image as `INDEX.snap.db`, where the member looks for it when it installs the snapshot or restarts.
 pub fn save(disk: &dyn Disk, layout: &Layout, message: &raftpb::Message, image: &[u8]) -> io::Result<()> {
-    let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
-    let index = metadata.map_or(0, |metadata| metadata.index());
     let building = layout.snap_dir.join("tmp-received");
     let file = disk.open(&building, OpenMode::Truncate)?;
     file.write_at(image, 0)?;
     file.sync_data()?;
-    disk.rename(&building, &layout.snap_dir.join(format!("{index:016x}.snap.db")))?;
+    disk.rename(&building, &saved_path(layout, message))?;
     disk.sync_dir(&layout.snap_dir)
 }

@@ -116,7 +116,7 @@ impl Member {
 
     /// Switches reads to `read_tx`, a read transaction on the defragmented file. The content is unchanged.
     pub fn defragmented(&mut self, read_tx: ReadTx) {
-        self.state.defragmented(read_tx);
+        self.state.reopened(read_tx);
     }
 
     /// Takes the result of a defragmentation job, and returns it without the read transaction.

@@ -4,7 +4,7 @@
 //! exactly that state. The WAL after it is kept until the follower has caught up.
 //!
 //! Receiving: the database is checked and durable before raft sees the message. The snapshot's marker is logged, then
-//! the driver opens the database as a new [`State`], which replaces the old one. Nothing is applied meanwhile. Watchers
+//! the driver puts the file in place, and its [`State`] replaces the old one. Nothing is applied meanwhile. Watchers
 //! then catch up from history.
 //!
 //! The new state is complete before it replaces the old one, so no order of partial restores has to be right. The server
@@ -18,7 +18,7 @@ use super::{
 use crate::{
     outputs::{InstallJob, Notice, Outputs, SnapshotJob},
     raft::ReturnStage,
-    restart,
+    restart::{self, Checked},
 };
 use proto::raftpb;
 use state::State;
@@ -46,6 +46,8 @@ pub(super) struct Snapshots {
     /// Peers with a snapshot in flight, each with true if that is an offer.
     sending: BTreeMap<u64, bool>,
     pub(super) pauses: SnapshotPauses,
+    /// The database of a snapshot or an offer that is accepted, and not yet among `received`.
+    checked: Option<Box<Checked>>,
     received: VecDeque<Received>,
     /// The number of snapshots that this process has installed.
     installed: u64,
@@ -168,6 +170,22 @@ impl Member {
         pauses.expire(|peer| node.is_behind_memory(peer), is_served, self.now_ms, self.settings.election_ms);
     }
 
+    /// Handles a snapshot message, whose database is durable and has given `checked`.
+    pub fn step_snapshot(
+        &mut self,
+        message: &raftpb::Message,
+        checked: Option<Box<Checked>>,
+    ) -> Result<(), crate::raft::Refused> {
+        self.step(message)?;
+
+        // The state of an ignored snapshot must not stay in memory.
+        let offer = self.snapshots.lack.as_ref().and_then(Lack::offer_index);
+        let accepted = self.consensus.node().accepted_snapshot().or(offer);
+        let mut candidates = self.snapshots.checked.take().into_iter().chain(checked);
+        self.snapshots.checked = candidates.find(|checked| Some(checked.index) == accepted);
+        Ok(())
+    }
+
     /// Starts to install a snapshot that raft has accepted. Empties the apply queue, whose entries the snapshot covers.
     pub(super) fn begin_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         self.queue.discard_entries();
@@ -183,7 +201,8 @@ impl Member {
             lack.offer = None;
         }
         self.markers.received();
-        let install = InstallJob { index, options, keeps_old };
+        let checked = self.snapshots.checked.take().filter(|checked| checked.index == index);
+        let install = InstallJob { index, options, keeps_old, checked };
         self.snapshots.received.push_back(Received { job, index, install: Some(install) });
     }
 

@@ -22,6 +22,12 @@ pub(super) struct Lack {
     pub is_logging: bool,
 }
 
+impl Lack {
+    pub fn offer_index(&self) -> Option<u64> {
+        self.offer.as_ref().map(index_of)
+    }
+}
+
 pub(super) fn is_offer(message: &raftpb::Message) -> bool {
     message.r#type() == MessageType::MsgSnap && message.context() == OFFER
 }

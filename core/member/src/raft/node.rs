@@ -337,6 +337,11 @@ impl Node {
         self.count_early_votes();
     }
 
+    /// The index of a snapshot that raft has taken since the last poll.
+    pub fn accepted_snapshot(&self) -> Option<u64> {
+        self.raw.snap().map(|snapshot| snapshot.get_metadata().index)
+    }
+
     /// True while a received snapshot is not applied. The member must not campaign then. The raft crate reads the
     /// unapplied entries before a campaign, and panics if the snapshot has removed them.
     fn awaits_snapshot(&self) -> bool {

@@ -1,13 +1,24 @@
 //! Validates and installs databases received with a snapshot.
+//!
+//! The validation has to build the whole state. The installation takes that state, so the file is scanned once.
 
 use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend};
 use crate::{outputs::InstallJob, raft};
 use backend::{Bucket, Committer, ReadTx, meta, row_key::RowKey};
 use disk::Disk;
-use mvcc::{Indexer, SpawnThread};
+use mvcc::Indexer;
 use proto::raftpb;
 use state::State;
 use std::{path::Path, sync::Arc};
+
+/// A received database that has passed all checks, and its state.
+#[derive(Debug)]
+pub struct Checked {
+    /// The index of its snapshot.
+    pub(crate) index: u64,
+    file: bolt::Verified,
+    state: State,
+}
 
 /// Checks that the database at `path` matches its snapshot message and can be opened. Call this before raft sees the
 /// message, because afterwards the member cannot fall back to its old state.
@@ -17,16 +28,17 @@ pub fn check_received(
     bolt: bolt::Options,
     options: &state::Options,
     message: &raftpb::Message,
-) -> Result<(), Error> {
+) -> Result<Box<Checked>, Error> {
     raft::check_snapshot(message)?;
     let wrong = |reason: String| Err(Error::Received(reason));
     let snapshot = message.snapshot.clone().unwrap_or_default();
     let expected = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
+
     let mut rows = Indexer::new(options.spawn_thread);
     let add = &mut |key: &[u8], value: &[u8]| rows.add(key, value);
-    // The receiver syncs the file.
-    let bolt = bolt::Options { no_sync: true, ..bolt };
-    let read_tx = bolt::Store::open_reading(disk.clone(), path, bolt, Bucket::Key.name(), add)?.reader();
+    let file = bolt::Verified::scan(&**disk, path, bolt.cache_bytes, Bucket::Key.name(), add)?;
+
+    let read_tx = file.reader();
     let buckets = read_tx.buckets()?;
     if let Some(missing) = Bucket::ALL.iter().find(|bucket| !buckets.iter().any(|name| name == bucket.name()))
     {
@@ -40,8 +52,9 @@ pub fn check_received(
     if term > message.term() {
         return wrong(format!("its term is {term}, that of the sender {}", message.term()));
     }
-    State::open_with(read_tx, rows, of_snapshot(options, &snapshot))?;
-    Ok(())
+
+    let state = State::open_with(read_tx, rows, of_snapshot(options, &snapshot))?;
+    Ok(Box::new(Checked { index: expected, file, state }))
 }
 
 /// True if the database of the snapshot at `index` cannot be a later state of `own`: it has another write in place of the
@@ -69,16 +82,14 @@ pub(crate) fn of_snapshot(options: &state::Options, snapshot: &raftpb::Snapshot)
     }
 }
 
-/// Replaces the backend file with the database of a logged snapshot, and opens it. With `keeps_old`, the old file is
-/// moved aside.
+/// Replaces the backend file with the database of a logged snapshot. With `keeps_old`, the old file is moved aside.
 pub(super) fn take(
     disk: &Arc<dyn Disk>,
     layout: &Layout,
     old: Committer,
-    (bolt, beside): (bolt::Options, Option<SpawnThread>),
     index: u64,
     keeps_old: bool,
-) -> Result<(Committer, Indexer), Error> {
+) -> Result<(), Error> {
     let received: &Path = &layout.received(index);
     if !disk.exists(received)? {
         return Err(Error::NoSnapshotDatabase);
@@ -101,7 +112,7 @@ pub(super) fn take(
     }
     disk.rename(received, &layout.backend())?;
     disk.sync_dir(&layout.snap_dir)?;
-    open_backend(disk, layout, bolt, beside)
+    Ok(())
 }
 
 /// Replaces the backend with a received database and opens it as a new state. Remaining readers keep the old file. The
@@ -113,8 +124,17 @@ pub fn install(
     bolt: bolt::Options,
     job: InstallJob,
 ) -> Result<(Committer, State), Error> {
-    let (committer, rows) =
-        take(disk, layout, old, (bolt, job.options.spawn_thread), job.index, job.keeps_old)?;
+    take(disk, layout, old, job.index, job.keeps_old)?;
+
+    // An earlier transfer may have left a file of the same name, with the same data in other pages.
+    if let Some(checked) = job.checked.filter(|checked| checked.file.is_at(&**disk, &layout.backend())) {
+        let Checked { file, mut state, .. } = *checked;
+        let committer = Committer::from_store(file.open(disk.clone(), &layout.backend(), bolt)?)?;
+        state.reopened(committer.reader());
+        return Ok((committer, state));
+    }
+
+    let (committer, rows) = open_backend(disk, layout, bolt, job.options.spawn_thread)?;
     let state = State::open_with(committer.reader(), rows, job.options)?;
     Ok((committer, state))
 }

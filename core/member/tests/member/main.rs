@@ -434,7 +434,7 @@ fn check(disk: &Arc<dyn Disk>, path: &Path, index: u64) -> Result<(), member::re
         ..Default::default()
     };
     let options = bolt::Options { cache_bytes: 1 << 20, ..Default::default() };
-    member::restart::check_received(disk, path, options, &state::Options::default(), &message)
+    member::restart::check_received(disk, path, options, &state::Options::default(), &message).map(drop)
 }
 
 /// A received database is untrusted, so it is validated before installation.
@@ -515,7 +515,7 @@ fn a_received_database_may_be_ahead_of_its_snapshot() {
         let path = layout.snap_dir.join(format!("{index:016x}.snap.db"));
         disk.open(&path, OpenMode::Create).unwrap().write_at(&image(&world), 0).unwrap();
         assert_eq!(check(&disk, &path, index).is_ok(), accepted, "{ahead}");
-        let job = InstallJob { index, options: state::Options::default(), keeps_old: false };
+        let job = InstallJob { index, options: state::Options::default(), keeps_old: false, checked: None };
         let World { committer, member, .. } = world;
         match install(&disk, &layout, committer, bolt::Options::default(), job) {
             Ok((_, state)) => {

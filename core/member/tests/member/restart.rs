@@ -110,7 +110,8 @@ fn a_database_that_is_older_than_its_snapshot_replaces_nothing() {
         drop(world);
 
         let restart::Opened { committer, .. } = reopen(&disk).unwrap();
-        let job = member::InstallJob { index: 0x100, options: state::Options::default(), keeps_old };
+        let job =
+            member::InstallJob { index: 0x100, options: state::Options::default(), keeps_old, checked: None };
         let shared: Arc<dyn Disk> = Arc::new(disk.clone());
         let error =
             restart::install(&shared, &layout(), committer, bolt::Options::default(), job).unwrap_err();

@@ -118,8 +118,11 @@ impl Server {
                     driver.execute(Output::MessageRefused(refused));
                 }
             }
-            PeerEvent::SnapshotReceived { id, message } => {
-                let response = self.on_snapshot(&message, driver);
+            PeerEvent::SnapshotAnnounced { id, message } => {
+                driver.execute(Output::Response(id, self.on_announcement(&message)));
+            }
+            PeerEvent::SnapshotReceived { id, message, checked } => {
+                let response = self.on_snapshot(&message, checked, driver);
                 driver.execute(Output::Response(id, response));
             }
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),

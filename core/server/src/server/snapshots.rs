@@ -1,4 +1,6 @@
 //! Decides whether a received snapshot may replace the member's data.
+//!
+//! The reasons that need no data are tested before the database is read, and again afterwards, since that can take minutes.
 
 use super::{Server, driver::Driver};
 use call::{
@@ -6,23 +8,44 @@ use call::{
     http::{plain, text_error},
     peer::SNAPSHOT_UNWANTED,
 };
-use member::restart::lacks_newest_write;
+use member::restart::{Checked, lacks_newest_write};
 use proto::raftpb::Message;
 
+const HAS_OTHER_DATA: &str = "this member has other data, and keeps it";
+const TEXT: &str = "text/plain; charset=utf-8";
+
 impl Server {
-    /// Passes the snapshot to raft, or refuses it. Returns the response to its sender.
-    pub(super) fn on_snapshot(&mut self, message: &Message, driver: &impl Driver) -> HttpResponse {
-        if let Some((status, reason)) = self.refuse_snapshot(message, driver) {
-            return text_error(status, reason);
+    /// Decides whether the database of this snapshot is worth receiving.
+    pub(super) fn on_announcement(&mut self, message: &Message) -> HttpResponse {
+        match self.refuse_snapshot(message) {
+            Some((status, reason)) => text_error(status, reason),
+            None => plain(204, TEXT, String::new()),
         }
-        let (status, text) = match self.member.step(message) {
-            Ok(()) => (204, String::new()),
-            Err(refused) => (500, format!("failed to process raft message ({refused})\n")),
-        };
-        plain(status, "text/plain; charset=utf-8", text)
     }
 
-    fn refuse_snapshot(&mut self, message: &Message, driver: &impl Driver) -> Option<(u16, &'static str)> {
+    /// Passes the snapshot to raft, or refuses it. Returns the response to its sender.
+    pub(super) fn on_snapshot(
+        &mut self,
+        message: &Message,
+        checked: Option<Box<Checked>>,
+        driver: &impl Driver,
+    ) -> HttpResponse {
+        if let Some((status, reason)) = self.refuse_snapshot(message) {
+            return text_error(status, reason);
+        }
+        if self.upkeep.repair().is_none() && self.is_of_other_past(message, driver) {
+            let index = self.member.state().consistent_index();
+            self.member.node_mut().shun(message.from(), message.term(), index);
+            return text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA);
+        }
+
+        match self.member.step_snapshot(message, checked) {
+            Ok(()) => plain(204, TEXT, String::new()),
+            Err(refused) => plain(500, TEXT, format!("failed to process raft message ({refused})\n")),
+        }
+    }
+
+    fn refuse_snapshot(&mut self, message: &Message) -> Option<(u16, &'static str)> {
         if self.upkeep.is_suspended(&self.member) {
             return Some((503, "another process may be this member"));
         }
@@ -30,6 +53,7 @@ impl Server {
         if self.member.installing_index().is_some() {
             return Some((503, "this member is still installing an earlier snapshot"));
         }
+
         let passes = self.upkeep.passes(message, &self.member, self.now_ms);
         if self.upkeep.repair().is_some() {
             return (!passes).then_some((503, "this member is being repaired"));
@@ -39,13 +63,12 @@ impl Server {
         }
         if self.upkeep.is_outvoted() {
             log::error!(see = "docs/recovery.md"; "refused a snapshot, because this member's data differs from a majority's");
-        } else if self.is_of_other_past(message, driver) {
-            let index = self.member.state().consistent_index();
-            self.member.node_mut().shun(message.from(), message.term(), index);
-        } else {
-            return None;
+            return Some((SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
         }
-        Some((SNAPSHOT_UNWANTED, "this member has other data, and keeps it"))
+
+        // Raft would ignore it.
+        let is_stale = message.term() < self.member.consensus().status().term;
+        is_stale.then_some((503, "the sender is no longer the leader"))
     }
 
     /// A failed read proves nothing, so raft's word that the member is behind holds then.
@@ -53,7 +76,6 @@ impl Server {
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         let Some((files, metadata)) = driver.files().zip(metadata) else { return false };
         let own = self.member.state().read_tx();
-        message.term() >= self.member.consensus().status().term
-            && lacks_newest_write(&*files.disk, &files.layout, metadata.index(), own).unwrap_or(false)
+        lacks_newest_write(&*files.disk, &files.layout, metadata.index(), own).unwrap_or(false)
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     BODY_BYTES_MAX, Event, Mode, RequestId,
     batch::Batch,
     identity::{Incompatible, hex, parse_id},
-    snapshot::Saved,
+    snapshot::Question,
     throttle::throttled,
     wire::{FRAME_BYTES_MAX, StreamKind},
 };
@@ -160,14 +160,19 @@ impl Server {
         }
     }
 
-    /// Passes a snapshot's message to the main loop, now that its database is durable.
-    pub(super) fn on_snapshot_saved(&mut self, cx: &mut Context, saved: Saved) {
-        let Saved { message, responder } = saved;
+    /// Passes a snapshot's message to the main loop.
+    pub(super) fn on_snapshot_question(&mut self, cx: &mut Context, question: Question) {
+        let Question { message, checked, responder } = question;
         if let Err(rejected) = inbound::check_members(cx, &message) {
             return respond_to_snapshot(&responder, rejection(rejected, cx.config.mode));
         }
-        let id = self.add_pending(Responder::SnapshotThread(responder));
-        cx.outbox.push(Event::SnapshotReceived { message: Box::new(message), request_id: RequestId(id) });
+
+        let request_id = RequestId(self.add_pending(Responder::SnapshotThread(responder)));
+        let message = Box::new(message);
+        cx.outbox.push(match checked {
+            None => Event::SnapshotAnnounced { message, request_id },
+            Some(checked) => Event::SnapshotReceived { message, checked, request_id },
+        });
     }
 
     fn add_pending(&mut self, responder: Responder) -> u64 {

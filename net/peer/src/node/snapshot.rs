@@ -152,7 +152,7 @@ impl Snapshots {
         };
         let mailbox = cx.mailbox.clone();
         let spawned = thread::Builder::new().name("peer-snap-recv".into()).spawn(move || {
-            let took = receiver.run(|saved| mailbox.post(Command::SnapshotSaved(saved)));
+            let took = receiver.run(|question| mailbox.post(Command::SnapshotQuestion(question)));
             mailbox.post(Command::SnapshotReceiverEnded { thread, from: sender, took });
         });
         if let Err(error) = spawned {

@@ -1,11 +1,12 @@
 //! Receives one snapshot and saves its database atomically.
 //!
-//! The database is written to a temporary file, checked, synced and renamed to `<index>.snap.db`. The message goes to
-//! the main loop only after the directory is synced. An existing file of that name is kept: it has the same data.
+//! The main loop may refuse the message before the database is read. The database is written to a temporary file, checked,
+//! synced and renamed to `<index>.snap.db`. The message is for raft only after the directory is synced. An existing file of
+//! that name is kept: it has the same data.
 
 use super::{CHUNK_BYTES, send::index_of, size_text, socket::CancellableSocket};
 use crate::{
-    DatabaseCheck, DirectorySync,
+    CheckResult, DatabaseCheck, DirectorySync,
     blocking::error_text,
     identity::{Identity, hex},
     totals::Counts,
@@ -65,9 +66,11 @@ pub(crate) struct Receiver {
     pub(crate) counts: Arc<Counts>,
 }
 
-/// The message of a snapshot whose database is durable, and the channel for the response to its sender.
-pub(crate) struct Saved {
+/// A snapshot's message for the main loop, and the channel for the response.
+pub(crate) struct Question {
     pub(crate) message: Message,
+    /// `None` before the database is read, and set once it is durable.
+    pub(crate) checked: Option<CheckResult>,
     pub(crate) responder: SyncSender<HttpResponse>,
 }
 
@@ -118,9 +121,9 @@ impl BodyReader {
 }
 
 impl Receiver {
-    /// Serves the request, calling `saved` once the database is durable. Returns the duration of the request if the
+    /// Serves the request, and asks the main loop through `post`. Returns the duration of the request if the
     /// response is 204.
-    pub(crate) fn run(mut self, saved: impl FnOnce(Saved)) -> Option<Duration> {
+    pub(crate) fn run(mut self, post: impl Fn(Question)) -> Option<Duration> {
         let start = Instant::now();
         let mut incoming = match self.begin() {
             Ok(incoming) => incoming,
@@ -131,7 +134,7 @@ impl Receiver {
             }
         };
         let (counted, response) = match incoming.message() {
-            Ok(message) => (self.sender, self.receive(&mut incoming, message, start, saved)),
+            Ok(message) => (self.sender, self.receive(&mut incoming, message, start, post)),
             Err(error) => (0, self.reject_unreadable(&error)),
         };
         let took = (response.status == 204).then(|| start.elapsed());
@@ -178,7 +181,7 @@ impl Receiver {
         incoming: &mut BodyReader,
         message: Message,
         start: Instant,
-        saved: impl FnOnce(Saved),
+        post: impl Fn(Question),
     ) -> HttpResponse {
         let (local, from) = (hex(self.identity.member_id), self.sender);
         let message_bytes = message.encoded_len() as u64;
@@ -197,10 +200,16 @@ impl Receiver {
             );
             return text_error(400, "snapshot of another member");
         }
+
+        let admission = ask(message.clone(), None, &post);
+        if admission.status != 204 {
+            return admission;
+        }
+
         self.counts.peer(from, |totals| *totals.snapshots_receiving.get_or_insert_default() += 1);
         let path = saved_path(&self.directory, index_of(&message));
         let response = match self.save(incoming, &message, message_bytes, start) {
-            Ok(()) => step(message, saved),
+            Ok(checked) => ask(message, Some(checked), post),
             Err(response) => response,
         };
         if response.status == SNAPSHOT_UNWANTED
@@ -222,7 +231,7 @@ impl Receiver {
         message: &Message,
         message_bytes: u64,
         start: Instant,
-    ) -> Result<(), HttpResponse> {
+    ) -> Result<CheckResult, HttpResponse> {
         let (local, from, index) = (hex(self.identity.member_id), message.from(), index_of(message));
         log::info!(
             "local-member-id" = local, "remote-snapshot-sender-id":% = hex(from),
@@ -230,7 +239,13 @@ impl Receiver {
             "incoming-snapshot-message-size" = size_text(message_bytes); "receiving database snapshot"
         );
         let check = |path: &Path| (self.check)(path, message);
-        let (bytes, sync) = match save(incoming, &self.directory, index, check, self.sync_directory) {
+        let Saved { bytes, sync, checked } = match save(
+            incoming,
+            &self.directory,
+            index,
+            check,
+            self.sync_directory,
+        ) {
             Ok(saved) => saved,
             Err(error) => {
                 log::warn!(
@@ -250,7 +265,7 @@ impl Receiver {
             "incoming-snapshot-size" = size_text(bytes), "download-took":? = start.elapsed();
             "received and saved database snapshot"
         );
-        Ok(())
+        Ok(checked)
     }
 
     fn respond(&self, mut incoming: BodyReader, mut response: HttpResponse) {
@@ -267,9 +282,9 @@ impl Receiver {
 }
 
 /// Passes the message to the main loop and waits for its response.
-fn step(message: Message, saved: impl FnOnce(Saved)) -> HttpResponse {
+fn ask(message: Message, checked: Option<CheckResult>, post: impl Fn(Question)) -> HttpResponse {
     let (responder, responses) = sync_channel(1);
-    saved(Saved { message, responder });
+    post(Question { message, checked, responder });
     let response = responses.recv_timeout(RESPONSE_TIMEOUT);
     response.unwrap_or_else(|error| text_error(500, &format!("failed to process raft message ({error})")))
 }
@@ -278,17 +293,24 @@ fn saved_path(directory: &Path, index: u64) -> PathBuf {
     directory.join(format!("{index:016x}.snap.db"))
 }
 
-/// Saves the rest of the body. Returns its size in bytes and the time that syncing took.
+struct Saved {
+    bytes: u64,
+    /// The time that syncing took.
+    sync: Duration,
+    checked: CheckResult,
+}
+
+/// Saves the rest of the body.
 fn save(
     incoming: &mut BodyReader,
     directory: &Path,
     index: u64,
-    check: impl FnOnce(&Path) -> Result<(), String>,
+    check: impl FnOnce(&Path) -> Result<CheckResult, String>,
     sync_directory: DirectorySync,
-) -> Result<(u64, Duration), String> {
+) -> Result<Saved, String> {
     let (mut file, temporary) = create(directory).map_err(failed("create a file in", directory))?;
     let saved = copy(incoming, &mut file, &temporary).and_then(|bytes| {
-        let syncing = check_and_sync(&file, &temporary, check)?;
+        let (checked, syncing) = check_and_sync(&file, &temporary, check)?;
         let name = saved_path(directory, index);
         let start = Instant::now();
         publish(&temporary, &name)?;
@@ -300,7 +322,7 @@ fn save(
             );
         })?;
         log::info!(path:% = name.display(), bytes = bytes, size = size_text(bytes); "saved database snapshot to disk");
-        Ok((bytes, syncing + start.elapsed()))
+        Ok(Saved { bytes, sync: syncing + start.elapsed(), checked })
     });
     if saved.is_err()
         && let Err(error) = fs::remove_file(&temporary)
@@ -336,18 +358,19 @@ fn copy(incoming: &mut BodyReader, file: &mut File, path: &Path) -> Result<u64, 
     }
 }
 
-/// The check needs the processor and the sync the disk, so they run together. Returns the time that the sync took.
+/// The check needs the processor and the sync the disk, so they run together. Also returns the time that the sync took.
 fn check_and_sync(
     file: &File,
     path: &Path,
-    check: impl FnOnce(&Path) -> Result<(), String>,
-) -> Result<Duration, String> {
+    check: impl FnOnce(&Path) -> Result<CheckResult, String>,
+) -> Result<(CheckResult, Duration), String> {
     let start = Instant::now();
     let sync = || file.sync_all().map(|()| start.elapsed());
     thread::scope(|scope| {
         let syncing = thread::Builder::new().name("peer-snap-sync".into()).spawn_scoped(scope, sync);
-        check(path)?;
-        syncing.and_then(|thread| thread.join().expect("a sync does not panic")).map_err(failed("sync", path))
+        let checked = check(path)?;
+        let synced = syncing.and_then(|thread| thread.join().expect("a sync does not panic"));
+        Ok((checked, synced.map_err(failed("sync", path))?))
     })
 }
 

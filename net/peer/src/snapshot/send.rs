@@ -103,7 +103,7 @@ impl Sender {
             },
         };
         match PostError::check(&response, &self.endpoint, PATH, self.message.to(), &self.identity) {
-            Err(PostError::Failed(error)) if response.status >= 500 => {
+            Err(PostError::Failed(error)) => {
                 let reason =
                     String::from_utf8_lossy(&response.body[..response.body.len().min(REASON_BYTES_MAX)]);
                 Err(PostError::Refused(format!("{error}: {}", reason.trim())))

@@ -14,6 +14,11 @@ use std::{
 /// Interval at which a blocked operation checks the stop flag.
 const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
+/// After its response, a receiver discards at most this much input. More would be the database that it has refused.
+const DISCARDED_BYTES_MAX: usize = 256 << 10;
+/// The time that such a response gets to reach its sender, before the connection is reset.
+const LINGER: Duration = Duration::from_millis(500);
+
 pub(super) struct CancellableSocket {
     stream: Blocking,
     stop: Arc<AtomicBool>,
@@ -43,10 +48,19 @@ impl CancellableSocket {
     /// Shuts down the write half and discards input until EOF. Closing with unread input would reset the connection,
     /// and the remote side could lose the response.
     pub(super) fn close(mut self, timeout: Duration) {
+        if self.stream.shutdown_write().is_err() {
+            return;
+        }
+
         let deadline = Instant::now() + timeout;
-        let mut rest = [0; 4096];
-        if self.stream.shutdown_write().is_ok() {
-            while Instant::now() < deadline && matches!(self.read(&mut rest, timeout), Ok(1..)) {}
+        let mut discarded = 0;
+        while Instant::now() < deadline
+            && let Ok(read @ 1..) = self.read(&mut [0; 4096], timeout)
+        {
+            discarded += read;
+            if discarded > DISCARDED_BYTES_MAX {
+                return std::thread::sleep(LINGER);
+            }
         }
     }
 }

@@ -142,9 +142,9 @@ impl Member {
 /// A database with this prefix fails the database check.
 pub const INVALID_DATABASE: &[u8] = b"unfit";
 
-fn check(path: &Path, _: &Message) -> Result<(), String> {
+fn check(path: &Path, _: &Message) -> Result<peer::CheckResult, String> {
     let invalid = std::fs::read(path).map_err(|error| error.to_string())?.starts_with(INVALID_DATABASE);
-    if invalid { Err("no database".into()) } else { Ok(()) }
+    if invalid { Err("no database".into()) } else { Ok(Box::new(())) }
 }
 
 pub fn message(kind: MessageType, from: u64, to: u64) -> Message {

@@ -73,10 +73,24 @@ pub fn sent(member: &Member) -> bool {
     })
 }
 
-/// Waits for the next snapshot and responds with `status`.
+/// Waits for the next snapshot's message, and responds with `status` before its database is read.
+pub fn admit(member: &Member, status: u16) {
+    let id = member.wait("an announcement", |event| match event {
+        Event::SnapshotAnnounced { request_id, .. } => Some(request_id),
+        _ => None,
+    });
+    member.transport.respond(id, HttpResponse { status, headers: Vec::new(), body: "no\n".into() });
+}
+
+/// Waits for the whole next snapshot and responds with `status`.
 pub fn receive(member: &Member, status: u16) -> Message {
+    admit(member, 204);
+    receive_admitted(member, status)
+}
+
+fn receive_admitted(member: &Member, status: u16) -> Message {
     let (message, id) = member.wait("a snapshot", |event| match event {
-        Event::SnapshotReceived { message, request_id: id } => Some((message, id)),
+        Event::SnapshotReceived { message, request_id: id, .. } => Some((message, id)),
         _ => None,
     });
     member.transport.respond(id, HttpResponse { status, headers: Vec::new(), body: "no\n".into() });
@@ -90,6 +104,7 @@ fn heartbeats_flow_during_a_large_transfer() {
     let ((arrived, half_way), (resume, resumed)) = (channel(), channel());
     let reader = PausingReader { at: 0, length: BYTES, half_way: Some((arrived, resumed)) };
     leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: BYTES, reader: Box::new(reader) });
+    admit(&follower, 204);
     half_way.recv_timeout(TIMEOUT).unwrap();
     for _ in 0..20 {
         leader.transport.send(vec![heartbeat(1, 2)]);
@@ -101,7 +116,7 @@ fn heartbeats_flow_during_a_large_transfer() {
     assert_eq!(leader.transport.totals().peers[&2].snapshots_sending, Some(1));
     assert_eq!(follower.transport.totals().peers[&1].snapshots_receiving, Some(1));
     resume.send(()).unwrap();
-    assert_eq!(receive(&follower, 204), snapshot(1, 2));
+    assert_eq!(receive_admitted(&follower, 204), snapshot(1, 2));
     assert!(sent(&leader));
     let file = fs::read(follower.directory.path().join(NAME)).unwrap();
     assert_eq!(file.len() as u64, BYTES);
@@ -136,6 +151,7 @@ fn failed_transfers_are_reported() {
     assert!(!sent(&leader));
     // The image is shorter than announced.
     leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: 10, reader: Box::new(&b"short"[..]) });
+    admit(&follower, 204);
     assert!(!sent(&leader));
     // The recipient is unknown.
     leader.transport.send_snapshot(snapshot(1, 9), image(1));
@@ -149,6 +165,7 @@ fn failed_transfers_are_reported() {
         assert!(Instant::now() < end, "{error}");
     }
     leader.transport.send_snapshot(snapshot(1, 2), image(10 << 20));
+    admit(&follower, 204);
     assert!(!sent(&leader));
     assert_eq!(leader.transport.totals().peers[&2].snapshot_send_failures, 3);
 }
@@ -190,6 +207,7 @@ fn malformed_requests_leave_no_files() {
     let mut stream = member.connect();
     io::Write::write_all(&mut stream, &post(&whole, whole.len() + 1000)).unwrap();
     stream.shutdown(std::net::Shutdown::Write).unwrap();
+    admit(&member, 204);
     let mut response = String::new();
     stream.read_to_string(&mut response).unwrap();
     assert!(response.ends_with("failed to save KV snapshot (unexpected EOF)\n"), "{response}");
@@ -210,6 +228,7 @@ fn a_snapshot_is_refused_until_its_directory_is_synced() {
     // not synced.
     for _attempt in 0..2 {
         leader.transport.send_snapshot(snapshot(1, 2), image(1000));
+        admit(&follower, 204);
         assert!(!sent(&leader));
         assert!(follower.directory.path().join(NAME).exists());
         assert!(!follower.events.try_iter().any(|event| matches!(event, Event::SnapshotReceived { .. })));
@@ -225,4 +244,21 @@ fn only_an_unwanted_database_is_deleted() {
         assert!(!sent(&leader));
         assert_eq!(follower.directory.path().join(NAME).exists(), stays);
     }
+}
+
+#[test]
+fn a_refusal_of_the_message_stops_the_database_and_leaves_the_peer_active() {
+    const BYTES: u64 = 100 << 20;
+    let (leader, follower) = pair();
+    let ((arrived, half_way), (_resume, resumed)) = (channel(), channel());
+    let reader = PausingReader { at: 0, length: BYTES, half_way: Some((arrived, resumed)) };
+    leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: BYTES, reader: Box::new(reader) });
+    admit(&follower, call::peer::SNAPSHOT_UNWANTED);
+
+    leader.wait("the refusal", |event| {
+        assert!(!matches!(event, Event::Inactive { .. }), "{event:?}");
+        matches!(event, Event::SnapshotSent { delivered: false, .. }).then_some(())
+    });
+    assert!(half_way.try_recv().is_err());
+    assert_eq!(fs::read_dir(&follower.directory).unwrap().count(), 0);
 }

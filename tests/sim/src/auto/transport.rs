@@ -226,9 +226,7 @@ impl AutoWorld {
         self.notify(sender, PeerEvent::SnapshotSent { to: id, delivered: arrived.is_some() });
         let Some((to, (message, image))) = arrived else { return };
         match transfer::save(&self.env.machines[to].disk, &boot::layout(), &message, &image) {
-            // No request has the ID 0, so the server's response is dropped.
-            Ok(()) => self
-                .peer_event(to, PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message) }),
+            Ok(()) => self.peer_event(to, transfer::received(&self.env.machines[to].disk, message)),
             Err(error) => self.failed(to, &error),
         }
     }

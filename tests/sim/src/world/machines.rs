@@ -169,10 +169,7 @@ impl World {
         self.env.machines[to].plant.received(&mut message);
         self.peer_event(to, PeerEvent::Connected(message.from()));
         let event = match message.r#type() {
-            // The server's response to the snapshot is not needed. With the unused request ID 0, `respond` drops it.
-            MessageType::MsgSnap => {
-                PeerEvent::SnapshotReceived { id: RequestId(0), message: Box::new(message) }
-            }
+            MessageType::MsgSnap => transfer::received(&self.env.machines[to].disk, message),
             _ => PeerEvent::Messages(vec![message]),
         };
         self.peer_event(to, event);

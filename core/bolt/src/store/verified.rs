@@ -1,0 +1,59 @@
+//! A file that is scanned now, and opened for writing later, perhaps under another name. That saves a second scan.
+
+use super::{Store, checked_meta};
+use crate::{
+    Error, Options, ReadTx, Result,
+    commit::Commit,
+    file::PagedFile,
+    scan::{RowVisitor, Scanned, scan},
+};
+use disk::{Disk, File, OpenMode};
+use std::{path::Path, sync::Arc};
+
+/// Holds the file open, so that no other file can get its identity. It takes no lock.
+#[derive(Debug)]
+pub struct Verified {
+    read_tx: ReadTx,
+    scanned: Scanned,
+}
+
+impl Verified {
+    /// Makes the checks of [`Store::open_reading`], and changes nothing.
+    pub fn scan(
+        disk: &dyn Disk,
+        path: &Path,
+        cache_bytes: usize,
+        bucket: &[u8],
+        row: &mut dyn FnMut(&[u8], &[u8]),
+    ) -> Result<Verified> {
+        let file = disk.open(path, OpenMode::Read)?;
+        let (meta, _) = checked_meta(&*file)?;
+        let file = Arc::new(PagedFile::new(file, meta.page_size, cache_bytes));
+
+        let scanned = scan(&file, &meta, Some(RowVisitor { bucket, row }))?;
+        Ok(Verified { read_tx: ReadTx { commit: Arc::new(Commit::load(file, meta, None, None)?) }, scanned })
+    }
+
+    pub fn reader(&self) -> ReadTx {
+        self.read_tx.clone()
+    }
+
+    /// True if `path` is known to name the scanned file.
+    pub fn is_at(&self, disk: &dyn Disk, path: &Path) -> bool {
+        disk.open(path, OpenMode::Read).is_ok_and(|file| self.is_of(&*file))
+    }
+
+    fn is_of(&self, file: &dyn File) -> bool {
+        file.identity().is_some_and(|identity| Some(identity) == self.read_tx.commit.file.file.identity())
+    }
+
+    /// Like [`Store::open`]. Fails unless `path` names the scanned file, without a commit since.
+    pub fn open(self, disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Store> {
+        Store::open_with(disk, path, options, |file, meta| {
+            match self.is_of(&*file.file) && meta.txid == self.read_tx.commit.meta.txid {
+                true => Ok(self.scanned),
+                false => Err(Error::Invalid("the file has changed since it was verified".into())),
+            }
+        })
+    }
+}
