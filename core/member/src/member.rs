@@ -490,6 +490,7 @@ impl Member {
         }
         let weight = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
         self.stats.heaviest = self.stats.heaviest.max(weight);
+        self.compaction.count_written(changes);
         if let Some(op) = applied.op {
             self.queue.apply_rule.changes += u64::from(op == Op::ClusterMemberAttrSet);
             self.stats.times.applied(op, matches!(applied.result, Ok(_) | Err(Reject::Compacted)));

@@ -46,6 +46,7 @@ impl Config {
             quota_bytes: Some(8 << 30),
             request_bytes_max: 2 << 20,
             compaction_pause_ms: 10,
+            is_compaction_pause_given: false,
             batch_interval_ms: None,
             batch_changes_max: backend::BATCH_CHANGES_MAX,
             downgrade_check_ms: Some(5000),

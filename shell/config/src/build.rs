@@ -180,6 +180,7 @@ fn compaction(flags: &Flags, mode: Mode) -> Compaction {
         flags.text("auto-compaction-retention"),
         usize::try_from(batch).ok().filter(|limit| *limit > 0).unwrap_or(COMPACTION_BATCH_DEFAULT),
         duration_or(flags, "compaction-sleep-interval", COMPACTION_SLEEP_DEFAULT),
+        batch > 0 || flags.duration("compaction-sleep-interval").0 != 0,
     )
 }
 

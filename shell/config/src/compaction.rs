@@ -30,6 +30,8 @@ pub struct Compaction {
     /// Revisions removed per batch.
     pub batch_limit: usize,
     pub sleep_interval: Duration,
+    /// True if the operator has set either of the two.
+    pub is_pause_given: bool,
 }
 
 impl Compaction {
@@ -38,8 +40,9 @@ impl Compaction {
         retention: &str,
         batch_limit: usize,
         sleep_interval: Duration,
+        is_pause_given: bool,
     ) -> Compaction {
-        Compaction { mode, retention: retention.to_string(), batch_limit, sleep_interval }
+        Compaction { mode, retention: retention.to_string(), batch_limit, sleep_interval, is_pause_given }
     }
 
     /// Parses the retention. An integer means hours in periodic mode and revisions in revision mode. Any other text is

@@ -253,6 +253,7 @@ fn member_settings(config: &Config, member_id: u64, cluster_id: u64) -> Settings
         request_bytes_max: config.limits.request_bytes_max,
         entry_keys_max: ENTRY_KEYS_MAX,
         compaction_pause_ms: config.compaction.sleep_interval.as_millis() as u64,
+        is_compaction_pause_given: config.compaction.is_pause_given,
         batch_interval_ms: config.storage.batch_interval.map(|interval| interval.as_millis() as u64),
         batch_changes_max: config.storage.batch_changes_max,
         batch_bytes_max: sizes.batch,

@@ -6,6 +6,8 @@
 //! etcd's pauses count removed rows, but the work is in the bytes that are read. So while clients
 //! write, each read is followed by a *rest* in proportion to its duration. A busier processor or disk makes the rests
 //! longer. Without rests, a compaction would take more CPU time than a busy member has left.
+//!
+//! Rests and etcd's default pauses end while a compaction does not outrun the writes, or the database would grow without end.
 
 use super::Member;
 use crate::{
@@ -25,12 +27,19 @@ const REST_MS_MAX: u64 = 200;
 /// and their pages would leave the cache before the committer uses them.
 const READS_AHEAD_MAX: usize = 4;
 
+/// A compaction should remove this percentage of the rows that are written meanwhile. It then takes two thirds of the time
+/// until the next one. A higher pace would take more from the clients at once.
+const PACE_PERCENT: u64 = 150;
+
 #[derive(Debug)]
 pub(super) struct Compaction {
     pub auto: Option<AutoCompaction>,
     /// False once the state reports that no work is left.
     active: bool,
     begun_ms: u64,
+    /// The rows that were written, and those that were removed, since the queue of compactions was last empty.
+    written_rows: u64,
+    removed_rows: u64,
     wake_ms: u64,
     /// If set, the next step waits until the number of committed batches reaches this value.
     needs_batch: Option<u64>,
@@ -49,6 +58,8 @@ impl Compaction {
             auto,
             active: true,
             begun_ms: 0,
+            written_rows: 0,
+            removed_rows: 0,
             wake_ms: 0,
             needs_batch: None,
             deleting: VecDeque::new(),
@@ -60,8 +71,18 @@ impl Compaction {
     pub fn begin(&mut self, now_ms: u64) {
         if !self.active {
             self.begun_ms = now_ms;
+            self.written_rows = 0;
+            self.removed_rows = 0;
         }
         (self.active, self.wake_ms) = (true, now_ms);
+    }
+
+    pub fn count_written(&mut self, rows: usize) {
+        self.written_rows += rows as u64;
+    }
+
+    fn is_behind(&self) -> bool {
+        self.removed_rows * 100 < self.written_rows * PACE_PERCENT
     }
 
     pub fn wait(&mut self, request_id: u64, result: Result<Reply, Reject>) {
@@ -95,6 +116,7 @@ impl Member {
     /// Handles the rows that a reader thread has scanned.
     pub(super) fn compaction_walked(&mut self, read: CompactionRead, out: &mut Outputs) {
         let reading = self.compaction.reading.take();
+        self.compaction.removed_rows += read.removed_rows() as u64;
         let step = self.state.compaction_walked(read);
         let has_deleted = self.state.buffer().urgency() == Urgency::Immediate;
         self.compaction.deleting.push_back(self.batches.sealed() + u64::from(has_deleted));
@@ -102,6 +124,14 @@ impl Member {
             self.compaction.needs_batch = self.compaction.deleting.pop_front();
         }
         self.compaction_stepped(&step, out);
+
+        if self.compaction.is_behind() {
+            if !self.settings.is_compaction_pause_given {
+                self.compaction.wake_ms = self.now_ms;
+            }
+            return;
+        }
+
         // A compaction for which a client or the next compaction waits does not rest. Rests thus add no more than one to the queue.
         let is_awaited = !self.compaction.waiters.is_empty() || self.state.mvcc().compactions_queued() > 1;
         if let Some((since_ms, _)) =

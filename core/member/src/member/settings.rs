@@ -35,6 +35,8 @@ pub struct Settings {
     /// An entry that visits this many keys is a long entry. See [`super::Member::take_long_entry`].
     pub entry_keys_max: usize,
     pub compaction_pause_ms: u64,
+    /// True if the operator has set the pauses. They then hold even for a compaction that falls behind the writes.
+    pub is_compaction_pause_given: bool,
     /// A backend batch is sealed after this long, or once it has `batch_changes_max` changes or `batch_bytes_max` bytes of entries.
     /// With `None`, the time follows the load.
     pub batch_interval_ms: Option<u64>,

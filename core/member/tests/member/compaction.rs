@@ -78,6 +78,18 @@ fn it_rests_while_clients_write_unless_it_is_awaited() -> Result<(), Fault> {
 }
 
 #[test]
+fn it_neither_rests_nor_pauses_while_the_writes_outrun_it() -> Result<(), Fault> {
+    let put = |n: usize| pb::PutRequest { key: n.to_string().into(), ..Default::default() };
+    let op = |n| pb::RequestOp { request: Some(pb::request_op::Request::RequestPut(put(n))) };
+    for (rows, pause_ms) in [(600, 60), (700, 0)] {
+        let txn =
+            pb::TxnRequest { success: (0..rows).map(op).collect(), ..Default::default() }.encode_to_vec();
+        assert_eq!(pause_after_read(false, Some(Payload::Txn(&txn)))?, pause_ms);
+    }
+    Ok(())
+}
+
+#[test]
 fn it_waits_for_a_slow_committer() -> Result<(), Fault> {
     let mut world = written();
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();

@@ -106,6 +106,7 @@ fn default_settings(member_id: u64, cluster_id: u64, name: &str) -> Settings {
         quota_bytes: None,
         request_bytes_max: 1 << 20,
         compaction_pause_ms: 10,
+        is_compaction_pause_given: false,
         batch_interval_ms: Some(100),
         batch_changes_max: backend::BATCH_CHANGES_MAX,
         downgrade_check_ms: Some(5000),

@@ -298,6 +298,11 @@ impl CompactionRead {
         Ok(self)
     }
 
+    /// The number of rows that [`CompactionRead::run`] has selected.
+    pub fn removed_rows(&self) -> usize {
+        self.removed.len()
+    }
+
     fn has_room(&self, bytes: usize) -> bool {
         bytes < WALK_BYTES_MAX && self.removed.len() < self.removed_max
     }
