@@ -1,6 +1,6 @@
 #!/bin/bash
 # Thousands of seeds of both simulations, on two threads: tests/sim/run.sh [FROM..TO [FROM..TO]]; the second range is
-# for lying disks, liveness and mistakes. Prints the number of each seed that fails and how to replay it, and ends with status 1 then.
+# for lying disks, liveness, mistakes and returns. Prints the number of each seed that fails and how to replay it, and ends with status 1 then.
 set -euo pipefail
 here=$(cd "$(dirname "$0")" && pwd)
 programs=$("$here/../programs.sh")
@@ -11,5 +11,6 @@ for voters in 3 5; do
 done
 "$programs/sim" --liveness --seeds "${2:-${1:-0..3000}}" --jobs 2 || status=1
 "$programs/sim" --mistakes --seeds "${2:-${1:-0..3000}}" --jobs 2 || status=1
+"$programs/sim" --returns --seeds "${2:-${1:-0..3000}}" --jobs 2 || status=1
 "$programs/sim" --auto --seeds "${1:-0..20000}" --jobs 2 || status=1
 exit "$status"

@@ -98,7 +98,7 @@ mod tests {
             ),
             (Mode::Periodic, "-1h", Err("--auto-compaction-retention must not be negative")),
         ] {
-            let compaction = Compaction::new(mode, text, 1, Duration::ZERO);
+            let compaction = Compaction::new(mode, text, 1, Duration::ZERO, false);
             assert_eq!(
                 compaction.auto().map_err(|error| error.to_string()),
                 expected.map_err(ToString::to_string),

@@ -18,6 +18,7 @@ mod client;
 mod evidence;
 mod exemption;
 mod form;
+mod hardship;
 mod keeper;
 pub mod lie;
 mod listed;
@@ -48,6 +49,7 @@ mod world;
 pub use self::{
     auto::Scenario,
     exemption::Exemption,
+    hardship::Hardship,
     mistake::Mistake,
     mode::Mode,
     plant::Bug,

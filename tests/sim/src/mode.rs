@@ -22,6 +22,8 @@ pub enum Mode {
     Mistakes,
     /// The members' volumes are restored from different moments.
     Moments,
+    /// Members return after absences of all lengths, while clients write.
+    Returns,
     /// The hosts found and repair their cluster themselves. A scenario replaces the random faults.
     Auto(Option<Scenario>),
 }
@@ -41,6 +43,7 @@ impl Mode {
             Mode::Liveness => crate::world::run(seed, |plan, draw| plan.add_liveness(draw), bug, trace),
             Mode::Mistakes => crate::world::run_forked(seed, true, bug, trace),
             Mode::Moments => crate::world::run_forked(seed, false, bug, trace),
+            Mode::Returns => crate::world::run_returns(seed, bug, trace),
             Mode::Auto(scenario) => crate::auto::run(seed, scenario, bug, trace),
         };
         let panicked = |_| Report { violation: Some("a panic, printed above".into()), ..Report::default() };
@@ -64,6 +67,7 @@ impl fmt::Display for Mode {
             Mode::Liveness => write!(f, " --liveness"),
             Mode::Mistakes => write!(f, " --mistakes"),
             Mode::Moments => write!(f, " --moments"),
+            Mode::Returns => write!(f, " --returns"),
             Mode::Auto(None) => write!(f, " --auto"),
             Mode::Auto(Some(scenario)) => write!(f, " --auto --scenario {scenario:?}"),
         }

@@ -1,6 +1,9 @@
 //! The result of a run, or the totals of many.
 
-use crate::{exemption::Exemption, lie::Lie, liveness::Ailment, mistake::Mistake, simulation::fault::Fault};
+use crate::{
+    exemption::Exemption, hardship::Hardship, lie::Lie, liveness::Ailment, mistake::Mistake,
+    simulation::fault::Fault,
+};
 use auto::StepKind;
 use std::collections::BTreeMap;
 
@@ -51,6 +54,8 @@ pub enum Count {
     /// The operator has restored all members from one.
     KeptMinority,
     Mistake(Mistake),
+    Hardship(Hardship),
+    ReturnWithoutSnapshot,
     AllDisksSlow,
     Login,
     /// The quota has refused the put of a probe.

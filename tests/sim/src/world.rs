@@ -12,6 +12,7 @@ mod lies;
 mod machines;
 mod mistakes;
 mod plan;
+mod returns;
 mod scenarios;
 mod wrong;
 
@@ -156,6 +157,17 @@ pub fn run_forked(seed: u64, is_random: bool, bug: Option<Bug>, trace: Trace) ->
     } else {
         world.run_different_moments()
     }
+    world.env.finish()
+}
+
+/// Runs one seed in which members go away and return.
+pub fn run_returns(seed: u64, bug: Option<Bug>, trace: Trace) -> Report {
+    let mut draw = Rng::new(seed);
+    let mut plan = Plan::draw(&mut draw.fork());
+    plan.add_returns(&mut draw);
+
+    let mut world = World::new(plan, bug, draw, trace);
+    world.run_returns();
     world.env.finish()
 }
 

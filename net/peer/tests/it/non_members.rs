@@ -147,8 +147,12 @@ fn invalid_databases_are_rejected() {
         let snapshot = Some(Snapshot { data: None, metadata: Some(metadata) }.into());
         let message = Message { snapshot, ..message(MessageType::MsgSnap, from, 1) }.encode_to_vec();
         let body = [&(message.len() as u64).to_be_bytes()[..], &message, INVALID_DATABASE].concat();
-        let (status, _, body) = exchange(&member, &post("/raft/snapshot", MEMBER_HEADERS, &body));
-        (status, String::from_utf8(body).unwrap())
+        let mut stream = connect(&member, &post("/raft/snapshot", MEMBER_HEADERS, &body));
+        if from == 2 {
+            crate::snapshots::admit(&member, 204);
+        }
+        let response = std::io::read_to_string(&mut stream).unwrap();
+        (response[9..12].parse::<u16>().unwrap(), response.split_once("\r\n\r\n").unwrap().1.to_owned())
     };
     assert_eq!(send(2), (500, "failed to save KV snapshot (no database)\n".into()));
     assert_eq!(send(3), (400, "snapshot of another member\n".into()));

@@ -25,7 +25,7 @@ pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
     let read_tx = opened.committer.defragment().map_err(Fault::from)?;
     let read_tx = read_tx.ok_or_else(|| Error::NoSpaceToDefragment(config.member.backend_path()))?;
     notices::defragment_finished(&read_tx, started.elapsed());
-    opened.state.defragmented(read_tx);
+    opened.state.reopened(read_tx);
     Ok(())
 }
 
@@ -54,7 +54,7 @@ mod tests {
             empty.delete(Bucket::Alarm, "k".into());
             for batch in [&full, &empty] {
                 let read_tx = opened.committer.commit(batch).expect("committed");
-                opened.state.defragmented(read_tx);
+                opened.state.reopened(read_tx);
             }
             let before = opened.state.read_tx().size();
             at_start(&config, &mut opened).expect("there is room");

@@ -19,7 +19,7 @@ use crate::{
     trace::brief,
     transfer::{self, Transfer},
 };
-use call::peer::{Request, RequestId};
+use call::peer::Request;
 use member::SnapshotJob;
 use proto::raftpb::{Message, MessageType};
 use server::PeerEvent;

@@ -120,7 +120,7 @@ impl World {
     }
 
     /// Checks that all members have the same keys, membership, leases, alarms and versions, and intact files.
-    fn compare_states(&mut self) {
+    pub(super) fn compare_states(&mut self) {
         if self.env.is_over() {
             return;
         }

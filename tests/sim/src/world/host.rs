@@ -44,6 +44,10 @@ pub struct Host {
     pub wrongness: super::wrong::Wrongness,
     /// True if the machine has a copy of another running machine's disk.
     pub is_clone: bool,
+    /// The snapshots that have arrived whole, whether or not the member has taken them.
+    pub snapshots: u64,
+    /// True if the responses to appends lose the fields that Go etcd does not set.
+    pub answers_like_go: bool,
 }
 
 impl Host {
@@ -66,6 +70,8 @@ impl Host {
             candidates: BTreeMap::new(),
             wrongness: Default::default(),
             is_clone: false,
+            snapshots: 0,
+            answers_like_go: false,
         }
     }
 

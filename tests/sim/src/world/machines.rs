@@ -192,7 +192,10 @@ impl World {
         self.hosts.iter().position(|host| host.member_id == member_id)
     }
 
-    pub(super) fn send(&mut self, from: usize, message: raftpb::Message) {
+    pub(super) fn send(&mut self, from: usize, mut message: raftpb::Message) {
+        if self.hosts[from].answers_like_go && message.r#type() == MessageType::MsgAppResp {
+            (message.commit, message.context) = (None, None);
+        }
         let Some(to) = self.slot_of(message.to()) else { return };
         if self.hosts[from].is_clone {
             return self.env.fail(format!("the clone m{from} takes part in raft: {}", brief(&message)));
@@ -270,6 +273,7 @@ impl World {
         }
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         self.snapshot_arrived(to, metadata.map_or(0, |metadata| metadata.index()), is_wrong);
+        self.hosts[to].snapshots += 1;
         let disk = self.env.machines[to].disk.clone();
         match transfer::save(&disk, &boot::layout(), &message, &image) {
             Ok(()) => self.message(to, message),

@@ -44,12 +44,21 @@ impl World {
         self.decide();
     }
 
-    fn found_with_ledger(&mut self) {
+    pub(super) fn found_with_ledger(&mut self) {
         self.make_initial_members();
         self.ledger = Some(Ledger::new(self.hosts.len()));
         self.slots().for_each(|slot| self.start(slot));
         self.await_agreement(&Writes::new());
         self.write_for(SECOND);
+    }
+
+    /// Restores all members from one backup, as the manual says.
+    pub(super) fn restore_all(&mut self) {
+        let backup = self.back_up(0).expect("an intact database");
+        self.slots().for_each(|slot| self.restore(slot, &backup));
+        self.write_for(SECOND);
+        self.slots().for_each(|slot| self.release(slot));
+        self.await_agreement(&backup.writes);
     }
 
     fn slots(&self) -> std::ops::Range<usize> {

@@ -154,6 +154,19 @@ impl Plan {
         }
     }
 
+    /// Prepares a run whose only faults are those of `world::returns`, and those of its links.
+    pub fn add_returns(&mut self, draw: &mut Rng) {
+        self.initial_members = if draw.percent(35) { 5 } else { 3 };
+        self.corruption_checks = Intervals::default();
+        self.features.some_avoid_leading = false;
+        self.common.voters_die = false;
+
+        let limits = &mut self.common.limits;
+        limits.sends_from_wal = draw.percent(70);
+        limits.catchup_entries = draw.between(10, 60);
+        limits.log_bytes_max = draw.between(15_000, 40_000);
+    }
+
     /// The number of voters below which the operator removes none.
     pub fn voters_min(&self) -> usize {
         if self.lies.is_empty() { 2 } else { 4 }

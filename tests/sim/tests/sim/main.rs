@@ -8,6 +8,7 @@ mod lies;
 mod liveness;
 mod mistakes;
 mod planted;
+mod returns;
 
 use sim::{Count, Fault, Mode, Print, Report, WorldScenario};
 use std::thread;

@@ -25,8 +25,8 @@ impl Cluster {
     }
 
     fn add_role(&mut self, place: usize) {
-        let auth_role_add = Some(pb::AuthRoleAddRequest { name: "role".into() });
-        self.propose(place, Payload::Other(&pb::InternalRaftRequest { auth_role_add, ..Default::default() }));
+        let request = state::auth::Request::RoleAdd(pb::AuthRoleAddRequest { name: "role".into() });
+        self.propose(place, Payload::Auth(&request));
     }
 
     /// Lets the follower miss `meanwhile` and some puts. Returns the number of snapshots that its return takes.

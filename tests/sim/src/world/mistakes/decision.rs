@@ -46,7 +46,7 @@ impl World {
         }
     }
 
-    pub(super) fn await_agreement(&mut self, kept: &Writes) {
+    pub(in crate::world) fn await_agreement(&mut self, kept: &Writes) {
         if let Err(missing) = self.until(AGREED_WITHIN, |world| world.agreement(kept)) {
             self.env.fail(format!("no agreement {missing}"));
         }

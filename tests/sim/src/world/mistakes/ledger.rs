@@ -55,6 +55,10 @@ impl Ledger {
         }
     }
 
+    pub fn add_member(&mut self) {
+        self.copies.push(Copy::default());
+    }
+
     pub fn on_frame(&mut self, call: CallId, frame: &Frame) {
         self.acknowledged.extend(matches!(frame, Frame::Reply(_)).then_some(call.connection));
     }
@@ -106,11 +110,21 @@ impl World {
     }
 
     fn write(&mut self, slot: usize) {
-        self.calls_made += 1;
         let tricky = if self.ledger().copies[slot].has_bug { WRONG } else { TRICKY };
         let value = if self.env.draw.percent(20) { tricky } else { b"plain" };
-        let key = self.calls_made.to_string().into();
-        let request = Request::Put(pb::PutRequest { key, value: value.into(), ..Default::default() });
+        self.write_numbered(slot, |key| {
+            Request::Put(pb::PutRequest { key, value: value.into(), ..Default::default() })
+        });
+    }
+
+    /// Sends the request that `build` makes of the next write's key.
+    pub(in crate::world) fn write_numbered(
+        &mut self,
+        slot: usize,
+        build: impl FnOnce(bytes::Bytes) -> Request,
+    ) {
+        self.calls_made += 1;
+        let request = build(self.calls_made.to_string().into());
         let method = self.methods.iter().position(|method| method.path == request.path()).expect("a method");
         let id = call_id(self.calls_made);
         let event = call::Event::Call { id, method, metadata: Default::default(), body: request.body() };

@@ -243,7 +243,7 @@ impl World {
         result.flatten().ok_or(format!("m{slot} takes no proposal"))
     }
 
-    fn propose_change(
+    pub(in crate::world) fn propose_change(
         &mut self,
         slot: usize,
         kind: ConfChangeType,

@@ -1,0 +1,13 @@
+//! Runs seeds in which members go away and return.
+
+use super::{LONG_SEEDS, assert_all_counted, sound_totals};
+use sim::{Count, Hardship, Mode};
+
+#[test]
+fn a_returning_member_catches_up_with_one_snapshot_at_most() {
+    let Some(totals) = sound_totals(Mode::Returns, LONG_SEEDS) else { return };
+    assert_all_counted(&totals, Hardship::ALL.map(Count::Hardship));
+    for count in [Count::Snapshot, Count::ReturnWithoutSnapshot] {
+        assert!(totals.counted(count) > LONG_SEEDS / 3, "{count:?} came {} times", totals.counted(count));
+    }
+}
