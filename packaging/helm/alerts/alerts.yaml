@@ -91,6 +91,11 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Member {{ $labels.member_id }} is damaged, and its repair does not finish. Its log says why.
+      - alert: EtcdSnapshotsRepeat
+        expr: max by (job, member_id) (quorate_member_snapshots_in_a_row{job="etcd"}) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: Member {{ $labels.member_id }} needs one snapshot after another. The leader's log says why.
       - alert: EtcdMemberRepaired
         expr: (quorate_last_repair_timestamp_seconds{job="etcd"} > 0) > time() - 3600
         labels: {severity: warning}

@@ -182,6 +182,8 @@ families! {
     unfit_to_lead: Labelled<Gauge, 1> = labelled("quorate_unfit_to_lead", "1 while this member's disk or differing data makes it leave the leadership to others.", ["reason"]),
     handovers: Labelled<Counter, 0> = labelled("quorate_leader_handovers_total", "Transfers of the leadership that this member has begun because of its disk or its network.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),
+    returning: Labelled<Gauge, 2> = labelled("quorate_member_returning_entries", "On the leader: the entries that a member lacks while it catches up from the WAL or by a snapshot.", ["member_id", "step"]),
+    snapshots_in_a_row: Labelled<Gauge, 1> = labelled("quorate_member_snapshots_in_a_row", "Snapshots that this member has begun to send to another, since that one was last up to date.", ["member_id"]),
     repairing: Labelled<Gauge, 2> = labelled("quorate_member_repairing", "1 for each member, this one or another, that is repairing damaged data.", ["member_id", "step"]),
     peer_dial_fault: Labelled<Gauge, 4> = labelled("quorate_peer_dial_fault", "1 for each member to which this one cannot open a stream.", ["cause", "claimed_urls", "detail", "member_id"]),
     foreign_calls: Labelled<Counter, 0> = labelled("quorate_foreign_cluster_calls_total", "Requests from members of another cluster, while this member had no peers.", []),

@@ -330,6 +330,19 @@ tests:
             exp_annotations: {summary: "Another cluster continues the same data as a. Choose one with quorate cluster keep."}
       - {eval_time: 2m, alertname: EtcdRivalCluster, exp_alerts: []}
 
+  - name: a member needs a third snapshot, and then catches up
+    interval: 1m
+    input_series:
+      - {series: 'quorate_member_snapshots_in_a_row{job="etcd", instance="a", member_id="b1"}', values: 0 1 2 3 0}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: EtcdSnapshotsRepeat, exp_alerts: []}
+      - eval_time: 3m
+        alertname: EtcdSnapshotsRepeat
+        exp_alerts:
+          - exp_labels: {severity: warning, job: etcd, member_id: b1}
+            exp_annotations: {summary: "Member b1 needs one snapshot after another. The leader's log says why."}
+      - {eval_time: 4m, alertname: EtcdSnapshotsRepeat, exp_alerts: []}
+
   - name: a repair takes long, as a peer sees it, and then ends
     interval: 1m
     input_series:

@@ -10,6 +10,7 @@ mod log;
 mod memory;
 mod order;
 mod quorum;
+mod returns;
 mod secret;
 pub mod security;
 mod space;
@@ -35,6 +36,8 @@ const CHECKS: &[Check] = &[
     log::hung_disks,
     host::descriptors,
     space::disks,
+    returns::repeated_snapshots,
+    returns::returning,
     quorum::margin,
     quorum::participation,
     log::passages,

@@ -16,7 +16,7 @@ use crate::{
 /// The releases of Go etcd whose data Quorate takes over. Quorate itself reports the last.
 const RELEASES: [Release; 2] = [Release(3, 4), Release(3, 7)];
 /// These warnings mean that the cluster cannot spare a member now.
-const BLOCKERS: [&str; 8] = [
+const BLOCKERS: [&str; 9] = [
     "writes-unknown",
     "member-unknown",
     "link-down",
@@ -24,6 +24,7 @@ const BLOCKERS: [&str; 8] = [
     "member-hangs",
     "member-cut-off",
     "member-repairing",
+    "member-returning",
     "lag",
 ];
 

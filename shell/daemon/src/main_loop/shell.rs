@@ -249,6 +249,7 @@ impl Driver for Shell {
         observe::space(metrics, server.upkeep().space(), server.member(), self.clock.now_ms());
         auto::observe(server.caretaker(), metrics);
         damage::observe(server, metrics);
+        observe::returns(metrics, server.member());
         observe::memory(metrics, server.api(), &clients.rpc, config);
         observe::handovers(metrics, server.upkeep());
         observe::calls(metrics, server.api(), self.timer.slow_applies);

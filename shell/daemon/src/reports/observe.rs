@@ -318,3 +318,16 @@ fn rpcs(metrics: &Metrics, server: &Server) {
     raise(&metrics.client_sent_bytes, sent);
     raise(&metrics.client_received_bytes, received);
 }
+
+/// Updates the gauges of returning members before a scrape.
+pub fn returns(metrics: &Metrics, member: &Member) {
+    metrics.returning.clear();
+    for found in member.consensus().node().returns() {
+        metrics.returning.with([&hex(found.peer), found.stage.label()]).set(found.missing_entries as i64);
+    }
+
+    metrics.snapshots_in_a_row.clear();
+    for listed in member.state().members().iter() {
+        metrics.snapshots_in_a_row.with([&hex(listed.id)]).set(member.snapshots_in_a_row(listed.id).into());
+    }
+}

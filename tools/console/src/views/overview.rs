@@ -90,8 +90,12 @@ fn summary(console: &Console, health: &Health) -> String {
         return format!("The console keeps asking {}.", endpoints());
     }
     let voters = survey.members.iter().filter(|member| !member.is_learner);
-    let is_failing =
-        |it| report.names(&["member-hangs", "member-stalled", "member-repairing", "disk-hung"], it);
+    let is_failing = |it| {
+        report.names(
+            &["member-hangs", "member-stalled", "member-repairing", "member-returning", "disk-hung"],
+            it,
+        )
+    };
     let serving = voters.clone().filter(|it| {
         it.reading().map_or(survey.is_running(it) == Some(true), Reading::has_leader) && !is_failing(*it)
     });

@@ -26,7 +26,7 @@ pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
     report.pass("log", format!("a request went through the log on {}", names(passed)));
     refusals(survey, report);
     for (member, error) in failed {
-        if !report.names(&["member-cut-off", "member-repairing"], member) {
+        if !report.names(&["member-cut-off", "member-repairing", "member-returning"], member) {
             let message = format!(
                 "{} answers, but gets no request through the log, unlike the others ({error})",
                 member.label()
@@ -46,7 +46,9 @@ pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
 fn refusals(survey: &Survey, report: &mut Report) {
     for (member, answer) in survey.answering() {
         let Some(Err(error)) = &answer.passage else { continue };
-        if !error.is_about_login() || report.names(&["member-cut-off", "member-repairing"], member) {
+        if !error.is_about_login()
+            || report.names(&["member-cut-off", "member-repairing", "member-returning"], member)
+        {
             continue;
         }
         let name = member.label();

@@ -38,7 +38,8 @@ fn refer_to_causes(report: &mut Report) {
     let causes: Vec<Finding> = report.findings.iter().filter(is_cause).cloned().collect();
     let is_symptom = |id: &str| {
         WEAK_QUORUM.contains(&id)
-            || ["no-answer", "member-hangs", "learner-down", "lag", "slow-sync"].contains(&id)
+            || ["no-answer", "member-hangs", "member-returning", "learner-down", "lag", "slow-sync"]
+                .contains(&id)
     };
     for symptom in report.findings.iter_mut().filter(|finding| is_symptom(finding.id)) {
         let is_general = ["no-leader", "writes-fail"].contains(&symptom.id);
@@ -58,7 +59,7 @@ fn refer_to_causes(report: &mut Report) {
 
 pub fn hold_back(report: &mut Report) {
     refer_to_causes(report);
-    hold(report, &["disk-hung", "member-repairing"], needs_margin);
+    hold(report, &["disk-hung", "member-repairing", "member-returning"], needs_margin);
     hold(report, &WEAK_QUORUM, needs_margin);
     hold(report, &BAD_DATA, needs_sound_data);
 }

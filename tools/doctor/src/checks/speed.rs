@@ -148,7 +148,9 @@ pub fn lag(survey: &Survey, _: &Shell, report: &mut Report) {
             }
             _ => (backlog(survey, member).filter(|entries| *entries >= BACKLOG_ENTRIES), false),
         };
-        let Some(entries) = entries else { continue };
+        let Some(entries) = entries.filter(|_| !report.names(&["member-returning"], member)) else {
+            continue;
+        };
         let outlook = if is_stuck { ", and applies none" } else { "" };
         let message = format!("{} is {} entries behind{outlook}", member.label(), grouped(entries));
         let advice = Step::note(

@@ -49,6 +49,26 @@ fn only_an_even_size_is_a_finding() {
 }
 
 #[test]
+fn a_returning_member_is_not_taken_for_a_hanging_one() {
+    let mut survey = cluster(3);
+    silence(&mut survey, 3);
+    survey.members[2].silence.as_mut().unwrap().is_hanging = true;
+    let metrics = |count| {
+        format!(
+            "quorate_member_returning_entries{{member_id=\"3\",step=\"receives_snapshot\"}} 7000\n\
+         quorate_member_snapshots_in_a_row{{member_id=\"3\"}} {count}"
+        )
+    };
+
+    set_metrics(&mut survey, &[1], &metrics(2));
+    has(&expect(&survey, &[("member-returning", Warning)]), "m3 receives a snapshot; it lacks 7,000 entries");
+
+    set_metrics(&mut survey, &[1], &metrics(3));
+    let text = expect(&survey, &[("snapshots-repeat", Warning), ("member-returning", Warning)]);
+    has(&text, "m1 has begun 3 snapshots for m3");
+}
+
+#[test]
 fn a_silent_member_is_down_only_if_its_peers_agree() {
     let mut survey = cluster(3);
     silence(&mut survey, 3);

@@ -46,6 +46,18 @@ pub enum ReturnStage {
     AfterSnapshot,
 }
 
+impl ReturnStage {
+    /// The value of a metric's label.
+    pub fn label(self) -> &'static str {
+        match self {
+            ReturnStage::FromLog => "from_wal",
+            ReturnStage::AwaitsSnapshot => "awaits_snapshot",
+            ReturnStage::ReceivesSnapshot => "receives_snapshot",
+            ReturnStage::AfterSnapshot => "after_snapshot",
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct Returns {
     files: Option<LogFiles>,

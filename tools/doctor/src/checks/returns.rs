@@ -1,0 +1,68 @@
+//! Checks the members that the leader brings up to date from its WAL or by snapshots.
+//!
+//! Such a member may not answer clients yet, so the facts come from its peers' metrics.
+
+use terminal::grouped;
+
+use crate::{
+    report::{Finding, Report, Severity, Step},
+    shell::Shell,
+    survey::{Member, Reading, Survey},
+};
+
+/// One transfer may break by chance, and the second is its repetition.
+const SNAPSHOTS_MAX: f64 = 2.0;
+
+/// The entries that `member` lacks, and its step, as the leader's reading shows them.
+fn progress<'a>(reading: &'a Reading, member: &Member) -> Option<(u64, &'a str)> {
+    let mut samples = reading.metrics.as_ref().ok()?.raised("quorate_member_returning_entries");
+    let sample = samples.find(|sample| sample.id("member_id") == Some(member.id))?;
+    Some((sample.value as u64, sample.label("step")))
+}
+
+pub fn returning(survey: &Survey, _: &Shell, report: &mut Report) {
+    let Some(leader) = survey.leader().and_then(|leader| leader.answer.as_ref()) else { return };
+    for member in survey.members.iter().filter(|member| survey.is_running(member) != Some(false)) {
+        let Some((entries, step)) = progress(&leader.last, member) else { continue };
+        let activity = match step {
+            "awaits_snapshot" => "waits for a snapshot",
+            "receives_snapshot" => "receives a snapshot",
+            "after_snapshot" => "installs a snapshot, or catches up after it",
+            _ => "catches up from the leader's WAL",
+        };
+        let trend = match progress(&leader.first, member) {
+            Some((earlier, _)) if earlier != entries => {
+                format!(", after {} at the first reading", grouped(earlier))
+            }
+            _ => String::new(),
+        };
+
+        let message = format!("{} {activity}; it lacks {} entries{trend}", member.label(), grouped(entries));
+        let advice = "Leave it running, and keep the others up. If the number does not fall once any snapshot is installed, check its disk and network (docs/members.md, \"A member returns\").";
+        let finding = Finding::new("member-returning", Severity::Warning, message).about([member]);
+        report.add(finding.figure(entries as f64, "entries").fix([Step::note(advice)]));
+    }
+}
+
+pub fn repeated_snapshots(survey: &Survey, _: &Shell, report: &mut Report) {
+    for sender in &survey.members {
+        let counts =
+            sender.metrics().into_iter().flat_map(|it| it.raised("quorate_member_snapshots_in_a_row"));
+        for count in counts.filter(|count| count.value > SNAPSHOTS_MAX) {
+            let Some(member) = survey.members.iter().find(|it| Some(it.id) == count.id("member_id")) else {
+                continue;
+            };
+
+            let (name, sender) = (member.label(), sender.label());
+            let message = format!(
+                "{sender} has begun {} snapshots for {name}, which is still not up to date",
+                count.value
+            );
+            let advice = format!(
+                "The log of {sender} gives the reason for each. Check that {name} has room and memory for a second database, and that {sender} has room for its WAL (docs/members.md, \"A member returns\")."
+            );
+            let finding = Finding::new("snapshots-repeat", Severity::Warning, message).about([member]);
+            report.add(finding.figure(count.value, "snapshots").fix([Step::note(advice)]));
+        }
+    }
+}
