@@ -13,7 +13,7 @@ use crate::{
     simulation::Simulation,
     stages::{DiskPace, Pace},
 };
-use disk::{Disk, sim::Crash};
+use disk::{Disk, OpenMode, sim::Crash};
 use member::Member;
 use proto::{etcdserverpb as pb, raftpb::ConfChangeType};
 
@@ -39,7 +39,8 @@ impl World {
     pub(super) fn run_returns(&mut self) {
         self.found_with_ledger();
         self.load_for(2 * SECOND, false);
-        if self.env.draw.percent(30) {
+        // Restored members compare their hashes by requests, which the worst links would delay for minutes.
+        if self.env.draw.percent(30) && self.plan.common.link_quality.lost_permille <= 100 {
             self.restore_all();
             self.env.count(Count::Recovery);
         }
@@ -223,9 +224,13 @@ impl World {
         Ok(())
     }
 
-    /// Leaves an eighth of the disk free.
+    /// Leaves an eighth of the disk free. A neighbour's file makes that enough for the database's growth.
     fn shorten_disk(&mut self, slot: usize) {
         let disk = &self.env.machines[slot].disk;
+        disk.open("neighbour".as_ref(), OpenMode::Create)
+            .and_then(|file| file.allocate(64 << 20))
+            .expect("room");
+
         disk.set_capacity(Some(u64::MAX));
         let used =
             disk.space(&boot::layout().wal_dir).map_or(0, |space| space.total_bytes - space.free_bytes);

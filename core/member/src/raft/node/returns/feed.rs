@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 
 /// At most about this many chunks are in memory for one follower.
 const CHUNKS_AHEAD: usize = 8;
-/// The first message has about this fraction of a chunk.
-const FIRST_FRACTION: usize = 32;
+/// The bytes in flight at first, and after a rejection.
+const FIRST_BYTES: usize = 32 << 10;
 
 /// The contents of an append message.
 pub struct Append {
@@ -56,7 +56,7 @@ impl Feed {
             acknowledged: None,
             sent: 0,
             sent_bytes: 0,
-            sent_bytes_max: chunk_bytes / FIRST_FRACTION,
+            sent_bytes_max: FIRST_BYTES,
             waited_ticks: 0,
         }
     }
@@ -138,7 +138,7 @@ impl Feed {
         if !self.has_matched() && self.waited_ticks >= election_ticks {
             self.start_over();
         }
-        self.sent_bytes_max = self.sent_bytes_max.max(self.chunk_bytes / FIRST_FRACTION);
+        self.sent_bytes_max = self.sent_bytes_max.max(FIRST_BYTES);
 
         (self.has_matched() && self.waited_ticks > 1)
             .then(|| Append { after: self.last_sent(), entries: Vec::new() })
