@@ -44,7 +44,7 @@ pub struct Host {
     pub wrongness: super::wrong::Wrongness,
     /// True if the machine has a copy of another running machine's disk.
     pub is_clone: bool,
-    /// The snapshots that have arrived whole, whether or not the member has taken them.
+    /// The snapshots that have arrived whole, except during an installation. The real transport would not read those.
     pub snapshots: u64,
     /// True if the responses to appends lose the fields that Go etcd does not set.
     pub answers_like_go: bool,

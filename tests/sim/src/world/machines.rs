@@ -273,7 +273,8 @@ impl World {
         }
         let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
         self.snapshot_arrived(to, metadata.map_or(0, |metadata| metadata.index()), is_wrong);
-        self.hosts[to].snapshots += 1;
+        let is_installing = self.env.member(to).is_some_and(|member| member.installing_index().is_some());
+        self.hosts[to].snapshots += u64::from(!is_installing);
         let disk = self.env.machines[to].disk.clone();
         match transfer::save(&disk, &boot::layout(), &message, &image) {
             Ok(()) => self.message(to, message),

@@ -165,6 +165,11 @@ impl Plan {
         limits.sends_from_wal = draw.percent(70);
         limits.catchup_entries = draw.between(10, 60);
         limits.log_bytes_max = draw.between(15_000, 40_000);
+
+        // With so low a limit on catching up, a few lost messages would be a new reason for a snapshot.
+        if !limits.sends_from_wal {
+            self.common.link_quality = LinkQuality::RELIABLE;
+        }
     }
 
     /// The number of voters below which the operator removes none.

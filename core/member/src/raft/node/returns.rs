@@ -221,8 +221,8 @@ impl Node {
             self.send_append(id, append);
         }
 
-        let sent = sending.feed.last_sent().index.max(matched);
-        if sending.feed.has_matched() && sent >= compacted {
+        if sending.is_complete(matched, compacted) {
+            let sent = sending.feed.last_sent().index.max(matched);
             log::info!("remote-peer-id":% = hex(id), "last-index" = sent; "sent a member its missed entries from the WAL");
             self.resume_replicating(id, peer, sent);
             return None;

@@ -95,10 +95,17 @@ impl Feed {
 
     pub fn on_acknowledged(&mut self, index: u64) {
         // Before the first message, an acknowledgement can only be a late one.
-        if index >= self.before.index && (self.has_matched() || self.sent > 0) {
-            self.acknowledged = self.acknowledged.max(Some(index));
-            self.drop_acknowledged();
+        if index < self.before.index || !self.has_matched() && self.sent == 0 {
+            return;
         }
+
+        // Raft takes nothing from an append that begins before its commit index, as the first one may.
+        if !self.has_matched() {
+            self.sent = 0;
+            self.sent_bytes = 0;
+        }
+        self.acknowledged = self.acknowledged.max(Some(index));
+        self.drop_acknowledged();
     }
 
     fn drop_acknowledged(&mut self) {

@@ -44,6 +44,15 @@ pub(super) struct Sending {
     pub reading: Reading,
 }
 
+impl Sending {
+    /// True if raft can take over. A follower that takes no new entries would reject those in flight, and return at once.
+    pub fn is_complete(&self, matched: u64, compacted: u64) -> bool {
+        let is_taking = matched > self.answer.last;
+        self.feed.has_matched()
+            && (matched >= compacted || is_taking && self.feed.last_sent().index >= compacted)
+    }
+}
+
 #[derive(Default)]
 pub(super) enum Step {
     /// Raft serves the follower. In all other steps, it sends only heartbeats.
