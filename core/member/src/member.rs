@@ -6,6 +6,7 @@
 
 mod apply_queue;
 mod apply_rule;
+mod backlog;
 mod batches;
 mod compaction;
 mod confirmation;
@@ -54,14 +55,6 @@ use proto::raftpb;
 use state::{
     Applied, Context, Deadlines, Effect, Op, Reject, State, Stop, Version, auth::Caller, space::Space,
 };
-
-/// New proposals are refused when the apply backlog exceeds this many entries. The backlog consists of committed but
-/// unapplied entries, and of proposals that wait for the backend to catch up.
-const APPLY_GAP_MAX: u64 = 5000;
-
-/// Replaces [`APPLY_GAP_MAX`] for lease revocations if `revokes_go_first` is set. It is higher because revocations free
-/// resources.
-const REVOKE_APPLY_GAP_MAX: u64 = 10_000;
 
 /// A turn stops applying after this many key changes, about half a millisecond of work. An entry without changes counts
 /// as one.
@@ -166,6 +159,7 @@ impl Member {
         self.consensus.tick();
         self.batches.tick();
         self.queue.tick();
+        self.tick_backlog();
         self.forget_transfers();
         self.consensus.expire(self.settings.request_timeout_ms);
     }
@@ -213,10 +207,7 @@ impl Member {
         caller: &Caller,
         payload: Payload<'_>,
     ) -> Result<u64, Refused> {
-        let gap = self.consensus.status().commit.saturating_sub(self.queue.applied_index)
-            + self.consensus.held_back() as u64;
-        let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
-        if gap > if goes_first { REVOKE_APPLY_GAP_MAX } else { APPLY_GAP_MAX } {
+        if self.is_overloaded(&payload) {
             return Err(Refused::TooManyRequests);
         }
         let (id, data) = self.proposer.encode(caller, payload);

@@ -62,6 +62,26 @@ fn by_default_only_a_light_batch_waits_for_a_second() {
     }
 }
 
+#[test]
+fn a_burst_of_commits_refuses_no_write_unless_it_lasts() {
+    let mut world = started(|_| {});
+    let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
+    (0..7000).for_each(|_| _ = world.member.propose(Payload::Put(&put)).unwrap());
+
+    let mut out = Outputs::default();
+    for _ in 0..10 {
+        world.member.turn(world.now_ms, &mut out).unwrap();
+    }
+    for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
+        world.member.log_done(done, &mut out);
+    }
+    assert!(world.member.consensus().status().commit > world.member.applied_index() + 5000);
+    assert!(world.member.propose(Payload::Put(&put)).is_ok());
+
+    (0..10).for_each(|_| world.member.tick());
+    assert!(world.member.propose(Payload::Put(&put)).is_err());
+}
+
 /// Without backend commits, applying pauses and the backlog grows.
 #[test]
 fn revokes_are_taken_longer_than_other_requests_if_they_go_first() {
