@@ -32,8 +32,7 @@ impl View {
     /// A cursor over the `key` bucket from revision (`main`, `sub`) upwards: committed rows, then uncommitted ones.
     pub fn rows(&self, main: i64, sub: i64) -> Result<RowCursor> {
         let from = RowKey { main, sub, tombstone: false };
-        let mut committed = self.read_tx.cursor(Bucket::Key.name())?;
-        committed.seek(from.encode(&mut [0; TOMBSTONE_BYTES]))?;
+        let committed = self.read_tx.cursor_at(Bucket::Key.name(), from.encode(&mut [0; TOMBSTONE_BYTES]))?;
         let (segment, index) = rows::lower_bound(&self.segments, from);
         Ok(RowCursor { committed: Some(committed), segments: self.segments.clone(), segment, index })
     }

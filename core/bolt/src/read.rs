@@ -79,10 +79,19 @@ impl ReadTx {
 
     /// A cursor before the first key of a bucket. If the bucket does not exist, the cursor yields no rows.
     pub fn cursor(&self, bucket: &[u8]) -> Result<Cursor> {
+        self.cursor_to(bucket, Seek::First)
+    }
+
+    /// A cursor before the first key `>= key`. It does not read the bucket's first leaf, which may be large.
+    pub fn cursor_at(&self, bucket: &[u8], key: &[u8]) -> Result<Cursor> {
+        self.cursor_to(bucket, Seek::Key(key))
+    }
+
+    fn cursor_to(&self, bucket: &[u8], target: Seek<'_>) -> Result<Cursor> {
         let walk = match self.commit.bucket(bucket)? {
             Some(Bucket { page, .. }) => {
                 let mut walk = Walk::new(page);
-                walk.descend(&self.commit, Seek::First)?;
+                walk.descend(&self.commit, target)?;
                 Some(walk)
             }
             None => None,
