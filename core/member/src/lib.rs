@@ -30,4 +30,5 @@ pub mod times;
 pub use backend::Abandoned;
 pub use fault::{Cause, Fault, Part};
 pub use member::{ApplyRule, Confirmation, LongEntry, LongEntryApplied, Member, RaftHalf, Settings};
-pub use outputs::{InstallJob, Notice, Outputs, SnapshotJob, Totals};
+pub use outputs::{Notice, Outputs, SnapshotJob, Totals};
+pub use restart::InstallJob;

@@ -1,6 +1,6 @@
 //! The outputs of a member's turn.
 
-use crate::{log_writer::LogJob, raft::RaftStatus, reader::ReadJob, restart::Checked};
+use crate::{log_writer::LogJob, raft::RaftStatus, reader::ReadJob, restart::InstallJob};
 use backend::{Batch, ReadTx};
 use proto::raftpb;
 use state::{Reject, Reply};
@@ -44,17 +44,6 @@ pub struct SnapshotJob {
     pub message: raftpb::Message,
     /// A read transaction on the database to send.
     pub read_tx: ReadTx,
-}
-
-/// A received snapshot whose marker is durable. [`crate::restart::install`] replaces the backend with its database.
-#[derive(Debug)]
-pub struct InstallJob {
-    pub index: u64,
-    pub options: state::Options,
-    /// True if the old database is damaged, and is moved aside for inspection.
-    pub keeps_old: bool,
-    /// Without this, the file is scanned again.
-    pub checked: Option<Box<Checked>>,
 }
 
 /// An event that the driver logs or counts.

@@ -23,7 +23,7 @@ mod strays;
 pub use force_new_cluster::Forced;
 pub use newer::check_release;
 pub(crate) use received::of_snapshot;
-pub use received::{Checked, check_received, install, lacks_newest_write};
+pub use received::{Checked, InstallJob, check_received, install, lacks_newest_write};
 
 use crate::{log_reader::LogFiles, raft::NodeLog};
 use backend::{Committer, ReadTx, meta};

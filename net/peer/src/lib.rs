@@ -111,7 +111,7 @@ pub type DirectorySync = fn(&Path) -> std::io::Result<()>;
 /// before the file gets its final name and the main loop is notified.
 pub type DatabaseCheck = Arc<dyn Fn(&Path, &Message) -> Result<CheckResult, String> + Send + Sync>;
 
-/// Whatever a [`DatabaseCheck`] has learned about a file. The transport only carries it to the main loop.
+/// The result of a passed [`DatabaseCheck`]. The transport only carries it to the main loop.
 pub type CheckResult = Box<dyn Any + Send>;
 
 /// Input from other members, or the result of sending to them.

@@ -105,7 +105,7 @@ impl Member {
         if !self.state.auth().was_changed() {
             return 0;
         }
-        // Of the two, only the choice outlasts a restart.
+        // A restart forgets `unsettled_at`, but not the choice.
         self.markers.unsettled_at.max(self.queue.apply_rule.choice.seen_at)
     }
 

@@ -16,9 +16,9 @@ use super::{
     without_database::{Lack, is_offer},
 };
 use crate::{
-    outputs::{InstallJob, Notice, Outputs, SnapshotJob},
+    outputs::{Notice, Outputs, SnapshotJob},
     raft::ReturnStage,
-    restart::{self, Checked},
+    restart::{self, Checked, InstallJob},
 };
 use proto::raftpb;
 use state::State;

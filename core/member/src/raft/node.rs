@@ -139,6 +139,12 @@ struct Doubts {
     conflict: Option<Conflict>,
 }
 
+/// The latest term that was handed to the log writer, and the number of the job that records it.
+struct LoggedTerm {
+    term: u64,
+    job: u64,
+}
+
 pub struct Node {
     raw: RawNode<LogWindow>,
     election: Election,
@@ -151,10 +157,7 @@ pub struct Node {
     handed: u64,
     applied: u64,
     applies_early: bool,
-    /// The latest term that was handed to the log writer.
-    logged_term: u64,
-    /// The number of the job that records `logged_term`.
-    term_job: u64,
+    logged: LoggedTerm,
     /// A hard state in which only the commit index changed. It is written with the next job.
     lazy_state: Option<raftpb::HardState>,
     /// Messages for the next poll: those from `held` whose job is now durable, and those of `reads.rs`.
@@ -198,8 +201,7 @@ impl Node {
             handed: log.index,
             applied: log.index,
             applies_early: true,
-            logged_term: log.hard_state.term(),
-            term_job: 0,
+            logged: LoggedTerm { term: log.hard_state.term(), job: 0 },
             lazy_state: None,
             released: Vec::new(),
             reads: Reads::default(),
@@ -401,10 +403,10 @@ impl Node {
     /// Returns whether the current term is on disk. If the term has changed, also remembers that the log job with the
     /// number `job` will write the new term.
     fn is_term_durable(&mut self, job: u64) -> bool {
-        if self.raw.raft.term != self.logged_term {
-            (self.logged_term, self.term_job) = (self.raw.raft.term, job);
+        if self.raw.raft.term != self.logged.term {
+            self.logged = LoggedTerm { term: self.raw.raft.term, job };
         }
-        self.pace.oldest().unwrap_or(job) > self.term_job
+        self.pace.oldest().unwrap_or(job) > self.logged.job
     }
 
     fn take_ready(&mut self, output: &mut Output) {

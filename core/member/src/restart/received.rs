@@ -3,7 +3,7 @@
 //! The validation has to build the whole state. The installation takes that state, so the file is scanned once.
 
 use super::{Error, Layout, PEEK_CACHE_BYTES, ahead, consistent_index, damaged, open_backend};
-use crate::{outputs::InstallJob, raft};
+use crate::raft;
 use backend::{Bucket, Committer, ReadTx, meta, row_key::RowKey};
 use disk::Disk;
 use mvcc::Indexer;
@@ -18,6 +18,17 @@ pub struct Checked {
     pub(crate) index: u64,
     file: bolt::Verified,
     state: State,
+}
+
+/// A received snapshot whose marker is durable. [`install`] replaces the backend with its database.
+#[derive(Debug)]
+pub struct InstallJob {
+    pub index: u64,
+    pub options: state::Options,
+    /// True if the old database is damaged, and is moved aside for inspection.
+    pub keeps_old: bool,
+    /// Without this, the file is scanned again.
+    pub checked: Option<Box<Checked>>,
 }
 
 /// Checks that the database at `path` matches its snapshot message and can be opened. Call this before raft sees the

@@ -1,4 +1,4 @@
-//! What a follower tells its leader beyond raft, in the context of an append's response. Go etcd ignores that field.
+//! A follower's remarks to its leader. They travel in the context of an append's response. Go etcd ignores that field.
 
 use super::Node;
 use raft::eraftpb::Message;

@@ -55,7 +55,7 @@ impl Node {
     fn is_syncing_own_vote(&self, term: u64) -> bool {
         let raft = &self.raw.raft;
         let is_syncing =
-            self.logged_term != term || self.pace.oldest().is_some_and(|job| job <= self.term_job);
+            self.logged.term != term || self.pace.oldest().is_some_and(|job| job <= self.logged.job);
         raft.state == StateRole::Candidate && raft.term == term && is_syncing
     }
 
