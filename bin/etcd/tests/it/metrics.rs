@@ -183,7 +183,7 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
     };
     left.by(a, "peer_received_failures", || post("/raft", b"no message"));
     left.by(a, "snapshot_receive_failures", || post("/raft/snapshot", b"no message"));
-    // A heartbeat response makes the leader send a snapshot.
+    // A heartbeat response makes the leader ask where the member's log ends. An empty log then gets a snapshot.
     let kind = Some(raftpb::MessageType::MsgHeartbeatResp as i32);
     let alive = raftpb::Message {
         r#type: kind,
@@ -192,7 +192,19 @@ fn transport_failures(left: &mut Unmoved, a: &Node, added: &serde_json::Value) {
         term: Some(term),
         ..Default::default()
     };
-    left.by(a, "snapshot_send_failures send_inflights", || post("/raft", &alive.encode_to_vec()));
+    left.by(a, "snapshot_send_failures send_inflights", || {
+        eventually(|| {
+            let last =
+                a.metrics().matching("proposals_committed_total").map(|(_, index)| index as u64).next();
+            let kind = Some(raftpb::MessageType::MsgAppResp as i32);
+            let empty = raftpb::Message { r#type: kind, index: last, reject: Some(true), ..alive.clone() };
+            post("/raft", &alive.encode_to_vec());
+            post("/raft", &empty.encode_to_vec());
+
+            let has_failed = a.metrics().matching("snapshot_send_failures").any(|(_, count)| count > 0.0);
+            has_failed.then_some(()).ok_or("a snapshot fails".to_owned())
+        })
+    });
 }
 
 /// Pauses member `b`, so that `a` loses its quorum, and sends `a` a write and two reads. The first read is aborted; the

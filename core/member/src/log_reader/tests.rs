@@ -100,7 +100,8 @@ fn no_flipped_bit_yields_a_wrong_entry() {
         let names = wal::segment_names(&log.disk, "wal".as_ref()).unwrap();
         let path = PathBuf::from("wal").join(&names[draw.below(names.len() as u64 - 1) as usize]);
         let mut bytes = [0; 1024];
-        log.disk.open(&path, OpenMode::Read).unwrap().read_at(&mut bytes, 0).unwrap();
+        let file = log.disk.open(&path, OpenMode::ReadWrite).unwrap();
+        file.read_at(&mut bytes, 0).unwrap();
 
         // Every second seed hits a record's type, which no checksum covers.
         let types: Vec<_> =
@@ -110,7 +111,7 @@ fn no_flipped_bit_yields_a_wrong_entry() {
         } else {
             draw.below(1024) as usize
         };
-        log.disk.rot(&path, at as u64, &[bytes[at] ^ (1 << draw.below(3))]).unwrap();
+        file.write_at(&[bytes[at] ^ (1 << draw.below(3))], at as u64).unwrap();
 
         refusals += usize::from(!serves(&log, 1, u64::MAX) && log.received == 0);
     }

@@ -259,10 +259,11 @@ impl World {
         let Some(segment) = self.env.draw.try_pick(&segments) else { return Ok(()) };
 
         let (path, offset) = (dir.join(&segment.name), self.env.draw.below(segment.bytes / 512) * 512);
+        let file = disk.open(&path, OpenMode::ReadWrite)?;
         Ok(match self.env.draw.below(3) {
             0 => disk.make_unreadable(&path, offset),
-            1 => disk.rot(&path, offset, &[0; 512]),
-            _ => disk.rot(&path, offset + self.env.draw.below(512), &[3]),
+            1 => file.write_at(&[0; 512], offset),
+            _ => file.write_at(&[3], offset + self.env.draw.below(512)),
         }?)
     }
 

@@ -33,7 +33,7 @@ listed! {
         /// The leader's database is too slow for the writes, but no single commit is late enough to count as hung. The
         /// leader must hand over.
         SlowLeaderDatabase,
-        /// A member with a hung log is asked for a backup while it installs a snapshot. The backup must have all
+        /// A member with a hung database is asked for a backup while it installs a snapshot. The backup must have all
         /// revisions that the member has served.
         BackupDuringInstall,
         /// A member wins an election without a database, and still leads when it gets one. It must then expire leases.
@@ -139,9 +139,10 @@ impl World {
     }
 
     fn backup_during_install(&mut self, leader: usize, slot: usize) -> Result<(), String> {
-        // The member goes on applying entries, but their batches wait for the log.
-        self.set_pace(slot, DiskPace { log: Pace::Hung, database: Pace::Fast });
-        self.run_for(SECOND);
+        // The member goes on applying entries, but seals no batch while two are in flight. A hung log would not do: the leader
+        // sends a snapshot only after an answer that waits for the log.
+        self.set_pace(slot, DiskPace { log: Pace::Fast, database: Pace::Hung });
+        self.run_for(3 * SECOND);
         let revision = self.hosts[slot].noted;
         self.cue("a revision in an unsealed batch", |world| world.hosts[slot].noted > revision)?;
         self.env.cut_links(slot, true, true);
