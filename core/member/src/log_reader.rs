@@ -30,6 +30,8 @@ pub enum SnapshotCause {
     Empty,
     #[error("it cannot compare its last entries with this member's")]
     Incomparable,
+    #[error("it keeps rejecting an entry that it should have")]
+    Contradicted,
     #[error("the entries that it lacks may have met other permission checks")]
     OtherChecks,
     #[error("the entries that it lacks are larger than the database")]

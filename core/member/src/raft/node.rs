@@ -239,6 +239,7 @@ impl Node {
             return Ok(());
         }
         self.observe_lateness(&message);
+        self.observe_return(&message);
         let ignored = match message.msg_type {
             eraftpb::MessageType::MsgAppendResponse => {
                 self.leads_as_removed() || self.is_late_rejection(&message)
@@ -262,7 +263,6 @@ impl Node {
         if ignored || !self.passes_election(&message) {
             return Ok(());
         }
-        self.observe_return(&message);
         self.adopt_commit_of_candidate(&mut message);
         self.overlap_next_append(&mut message);
         self.number_read(&mut message);
@@ -413,7 +413,7 @@ impl Node {
         let mut ready = self.raw.ready();
         let number = ready.number();
         if !ready.snapshot().is_empty() {
-            self.returns.absorbs_until = Some(u64::MAX);
+            self.returns.on_restored();
         }
         output.committed = self.hand_out(ready.take_committed_entries());
         output.reads.extend(ready.take_read_states().into_iter().filter_map(|state| {

@@ -21,6 +21,8 @@ struct Cluster {
     snapshots_hang: bool,
     /// Members get no answer when they ask for each other's versions.
     versions_hang: bool,
+    /// True if responses to appends lose the fields that Go etcd does not set.
+    answers_like_go: bool,
 }
 
 impl Cluster {
@@ -37,7 +39,13 @@ impl Cluster {
             World::open_among(&NAMES, place, disk, 0, bolt::Options::default(), change).unwrap()
         };
         let worlds = (0..NAMES.len()).map(open).collect();
-        Cluster { worlds, isolated: None, snapshots_hang: false, versions_hang: false }
+        Cluster {
+            worlds,
+            isolated: None,
+            snapshots_hang: false,
+            versions_hang: false,
+            answers_like_go: false,
+        }
     }
 
     /// Ticks every member and delivers all resulting messages.
@@ -58,7 +66,10 @@ impl Cluster {
         let snapshots: Vec<_> =
             self.worlds.iter_mut().flat_map(|world| mem::take(&mut world.snapshots)).collect();
         let quiet = messages.is_empty() && snapshots.is_empty();
-        for message in messages {
+        for mut message in messages {
+            if self.answers_like_go && message.r#type() == raftpb::MessageType::MsgAppResp {
+                (message.commit, message.context) = (None, None);
+            }
             let (from, to) = (self.place(message.from()), self.place(message.to()));
             if self.isolated != Some(from) && self.isolated != Some(to) {
                 self.worlds[to].member.step(&message)?;

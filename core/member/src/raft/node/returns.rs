@@ -24,10 +24,8 @@ use raft::{
 };
 use std::{collections::BTreeMap, mem};
 
-/// Election timeouts of silence after which the entries in memory for a follower are dropped.
-const FEED_TIMEOUTS: usize = 3;
-/// Election timeouts of silence after which the receiver of a snapshot counts as any absent member.
-const RECEIVER_TIMEOUTS: usize = 10;
+/// Election timeouts of silence after which a returning follower counts as absent again, and costs no memory.
+const SILENT_TIMEOUTS_MAX: usize = 10;
 
 /// A follower's return, as an operator sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,6 +63,8 @@ pub(super) struct Returns {
     term: u64,
     peers: BTreeMap<u64, Peer>,
     reads_begun: u64,
+    /// For each member that this process has led or followed: a committed entry that their logs have had in common.
+    shared: BTreeMap<u64, u64>,
     /// This node's own return from a snapshot lasts until it has applied this index; see `remarks.rs`.
     pub absorbs_until: Option<u64>,
 }
@@ -72,6 +72,12 @@ pub(super) struct Returns {
 impl Returns {
     pub fn new(files: Option<LogFiles>) -> Returns {
         Returns { files, ..Returns::default() }
+    }
+
+    /// A snapshot has replaced this node's own log.
+    pub fn on_restored(&mut self) {
+        self.absorbs_until = Some(u64::MAX);
+        self.shared.clear();
     }
 }
 
@@ -93,11 +99,14 @@ impl Node {
 
     fn ask(&mut self, id: u64) {
         self.returns.peers.entry(id).or_default().step = Step::Asking { since: self.last_index() };
-        self.send_question(id);
+        self.send_question(id, self.last_entry());
     }
 
-    fn send_question(&mut self, to: u64) {
-        let after = EntryId { term: self.raw.raft.raft_log.last_term(), index: self.last_index() };
+    fn last_entry(&self) -> EntryId {
+        EntryId { term: self.raw.raft.raft_log.last_term(), index: self.last_index() }
+    }
+
+    fn send_question(&mut self, to: u64, after: EntryId) {
         self.send_append(to, Append { after, entries: Vec::new() });
     }
 
@@ -168,25 +177,39 @@ impl Node {
         peer.on_response(response, matched, self.raw.store().compacted());
     }
 
+    fn note_shared_entries(&mut self) {
+        let (raft, shared) = (&self.raw.raft, &mut self.returns.shared);
+        shared.retain(|id, _| raft.prs().get(*id).is_some());
+
+        let committed = raft.raft_log.committed;
+        if raft.state == StateRole::Leader {
+            let matched = raft.prs().iter().filter(|(_, peer)| peer.matched > 0);
+            shared.extend(matched.map(|(id, peer)| (*id, peer.matched.min(committed))));
+        } else if raft.commit_to_current_term() {
+            shared.insert(raft.leader_id, committed);
+        }
+    }
+
     pub(super) fn tick_returns(&mut self) {
+        self.note_shared_entries();
+
         let election_ticks = self.election_ticks();
         self.for_each_return(|node, id, peer| {
             peer.silent_ticks += 1;
-            let silent_timeouts = peer.silent_ticks / election_ticks;
+            let is_absent = peer.silent_ticks >= SILENT_TIMEOUTS_MAX * election_ticks;
             match &mut peer.step {
                 // The transport reports the end of each transfer.
                 Step::Transferring => peer.silent_ticks = 0,
-                Step::InRaft if silent_timeouts >= RECEIVER_TIMEOUTS => *peer = Peer::default(),
-                Step::InRaft => {}
+                Step::InRaft if is_absent => *peer = Peer::default(),
                 // Raft asks for a snapshot again when it hears the follower.
-                _ if silent_timeouts >= FEED_TIMEOUTS => node.resume_probing(id, peer, 0),
-                Step::Asking { .. } => node.send_question(id),
+                _ if is_absent => node.resume_probing(id, peer, 0),
+                Step::Asking { .. } => node.send_question(id, node.last_entry()),
                 Step::Sending(sending) => {
-                    if let Some(append) = sending.feed.tick(election_ticks) {
-                        node.send_append(id, append);
+                    if let Some(entry) = sending.feed.tick(election_ticks, node.last_entry()) {
+                        node.send_question(id, entry);
                     }
                 }
-                Step::Answered(_) | Step::NeedsSnapshot(_) => {}
+                Step::InRaft | Step::Answered(_) | Step::NeedsSnapshot(_) => {}
             }
         });
     }
@@ -205,7 +228,8 @@ impl Node {
         }
 
         if let Step::Answered(answer) = peer.step {
-            let start = peer.choose_start(answer, matched, compacted);
+            let shared = self.returns.shared.get(&id).map_or(matched, |index| matched.max(*index));
+            let start = peer.choose_start(answer, shared, compacted);
             if start >= compacted {
                 self.resume_probing(id, peer, start);
                 self.raw.raft.send_append(id);
@@ -294,6 +318,7 @@ impl Node {
     /// Begins a return anew, because the follower has lost its log. Returns false if raft serves that follower.
     pub(super) fn restart_return(&mut self, id: u64) -> bool {
         self.drop_stale_returns();
+        self.returns.shared.remove(&id);
         match self.returns.peers.get(&id).map(|peer| &peer.step) {
             None | Some(Step::InRaft) => return false,
             Some(Step::Transferring) => {}

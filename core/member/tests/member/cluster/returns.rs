@@ -79,6 +79,28 @@ fn a_follower_that_has_nothing_to_compare_gets_a_snapshot() {
 }
 
 #[test]
+fn a_go_follower_gets_the_wal_only_from_a_member_that_has_shared_its_log() {
+    let (mut cluster, first, follower) = start(|_| {});
+    cluster.answers_like_go = true;
+    assert_eq!(cluster.snapshots_after(follower, |_| {}), 0);
+
+    let next = (follower + 1) % NAMES.len();
+    let id = cluster.worlds[next].member.settings().member_id;
+    let hand_over = |c: &mut Cluster| {
+        c.worlds[first].member.transfer_leader(id);
+        c.until(|c| c.worlds[next].member.consensus().is_leader());
+    };
+    assert_eq!(cluster.snapshots_after(follower, hand_over), 1);
+
+    // The others have followed this one.
+    cluster.isolated = Some(next);
+    cluster.until(|c| {
+        c.worlds.iter().position(|w| w.member.consensus().is_leader()).is_some_and(|at| at != next)
+    });
+    assert_eq!(cluster.snapshots_after(next, |_| {}), 0);
+}
+
+#[test]
 fn a_limit_on_catching_up_holds_again_once_a_receiver_has_caught_up() {
     let (mut cluster, _, behind) = start(|settings| settings.sends_from_wal = false);
     assert_eq!([(); 2].map(|()| cluster.snapshots_after(behind, |_| {})), [1, 1]);

@@ -12,6 +12,8 @@ use std::collections::VecDeque;
 const CHUNKS_AHEAD: usize = 8;
 /// The bytes in flight at first, and after a rejection.
 const FIRST_BYTES: usize = 32 << 10;
+/// A rejection of an acknowledged entry may be a late one. This many in a row are not.
+const CONTRADICTIONS_MAX: u32 = 10;
 
 /// The contents of an append message.
 pub struct Append {
@@ -35,6 +37,10 @@ pub struct Feed {
     sent_bytes_max: usize,
     /// Ticks for which entries have been in flight without an acknowledgement.
     waited_ticks: usize,
+    /// True once an empty append has asked about the first message.
+    has_asked: bool,
+    /// The rejections of `before`.
+    contradictions: u32,
 }
 
 fn weight(entry: &Entry) -> usize {
@@ -58,6 +64,8 @@ impl Feed {
             sent_bytes: 0,
             sent_bytes_max: FIRST_BYTES,
             waited_ticks: 0,
+            has_asked: false,
+            contradictions: 0,
         }
     }
 
@@ -113,6 +121,7 @@ impl Feed {
             && let Some(entry) = self.entries.pop_front()
         {
             self.before = id_of(&entry);
+            self.contradictions = 0;
             self.bytes -= weight(&entry);
             if self.sent > 0 {
                 self.sent -= 1;
@@ -125,34 +134,44 @@ impl Feed {
 
     /// The follower lacks the entry at `index`. Sending starts over at the next tick.
     pub fn on_rejected(&mut self, index: u64) {
-        if (self.before.index + 1..=self.last_sent().index).contains(&index) {
-            self.start_over();
+        let has_lost_first = !self.has_matched() && self.has_asked;
+        if self.sent == 0
+            || !(has_lost_first || (self.before.index..=self.last_sent().index).contains(&index))
+        {
+            return;
         }
-    }
 
-    fn start_over(&mut self) {
+        self.contradictions += u32::from(index == self.before.index);
         self.sent = 0;
         self.sent_bytes = 0;
         self.sent_bytes_max = 0;
         self.waited_ticks = 0;
+        self.has_asked = false;
     }
 
-    /// Returns an empty append if an acknowledgement is overdue.
-    pub fn tick(&mut self, election_ticks: usize) -> Option<Append> {
+    /// True if the follower's log is not the one that it seemed to be.
+    pub fn is_contradicted(&self) -> bool {
+        self.contradictions >= CONTRADICTIONS_MAX
+    }
+
+    /// If an acknowledgement is overdue, returns the entry for which an empty append should ask. `last` ends the leader's log.
+    pub fn tick(&mut self, election_ticks: usize, last: EntryId) -> Option<EntryId> {
         self.waited_ticks += usize::from(self.sent > 0);
-
-        // The first message is repeated whole. The follower would accept an empty one without comparing anything.
-        if !self.has_matched() && self.waited_ticks >= election_ticks {
-            self.start_over();
-        }
         self.sent_bytes_max = self.sent_bytes_max.max(FIRST_BYTES);
+        if self.has_matched() {
+            return (self.waited_ticks > 1).then(|| self.last_sent());
+        }
 
-        (self.has_matched() && self.waited_ticks > 1)
-            .then(|| Append { after: self.last_sent(), entries: Vec::new() })
+        // The follower must not match without comparing the first message, so it is asked for an entry that it lacks.
+        // The wait lets the answers to earlier questions pass.
+        self.has_asked = self.waited_ticks >= election_ticks;
+        self.has_asked.then_some(last)
     }
 
     pub fn next_append(&mut self) -> Option<Append> {
-        if !self.has_matched() && (self.sent > 0 || self.last_read() < self.compared) {
+        if self.sent_bytes_max == 0
+            || !self.has_matched() && (self.sent > 0 || self.last_read() < self.compared)
+        {
             return None;
         }
 

@@ -7,9 +7,6 @@ use crate::{
 };
 use raft::eraftpb::Message;
 
-/// After each mismatch, the start goes back this many times as far. Too early a start only costs some reading.
-const SETBACK_FACTOR: u64 = 8;
-
 /// The member's conditions for sending entries from the WAL.
 #[derive(Clone, Copy, Debug)]
 pub struct WalPolicy {
@@ -28,8 +25,6 @@ pub(super) struct Answer {
     /// Go etcd does not tell it.
     commit: Option<u64>,
     remarks: Remarks,
-    /// The number of starts that the follower has rejected since.
-    mismatches: u32,
 }
 
 pub(super) enum Reading {
@@ -39,7 +34,6 @@ pub(super) enum Reading {
 
 pub(super) struct Sending {
     answer: Answer,
-    start: u64,
     pub feed: Feed,
     pub reading: Reading,
 }
@@ -115,36 +109,33 @@ impl Peer {
                     last: response.reject_hint,
                     commit: (response.commit > 0).then_some(response.commit),
                     remarks: Remarks::of(response),
-                    mismatches: 0,
                 });
             }
-            Step::Sending(sending) if sending.feed.has_matched() => sending.feed.on_rejected(response.index),
-            Step::Sending(sending) if response.index == sending.start => {
-                self.snapshot = None;
-                self.step =
-                    Step::Answered(Answer { mismatches: sending.answer.mismatches + 1, ..sending.answer });
+            Step::Sending(sending) => {
+                sending.feed.on_rejected(response.index);
+                if sending.feed.is_contradicted() {
+                    self.step = Step::NeedsSnapshot(SnapshotCause::Contradicted);
+                }
             }
             _ => {}
         }
     }
 
-    /// Chooses the entry after which sending begins.
-    pub fn choose_start(&mut self, answer: Answer, matched: u64, compacted: u64) -> u64 {
+    /// Chooses the entry after which sending begins. The follower is known to have had this log up to `shared`.
+    pub fn choose_start(&mut self, answer: Answer, shared: u64, compacted: u64) -> u64 {
         // A snapshot may be delivered, and then lost in a crash.
         self.snapshot.take_if(|index| match answer.commit {
             Some(commit) => commit < *index,
-            None => matched < *index && answer.last != *index,
+            None => shared < *index && answer.last != *index,
         });
 
         let start = match answer.commit {
             Some(commit) if commit > compacted => commit.saturating_sub(OVERLAP_ENTRIES).max(compacted),
             Some(commit) => commit.saturating_sub(OVERLAP_ENTRIES),
-            None if matched > 0 => matched,
-            // A Go member's last entries may be those of a deposed leader, and only trying can tell.
-            None => answer.last.min(compacted.saturating_sub(1)),
+            // Go etcd compares no entries, and two pasts often have the same terms. So its own word is not enough.
+            None => shared.min(answer.last).min(compacted.saturating_sub(1)),
         };
-        let setback = SETBACK_FACTOR.saturating_pow(answer.mismatches) - 1;
-        start.saturating_sub(setback).max(self.snapshot.unwrap_or(0))
+        start.max(self.snapshot.unwrap_or(0))
     }
 
     /// Returns the step that sends the entries after `start`, unless there is a reason against it that needs no reading.
@@ -157,9 +148,9 @@ impl Peer {
     ) -> Result<Step, SnapshotCause> {
         let survey_bytes_max = if self.snapshot.is_some() {
             None
-        } else if start == 0 {
+        } else if answer.last == 0 {
             return Err(SnapshotCause::Empty);
-        } else if answer.remarks.cannot_compare {
+        } else if start == 0 || answer.remarks.cannot_compare {
             return Err(SnapshotCause::Incomparable);
         } else if self.absorbs_snapshot {
             Some(u64::MAX)
@@ -171,8 +162,7 @@ impl Peer {
 
         let files = files.ok_or(SnapshotCause::Purged)?.clone();
         let reader = LogReader::new(files, start, policy.chunk_bytes, survey_bytes_max);
-        let compared = answer.commit.filter(|_| answer.mismatches == 0).unwrap_or(0);
-        let feed = Feed::new(start, compared, policy.chunk_bytes);
-        Ok(Step::Sending(Box::new(Sending { answer, start, feed, reading: Reading::Idle(Box::new(reader)) })))
+        let feed = Feed::new(start, answer.commit.unwrap_or(0), policy.chunk_bytes);
+        Ok(Step::Sending(Box::new(Sending { answer, feed, reading: Reading::Idle(Box::new(reader)) })))
     }
 }
