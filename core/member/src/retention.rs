@@ -7,9 +7,12 @@ use crate::restart::Layout;
 use disk::{Disk, Space};
 use wal::SegmentSize;
 
-/// A disk is short if less than this fraction of it is free, and also less than [`MARGIN_BYTES_MAX`].
-const MARGIN_FRACTION: u64 = 5;
-const MARGIN_BYTES_MAX: u64 = 2 << 30;
+/// A disk is short if less than this fraction of it is free, and also less than [`MARGIN_BYTES_MAX`]. That lasts for a few
+/// seconds of the fastest writes, and the disk is measured every second.
+const MARGIN_FRACTION: u64 = 10;
+const MARGIN_BYTES_MAX: u64 = 512 << 20;
+/// An absent member must not bring the disk that far.
+const MARGINS_FOR_ABSENT: u64 = 2;
 /// An automatic defragmentation starts only if this many copies of the database would fit.
 const DATABASE_COPIES: u64 = 2;
 
@@ -18,6 +21,8 @@ const DATABASE_COPIES: u64 = 2;
 pub struct Retention {
     /// The index of the received database that is being installed.
     pub installing: Option<u64>,
+    /// Received databases below this index were refused or overtaken, and go whatever their number.
+    pub obsolete_below: u64,
     /// The first entry that the receiver of a snapshot may still need.
     pub for_receiver: Option<u64>,
     /// True if as much log as `database_bytes` should stay. A snapshot would be smaller than any more.
@@ -36,12 +41,21 @@ impl Retention {
         snapshots_max: usize,
     ) -> wal::Result<Vec<String>> {
         let first_spared = self.first_spared(disk, layout);
-        let mut gone = wal::purge_segments(disk, &layout.wal_dir, wals_max, first_spared.as_deref())?;
+        let mut gone = wal::purge_before(disk, &layout.wal_dir, "wal", wals_max, first_spared.as_deref())?;
         // Each torn write leaves a copy of its segment, which only serves a diagnosis.
         gone.extend(wal::purge(disk, &layout.wal_dir, "wal.broken", 1)?);
 
         gone.extend(wal::purge(disk, &layout.snap_dir, "snap", snapshots_max)?);
-        let spared = self.installing.map(|index| format!("{index:016x}.snap.db"));
+
+        let name = |index: u64| format!("{index:016x}.snap.db");
+        gone.extend(wal::purge_before(
+            disk,
+            &layout.snap_dir,
+            "snap.db",
+            0,
+            Some(&name(self.obsolete_below)),
+        )?);
+        let spared = self.installing.map(name);
         gone.extend(wal::purge_except(disk, &layout.snap_dir, "snap.db", snapshots_max, spared.as_deref())?);
         Ok(gone)
     }
@@ -102,7 +116,7 @@ impl Lacks {
         let is_shared = database.is_none_or(|database| database.total_bytes == log.total_bytes);
         let copies = if is_shared { DATABASE_COPIES * database_bytes } else { 0 };
         Lacks {
-            for_absent: (margin + copies).saturating_sub(log.free_bytes),
+            for_absent: (MARGINS_FOR_ABSENT * margin + copies).saturating_sub(log.free_bytes),
             for_receiver: margin.saturating_sub(log.free_bytes),
         }
     }
@@ -118,7 +132,7 @@ mod tests {
             (0..10).map(|n| SegmentSize { name: String::new(), index: 100 * n, bytes: 10 }).collect();
         let [log, database] =
             [1000, database_disk].map(|total_bytes| Some(Space { free_bytes, total_bytes }));
-        let retention = Retention { installing: None, for_receiver, for_absent, database_bytes: 35 };
+        let retention = Retention { for_receiver, for_absent, database_bytes: 35, ..Retention::default() };
         10 - retention.choose(&segments, Lacks::new(log, database, 35)).unwrap()
     }
 
@@ -132,6 +146,6 @@ mod tests {
     #[test]
     fn a_receiver_keeps_all_that_it_needs_until_the_disk_is_short() {
         assert_eq!([99, 100, 850].map(|index| kept(false, Some(index), 200, 1000)), [10, 9, 2]);
-        assert_eq!([190, 189].map(|free| kept(false, Some(100), free, 1000)), [9, 1]);
+        assert_eq!([90, 89].map(|free| kept(false, Some(100), free, 1000)), [9, 1]);
     }
 }

@@ -33,7 +33,7 @@ mod writer;
 pub use directory::{SegmentSize, move_segments, segment_names, segment_sizes};
 pub use encoder::{PENDING_MAX_BYTES, Written};
 pub use follower::{Followed, Follower};
-pub use purge::{purge, purge_except, purge_segments};
+pub use purge::{purge, purge_before, purge_except};
 pub use records::{Record, find_metadata, visit_records};
 pub use remains::Remains;
 pub use replay::Replay;

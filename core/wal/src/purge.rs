@@ -26,16 +26,17 @@ pub fn purge_except(
     delete(disk, dir, &names, keep, suffix == "wal")
 }
 
-/// Like [`purge`] for segments, but also keeps the one with the name `first_spared`, and all after it.
-pub fn purge_segments(
+/// Like [`purge`], but also keeps all files whose names sort at or after `first_spared`.
+pub fn purge_before(
     disk: &dyn Disk,
     dir: &Path,
+    suffix: &str,
     keep: usize,
     first_spared: Option<&str>,
 ) -> Result<Vec<String>> {
-    let names = list(disk, dir, "wal");
-    let spared = names.iter().skip_while(|name| Some(name.as_str()) != first_spared).count();
-    delete(disk, dir, &names, keep.max(spared), true)
+    let names = list(disk, dir, suffix);
+    let spared = names.iter().filter(|name| first_spared.is_some_and(|first| name.as_str() >= first)).count();
+    delete(disk, dir, &names, keep.max(spared), suffix == "wal")
 }
 
 fn list(disk: &dyn Disk, dir: &Path, suffix: &str) -> Vec<String> {

@@ -42,6 +42,8 @@ impl Member {
 
         Retention {
             installing: self.installing_index(),
+            // A stand-in skips entries, so its applied index says nothing about the database that it waits for.
+            obsolete_below: if self.lacks_database() { 0 } else { self.applied_index() },
             for_receiver: node.needed_by_receivers(),
             for_absent: has_absent && self.settings.sends_from_wal && self.settings.keeps_wal_for_absent,
             database_bytes: self.state.read_tx().size(),

@@ -90,6 +90,9 @@ fn a_database_that_is_being_installed_is_not_deleted() {
         [name(2)]
     );
     assert_eq!(Retention::default().purge(&*world.disk, &layout(), 2, 2).unwrap(), [name(1)]);
+
+    let overtaken = Retention { obsolete_below: 4, ..Retention::default() };
+    assert_eq!(overtaken.purge(&*world.disk, &layout(), 2, 2).unwrap(), [name(3)]);
 }
 
 /// Slow-request logs look up a request's entry and latency breakdown in this way.

@@ -69,8 +69,7 @@ impl World {
         let new_faults = self.highest_term() - term;
         let allowed = u64::from(may_need_snapshot || self.highest_term() > first_term) + new_faults;
         let snapshots = self.hosts[round.slot].snapshots - before;
-        // Only a short disk may end the log that a receiver needs.
-        if snapshots > allowed && !(round.has(Hardship::ShortDisk) && round.has(Hardship::SlowInstall)) {
+        if snapshots > allowed {
             return Err(format!("m{} has got {snapshots} snapshots with {:?}", round.slot, round.hardships));
         }
         self.env.report.add(Count::ReturnWithoutSnapshot, (snapshots == 0).into());
@@ -224,11 +223,12 @@ impl World {
         Ok(())
     }
 
-    /// Leaves an eighth of the disk free. A neighbour's file makes that enough for the database's growth.
+    /// Leaves an eighth of the disk free, which is too little for an absent member, and enough for the receiver of a snapshot.
+    /// A neighbour's file makes that enough for the database's growth.
     fn shorten_disk(&mut self, slot: usize) {
         let disk = &self.env.machines[slot].disk;
         disk.open("neighbour".as_ref(), OpenMode::Create)
-            .and_then(|file| file.allocate(64 << 20))
+            .and_then(|file| file.allocate(256 << 20))
             .expect("room");
 
         disk.set_capacity(Some(u64::MAX));
