@@ -34,7 +34,7 @@ pub enum SnapshotCause {
     Contradicted,
     #[error("the entries that it lacks may have met other permission checks")]
     OtherChecks,
-    #[error("the entries that it lacks are larger than the database")]
+    #[error("the entries that it lacks are larger than the database, or could fill its quota")]
     Larger,
     #[error("the WAL no longer has the entries that it lacks")]
     Purged,

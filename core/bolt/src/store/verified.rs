@@ -57,3 +57,26 @@ impl Verified {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use disk::sim::SimDisk;
+
+    #[test]
+    fn a_scan_serves_only_its_own_file() {
+        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+        let [first, twin, renamed] = ["first", "twin", "renamed"].map(Path::new);
+        for path in [first, twin] {
+            Store::open(disk.clone(), path, Options::default()).unwrap();
+        }
+        let scan = |path| Verified::scan(&*disk, path, 1 << 20, b"key", &mut |_, _| {}).unwrap();
+        let [for_twin, for_renamed, outdated] = [first; 3].map(scan);
+        disk.rename(first, renamed).unwrap();
+
+        assert!(!for_twin.is_at(&*disk, twin) && for_renamed.is_at(&*disk, renamed));
+        assert!(for_twin.open(disk.clone(), twin, Options::default()).is_err());
+        for_renamed.open(disk.clone(), renamed, Options::default()).unwrap().repeat_commit().unwrap();
+        assert!(outdated.open(disk.clone(), renamed, Options::default()).is_err());
+    }
+}

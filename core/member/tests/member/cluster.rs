@@ -6,7 +6,12 @@ mod stalls;
 
 use super::{Fault, Settings, SimDisk, TURNS_MAX, World, events, from_the_first, layout};
 use disk::OpenMode;
-use member::{Notice, Outputs, RaftHalf, SnapshotJob, proposal::Payload, raft::Role, restart::install};
+use member::{
+    Notice, Outputs, RaftHalf, SnapshotJob,
+    proposal::Payload,
+    raft::Role,
+    restart::{check_received, install},
+};
 use proto::{Message, etcdserverpb as pb, raftpb};
 use state::{Reply, Version, lease::Renewal, version::V3_5};
 use std::{mem, sync::Arc};
@@ -93,9 +98,8 @@ impl Cluster {
     fn send(&mut self, job: SnapshotJob) -> Result<(), Fault> {
         let (from, to) = (self.place(job.message.from()), self.place(job.message.to()));
         let index = job.message.snapshot.as_ref().unwrap().metadata.as_ref().unwrap().index();
-        let file = self.worlds[to]
-            .disk
-            .open(&layout().snap_dir.join(format!("{index:016x}.snap.db")), OpenMode::Truncate)?;
+        let path = layout().snap_dir.join(format!("{index:016x}.snap.db"));
+        let file = self.worlds[to].disk.open(&path, OpenMode::Truncate)?;
         let mut image = job.read_tx.image();
         let mut at = 0;
         while image.remaining() > 0 {
@@ -103,7 +107,11 @@ impl Cluster {
             file.write_at(&bytes, at)?;
             at += bytes.len() as u64;
         }
-        self.worlds[to].member.step(&job.message)?;
+
+        let World { disk, member, .. } = &mut self.worlds[to];
+        let checked =
+            check_received(disk, &path, bolt::Options::default(), member.state().options(), &job.message)?;
+        member.step_snapshot(&job.message, Some(checked))?;
         self.worlds[from].member.snapshot_sent(job.message.to(), true);
         Ok(())
     }
@@ -156,6 +164,7 @@ impl World {
     /// Installs the oldest received snapshot.
     fn installed(mut self) -> Result<World, Fault> {
         let job = self.installs.remove(0);
+        assert!(job.checked.is_some(), "the file would be scanned again");
         let (committer, state) =
             install(&self.disk, &layout(), self.committer, bolt::Options::default(), job)?;
         let mut out = Outputs::default();

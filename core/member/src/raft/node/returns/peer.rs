@@ -10,7 +10,7 @@ use raft::eraftpb::Message;
 /// The member's conditions for sending entries from the WAL.
 #[derive(Clone, Copy, Debug)]
 pub struct WalPolicy {
-    /// The size of a snapshot, which the entries must not exceed. `None` if the operator has limited catching up.
+    /// The limit on the missed entries, at most the size of a snapshot. `None` if the operator has limited catching up.
     pub bytes_max: Option<u64>,
     /// The entries up to this index must not be replayed.
     pub floor: u64,
