@@ -38,7 +38,7 @@ pub(super) struct Markers {
     held_at: Option<u64>,
     /// The applied index when the in-memory log was last trimmed.
     trimmed_at: u64,
-    /// The last applied index at which the cluster had never had a user or a role, or had a version below 3.7.
+    /// The last entry that has met a state without any user or role so far, or with a cluster version below 3.7.
     unsettled_at: u64,
 }
 
@@ -90,7 +90,7 @@ impl Member {
     fn prevent_replay(&mut self) {
         let index = self.queue.applied_index;
         if !self.state.auth().was_changed() || self.state.may_have_older_go() {
-            self.markers.unsettled_at = index;
+            self.markers.unsettled_at = index + 1;
         }
 
         if self.state.auth().was_changed() && index > 0 && self.consensus.node().term_of(0).is_some() {

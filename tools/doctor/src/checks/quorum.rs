@@ -223,7 +223,7 @@ pub fn participation(survey: &Survey, _: &Shell, report: &mut Report) {
                 .fix([Step::note(advice)])
             }
             // It serves no client until it has caught up, and a restart would only set it back.
-            (None, _) if report.names(&["member-returning"], member) => continue,
+            (None, _) if report.names(&["member-returning", "snapshots-repeat"], member) => continue,
             (None, _) if survey.is_running(member) != Some(false) && is_hanging(member) => {
                 let advice = Step::note(
                     "It may be starting or defragmenting: read its log. If this lasts, restart it.",

@@ -7,7 +7,7 @@ use terminal::grouped;
 use crate::{
     report::{Finding, Report, Severity, Step},
     shell::Shell,
-    survey::{Member, Reading, Survey},
+    survey::{Answer, Member, Reading, Survey},
 };
 
 /// One transfer may break by chance, and the second is its repetition.
@@ -44,25 +44,31 @@ pub fn returning(survey: &Survey, _: &Shell, report: &mut Report) {
     }
 }
 
+/// Go etcd has no count since the member was up to date. But it repeats a failed transfer at once, so one survey sees many.
+fn snapshots_in_a_row(sender: &Answer, member: &Member) -> Option<f64> {
+    let mut counts = sender.last.metrics.as_ref().ok()?.samples("quorate_member_snapshots_in_a_row");
+    match counts.find(|count| count.id("member_id") == Some(member.id)) {
+        Some(count) => Some(count.value),
+        None => sender.growth("etcd_network_snapshot_send_failures", |it| it.id("To") == Some(member.id)),
+    }
+}
+
 pub fn repeated_snapshots(survey: &Survey, _: &Shell, report: &mut Report) {
-    for sender in &survey.members {
-        let counts =
-            sender.metrics().into_iter().flat_map(|it| it.raised("quorate_member_snapshots_in_a_row"));
-        for count in counts.filter(|count| count.value > SNAPSHOTS_MAX) {
-            let Some(member) = survey.members.iter().find(|it| Some(it.id) == count.id("member_id")) else {
+    for (sender, answer) in survey.answering() {
+        for member in &survey.members {
+            let Some(count) = snapshots_in_a_row(answer, member).filter(|count| *count > SNAPSHOTS_MAX)
+            else {
                 continue;
             };
 
             let (name, sender) = (member.label(), sender.label());
-            let message = format!(
-                "{sender} has begun {} snapshots for {name}, which is still not up to date",
-                count.value
-            );
+            let message =
+                format!("{sender} has begun {count} snapshots for {name}, which is still not up to date");
             let advice = format!(
                 "The log of {sender} gives the reason for each. Check that {name} has room and memory for a second database, and that {sender} has room for its WAL (docs/members.md, \"A member returns\")."
             );
             let finding = Finding::new("snapshots-repeat", Severity::Warning, message).about([member]);
-            report.add(finding.figure(count.value, "snapshots").fix([Step::note(advice)]));
+            report.add(finding.figure(count, "snapshots").fix([Step::note(advice)]));
         }
     }
 }

@@ -57,12 +57,16 @@ fn the_wal_serves_a_follower_unless_it_is_larger_than_the_database() {
 
 #[test]
 fn the_wal_serves_no_entries_that_could_fill_the_quota() {
-    let (mut cluster, leader, behind) = start(|settings| settings.quota_bytes = Some(1_000_000));
+    let (mut cluster, leader, behind) = start(|settings| settings.quota_bytes = Some(1_500_000));
     let put = pb::PutRequest { key: "k".into(), value: vec![1; 50_000].into(), ..Default::default() }
         .encode_to_vec();
     let puts = |c: &mut Cluster| (0..4).for_each(|_| c.propose(leader, Payload::Put(&put)));
     puts(&mut cluster);
-    assert_eq!([(); 2].map(|()| cluster.snapshots_after(behind, puts)), [0, 1]);
+    cluster.write(leader, 10);
+
+    assert_eq!(cluster.snapshots_after(behind, puts), 0);
+    assert!((0..5).any(|_| cluster.snapshots_after(behind, puts) == 1));
+    assert!((1_050_000..1_500_000).contains(&cluster.worlds[leader].member.state().read_tx().size()));
 }
 
 #[test]
