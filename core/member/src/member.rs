@@ -161,6 +161,7 @@ impl Member {
         self.queue.tick();
         self.tick_backlog();
         self.forget_transfers();
+        self.report_room();
         self.consensus.expire(self.settings.request_timeout_ms);
     }
 

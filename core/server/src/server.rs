@@ -290,7 +290,6 @@ impl Server {
             self.with_api(Api::no_leader);
         }
         let connected = self.api.connected_mut();
-        self.member.observe_absences(|id| connected.is_active(id));
         if let Some(notice) =
             self.leader_monitor.tick(has_leader, self.member.state().members(), connected, now_ms)
         {

@@ -9,9 +9,6 @@ const CHUNK_FRACTION: u64 = 64;
 const CHUNK_BYTES_MIN: u64 = 8 << 10;
 const CHUNK_BYTES_MAX: u64 = 1 << 20;
 
-/// A small put takes about this many times as much room in the database as in the log.
-const GROWTH_FACTOR: u64 = 2;
-
 impl Member {
     /// Handles raft's wish to send a snapshot to `peer`.
     pub(super) fn begin_return(&mut self, peer: u64) {
@@ -28,7 +25,7 @@ impl Member {
         }
 
         let policy = WalPolicy {
-            bytes_max: self.settings.sends_from_wal.then(|| self.replayed_bytes_max()),
+            bytes_max: self.settings.sends_from_wal.then(|| self.state.read_tx().size()),
             floor: self.replay_floor(),
             chunk_bytes: (self.settings.log_bytes_max / CHUNK_FRACTION)
                 .clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX) as usize,
@@ -37,25 +34,17 @@ impl Member {
         out.reads.extend(reads.into_iter().map(|read| ReadJob::Log(Box::new(read))));
     }
 
-    /// A replay outruns the compactions in it, and misses the defragmentations. If it took the follower's file to the quota,
-    /// the alarm would stop the writes of the whole cluster.
-    fn replayed_bytes_max(&self) -> u64 {
-        let size = self.state.read_tx().size();
-        let followers_size = size.max(self.snapshots.largest_during_absence);
-        let room = self.settings.quota_bytes.map_or(u64::MAX, |quota| quota.saturating_sub(followers_size));
-        size.min(room / GROWTH_FACTOR)
+    pub(super) fn report_room(&mut self) {
+        let room = self
+            .settings
+            .quota_bytes
+            .map_or(u64::MAX, |quota| quota.saturating_sub(self.state.read_tx().size()));
+        self.consensus.node_mut().set_room(room);
     }
 
     fn has_absent_member(&self, is_connected: impl Fn(u64) -> bool) -> bool {
         let mut others = self.state.members().iter().filter(|member| member.id != self.settings.member_id);
         others.any(|member| !is_connected(member.id) || self.consensus.node().is_behind_memory(member.id))
-    }
-
-    /// Follows the size that an absent member's database may have. Call this at each tick.
-    pub fn observe_absences(&mut self, is_connected: impl Fn(u64) -> bool) {
-        let earlier =
-            if self.has_absent_member(is_connected) { self.snapshots.largest_during_absence } else { 0 };
-        self.snapshots.largest_during_absence = earlier.max(self.state.read_tx().size());
     }
 
     /// The files that a purge must spare now. Followers keep the WAL for an absent member too, since they may lead when it returns.

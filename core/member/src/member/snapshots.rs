@@ -46,8 +46,6 @@ pub(super) struct Snapshots {
     /// Peers with a snapshot in flight, each with true if that is an offer.
     sending: BTreeMap<u64, bool>,
     pub(super) pauses: SnapshotPauses,
-    /// The largest size of this member's database since all members were last present.
-    pub(super) largest_during_absence: u64,
     /// The database of a snapshot or an offer that is accepted, and not yet among `received`.
     checked: Option<Box<Checked>>,
     received: VecDeque<Received>,

@@ -1,4 +1,6 @@
 //! A follower's remarks to its leader. They travel in the context of an append's response. Go etcd ignores that field.
+//!
+//! The context is a byte of flags. In a rejection, the room follows in eight bytes, big-endian. Further bytes are ignored.
 
 use super::Node;
 use raft::eraftpb::Message;
@@ -13,12 +15,19 @@ pub(super) struct Remarks {
     pub absorbs_snapshot: bool,
     /// The follower has none of its last writes in memory, so entries could not show it that the leader has another past.
     pub cannot_compare: bool,
+    /// The bytes by which the follower's database may grow until it reaches its quota.
+    pub room: Option<u64>,
 }
 
 impl Remarks {
     pub fn of(response: &Message) -> Remarks {
         let bits = response.context.first().copied().unwrap_or(0);
-        Remarks { absorbs_snapshot: bits & ABSORBS_SNAPSHOT != 0, cannot_compare: bits & CANNOT_COMPARE != 0 }
+        let room = response.context.get(1..).and_then(|rest| rest.first_chunk());
+        Remarks {
+            absorbs_snapshot: bits & ABSORBS_SNAPSHOT != 0,
+            cannot_compare: bits & CANNOT_COMPARE != 0,
+            room: room.map(|bytes| u64::from_be_bytes(*bytes)),
+        }
     }
 }
 
@@ -33,7 +42,9 @@ impl Node {
             bits |= CANNOT_COMPARE;
         }
 
-        if bits != 0 {
+        if response.reject {
+            response.context = [&[bits][..], &self.returns.room.to_be_bytes()].concat().into();
+        } else if bits != 0 {
             response.context = vec![bits].into();
         }
     }

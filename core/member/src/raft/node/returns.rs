@@ -67,11 +67,15 @@ pub(super) struct Returns {
     shared: BTreeMap<u64, u64>,
     /// This node's own return from a snapshot lasts until it has applied this index; see `remarks.rs`.
     pub absorbs_until: Option<u64>,
+    /// See [`Node::set_room`].
+    pub room: u64,
+    /// The least room that this process has had. It stands for that of a follower that does not tell its own.
+    least_room: u64,
 }
 
 impl Returns {
     pub fn new(files: Option<LogFiles>) -> Returns {
-        Returns { files, ..Returns::default() }
+        Returns { files, least_room: u64::MAX, ..Returns::default() }
     }
 
     /// A snapshot has replaced this node's own log.
@@ -85,6 +89,12 @@ impl Node {
     #[inline]
     pub fn has_returns(&self) -> bool {
         !self.returns.peers.is_empty()
+    }
+
+    /// Sets the bytes by which this member's database may grow until it reaches its quota.
+    pub fn set_room(&mut self, bytes: u64) {
+        self.returns.room = bytes;
+        self.returns.least_room = self.returns.least_room.min(bytes);
     }
 
     /// Takes over a follower for which raft has asked for a snapshot.
@@ -234,6 +244,7 @@ impl Node {
                 self.resume_probing(id, peer, start);
                 self.raw.raft.send_append(id);
             } else {
+                let policy = policy.within(answer.remarks.room.unwrap_or(self.returns.least_room));
                 peer.step = peer
                     .plan(answer, start, self.returns.files.as_ref(), policy)
                     .unwrap_or_else(Step::NeedsSnapshot);

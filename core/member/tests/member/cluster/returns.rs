@@ -56,6 +56,27 @@ fn the_wal_serves_a_follower_unless_it_is_larger_than_the_database() {
 }
 
 #[test]
+fn the_followers_own_room_counts() {
+    let mut cluster = Cluster::start(|place, settings| {
+        (settings.trim_entries, settings.sends_from_wal) = (30, true);
+        settings.quota_bytes = (place == 2).then_some(300_000);
+    });
+    let (first, id) = (cluster.leader(), cluster.worlds[0].member.settings().member_id);
+    cluster.worlds[first].member.transfer_leader(id);
+    cluster.until(|c| c.worlds[0].member.consensus().is_leader());
+    cluster.write(0, 10);
+
+    let put = pb::PutRequest { key: "k".into(), value: vec![1; 140_000].into(), ..Default::default() }
+        .encode_to_vec();
+    let large_put = |c: &mut Cluster| {
+        c.propose(0, Payload::Put(&put));
+        (0..20).for_each(|_| c.turn());
+    };
+    assert_eq!(cluster.snapshots_after(2, |_| {}), 0);
+    assert_eq!(cluster.snapshots_after(2, large_put), 1);
+}
+
+#[test]
 fn the_wal_serves_no_entries_that_could_fill_the_quota() {
     let (mut cluster, leader, behind) = start(|settings| settings.quota_bytes = Some(1_500_000));
     let put = pb::PutRequest { key: "k".into(), value: vec![1; 50_000].into(), ..Default::default() }

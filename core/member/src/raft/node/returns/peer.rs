@@ -7,6 +7,9 @@ use crate::{
 };
 use raft::eraftpb::Message;
 
+/// A small put takes about this many times as much room in the database as in the log.
+const GROWTH_FACTOR: u64 = 2;
+
 /// The member's conditions for sending entries from the WAL.
 #[derive(Clone, Copy, Debug)]
 pub struct WalPolicy {
@@ -18,13 +21,21 @@ pub struct WalPolicy {
     pub chunk_bytes: usize,
 }
 
+impl WalPolicy {
+    /// A replay outruns the compactions in it, and misses the defragmentations. If it took the follower's file to its quota,
+    /// the alarm would stop the writes of the whole cluster.
+    pub(super) fn within(self, room: u64) -> WalPolicy {
+        WalPolicy { bytes_max: self.bytes_max.map(|bytes| bytes.min(room / GROWTH_FACTOR)), ..self }
+    }
+}
+
 /// A follower's rejection of the leader's last entry.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Answer {
     last: u64,
-    /// Go etcd does not tell it.
+    /// `None` from a follower that makes no remarks: Go etcd, or an earlier build.
     commit: Option<u64>,
-    remarks: Remarks,
+    pub remarks: Remarks,
 }
 
 pub(super) enum Reading {
@@ -104,11 +115,12 @@ impl Peer {
         match &mut self.step {
             // An answer from before the follower's last acknowledgement is out of date.
             Step::Asking { since } if response.index >= *since && response.reject_hint >= matched => {
+                let remarks = Remarks::of(response);
                 self.position = response.reject_hint;
                 self.step = Step::Answered(Answer {
                     last: response.reject_hint,
-                    commit: (response.commit > 0).then_some(response.commit),
-                    remarks: Remarks::of(response),
+                    commit: remarks.room.map(|_| response.commit),
+                    remarks,
                 });
             }
             Step::Sending(sending) => {
@@ -133,7 +145,8 @@ impl Peer {
             Some(commit) if commit > compacted => commit.saturating_sub(OVERLAP_ENTRIES).max(compacted),
             Some(commit) => commit.saturating_sub(OVERLAP_ENTRIES),
             // Go etcd compares no entries, and two pasts often have the same terms. So its own word is not enough.
-            None => shared.min(answer.last).min(compacted.saturating_sub(1)),
+            None if answer.last < shared => 0,
+            None => shared.min(compacted.saturating_sub(1)),
         };
         start.max(self.snapshot.unwrap_or(0))
     }
