@@ -9,6 +9,9 @@ const CHUNK_FRACTION: u64 = 64;
 const CHUNK_BYTES_MIN: u64 = 8 << 10;
 const CHUNK_BYTES_MAX: u64 = 1 << 20;
 
+/// The room that the deletion of a key takes in the database, if the key has up to about 190 bytes.
+const TOMBSTONE_BYTES: u64 = 256;
+
 impl Member {
     /// Handles raft's wish to send a snapshot to `peer`.
     pub(super) fn begin_return(&mut self, peer: u64) {
@@ -35,10 +38,14 @@ impl Member {
     }
 
     pub(super) fn report_room(&mut self) {
+        // One short entry can delete all keys, so the size of the missed entries says nothing about their tombstones.
+        let read_tx = self.state.read_tx();
+        let tombstones = (self.state.mvcc().keys_live() as u64 * TOMBSTONE_BYTES).min(read_tx.size());
+
         let room = self
             .settings
             .quota_bytes
-            .map_or(u64::MAX, |quota| quota.saturating_sub(self.state.read_tx().size()));
+            .map_or(u64::MAX, |quota| quota.saturating_sub(read_tx.size() + tombstones));
         self.consensus.node_mut().set_room(room);
     }
 

@@ -56,6 +56,19 @@ fn the_wal_serves_a_follower_unless_it_is_larger_than_the_database() {
 }
 
 #[test]
+fn the_room_must_suffice_for_deleting_every_key() {
+    let (mut cluster, leader, behind) = start(|settings| settings.quota_bytes = Some(1_000_000));
+    for n in 0..3000 {
+        let put = pb::PutRequest { key: format!("{n:0100}").into(), ..Default::default() };
+        cluster.worlds[leader].member.propose(Payload::Put(&put.encode_to_vec())).unwrap();
+    }
+    cluster.write(leader, 50);
+
+    assert_eq!(cluster.snapshots_after(behind, |_| {}), 1);
+    assert!(cluster.worlds[behind].member.state().read_tx().size() < 900_000);
+}
+
+#[test]
 fn the_followers_own_room_counts() {
     let mut cluster = Cluster::start(|place, settings| {
         (settings.trim_entries, settings.sends_from_wal) = (30, true);
@@ -87,7 +100,7 @@ fn the_wal_serves_no_entries_that_could_fill_the_quota() {
 
     assert_eq!(cluster.snapshots_after(behind, puts), 0);
     assert!((0..5).any(|_| cluster.snapshots_after(behind, puts) == 1));
-    assert!((1_050_000..1_500_000).contains(&cluster.worlds[leader].member.state().read_tx().size()));
+    assert!((800_000..1_500_000).contains(&cluster.worlds[leader].member.state().read_tx().size()));
 }
 
 #[test]

@@ -7,8 +7,8 @@ use crate::{
 };
 use raft::eraftpb::Message;
 
-/// A small put takes about this many times as much room in the database as in the log.
-const GROWTH_FACTOR: u64 = 2;
+/// A small put and its later tombstone take up to about this many times as much room in the database as in the log.
+const GROWTH_FACTOR: u64 = 4;
 
 /// The member's conditions for sending entries from the WAL.
 #[derive(Clone, Copy, Debug)]
