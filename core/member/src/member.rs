@@ -97,7 +97,8 @@ impl Member {
         // start at the last heartbeat, which was sent before the stall began.
         consensus.detect_stalls(settings.election_ms / 2);
         consensus.node_mut().set_election_timeout_ms(settings.election_ms);
-        Member {
+
+        let mut member = Member {
             proposer: Proposer::new(settings.member_id, start_unix_ms),
             space: Space::new(settings.quota_bytes, settings.free_bytes_min),
             expiry: Expiry::new(settings.lease_timing, settings.election_ms),
@@ -116,7 +117,11 @@ impl Member {
             versions: Versions::default(),
             now_ms: 0,
             stats: Stats::default(),
-        }
+        };
+
+        // A leader may ask before the first tick.
+        member.report_room();
+        member
     }
 
     pub fn settings(&self) -> &Settings {
