@@ -79,7 +79,7 @@ fn the_followers_own_room_counts() {
     cluster.until(|c| c.worlds[0].member.consensus().is_leader());
     cluster.write(0, 10);
 
-    let put = pb::PutRequest { key: "k".into(), value: vec![1; 140_000].into(), ..Default::default() }
+    let put = pb::PutRequest { key: "k".into(), value: vec![1; 75_000].into(), ..Default::default() }
         .encode_to_vec();
     let large_put = |c: &mut Cluster| {
         c.propose(0, Payload::Put(&put));
