@@ -193,8 +193,10 @@ impl Node {
 
         let committed = raft.raft_log.committed;
         if raft.state == StateRole::Leader {
-            let matched = raft.prs().iter().filter(|(_, peer)| peer.matched > 0);
-            shared.extend(matched.map(|(id, peer)| (*id, peer.matched.min(committed))));
+            for (id, peer) in raft.prs().iter() {
+                let index = shared.entry(*id).or_default();
+                *index = peer.matched.min(committed).max(*index);
+            }
         } else if raft.commit_to_current_term() {
             shared.insert(raft.leader_id, committed);
         }
@@ -240,6 +242,9 @@ impl Node {
         if let Step::Answered(answer) = peer.step {
             let shared = self.returns.shared.get(&id).map_or(matched, |index| matched.max(*index));
             let start = peer.choose_start(answer, shared, compacted);
+            // The answer has shown that the snapshot arrived. The next one may not, if acknowledgements are lost meanwhile.
+            self.returns.shared.extend(peer.snapshot.map(|index| (id, index.max(shared))));
+
             if start >= compacted {
                 self.resume_probing(id, peer, start);
                 self.raw.raft.send_append(id);
