@@ -1,41 +1,51 @@
-//! Refuses proposals while the member cannot apply as fast as they arrive.
+//! Sizes a turn's share of the backlog, and refuses proposals while the member cannot apply as fast as they arrive.
 //!
 //! The *backlog* consists of committed but unapplied entries, and of proposals that wait for the backend to catch up. A large
-//! one need not mean overload: after one slow sync, a busy cluster commits thousands of entries at once, and applies them
-//! in a moment. So such a *burst* gets an election timeout to shrink.
+//! one need not mean overload: 5,000 entries are a fraction of a second in a busy cluster. So it must also be old.
 
 use super::Member;
 use crate::proposal::Payload;
 
-/// The limit on the backlog, in entries. The value is etcd's.
+/// The limit on an old backlog, in entries. The value is etcd's.
 const BACKLOG_MAX: u64 = 5000;
 /// The limit for lease revocations if `revokes_go_first` is set. It is higher because revocations free resources.
 const REVOKE_BACKLOG_MAX: u64 = 10_000;
-const BURST_MAX: u64 = 50_000;
+/// The limit on a backlog of any age.
+const YOUNG_BACKLOG_MAX: u64 = 50_000;
+
+/// A turn applies this fraction of the committed entries. With a fixed number, turns that other work has lengthened would
+/// apply fewer entries than arrive meanwhile.
+const TURN_FRACTION: usize = 4;
+/// The bounds on that, in key changes: about half a millisecond of work, and about four.
+const TURN_CHANGES_MIN: usize = 128;
+const TURN_CHANGES_MAX: usize = 1024;
 
 impl Member {
+    /// The key changes after which this turn stops applying. An entry without changes counts as one.
     #[inline]
-    fn backlog(&self) -> u64 {
-        self.consensus.status().commit.saturating_sub(self.queue.applied_index)
-            + self.consensus.held_back() as u64
+    pub(super) fn turn_changes_max(&self) -> usize {
+        (self.queue.entries.len() / TURN_FRACTION).clamp(TURN_CHANGES_MIN, TURN_CHANGES_MAX)
     }
 
-    /// Refusals hold the backlog near its limit. That must not count as the end of an overload.
     pub(super) fn tick_backlog(&mut self) {
-        self.queue.backlog_ticks =
-            if self.backlog() > BACKLOG_MAX / 2 { self.queue.backlog_ticks + 1 } else { 0 };
+        let commits = &mut self.queue.recent_commits;
+        commits.push_front(self.consensus.status().commit);
+        commits.resize(self.consensus.node().election_ticks(), 0);
     }
 
     #[inline]
     pub(super) fn is_overloaded(&self, payload: &Payload<'_>) -> bool {
         let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
         let backlog_max = if goes_first { REVOKE_BACKLOG_MAX } else { BACKLOG_MAX };
-        self.backlog() > backlog_max && !self.is_burst()
+
+        let backlog = self.consensus.status().commit.saturating_sub(self.queue.applied_index)
+            + self.consensus.held_back() as u64;
+        backlog > backlog_max && (backlog > YOUNG_BACKLOG_MAX || self.is_backlog_old())
     }
 
-    fn is_burst(&self) -> bool {
-        self.backlog() <= BURST_MAX
-            && self.queue.backlog_ticks < self.consensus.node().election_ticks()
-            && !self.batches.is_backlogged()
+    /// True if a committed entry has waited for an election timeout, or if the backend is many batches behind.
+    fn is_backlog_old(&self) -> bool {
+        self.queue.recent_commits.back().is_some_and(|commit| self.queue.applied_index < *commit)
+            || self.batches.is_backlogged()
     }
 }

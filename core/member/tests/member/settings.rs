@@ -62,23 +62,31 @@ fn by_default_only_a_light_batch_waits_for_a_second() {
     }
 }
 
-#[test]
-fn a_burst_of_commits_refuses_no_write_unless_it_lasts() {
-    let mut world = started(|_| {});
+/// Commits that many puts, and applies only as much as one turn does.
+fn commit_puts(world: &mut World, count: usize) {
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
-    (0..7000).for_each(|_| _ = world.member.propose(Payload::Put(&put)).unwrap());
+    (0..count).for_each(|_| _ = world.member.propose(Payload::Put(&put)).unwrap());
 
     let mut out = Outputs::default();
-    for _ in 0..10 {
-        world.member.turn(world.now_ms, &mut out).unwrap();
-    }
+    world.member.turn(world.now_ms, &mut out).unwrap();
     for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
         world.member.log_done(done, &mut out);
     }
-    assert!(world.member.consensus().status().commit > world.member.applied_index() + 5000);
-    assert!(world.member.propose(Payload::Put(&put)).is_ok());
+}
+
+#[test]
+fn a_large_backlog_refuses_writes_only_once_it_is_old() {
+    let mut world = started(|_| {});
+    commit_puts(&mut world, 7000);
+    for _ in 0..30 {
+        commit_puts(&mut world, 1000);
+        world.member.tick();
+    }
+    let backlog = world.member.consensus().status().commit - world.member.applied_index();
+    assert!((5001..=8000).contains(&backlog), "a turn applies as much as arrives: {backlog}");
 
     (0..10).for_each(|_| world.member.tick());
+    let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
     assert!(world.member.propose(Payload::Put(&put)).is_err());
 }
 
