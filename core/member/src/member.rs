@@ -344,6 +344,7 @@ impl Member {
             return (self.consensus.has_queued() || self.may_skip_entry()).then_some(self.now_ms);
         }
         let queued = self.consensus.has_queued()
+            || self.consensus.node().has_wal_entries_to_send()
             || self.expiry.has_more()
             || self.expiry.confirmations.is_due()
             || watches::has_work(&self.hub)

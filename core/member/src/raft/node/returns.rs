@@ -226,7 +226,14 @@ impl Node {
         });
     }
 
-    /// Sends what can be sent, and returns the jobs that read more. Call it before the log in memory is trimmed.
+    /// True if [`Node::advance_returns`] should be called again at once.
+    #[inline]
+    pub fn has_wal_entries_to_send(&self) -> bool {
+        let can_send = |peer: &Peer| matches!(&peer.step, Step::Sending(sending) if sending.feed.can_send());
+        self.has_returns() && self.returns.peers.values().any(can_send)
+    }
+
+    /// Sends each follower one chunk, and returns the jobs that read more. Call it before the log in memory is trimmed.
     pub fn advance_returns(&mut self, policy: WalPolicy) -> Vec<LogRead> {
         let mut reads = Vec::new();
         self.for_each_return(|node, id, peer| reads.extend(node.advance_return(id, peer, policy)));
@@ -257,7 +264,7 @@ impl Node {
         }
 
         let Step::Sending(sending) = &mut peer.step else { return None };
-        while let Some(append) = sending.feed.next_append() {
+        if let Some(append) = sending.feed.next_append() {
             self.send_append(id, append);
         }
 

@@ -168,10 +168,13 @@ impl Feed {
         self.has_asked.then_some(last)
     }
 
+    pub fn can_send(&self) -> bool {
+        let may_go_on = self.has_matched() || self.sent == 0 && self.last_read() >= self.compared;
+        may_go_on && self.sent < self.entries.len() && self.sent_bytes < self.sent_bytes_max
+    }
+
     pub fn next_append(&mut self) -> Option<Append> {
-        if self.sent_bytes_max == 0
-            || !self.has_matched() && (self.sent > 0 || self.last_read() < self.compared)
-        {
+        if !self.can_send() {
             return None;
         }
 
@@ -187,6 +190,6 @@ impl Feed {
         }
 
         self.sent += entries.len();
-        (!entries.is_empty()).then_some(Append { after, entries })
+        Some(Append { after, entries })
     }
 }
