@@ -10,6 +10,9 @@
 //! dropped rows, or the pieces of the file around them if they are many. The index also lists the stored rows that it
 //! omits, so even the first compaction needs no walk of all rows.
 //!
+//! In a large database, one pass serves all compactions that wait. It changes each page once, however many rows it
+//! removes. So compactions that fall behind get cheaper for each row, and their delay has a bound.
+//!
 //! Invariants:
 //! - The index drops a revision only when no open scan needs it.
 //! - A row is deleted only after it is committed and the index has dropped its revision.
@@ -55,7 +58,7 @@ pub enum CompactionStep {
     NeedsCommit,
     /// Run the job from [`Mvcc::compaction_read`], or wait for the one in flight.
     Read,
-    /// The compaction at `revision` is finished and committed; `removed` rows were deleted.
+    /// The compaction at `revision` is finished and committed; `removed` rows were deleted since the last one.
     Finished { revision: i64, removed: u64, hash: Option<u32> },
 }
 
@@ -127,6 +130,17 @@ impl Compactor {
             running: None,
         }
     }
+
+    /// Takes the job for the next pass. Those that it overtakes stay in the queue until it has finished.
+    fn next_job(&mut self, used_bytes: u64) -> Option<Job> {
+        // Go etcd logs the hash of each compaction, which takes a pass for each.
+        let is_small = used_bytes <= self.hashed_bytes_max.min(HASHED_BYTES_MAX);
+        if is_small || self.queue.front()?.hash_complete {
+            self.queue.pop_front()
+        } else {
+            self.queue.pop_back()
+        }
+    }
 }
 
 impl Mvcc {
@@ -164,10 +178,11 @@ impl Mvcc {
 
     /// Does one step of the queued physical work, about a millisecond at most.
     pub fn compaction_step(&mut self, buffer: &Buffer) -> CompactionStep {
-        let begin = || Phase::Index(IndexWalk::default());
-        let running = self.compactor.running.take();
-        let Some((job, phase)) = running.or_else(|| Some((self.compactor.queue.pop_front()?, begin())))
-        else {
+        let running = self.compactor.running.take().or_else(|| {
+            let job = self.compactor.next_job(buffer.read_tx().size_in_use())?;
+            Some((job, Phase::Index(IndexWalk::default())))
+        });
+        let Some((job, phase)) = running else {
             return CompactionStep::Idle;
         };
         let (phase, step) = match phase {
@@ -177,7 +192,14 @@ impl Mvcc {
             }
             Phase::Rows(_) | Phase::Reading(_) => (phase, CompactionStep::Read),
             Phase::Committing { marked, removed, hash } if buffer.is_committed(marked) => {
-                return self.finish(job, removed, hash);
+                let overtaken = self.compactor.queue.front().filter(|first| first.revision < job.revision);
+                let Some(&Job { revision, .. }) = overtaken else { return self.finish(job, removed, hash) };
+
+                self.compactor.queue.pop_front();
+                (
+                    Phase::Committing { marked, removed: 0, hash },
+                    CompactionStep::Finished { revision, removed, hash: None },
+                )
             }
             phase @ Phase::Committing { .. } => (phase, CompactionStep::NeedsCommit),
         };
@@ -325,8 +347,7 @@ impl CompactionRead {
 
     /// Returns true after the last row up to the revision.
     fn walk_all(&mut self, hasher: &mut RowHasher) -> Result<bool, Error> {
-        let mut cursor = self.read_tx.cursor(Bucket::Key.name())?;
-        cursor.seek(&self.walk.next.row_key())?;
+        let mut cursor = self.read_tx.cursor_at(Bucket::Key.name(), &self.walk.next.row_key())?;
         let mut bytes = 0;
         while self.has_room(bytes) {
             let Some((key, value)) = cursor.next()? else { return Ok(true) };

@@ -246,3 +246,23 @@ fn operations_are_counted_as_etcd_counts_them() {
     assert_eq!(operations, expected);
     assert_eq!(operations + expected, Operations { ranges: 8, puts: 6, put_bytes: 36, deletes: 4, txns: 4 });
 }
+
+#[test]
+fn a_large_database_serves_all_waiting_compactions_in_one_pass() {
+    for (hashed_bytes_max, expected) in [(u64::MAX, [1, 2, 2, 2]), (0, [1, 6, 0, 0])] {
+        let mut world = World::new();
+        world.mvcc.set_hashed_bytes_max(hashed_bytes_max);
+        (0..9).for_each(|_| _ = world.put("k", "v"));
+
+        let revisions = [3, 5, 7, 9];
+        revisions.iter().for_each(|revision| world.mvcc.compact(&mut world.buffer, *revision).unwrap());
+        for expected in revisions.into_iter().zip(expected) {
+            let step = world.finish_compaction().unwrap();
+            assert!(
+                matches!(step, CompactionStep::Finished { revision, removed, .. } if (revision, removed) == expected),
+                "{step:?}"
+            );
+        }
+        assert_eq!((world.mvcc.compactions_queued(), world.row_keys().len()), (0, 2));
+    }
+}
