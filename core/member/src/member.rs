@@ -537,7 +537,7 @@ impl Member {
                 }
                 self.internal_done(internal, Some(&applied.result), out);
             }
-            None if waits_for_compaction => self.compaction.wait(applied.request_id, applied.result),
+            None if waits_for_compaction => self.await_compaction(applied.request_id, applied.result),
             None => out.replies.push((applied.request_id, applied.result)),
         }
     }

@@ -31,6 +31,9 @@ const READS_AHEAD_MAX: usize = 4;
 /// until the next one. A higher pace would take more from the clients at once.
 const PACE_PERCENT: u64 = 150;
 
+/// A request ID and its result.
+type Response = (u64, Result<Reply, Reject>);
+
 #[derive(Debug)]
 pub(super) struct Compaction {
     pub auto: Option<AutoCompaction>,
@@ -47,8 +50,8 @@ pub(super) struct Compaction {
     deleting: VecDeque<u64>,
     /// While a reader thread scans rows: the time and the applied index at its start.
     reading: Option<(u64, u64)>,
-    /// Responses that wait until all queued compactions have finished.
-    waiters: Vec<(u64, Result<Reply, Reject>)>,
+    /// Responses, each after the revision whose compaction it waits for.
+    waiters: Vec<(i64, Response)>,
 }
 
 impl Compaction {
@@ -83,10 +86,6 @@ impl Compaction {
 
     fn is_behind(&self) -> bool {
         self.removed_rows * 100 < self.written_rows * PACE_PERCENT
-    }
-
-    pub fn wait(&mut self, request_id: u64, result: Result<Reply, Reject>) {
-        self.waiters.push((request_id, result));
     }
 
     pub fn is_active(&self) -> bool {
@@ -144,8 +143,21 @@ impl Member {
 
     /// After a snapshot replaced the state, releases the waiting responses and resumes the new state's compaction.
     pub(super) fn restart_compaction(&mut self, out: &mut Outputs) {
-        out.replies.append(&mut self.compaction.waiters);
+        out.replies.extend(self.compaction.waiters.drain(..).map(|(_, response)| response));
         self.compaction = Compaction::new(self.compaction.auto.take());
+    }
+
+    /// Holds a response until the compactions that are queued now have finished. Later ones may never end.
+    pub(super) fn await_compaction(&mut self, request_id: u64, result: Result<Reply, Reject>) {
+        self.compaction.waiters.push((self.state.mvcc().compact_revision(), (request_id, result)));
+    }
+
+    fn release_waiters(&mut self, finished: i64, out: &mut Outputs) {
+        let count = self.compaction.waiters.partition_point(|(revision, _)| *revision <= finished);
+        if count > 0 {
+            self.force_commit(out);
+            out.replies.extend(self.compaction.waiters.drain(..count).map(|(_, response)| response));
+        }
     }
 
     fn compaction_stepped(&mut self, step: &CompactionStep, out: &mut Outputs) {
@@ -163,13 +175,11 @@ impl Member {
                 let took_ms = self.now_ms.saturating_sub(self.compaction.begun_ms);
                 self.compaction.begun_ms = self.now_ms;
                 out.notices.push(Notice::CompactionFinished { revision, removed, hash, took_ms });
+                self.release_waiters(revision, out);
             }
             CompactionStep::Idle => {
                 self.compaction.active = false;
-                if !self.compaction.waiters.is_empty() {
-                    self.force_commit(out);
-                    out.replies.append(&mut self.compaction.waiters);
-                }
+                self.release_waiters(i64::MAX, out);
             }
         }
     }

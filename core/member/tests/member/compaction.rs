@@ -157,3 +157,20 @@ fn a_physical_compaction_is_answered_when_its_rows_are_gone() -> Result<(), Faul
     }
     Ok(())
 }
+
+#[test]
+fn a_physical_compaction_does_not_wait_for_a_later_one() -> Result<(), Fault> {
+    let mut world = written();
+    let first =
+        world.member.propose(Payload::Compaction(&pb::CompactionRequest { revision: 10, physical: true }))?;
+    let request = pb::CompactionRequest { revision: PUTS as i64, physical: true };
+    let second = world.member.propose(Payload::Compaction(&request))?;
+    let has_reply = |world: &World, id| world.replies.iter().any(|(done, _)| *done == id);
+
+    world.until(|w| has_reply(w, first));
+    assert_eq!((finished(&world), has_reply(&world, second)), (Some(8), false));
+
+    world.until(|w| has_reply(w, second));
+    assert_eq!(world.member.state().mvcc().compactions_queued(), 0);
+    Ok(())
+}
