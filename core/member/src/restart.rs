@@ -50,7 +50,11 @@ impl Layout {
 
     /// The database that has arrived with the snapshot of this index.
     fn received(&self, index: u64) -> PathBuf {
-        self.snap_dir.join(format!("{index:016x}.snap.db"))
+        self.snap_dir.join(Layout::received_name(index))
+    }
+
+    pub(crate) fn received_name(index: u64) -> String {
+        format!("{index:016x}.snap.db")
     }
 
     /// The file that marks a member whose repair is not finished. Go etcd ignores it.

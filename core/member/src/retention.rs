@@ -47,15 +47,9 @@ impl Retention {
 
         gone.extend(wal::purge(disk, &layout.snap_dir, "snap", snapshots_max)?);
 
-        let name = |index: u64| format!("{index:016x}.snap.db");
-        gone.extend(wal::purge_before(
-            disk,
-            &layout.snap_dir,
-            "snap.db",
-            0,
-            Some(&name(self.obsolete_below)),
-        )?);
-        let spared = self.installing.map(name);
+        let first_current = Layout::received_name(self.obsolete_below);
+        gone.extend(wal::purge_before(disk, &layout.snap_dir, "snap.db", 0, Some(&first_current))?);
+        let spared = self.installing.map(Layout::received_name);
         gone.extend(wal::purge_except(disk, &layout.snap_dir, "snap.db", snapshots_max, spared.as_deref())?);
         Ok(gone)
     }

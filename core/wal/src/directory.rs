@@ -28,7 +28,8 @@ pub fn segment_sizes(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<SegmentSize>
     let mut sizes = Vec::new();
     for name in disk.list(dir)? {
         if let Some(SegmentName { index, .. }) = SegmentName::parse(&name) {
-            let bytes = disk.open(&dir.join(&name), OpenMode::Read)?.len()?;
+            // One file that cannot be opened, such as another user's, must not hide the others.
+            let bytes = disk.open(&dir.join(&name), OpenMode::Read).and_then(|file| file.len()).unwrap_or(0);
             sizes.push(SegmentSize { name, index, bytes });
         }
     }
