@@ -15,7 +15,7 @@ const SNAPSHOTS_MAX: f64 = 2.0;
 
 /// The entries that `member` lacks, and its step, as the leader's reading shows them.
 fn progress<'a>(reading: &'a Reading, member: &Member) -> Option<(u64, &'a str)> {
-    let mut samples = reading.metrics.as_ref().ok()?.raised("quorate_member_returning_entries");
+    let mut samples = reading.metrics.as_ref().ok()?.samples("quorate_member_returning_entries");
     let sample = samples.find(|sample| sample.id("member_id") == Some(member.id))?;
     Some((sample.value as u64, sample.label("step")))
 }
@@ -24,6 +24,11 @@ pub fn returning(survey: &Survey, _: &Shell, report: &mut Report) {
     let Some(leader) = survey.leader().and_then(|leader| leader.answer.as_ref()) else { return };
     for member in survey.members.iter().filter(|member| survey.is_running(member) != Some(false)) {
         let Some((entries, step)) = progress(&leader.last, member) else { continue };
+        // A member acknowledges entries while it installs a snapshot. In an idle cluster, the leader does not learn of the end.
+        if entries == 0 && member.answer.is_some() {
+            continue;
+        }
+
         let activity = match step {
             "awaits_snapshot" => "waits for a snapshot",
             "receives_snapshot" => "receives a snapshot",

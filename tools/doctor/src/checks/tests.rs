@@ -69,6 +69,21 @@ fn a_returning_member_is_not_taken_for_a_hanging_one() {
 }
 
 #[test]
+fn a_member_with_all_entries_is_returning_until_it_answers() {
+    let mut survey = cluster(3);
+    set_metrics(
+        &mut survey,
+        &[1],
+        r#"quorate_member_returning_entries{member_id="3",step="after_snapshot"} 0"#,
+    );
+    expect(&survey, &[]);
+
+    silence(&mut survey, 3);
+    survey.members[2].silence.as_mut().unwrap().is_hanging = true;
+    has(&expect(&survey, &[("member-returning", Warning)]), "m3 installs a snapshot");
+}
+
+#[test]
 fn a_silent_member_is_down_only_if_its_peers_agree() {
     let mut survey = cluster(3);
     silence(&mut survey, 3);
