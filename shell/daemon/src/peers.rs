@@ -216,7 +216,8 @@ impl Peers {
                 PeerEvent::SnapshotAnnounced { id: request_id, message }
             }
             Event::SnapshotReceived { message, checked, request_id } => {
-                PeerEvent::SnapshotReceived { id: request_id, message, checked: checked.downcast().ok() }
+                let checked = checked.downcast().expect("the result is from `database_check`");
+                PeerEvent::SnapshotReceived { id: request_id, message, checked: Some(checked) }
             }
             Event::Removed => PeerEvent::Removed,
             Event::Stranger { id, urls } => PeerEvent::Stranger { id, urls },
