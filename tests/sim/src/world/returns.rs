@@ -20,6 +20,8 @@ use proto::{etcdserverpb as pb, raftpb::ConfChangeType};
 const ROUNDS: u64 = 2;
 /// Every tenth transfer breaks, and the pauses after those add up.
 const RETURN_WITHIN: Micros = 90 * SECOND;
+/// With two of five members away, an election needs eight messages. On the worst links, one attempt in 17 gets them through.
+const ELECTION_WITHIN: Micros = 600 * SECOND;
 /// The segments that a member has for itself: two by its limit, and those since its last marker and its last purge.
 const OWN_SEGMENTS_MAX: u64 = 8;
 
@@ -147,7 +149,7 @@ impl World {
         if round.has(Hardship::Added) {
             let context = r#"{"id":77,"peerURLs":["http://new:2380"],"isLearner":true}"#;
             self.ledger().add_member();
-            self.load_until("the addition", |world| {
+            self.load_until("the addition", RETURN_WITHIN, |world| {
                 let Some(leader) = world.leader().filter(|_| world.hosts.len() <= round.slot) else {
                     return world.hosts.len() > round.slot;
                 };
@@ -198,7 +200,7 @@ impl World {
 
         // The writes go on, so the member can only reach what the leader had at the previous look.
         let mut goal = u64::MAX;
-        self.load_until("the return", |world| {
+        self.load_until("the return", RETURN_WITHIN, |world| {
             let applied = |slot| world.env.member(slot).map(Member::applied_index);
             let has_returned = world.serves(round.slot) && applied(round.slot) >= Some(goal);
             goal = world.leader().and_then(applied).unwrap_or(u64::MAX);
@@ -207,14 +209,16 @@ impl World {
     }
 
     fn await_leader(&mut self) -> Result<usize, String> {
-        self.load_until("an election", |world| world.leader().is_some())?;
+        self.load_until("an election", ELECTION_WITHIN, |world| world.leader().is_some())?;
         self.leader().ok_or("there is no leader".into())
     }
 
     /// Cuts a leader off, and lets it append entries that nobody else gets.
     fn depose(&mut self, leader: usize) -> Result<(), String> {
         self.env.cut_links(leader, true, true);
-        self.load_until("a new leader", |world| world.leader().is_some_and(|slot| slot != leader))
+        self.load_until("a new leader", ELECTION_WITHIN, |world| {
+            world.leader().is_some_and(|slot| slot != leader)
+        })
     }
 
     fn hand_over_to(&mut self, slot: usize) -> Result<(), String> {
@@ -267,8 +271,13 @@ impl World {
         }?)
     }
 
-    fn load_until(&mut self, what: &str, mut is_done: impl FnMut(&mut World) -> bool) -> Result<(), String> {
-        let end = self.env.now + RETURN_WITHIN;
+    fn load_until(
+        &mut self,
+        what: &str,
+        within: Micros,
+        mut is_done: impl FnMut(&mut World) -> bool,
+    ) -> Result<(), String> {
+        let end = self.env.now + within;
         while !is_done(self) {
             if self.env.now > end || self.env.is_over() {
                 return Err(format!("{what} takes too long"));
