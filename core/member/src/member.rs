@@ -115,6 +115,7 @@ impl Member {
             stats: Stats::default(),
         };
 
+        member.space.defer_alarm(true);
         // A leader may ask before the first tick.
         member.report_room();
         member

@@ -53,6 +53,8 @@ pub struct Space {
     quota_bytes: Option<u64>,
     free_bytes_min: u64,
     alarm_in_flight: bool,
+    /// See [`Space::defer_alarm`].
+    is_alarm_deferred: bool,
     is_defragmenting: bool,
     /// See [`Space::want_copy`].
     wants_copy: bool,
@@ -70,6 +72,7 @@ impl Space {
             quota_bytes,
             free_bytes_min,
             alarm_in_flight: false,
+            is_alarm_deferred: false,
             is_defragmenting: false,
             wants_copy: false,
             last_defragmentation: (0, 0),
@@ -83,9 +86,25 @@ impl Space {
         available(cost, size, self.quota_bytes)
     }
 
-    /// True if the caller must propose the NOSPACE alarm; false while an earlier proposal is in flight.
+    /// True if the caller must propose the NOSPACE alarm; false while it is deferred, or an earlier proposal is in flight.
     pub fn begin_alarm(&mut self) -> bool {
-        !std::mem::replace(&mut self.alarm_in_flight, true)
+        !self.is_alarm_deferred && !std::mem::replace(&mut self.alarm_in_flight, true)
+    }
+
+    /// A replay outruns the compactions in it, so the file can pass its quota for a moment while those of the other members
+    /// have room. That must not stop the writes of the whole cluster.
+    pub fn defer_alarm(&mut self, is_deferred: bool) {
+        self.is_alarm_deferred = is_deferred;
+    }
+
+    #[inline]
+    pub fn is_alarm_deferred(&self) -> bool {
+        self.is_alarm_deferred
+    }
+
+    /// True while a compaction or a defragmentation is about to make room.
+    pub fn expects_room(&self, file: FileState) -> bool {
+        file.is_changing || self.is_defragmenting || self.is_urgent(file)
     }
 
     /// Records that the alarm's proposal was applied, was refused or may be lost.

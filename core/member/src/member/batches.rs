@@ -112,6 +112,12 @@ impl Member {
             has_alarm: self.state.alarms().any(AlarmType::Nospace),
         };
         out.return_space |= self.space.begin_defragmentation(file, self.now_ms);
+
+        // A leader defers nothing, so that one member always guards the quota.
+        if self.space.is_alarm_deferred() {
+            let replays = !self.is_published() || self.consensus.node().is_behind_after_snapshot();
+            self.space.defer_alarm(!self.consensus.is_leader() && (replays || self.space.expects_room(file)));
+        }
     }
 
     /// Switches reads to `read_tx`, a read transaction on the defragmented file. The content is unchanged.
@@ -123,7 +129,7 @@ impl Member {
     pub fn defragmentation_ended(&mut self, result: Result<ReadTx, Abandoned>) -> Result<(), Abandoned> {
         self.space
             .end_defragmentation(result.as_ref().map_or(0, |read_tx| read_tx.size() - read_tx.size_in_use()));
-        result.map(|read_tx| self.defragmented(read_tx))
+        result.map(|read_tx| self.defragmented(read_tx)).inspect_err(|_| self.space.defer_alarm(false))
     }
 
     /// Seals the open batch. Its changes are durable once [`Member::batches_committed`] reaches the returned count.

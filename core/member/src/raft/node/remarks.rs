@@ -49,6 +49,11 @@ impl Node {
         }
     }
 
+    /// True while this node has not applied what was written during the transfer of its snapshot.
+    pub fn is_behind_after_snapshot(&self) -> bool {
+        self.returns.absorbs_until.is_some_and(|index| self.applied < index)
+    }
+
     /// Ends [`Remarks::absorbs_snapshot`] once all is applied that the leader had committed at its previous append. Under
     /// load, each append commits something new.
     #[inline]

@@ -14,6 +14,19 @@ fn start(change: impl Fn(&mut Settings)) -> (Cluster, usize, usize) {
     (cluster, leader, (leader + 1) % NAMES.len())
 }
 
+/// The first member leads, and only the last has a quota.
+fn with_small_quota() -> Cluster {
+    let mut cluster = Cluster::start(|place, settings| {
+        (settings.trim_entries, settings.sends_from_wal) = (30, true);
+        settings.quota_bytes = (place == 2).then_some(300_000);
+    });
+    let (first, id) = (cluster.leader(), cluster.worlds[0].member.settings().member_id);
+    cluster.worlds[first].member.transfer_leader(id);
+    cluster.until(|c| c.worlds[0].member.consensus().is_leader());
+    cluster.write(0, 10);
+    cluster
+}
+
 impl Cluster {
     fn write(&mut self, place: usize, puts: usize) {
         (0..puts).for_each(|n| self.put(place, &format!("k{n}")));
@@ -70,15 +83,7 @@ fn the_room_must_suffice_for_deleting_every_key() {
 
 #[test]
 fn the_followers_own_room_counts() {
-    let mut cluster = Cluster::start(|place, settings| {
-        (settings.trim_entries, settings.sends_from_wal) = (30, true);
-        settings.quota_bytes = (place == 2).then_some(300_000);
-    });
-    let (first, id) = (cluster.leader(), cluster.worlds[0].member.settings().member_id);
-    cluster.worlds[first].member.transfer_leader(id);
-    cluster.until(|c| c.worlds[0].member.consensus().is_leader());
-    cluster.write(0, 10);
-
+    let mut cluster = with_small_quota();
     let put = pb::PutRequest { key: "k".into(), value: vec![1; 75_000].into(), ..Default::default() }
         .encode_to_vec();
     let large_put = |c: &mut Cluster| {
@@ -167,4 +172,53 @@ fn a_snapshot_on_its_way_keeps_the_wal_and_no_memory() {
     let member = &cluster.worlds[leader].member;
     assert_eq!(member.retention(|_| true).for_receiver, Some(index));
     assert_eq!(member.consensus().node().entry(index + 100), None);
+}
+
+#[test]
+fn a_given_count_of_segments_holds_beside_an_absent_member() {
+    for keeps in [true, false] {
+        let (cluster, leader, _) = start(|settings| settings.keeps_wal_for_absent = keeps);
+        assert_eq!(cluster.worlds[leader].member.retention(|_| false).for_absent, keeps);
+    }
+}
+
+#[test]
+fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
+    let put = pb::PutRequest { key: "k".into(), value: vec![1; 50_000].into(), ..Default::default() }
+        .encode_to_vec();
+    let fill = |c: &mut Cluster| (0..8).for_each(|_| c.propose(0, Payload::Put(&put)));
+    let has_alarm = |c: &mut Cluster| {
+        (0..3).for_each(|_| {
+            c.propose(
+                0,
+                Payload::LeaseGrant(&pb::LeaseGrantRequest { id: c.worlds[0].now_ms as i64, ttl: 999 }),
+            )
+        });
+        c.worlds[0].member.state().alarms().any(pb::AlarmType::Nospace)
+    };
+
+    for can_defragment in [true, false] {
+        let mut cluster = with_small_quota();
+        cluster.isolated = Some(2);
+        fill(&mut cluster);
+        cluster.write(0, 70);
+        cluster.propose(
+            0,
+            Payload::Compaction(&pb::CompactionRequest { revision: cluster.revision(0), physical: true }),
+        );
+
+        cluster.isolated = None;
+        cluster.until(|c| c.revision(2) == c.revision(0));
+        assert!(!cluster.worlds[2].member.has_room(1) && !has_alarm(&mut cluster));
+
+        let world = &mut cluster.worlds[2];
+        if can_defragment {
+            world.member.defragmentation_ended(Ok(world.committer.defragment().unwrap().unwrap())).unwrap();
+            assert!(!has_alarm(&mut cluster));
+            fill(&mut cluster);
+        } else {
+            world.member.defragmentation_ended(Err(backend::Abandoned::NoSpace)).unwrap_err();
+        }
+        assert!(has_alarm(&mut cluster));
+    }
 }
