@@ -23,6 +23,7 @@ mod restored;
 mod root_password;
 mod routes;
 mod scrub;
+mod snapshots;
 mod space;
 mod strays;
 mod tokens;

@@ -69,6 +69,19 @@ fn a_returning_member_is_not_taken_for_a_hanging_one() {
 }
 
 #[test]
+fn a_go_leaders_failed_snapshots_count_only_between_the_readings() {
+    let mut survey = cluster(3);
+    let failures = |count| format!("etcd_network_snapshot_send_failures{{To=\"3\"}} {count}");
+    set_metrics(&mut survey, &[1], &failures(10));
+    expect(&survey, &[]);
+
+    let first = answer(&mut survey, 1).first.clone();
+    set_metrics(&mut survey, &[1], &failures(14));
+    answer(&mut survey, 1).first = first;
+    has(&expect(&survey, &[("snapshots-repeat", Warning)]), "m1 has begun 4 snapshots for m3");
+}
+
+#[test]
 fn a_member_with_all_entries_is_returning_until_it_answers() {
     let mut survey = cluster(3);
     set_metrics(
