@@ -17,6 +17,7 @@ mod lease_clock;
 mod long_entry;
 mod markers;
 mod returns;
+mod room;
 mod settings;
 mod snapshot_pauses;
 mod snapshots;
@@ -115,7 +116,7 @@ impl Member {
             stats: Stats::default(),
         };
 
-        member.space.defer_alarm(true);
+        member.defer_alarm();
         // A leader may ask before the first tick.
         member.report_room();
         member

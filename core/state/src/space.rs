@@ -47,14 +47,24 @@ pub struct FileState {
     pub has_alarm: bool,
 }
 
+/// A replay outruns the compactions in it, so a follower's file can pass its quota while those of the other members have
+/// room. That must not stop the writes of the whole cluster. So the NOSPACE alarm waits for these steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Deferral {
+    Replaying,
+    /// The compactions up to this revision, and then a defragmentation. Later compactions may never leave a gap.
+    MakingRoom {
+        revision: i64,
+    },
+}
+
 /// One member's space limits and the actions it has started. It is not replicated.
 #[derive(Debug)]
 pub struct Space {
     quota_bytes: Option<u64>,
     free_bytes_min: u64,
     alarm_in_flight: bool,
-    /// See [`Space::defer_alarm`].
-    is_alarm_deferred: bool,
+    pub deferral: Option<Deferral>,
     is_defragmenting: bool,
     /// See [`Space::want_copy`].
     wants_copy: bool,
@@ -72,7 +82,7 @@ impl Space {
             quota_bytes,
             free_bytes_min,
             alarm_in_flight: false,
-            is_alarm_deferred: false,
+            deferral: None,
             is_defragmenting: false,
             wants_copy: false,
             last_defragmentation: (0, 0),
@@ -88,18 +98,7 @@ impl Space {
 
     /// True if the caller must propose the NOSPACE alarm; false while it is deferred, or an earlier proposal is in flight.
     pub fn begin_alarm(&mut self) -> bool {
-        !self.is_alarm_deferred && !std::mem::replace(&mut self.alarm_in_flight, true)
-    }
-
-    /// A replay outruns the compactions in it, so the file can pass its quota for a moment while those of the other members
-    /// have room. That must not stop the writes of the whole cluster.
-    pub fn defer_alarm(&mut self, is_deferred: bool) {
-        self.is_alarm_deferred = is_deferred;
-    }
-
-    #[inline]
-    pub fn is_alarm_deferred(&self) -> bool {
-        self.is_alarm_deferred
+        self.deferral.is_none() && !std::mem::replace(&mut self.alarm_in_flight, true)
     }
 
     /// True while a compaction or a defragmentation is about to make room.

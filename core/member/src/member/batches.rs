@@ -14,9 +14,7 @@
 
 use super::Member;
 use crate::outputs::Outputs;
-use backend::{Abandoned, Batch, ReadTx, Urgency};
-use proto::etcdserverpb::AlarmType;
-use state::space::FileState;
+use backend::{Batch, ReadTx, Urgency};
 use std::collections::VecDeque;
 
 /// The default time between two commits. The value is etcd's.
@@ -103,44 +101,10 @@ impl Member {
         self.send_snapshots(out);
     }
 
-    pub(super) fn consider_defragmentation(&mut self, out: &mut Outputs) {
-        let read_tx = self.state.read_tx();
-        let file = FileState {
-            size: read_tx.size(),
-            used: read_tx.size_in_use(),
-            is_changing: self.compaction.is_active() || self.snapshots.installing(),
-            has_alarm: self.state.alarms().any(AlarmType::Nospace),
-        };
-        out.return_space |= self.space.begin_defragmentation(file, self.now_ms);
-
-        // A leader defers nothing, so that one member always guards the quota.
-        if self.space.is_alarm_deferred() {
-            let replays = !self.is_published() || self.consensus.node().is_behind_after_snapshot();
-            self.space.defer_alarm(!self.consensus.is_leader() && (replays || self.space.expects_room(file)));
-        }
-    }
-
-    /// Switches reads to `read_tx`, a read transaction on the defragmented file. The content is unchanged.
-    pub fn defragmented(&mut self, read_tx: ReadTx) {
-        self.state.reopened(read_tx);
-    }
-
-    /// Takes the result of a defragmentation job, and returns it without the read transaction.
-    pub fn defragmentation_ended(&mut self, result: Result<ReadTx, Abandoned>) -> Result<(), Abandoned> {
-        self.space
-            .end_defragmentation(result.as_ref().map_or(0, |read_tx| read_tx.size() - read_tx.size_in_use()));
-        result.map(|read_tx| self.defragmented(read_tx)).inspect_err(|_| self.space.defer_alarm(false))
-    }
-
     /// Seals the open batch. Its changes are durable once [`Member::batches_committed`] reaches the returned count.
     pub fn force_commit(&mut self, out: &mut Outputs) -> u64 {
         self.seal(out);
         self.batches.sealed
-    }
-
-    /// Has the database defragmented once, as soon as the usual pause allows.
-    pub fn want_defragmentation(&mut self) {
-        self.space.want_copy();
     }
 
     /// Batches committed so far.

@@ -39,6 +39,8 @@ pub(super) struct Compaction {
     pub auto: Option<AutoCompaction>,
     /// False once the state reports that no work is left.
     active: bool,
+    /// The revision of the last compaction that has finished on this state.
+    finished: i64,
     begun_ms: u64,
     /// The rows that were written, and those that were removed, since the queue of compactions was last empty.
     written_rows: u64,
@@ -60,6 +62,7 @@ impl Compaction {
         Compaction {
             auto,
             active: true,
+            finished: 0,
             begun_ms: 0,
             written_rows: 0,
             removed_rows: 0,
@@ -90,6 +93,10 @@ impl Compaction {
 
     pub fn is_active(&self) -> bool {
         self.active
+    }
+
+    pub fn has_finished(&self, revision: i64) -> bool {
+        !self.active || self.finished >= revision
     }
 
     /// The time of the next step, unless it waits for a read or a commit.
@@ -174,6 +181,7 @@ impl Member {
             CompactionStep::Finished { revision, removed, hash } => {
                 let took_ms = self.now_ms.saturating_sub(self.compaction.begun_ms);
                 self.compaction.begun_ms = self.now_ms;
+                self.compaction.finished = revision;
                 out.notices.push(Notice::CompactionFinished { revision, removed, hash, took_ms });
                 self.release_waiters(revision, out);
             }

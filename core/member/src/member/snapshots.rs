@@ -225,7 +225,7 @@ impl Member {
         self.snapshots.installed += 1;
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
         self.restart_compaction(out);
-        self.space.defer_alarm(true);
+        self.defer_alarm();
         self.hub.fall_behind(seen);
         self.consensus.node_mut().applied(received.index);
         // A member that won an election without a database has skipped the first entry of its term.

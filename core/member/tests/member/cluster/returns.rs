@@ -187,6 +187,9 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
     let put = pb::PutRequest { key: "k".into(), value: vec![1; 50_000].into(), ..Default::default() }
         .encode_to_vec();
     let fill = |c: &mut Cluster| (0..8).for_each(|_| c.propose(0, Payload::Put(&put)));
+    let compact = |c: &mut Cluster| {
+        c.propose(0, Payload::Compaction(&pb::CompactionRequest { revision: c.revision(0), physical: true }))
+    };
     let has_alarm = |c: &mut Cluster| {
         (0..3).for_each(|_| {
             c.propose(
@@ -202,14 +205,16 @@ fn a_returned_member_raises_no_alarm_before_it_has_tried_to_make_room() {
         cluster.isolated = Some(2);
         fill(&mut cluster);
         cluster.write(0, 70);
-        cluster.propose(
-            0,
-            Payload::Compaction(&pb::CompactionRequest { revision: cluster.revision(0), physical: true }),
-        );
+        compact(&mut cluster);
 
         cluster.isolated = None;
         cluster.until(|c| c.revision(2) == c.revision(0));
         assert!(!cluster.worlds[2].member.has_room(1) && !has_alarm(&mut cluster));
+
+        // This compaction never ends there, and must not prolong the wait.
+        cluster.worlds[2].held_reads = Some(Vec::new());
+        cluster.write(0, 1);
+        compact(&mut cluster);
 
         let world = &mut cluster.worlds[2];
         if can_defragment {
