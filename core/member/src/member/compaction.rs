@@ -39,7 +39,7 @@ pub(super) struct Compaction {
     pub auto: Option<AutoCompaction>,
     /// False once the state reports that no work is left.
     active: bool,
-    /// The revision of the last compaction that has finished on this state.
+    /// The revision of the last compaction that is known to have finished.
     finished: i64,
     begun_ms: u64,
     /// The rows that were written, and those that were removed, since the queue of compactions was last empty.
@@ -96,7 +96,7 @@ impl Compaction {
     }
 
     pub fn has_finished(&self, revision: i64) -> bool {
-        !self.active || self.finished >= revision
+        self.finished >= revision
     }
 
     /// The time of the next step, unless it waits for a read or a commit.
@@ -187,6 +187,7 @@ impl Member {
             }
             CompactionStep::Idle => {
                 self.compaction.active = false;
+                self.compaction.finished = self.state.mvcc().compact_revision();
                 self.release_waiters(i64::MAX, out);
             }
         }

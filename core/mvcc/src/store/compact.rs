@@ -131,7 +131,7 @@ impl Compactor {
         }
     }
 
-    /// Takes the job for the next pass. Those that it overtakes stay in the queue until it has finished.
+    /// Takes the job for the next pass. Overtaken jobs stay in the queue until that pass has finished.
     fn next_job(&mut self, used_bytes: u64) -> Option<Job> {
         // Go etcd logs the hash of each compaction, which takes a pass for each.
         let is_small = used_bytes <= self.hashed_bytes_max.min(HASHED_BYTES_MAX);
