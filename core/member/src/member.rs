@@ -57,6 +57,10 @@ use state::{
     Applied, Context, Deadlines, Effect, Op, Reject, State, Stop, Version, auth::Caller, space::Space,
 };
 
+/// A turn stops applying after this many key changes, about half a millisecond of work. An entry without changes counts
+/// as one, however much it reads. So a higher limit would let such entries delay the heartbeats.
+const APPLIED_PER_TURN: usize = 128;
+
 /// [`Consensus::propose`] or [`Consensus::propose_as_leader`].
 type Enqueue = fn(&mut Consensus, u64, Bytes) -> bool;
 
@@ -411,8 +415,8 @@ impl Member {
         if !self.queue.entries.is_empty() {
             self.stats.heaviest = EntryCost::default();
         }
-        let (mut done, changes_max) = (0, self.turn_changes_max());
-        while done < changes_max && self.may_apply() {
+        let mut done = 0;
+        while done < APPLIED_PER_TURN && self.may_apply() {
             let Some(entry) = self.queue.entries.pop_front() else { break };
             let context = self.context();
             let applied = match std::mem::take(&mut self.queue.rows) {

@@ -1,4 +1,4 @@
-//! Sizes a turn's share of the backlog, and refuses proposals while the member cannot apply as fast as they arrive.
+//! Refuses proposals while the member cannot apply as fast as they arrive.
 //!
 //! The *backlog* consists of committed but unapplied entries, and of proposals that wait for the backend to catch up. A large
 //! one need not mean overload: 5,000 entries are a fraction of a second in a busy cluster. So it must also be old.
@@ -13,20 +13,7 @@ const REVOKE_BACKLOG_MAX: u64 = 10_000;
 /// The limit on a backlog of any age.
 const YOUNG_BACKLOG_MAX: u64 = 50_000;
 
-/// A turn applies this fraction of the committed entries. With a fixed number, turns that other work has lengthened would
-/// apply fewer entries than arrive meanwhile.
-const TURN_FRACTION: usize = 4;
-/// The bounds on that, in key changes: about half a millisecond of work, and about four.
-const TURN_CHANGES_MIN: usize = 128;
-const TURN_CHANGES_MAX: usize = 1024;
-
 impl Member {
-    /// The key changes after which this turn stops applying. An entry without changes counts as one.
-    #[inline]
-    pub(super) fn turn_changes_max(&self) -> usize {
-        (self.queue.entries.len() / TURN_FRACTION).clamp(TURN_CHANGES_MIN, TURN_CHANGES_MAX)
-    }
-
     pub(super) fn tick_backlog(&mut self) {
         let commits = &mut self.queue.recent_commits;
         commits.push_front(self.consensus.status().commit);

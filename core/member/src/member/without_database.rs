@@ -7,7 +7,7 @@
 //! The stand-in skips the entries that it applies, so an offer must not lie before them. It therefore applies entries
 //! only when it must: up to an offer, and while raft needs the current membership to campaign or to lead.
 
-use super::Member;
+use super::{APPLIED_PER_TURN, Member};
 use crate::{log_writer::LogJob, outputs::Outputs};
 use proto::raftpb::{self, MessageType};
 
@@ -81,7 +81,7 @@ impl Member {
         let turn = self.consensus.turn(self.now_ms);
         self.take_turn(turn, out);
         let before = self.queue.applied_index;
-        while self.queue.applied_index < before + self.turn_changes_max() as u64 && self.may_skip_entry() {
+        while self.queue.applied_index < before + APPLIED_PER_TURN as u64 && self.may_skip_entry() {
             let Some(entry) = self.queue.entries.pop_front() else { break };
             self.skip(entry, out)?;
         }

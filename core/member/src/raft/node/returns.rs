@@ -233,7 +233,7 @@ impl Node {
         self.has_returns() && self.returns.peers.values().any(can_send)
     }
 
-    /// Sends each follower one chunk, and returns the jobs that read more. Call it before the log in memory is trimmed.
+    /// Sends each follower one message, and returns the jobs that read more. Call it before the log in memory is trimmed.
     pub fn advance_returns(&mut self, policy: WalPolicy) -> Vec<LogRead> {
         let mut reads = Vec::new();
         self.for_each_return(|node, id, peer| reads.extend(node.advance_return(id, peer, policy)));

@@ -10,6 +10,9 @@ use std::collections::VecDeque;
 
 /// At most about this many chunks are in memory for one follower.
 const CHUNKS_AHEAD: usize = 8;
+/// A turn sends one message of at most this many entries. That is four times what it applies, so the follower gains on the
+/// writes. With far more, the turns would get so long that the leader's own applying falls behind.
+const MESSAGE_ENTRIES_MAX: usize = 512;
 /// The bytes in flight at first, and after a rejection.
 const FIRST_BYTES: usize = 32 << 10;
 /// A rejection of an acknowledged entry may be a late one. This many in a row are not.
@@ -182,7 +185,8 @@ impl Feed {
         let bytes_max = self.sent_bytes_max.min(self.sent_bytes + self.chunk_bytes);
         let mut entries = Vec::new();
         for entry in self.entries.range(self.sent..) {
-            if self.sent_bytes >= bytes_max && entry.index > self.compared {
+            let is_full = self.sent_bytes >= bytes_max || entries.len() >= MESSAGE_ENTRIES_MAX;
+            if is_full && entry.index > self.compared {
                 break;
             }
             self.sent_bytes += weight(entry);
