@@ -28,8 +28,8 @@ pub(super) struct ApplyQueue {
     pub rows_index: u64,
     /// Ticks for which the current rows have been loading.
     pub loading_ticks: u64,
-    /// The commit index at each tick of the last election timeout, newest first.
-    pub recent_commits: VecDeque<u64>,
+    /// The applied index at each of the last ticks, newest first; see `backlog.rs`.
+    pub recently_applied: VecDeque<u64>,
     pub long_entry_next: bool,
     /// Raft output that was produced while a long entry was being applied.
     pub deferred: Turn,

@@ -1,38 +1,40 @@
 //! Refuses proposals while the member cannot apply as fast as they arrive.
 //!
 //! The *backlog* consists of committed but unapplied entries, and of proposals that wait for the backend to catch up. A large
-//! one need not mean overload: 5,000 entries are a fraction of a second in a busy cluster. So it must also be old.
+//! one need not mean overload: a busy member applies thousands of entries in a moment, after a slow sync or at the end of
+//! its return. So it may have as many as it has applied lately. At that pace, a new write still meets its timeout.
 
 use super::Member;
 use crate::proposal::Payload;
 
-/// The limit on an old backlog, in entries. The value is etcd's.
+/// The limit on the backlog of a member that has applied little, in entries. The value is etcd's.
 const BACKLOG_MAX: u64 = 5000;
-/// The limit for lease revocations if `revokes_go_first` is set. It is higher because revocations free resources.
-const REVOKE_BACKLOG_MAX: u64 = 10_000;
-/// The limit on a backlog of any age.
-const YOUNG_BACKLOG_MAX: u64 = 50_000;
+/// The limit on the backlog of the fastest member.
+const FAST_BACKLOG_MAX: u64 = 50_000;
+/// The election timeouts over which applied entries are counted. By default, a request times out after seven.
+const RECENT_TIMEOUTS: usize = 3;
+/// Lease revocations may exceed the limit by this much if `revokes_go_first` is set, because they free resources.
+const REVOKE_EXTRA: u64 = 5000;
 
 impl Member {
     pub(super) fn tick_backlog(&mut self) {
-        let commits = &mut self.queue.recent_commits;
-        commits.push_front(self.consensus.status().commit);
-        commits.resize(self.consensus.node().election_ticks(), 0);
+        let recent = &mut self.queue.recently_applied;
+        recent.push_front(self.queue.applied_index);
+        recent.truncate(RECENT_TIMEOUTS * self.consensus.node().election_ticks());
     }
 
     #[inline]
     pub(super) fn is_overloaded(&self, payload: &Payload<'_>) -> bool {
-        let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
-        let backlog_max = if goes_first { REVOKE_BACKLOG_MAX } else { BACKLOG_MAX };
-
         let backlog = self.consensus.status().commit.saturating_sub(self.queue.applied_index)
             + self.consensus.held_back() as u64;
-        backlog > backlog_max && (backlog > YOUNG_BACKLOG_MAX || self.is_backlog_old())
+        backlog > BACKLOG_MAX && backlog > self.backlog_max(payload)
     }
 
-    /// True if a committed entry has waited for an election timeout, or if the backend is many batches behind.
-    fn is_backlog_old(&self) -> bool {
-        self.queue.recent_commits.back().is_some_and(|commit| self.queue.applied_index < *commit)
-            || self.batches.is_backlogged()
+    fn backlog_max(&self, payload: &Payload<'_>) -> u64 {
+        let earlier = self.queue.recently_applied.back();
+        let applied = earlier.map_or(0, |earlier| self.queue.applied_index.saturating_sub(*earlier));
+
+        let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
+        applied.clamp(BACKLOG_MAX, FAST_BACKLOG_MAX) + if goes_first { REVOKE_EXTRA } else { 0 }
     }
 }

@@ -62,31 +62,25 @@ fn by_default_only_a_light_batch_waits_for_a_second() {
     }
 }
 
-/// Commits that many puts, and applies only as much as one turn does.
-fn commit_puts(world: &mut World, count: usize) {
+#[test]
+fn the_backlog_may_be_as_large_as_what_was_applied_lately() {
+    let mut world = started(|_| {});
     let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
-    (0..count).for_each(|_| _ = world.member.propose(Payload::Put(&put)).unwrap());
+    (0..7000).for_each(|_| _ = world.member.propose(Payload::Put(&put)).unwrap());
+    (0..60).for_each(|_| world.quiet_turn().unwrap());
 
+    (0..6000).for_each(|_| _ = world.member.propose(Payload::Put(&put)).unwrap());
     let mut out = Outputs::default();
     world.member.turn(world.now_ms, &mut out).unwrap();
     for done in world.writer.handle(std::mem::take(&mut out.log)).unwrap() {
         world.member.log_done(done, &mut out);
     }
-}
+    assert_eq!(world.member.consensus().status().commit, world.member.applied_index() + 6000);
 
-#[test]
-fn a_large_backlog_refuses_writes_only_once_it_is_old() {
-    let mut world = started(|_| {});
-    commit_puts(&mut world, 7000);
-    for _ in 0..30 {
-        (0..8).for_each(|_| commit_puts(&mut world, 128));
-        world.member.tick();
-    }
-    let backlog = world.member.consensus().status().commit - world.member.applied_index();
-    assert!(backlog > 5000, "{backlog}");
+    (0..29).for_each(|_| world.member.tick());
+    assert!(world.member.propose(Payload::Put(&put)).is_ok());
 
-    (0..10).for_each(|_| world.member.tick());
-    let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
+    world.member.tick();
     assert!(world.member.propose(Payload::Put(&put)).is_err());
 }
 
