@@ -96,9 +96,14 @@ impl Node {
     pub(super) fn can_compare(&self) -> bool {
         let committed = self.raw.raft.raft_log.committed;
         let overlap = committed.saturating_sub(OVERLAP_ENTRIES) + 1..=committed;
-        overlap
-            .filter_map(|index| self.raw.store().entry(index))
-            .any(|own| own.term > 1 && !own.data.is_empty())
+
+        // The entries that have arrived in this turn are not in the store yet.
+        let unstable = &self.raw.raft.raft_log.unstable;
+        let entry = |index: u64| match index.checked_sub(unstable.offset) {
+            Some(slot) => unstable.entries.get(slot as usize),
+            None => self.raw.store().entry(index),
+        };
+        overlap.filter_map(entry).any(|own| own.term > 1 && !own.data.is_empty())
     }
 
     fn contradicted_index(&self, append: &Message) -> Option<u64> {
