@@ -39,11 +39,26 @@ def diverge(cluster: Patient, majority: list[str], minority: list[str]) -> None:
     cluster.launch()
 
 
+def restore(cluster: Patient, name: str, line: str) -> None:
+    """Restores one member, and follows the printed steps until the others have joined."""
+    first = cluster[name]
+    printed = cluster.must(["sh", "-c", f"{line.replace('DIR', str(first.data))} --yes"])
+    first.restart()
+    for disarm in re.findall(r"etcdctl alarm disarm.*", printed):
+        cluster.must(["sh", "-c", disarm])
+
+    output = cluster.directory / "join.log"
+    for join, other in re.findall(r"(quorate restore .* --join --name (m\d) .*)", printed):
+        joining = cluster.spawn(f"{join.replace(str(first.data), str(cluster[other].data))} --yes", output)
+        until("the data is written", lambda other=other: f"Start {other} now" in output.read_text())
+        cluster[other].restart()
+        assert joining.wait(60) == 0
+
+
 def keep(cluster: Patient, found: Diagnosis, side: str) -> None:
     """Follows the steps for one side."""
     steps, output = found.steps(r"critical \w+-mismatch"), cluster.directory / "replace.log"
     steps = steps[steps.index(f"To keep the data of {side}:") + 1:]
-    printed = ""
     for step in takewhile(lambda step: not step.startswith("To keep"), steps):
         named, line = [cluster[name] for name in re.findall(r"\bm\d\b", step)], command(step)
         if step.startswith("Stop"):
@@ -51,10 +66,8 @@ def keep(cluster: Patient, found: Diagnosis, side: str) -> None:
                 member.kill()
             for emptied in named:
                 shutil.rmtree(emptied.data)
-        elif step.startswith("Start"):
-            if settings := re.search(r'ETCD_INITIAL_CLUSTER="(.*)"', printed):
-                named[0].set(f"initial-cluster={settings[1]}", "initial-cluster-state=existing")
-            named[0].restart()
+        elif "quorate restore" in step:
+            restore(cluster, named[0].name, line)
         elif "member replace" in step:
             replacing = cluster.spawn(line, output)
             until("the settings are printed", lambda: "existing" in output.read_text())
@@ -62,11 +75,7 @@ def keep(cluster: Patient, found: Diagnosis, side: str) -> None:
             emptied.restart()
             assert replacing.wait(60) == 0
         elif line:
-            if " ID " in line:
-                line = line.replace("ID", printed.split()[1])
-            elif " DIR " in line:
-                line = line.replace("DIR", str(named[0].data))
-            printed = until(line, lambda line=line: (it := cluster.run(["sh", "-c", line])).returncode == 0 and it).stdout
+            until(line, lambda line=line: cluster.run(["sh", "-c", line]).returncode == 0)
     cluster.await_health("--compare")
     assert len(list(cluster.directory.glob("given-up-*.db"))) == 1
 

@@ -63,15 +63,15 @@ pub enum Fault {
         "this member was restored from a backup, but other data is running under the same cluster ID, on {peers}. The \
          restored data is kept. To use the backup, stop all members, restore each from the same file, and only then \
          start them. To keep the data of {peers}, move this data directory aside, and start with \
-         --initial-cluster-state=existing; if that is no majority, run `quorate cluster recover` there first. See \
+         --initial-cluster-state=existing; if that is no majority, run `quorate restore` there first. See \
          docs/recovery.md#a-restored-member-exits"
     )]
     RestoredBesideOthers { peers: String },
     #[error(
         "this data is a copy: its cluster runs at {original}, with another --initial-cluster-token. This member does not \
          join it, and keeps its data. To run the copies as a cluster of their own, stop them and move their data aside; \
-         on one host, run `etcdutl snapshot restore ASIDE/member/snap/db --skip-hash-check --initial-cluster-token copy \
-         --data-dir DIR`; then start all. If this member has only moved, give it the cluster's token. See \
+         on one host, run `quorate restore --copy --data-dir DIR --from ASIDE --name NAME \
+         --peer-urls URL`; then start all. If this member has only moved, give it the cluster's token. See \
          docs/restore.md#run-a-copy-of-a-cluster"
     )]
     Copy { original: String },

@@ -135,13 +135,13 @@ pub enum Error {
     Bootstrap(Box<dyn std::error::Error + Send + Sync>),
     #[error(
         "--force-new-cluster: this member was removed from its cluster, or never finished joining it; nothing was \
-         changed. Use another member, or restore member/snap/db with `etcdutl snapshot restore --skip-hash-check`"
+         changed. Use another member, or `quorate restore` (docs/restore.md)"
     )]
     NotMember,
     /// `None` if the file with the list is missing.
     #[error(
         "this data was restored by etcdctl 3.4, and its list of members cannot be read ({}); restore the \
-         backup again with `etcdutl snapshot restore`",
+         backup again with `quorate restore`",
         .0.as_ref().map_or_else(|| "no .snap file is intact".to_owned(), ToString::to_string)
     )]
     OldRestore(Option<state::Unreadable>),

@@ -270,7 +270,7 @@ pub(crate) fn add_notes(survey: &mut Survey, notes: Vec<MemberNote>) {
     }
 }
 
-/// Adds the second readings, the hashes, the handshakes, the notes, and whether a call needs a user.
+/// Adds the second readings, the hashes, the handshakes, the notes, the rivals, and whether a call needs a user.
 async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config: &Config, options: Options) {
     let round = || CallOptions::with_timeout(options.timeout / 3);
     let known = &*survey;
@@ -280,7 +280,11 @@ async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config
         (probe.read(round()).await, at.elapsed())
     };
     let witness = witness(known, answered);
-    let (readings, hashes, handshakes, needs_user, notes) = tokio::join!(
+    let disputing = answered.iter().filter(|(probe, _)| {
+        let own = known.answering().find(|(member, _)| probe.member == Some(member.id));
+        own.is_some_and(|(_, it)| it.last.metric("quorate_rival_clusters") > Some(0.0))
+    });
+    let (readings, hashes, handshakes, needs_user, notes, rivals) = tokio::join!(
         join_all(answered.iter().map(reread)),
         hashes::gather(known, answered, options),
         join_all(
@@ -294,8 +298,10 @@ async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config
             }
         },
         async { witness?.notes(call).await },
+        join_all(disputing.map(|(probe, _)| probe.rival_members(call))),
     );
     survey.needs_user = needs_user;
+    survey.rival_members = rivals.into_iter().max_by_key(Vec::len).unwrap_or_default();
     add_notes(survey, notes.unwrap_or_default());
     for (member, handshakes) in survey.members.iter_mut().chain(&mut survey.silent).zip(handshakes) {
         member.handshakes = handshakes;

@@ -29,6 +29,8 @@ pub struct Survey {
     pub foreign: Vec<(String, u64)>,
     /// The hosts of `auto` that are no members yet, each with its name and Quorate's note on it.
     pub newcomers: Vec<(String, String)>,
+    /// The names of the running members of other clusters that continue the same data.
+    pub rival_members: Vec<String>,
     /// True if a call needs a user; `None` if that is unknown.
     pub needs_user: Option<bool>,
     /// The caller's own files of `--cert` and `--cacert`, and their time left.

@@ -23,8 +23,7 @@ pub static COMMAND: Command<()> = Command {
            Use it only if no intact copy exists. FILE is not changed.\n",
     example: "  quorate salvage copy/member/snap/db --output salvaged.db",
     flags: &[
-        Flag::string("output", "", "the snapshot to create, for `etcdutl snapshot restore` (required)")
-            .required(),
+        Flag::string("output", "", "the snapshot to create, for `quorate restore` (required)").required(),
         Flag::int("revision", "leave out later changes of keys (default: keep all that are found)"),
     ],
     action: Some(()),

@@ -147,7 +147,7 @@ fn without_a_quorum_empty_hosts_wait_and_name_the_command() {
     restart_empty(&mut b);
     restart_empty(&mut c);
     for node in [b, c] {
-        node.await_log("quorate cluster recover", 1);
+        node.await_log("quorate restore", 1);
         assert!(!node.call.dir.join("d/member/wal").exists());
     }
 }

@@ -125,7 +125,7 @@ fn a_sole_member_names_the_place_and_the_remedy() {
     site.kill(&[1]);
     spoil(&file(&site, 1, SEGMENT));
     let line = last_words(&site, 1, "");
-    assert!(line.contains("0000.wal' at position") && line.contains("etcdutl snapshot restore"), "{line}");
+    assert!(line.contains("0000.wal' at position") && line.contains("quorate restore"), "{line}");
     fs::remove_dir_all(file(&site, 1, "member/wal")).unwrap();
     assert!(last_words(&site, 1, "").contains("there is no log"));
     assert!(!file(&site, 1, "member/damaged.json").exists() && file(&site, 1, DATABASE).exists());

@@ -113,6 +113,6 @@ mod tests {
     #[test]
     fn without_the_list_of_members_the_error_names_the_remedy() {
         let error = open(&restore(false).0).unwrap_err().to_string();
-        assert!(error.contains("`etcdutl snapshot restore`"), "{error}");
+        assert!(error.contains("`quorate restore`"), "{error}");
     }
 }

@@ -48,8 +48,8 @@ pub struct Findings {
 #[derive(Debug, thiserror::Error)]
 pub enum Obstacle {
     #[error(
-        "No other voter has a copy. Restore a backup with `etcdutl snapshot restore`; if only the log is damaged, \
-         member/snap/db can serve as one, with --skip-hash-check"
+        "No other voter has a copy. Run `quorate restore` with this --data-dir, and with --from for any backup; it \
+         uses what is intact"
     )]
     Alone,
     #[error(

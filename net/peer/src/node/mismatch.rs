@@ -89,7 +89,7 @@ fn advise(cx: &Context, side: WrongSide, remote: &str, cluster_id: u64) {
     let state = match cx.config.mode {
         Mode::Manual => "existing",
         Mode::Auto | Mode::Newcomer => {
-            "auto; after `quorate cluster recover`, the old members do this themselves, or ask for `quorate cluster keep`"
+            "auto; after `quorate restore`, the old members do this themselves, or ask for `quorate cluster keep`"
         }
     };
     log::error!(

@@ -170,9 +170,11 @@ fn restore(store: &Store, inventory: &Inventory) -> Markup {
     let (url, time) = (argument(&store.url), argument(moment::show(last.until)));
     html! {
         p.muted {
-            "To restore a moment, put its time into this command. An encrypted backup also needs "
+            "To take the cluster back, stop all members, and run this on one host with the wanted time. An encrypted backup also needs "
             code { "--identity" } "."
         }
+        (command(&format!("quorate restore --data-dir DIR --from {url}{instance} --to-time {time}")))
+        p.muted { "To get that moment as a snapshot file instead:" }
         (command(&format!("quorate backup restore --from {url}{instance} --to-time {time} --output restored.db")))
     }
 }

@@ -3,7 +3,6 @@
 //! The operator chooses the side, so no step is a [`Step::Run`].
 
 use notation::hex;
-use terminal::argument;
 
 use super::quorum::replacement;
 use crate::{
@@ -31,7 +30,7 @@ pub fn offer(survey: &Survey, shell: &Shell, finding: Finding, sides: &[Vec<&Mem
         steps.extend(if is_majority(side) {
             replace(survey, shell, side, &others().flatten().copied().collect::<Vec<_>>())
         } else {
-            recover(survey, shell, side.iter().find(|it| !it.is_learner).unwrap_or(&side[0]))
+            restore(survey, side.iter().find(|it| !it.is_learner).unwrap_or(&side[0]))
         });
     }
     // A quick survey has the comparison of an earlier one, whose sides may have been others.
@@ -73,31 +72,14 @@ fn replace(survey: &Survey, shell: &Shell, kept: &[&Member], odd: &[&Member]) ->
         .collect()
 }
 
-fn recover(survey: &Survey, shell: &Shell, kept: &Member) -> Vec<Step> {
-    let others = || survey.members.iter().filter(|member| member.id != kept.id);
-    // Without the member list, a name may be an endpoint.
-    let word = |it: &Member| {
-        if it.name.is_empty() || survey.list_error.is_some() { hex(it.id) } else { it.name.clone() }
-    };
-    let lost = argument(others().map(word).collect::<Vec<_>>().join(","));
-    let (name, endpoints) = (kept.label(), [own_endpoint(kept)]);
-    let mut steps = vec![
-        Step::note(format!("Stop all members, and move the data directories of {} aside.", names(others()))),
+fn restore(survey: &Survey, kept: &Member) -> Vec<Step> {
+    let others = names(survey.members.iter().filter(|member| member.id != kept.id));
+    vec![
+        Step::note(format!("Stop all members, and move the data directories of {others} aside.")),
         Step::offer(
-            &format!("On the host of {name}, with its data directory as DIR:"),
-            &format!("quorate cluster recover --data-dir DIR --lost {lost}"),
+            &format!("On the host of {}, with its data directory as DIR:", kept.label()),
+            "quorate restore --data-dir DIR --use DIR",
         ),
-        Step::note(format!("Start {name} with its usual settings.")),
-    ];
-    steps.extend(disarm(survey, shell, &endpoints));
-    steps.push(Step::note("Under `auto`, start the other hosts, and skip the rest."));
-    for member in others() {
-        let urls = argument(member.peer_urls.join(","));
-        let add = format!("etcdctl member add {} --learner --peer-urls {urls}", argument(word(member)));
-        let start = format!("Start {} with the settings that this command prints.", member.label());
-        steps.extend([shell.run(&add, &endpoints), Step::note(start)]);
-        let promote = shell.run("etcdctl member promote ID", &endpoints);
-        steps.extend((!member.is_learner).then(|| promote.only("When it has caught up, with its new ID:")));
-    }
-    steps
+        Step::note("Follow the steps that this command prints."),
+    ]
 }

@@ -147,9 +147,10 @@ fn never_started(survey: &Survey, shell: &Shell, member: &Member) -> Option<Find
             .run(&format!("etcdctl member remove {}", hex(member.id)), &survey.endpoints())
             .only("If it was added by mistake:")
     } else {
-        shell
-            .run("quorate cluster recover --dry-run", &survey.endpoints())
-            .only("Its removal needs a quorum. Only if no member can run at that URL:")
+        Step::offer(
+            "Its removal needs a quorum. Only if no member can run at that URL, stop one that has data, and on its host:",
+            "quorate restore --data-dir DIR",
+        )
     };
     Some(Finding::new("voter-never-started", Severity::Critical, message).fix([start, otherwise]))
 }

@@ -59,7 +59,7 @@ pub fn replacement(shell: &Shell, member: &Member, others: &[&str]) -> String {
     shell.line(&words, others, &[])
 }
 
-pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
+pub fn endpoints(survey: &Survey, shell: &Shell, report: &mut Report) {
     if survey.answering().next().is_none() {
         let all = || survey.silent.iter().chain(&survey.members);
         let reasons: Vec<String> = all().map(|it| format!("{}: {}", it.label(), silence(it))).collect();
@@ -95,10 +95,18 @@ pub fn endpoints(survey: &Survey, _: &Shell, report: &mut Report) {
     let rivals =
         survey.answering().filter_map(|(_, it)| it.last.metric("quorate_rival_clusters")).fold(0.0, f64::max);
     if rivals > 0.0 {
-        let finding =
-            Finding::new("rival-cluster", Severity::Critical, "another cluster continues the same data");
-        let advice = "Choose the one to keep (docs/auto.md, \"The lost members return\").";
-        report.add(finding.figure(rivals, "clusters").fix([Step::note(advice)]));
+        let mut message = "another cluster continues the same data".to_owned();
+        if !survey.rival_members.is_empty() {
+            message += &format!(", on {}", survey.rival_members.join(", "));
+        }
+        let compare = shell
+            .run("quorate cluster keep", &survey.endpoints())
+            .only("To choose one (docs/auto.md, \"The lost members return\"):");
+        report.add(
+            Finding::new("rival-cluster", Severity::Critical, message)
+                .figure(rivals, "clusters")
+                .fix([compare]),
+        );
     }
 }
 
@@ -115,7 +123,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
     let spare = running as f64 - needed as f64;
     // A leader that has lost its majority steps down only after an election timeout.
     if !survey.has_leader() || running < needed {
-        return report.add(no_leader(survey, shell, &down, voters.len()));
+        return report.add(no_leader(survey, &down, voters.len()));
     }
     for member in &down {
         let outlook = if spare > 0.0 {
@@ -166,7 +174,7 @@ pub fn margin(survey: &Survey, shell: &Shell, report: &mut Report) {
     }
 }
 
-fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) -> Finding {
+fn no_leader(survey: &Survey, down: &[&Member], voters: usize) -> Finding {
     let running = voters - down.len();
     let needed = voters / 2 + 1;
     if running >= needed {
@@ -180,13 +188,15 @@ fn no_leader(survey: &Survey, shell: &Shell, down: &[&Member], voters: usize) ->
     let missing = labels(down.iter().copied()).join(", ");
     let message =
         format!("{running} of {voters} voters can be reached, and {needed} are needed; missing: {missing}");
-    let recover = shell.line("quorate cluster recover --dry-run", &survey.endpoints(), &[]);
     let advice =
         "If they run, check the peer ports. Do not restart a survivor. Only if they are gone for good";
     let finding = Finding::new("quorum-lost", Severity::Critical, message).about(down.iter().copied());
     finding.figure(running as f64 - needed as f64, "voters").fix(down.iter().map(|it| revive(it))).fix([
         restore(survey, advice),
-        Step::offer("If they are gone for good, and you have no backup or snapshot:", &recover),
+        Step::offer(
+            "If they are gone for good, and you have no backup or snapshot:",
+            "quorate restore --data-dir DIR",
+        ),
     ])
 }
 

@@ -144,7 +144,7 @@ fn a_missing_leader_is_explained() {
     set_metrics(&mut survey, &[1], "etcd_network_active_peers{Remote=\"2\"} 0");
     let text = expect(&survey, &[("quorum-lost", Critical)]);
     has(&text, "quorate restore --data-dir DIR --from SOURCE\n");
-    has(&text, "cluster recover --dry-run --endpoints localhost:1\n");
+    has(&text, "quorate restore --data-dir DIR\n");
 }
 
 #[test]

@@ -347,6 +347,12 @@ impl Probe {
         self.json(messages::members::PATH, call).await.ok()
     }
 
+    pub async fn rival_members(&self, call: CallOptions) -> Vec<String> {
+        let sides: Vec<messages::rivals::Side> =
+            self.json(messages::rivals::PATH, call).await.unwrap_or_default();
+        sides.into_iter().skip(1).flat_map(|side| side.names).collect()
+    }
+
     /// Counts one key as nobody. A serializable read needs no leader.
     pub async fn needs_user(&self, config: &Config, call: CallOptions) -> Option<bool> {
         let call = CallOptions { ignores_certificate: true, ..call };

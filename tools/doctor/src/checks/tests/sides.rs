@@ -19,13 +19,13 @@ fn either_side_can_be_kept_after_a_snapshot_of_the_other() {
     To keep the data of m3:
     Save the data of m1: etcdctl snapshot save given-up-1.db --command-timeout 10m --endpoints localhost:1
     Stop all members, and move the data directories of m1, m2 aside.
-    On the host of m3, with its data directory as DIR: quorate cluster recover --data-dir DIR --lost m1,m2
-    Start m3 with its usual settings.",
+    On the host of m3, with its data directory as DIR: quorate restore --data-dir DIR --use DIR
+    Follow the steps that this command prints.",
     );
     answer(&mut survey, 2).hash.as_mut().unwrap().value = 7;
     let text = expect(&survey, &DIFFERS);
-    let lost: Vec<&str> = text.lines().filter_map(|line| line.split("--lost ").nth(1)).collect();
-    assert_eq!(lost, ["m2,m3", "m1,m3", "m1,m2"]);
+    let lost: Vec<&str> = text.lines().filter_map(|line| line.split("directories of ").nth(1)).collect();
+    assert_eq!(lost, ["m2, m3 aside.", "m1, m3 aside.", "m1, m2 aside."]);
     assert!(!text.contains("member replace") && !text.contains("$ "), "{text}");
 }
 
