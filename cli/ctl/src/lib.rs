@@ -15,6 +15,7 @@ mod command;
 mod discovery;
 mod hints;
 mod logging;
+pub mod planner;
 mod print;
 mod program;
 mod prompt;
@@ -24,11 +25,10 @@ mod shell;
 
 pub use advertised::check_advertised;
 pub use cli::table::{GLOBAL, PROGRAM, membership::quorate};
-pub use command::recover::{Directory, Listener, Occupant, anonymous_page, listeners};
 pub use command::replace::Replacement;
 pub use command::{block_on, options, run};
 pub use logging::{SILENT as SILENT_LOGGER, TOOL as TOOL_LOGGER};
-pub use session::{Session, refuse_secrets};
+pub use session::{Session, refuse_secrets, variable};
 pub use shell::Shell;
 
 /// Runs the command given on the command line, and exits the process if it fails.

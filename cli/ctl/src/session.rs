@@ -39,6 +39,7 @@ pub struct Session {
     /// `--endpoints` as given, without trimming.
     pub raw_endpoints: Vec<String>,
     command_timeout: Duration,
+    secret_file: PathBuf,
 }
 
 impl Session {
@@ -75,13 +76,30 @@ impl Session {
         let format = Format::of(flags)?;
         let style = Style { hex: flags.bool("hex"), value_only: false };
         let command_timeout = flags.duration("command-timeout").to_std();
-        Ok(Session { config, printer: Printer { format, style }, raw_endpoints, command_timeout })
+        let secret_file = flags.string(SECRET_FILE).into();
+        Ok(Session {
+            config,
+            printer: Printer { format, style },
+            raw_endpoints,
+            command_timeout,
+            secret_file,
+        })
     }
 
     /// # Errors
     /// The configuration or the login was refused.
     pub async fn client(&self) -> Result<Client, Failure> {
         Client::connect(self.config.clone()).await.map_err(exit::with(exit::BAD_CONNECTION))
+    }
+
+    /// A secret has another CA for the peer port. Without one, the client's settings are the best that is known.
+    pub(crate) fn for_peer_port(&self) -> Session {
+        let mut session = self.clone();
+        if let Ok(keyring) = Keyring::open(&self.secret_file) {
+            let identity = Some(Identity::new(keyring, Port::Peer, Usage::Client { user: None }));
+            session.config.tls = Tls::new(Settings { identity, ..Settings::default() }).ok();
+        }
+        session
     }
 
     /// Returns the configuration with `endpoint` as its only endpoint.
@@ -120,7 +138,7 @@ impl Session {
 }
 
 /// Returns the name of a flag's environment variable.
-pub(crate) fn variable(flag: &str) -> String {
+pub fn variable(flag: &str) -> String {
     format!("ETCDCTL_{}", flag.to_uppercase().replace('-', "_"))
 }
 

@@ -27,8 +27,6 @@ use cobra::{completion, help};
 use state::version::SERVER;
 use table::{Invocation, PROGRAM};
 
-pub use member::restart::{InitialMember, NewCluster};
-pub use restore::restore_member;
 pub use table::{Action, RESTORE, STATUS, quorate};
 
 /// Runs the command given on the command line, and exits the process if it fails.

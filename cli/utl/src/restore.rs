@@ -87,31 +87,6 @@ pub fn run(run: &Invocation) -> Outcome {
     verify::restored(&restore.data_dir, &restore.wal_dir)
 }
 
-/// Makes the data directory of the only member of a new cluster, with the revision raised by `bump`. It can be repeated
-/// after a crash. Unlike the command, it accepts any other files beside `member`.
-///
-/// # Errors
-/// The snapshot is invalid, `member` is not empty, or a write fails.
-pub fn restore_member(
-    snapshot: &Path,
-    data_dir: &Path,
-    cluster: NewCluster,
-    bump: i64,
-) -> Result<(), String> {
-    let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    remove(&*disk, &data_dir.join(TEMPORARY_MEMBER));
-    let restore = Restore {
-        snapshot: snapshot.into(),
-        verify_checksum: true,
-        data_dir: data_dir.into(),
-        wal_dir: files::wal(data_dir),
-        cluster,
-        bump,
-        segment_bytes: wal::SEGMENT_BYTES,
-    };
-    restore.run(&disk)
-}
-
 /// Builds the initial cluster from the flags, and checks that it includes this member.
 fn cluster(run: &Invocation) -> Result<NewCluster, String> {
     let flags = &run.flags;

@@ -368,10 +368,11 @@ impl Caretaker {
             size: auto.map(|auto| auto.size),
             is_starting: !member.is_published(),
             is_stopping: self.stop_guard.is_some(),
+            has_token,
             token_differs,
             applied_index: member.applied_index(),
             auto_members: Some(census::auto_members(members)),
-            is_unused: lookout::is_unused(member),
+
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
             unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),
             uptime_ms: Some(now_ms - self.started_ms),
@@ -412,4 +413,15 @@ fn forwarded_verdict(response: &Response) -> Verdict {
             || Verdict::No(format!("the leader does not answer ({})", failure_text(response))),
         ),
     }
+}
+
+/// True for a founder under `auto` whose log has only the entries that it wrote itself, which have term 1.
+fn is_unused(member: &Member) -> bool {
+    let node = member.consensus().node();
+    // A founder has no membership until its first turn. A member that was restored from a backup has one from the start.
+    let is_auto_founder = match member.state().members().get(member.settings().member_id) {
+        Some(own) => own.attributes.is_auto,
+        None => member.applied_index() == 0 && member.state().members().is_empty(),
+    };
+    is_auto_founder && node.term_of(node.last_index()) == Some(1)
 }

@@ -15,7 +15,7 @@ const CLUSTERS_MAX: usize = 64;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Lineage {
-    /// The IDs that the cluster had before `quorate cluster recover`. A recovery by an earlier release has no point.
+    /// The clusters whose data a restore has kept, or has listed as given up. A recovery by an earlier release has no point.
     pub ancestors: BTreeMap<u64, Option<RecoveryPoint>>,
     /// The rivals with which only an operator can settle the dispute.
     pub rivals: BTreeSet<u64>,
@@ -39,7 +39,9 @@ impl Lineage {
         for (id, point) in &other.ancestors {
             if self.ancestors.len() < CLUSTERS_MAX {
                 let own = self.ancestors.entry(*id).or_default();
-                *own = own.or(*point);
+                if own.is_none() {
+                    own.clone_from(point);
+                }
             }
         }
         for id in &other.rivals {

@@ -146,6 +146,8 @@ pub struct MemberReport {
     pub is_stopping: bool,
     /// True if the applicant, or a member at a new address, has another `--initial-cluster-token` than this member.
     pub token_differs: bool,
+    /// True if the member runs under `auto` with the sender's token. An earlier release does not say.
+    pub has_token: bool,
     /// 0 unless the member leads, or has just heard from its leader.
     pub leader: u64,
     pub applied_index: u64,

@@ -46,6 +46,9 @@ pub struct Survivor {
     /// True if the log holds a membership change that has not been applied.
     pub has_pending_change: bool,
     pub has_alarm: bool,
+    /// The members that the alarm CORRUPT names, where 0 means all, and this member if it is outvoted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub suspects: Vec<u64>,
     /// The member's `--data-dir`, if known.
     pub data_dir: Option<String>,
     /// The member's `--wal-dir`, if it has one.

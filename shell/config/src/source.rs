@@ -99,6 +99,7 @@ pub struct Whereabouts {
     pub wal_dir: String,
     pub peer_urls: String,
     pub client_urls: String,
+    pub secret_file: String,
 }
 
 /// Reads them as a member would: from the file at `path` or `ETCD_CONFIG_FILE` alone, or else from the variables. The other
@@ -127,6 +128,10 @@ pub fn whereabouts(path: &str, variables: &environment::Variables) -> Result<Whe
         wal_dir: text("wal-dir"),
         peer_urls: urls("initial-advertise-peer-urls"),
         client_urls: urls("advertise-client-urls"),
+        // Quorate's own variables count beside a file.
+        secret_file: Some(text("quorate-secret-file"))
+            .filter(|path| !path.is_empty())
+            .unwrap_or_else(|| variable("quorate-secret-file")),
     })
 }
 

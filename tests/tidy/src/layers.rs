@@ -195,7 +195,7 @@ const LAYERS: &[Layer] = &[
     layer(
         "backup",
         "tools/backup",
-        &["follow", "ctl", "utl", "client", "tls", "cobra", "terminal", "proto", "notation"],
+        &["follow", "ctl", "member", "client", "tls", "cobra", "terminal", "proto", "notation"],
     ),
     layer(
         "restore",

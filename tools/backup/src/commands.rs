@@ -9,7 +9,6 @@ mod metrics_page;
 mod new_base;
 mod options;
 mod restore;
-mod seed;
 mod ship;
 mod table;
 mod verify;
@@ -18,26 +17,31 @@ use std::time::Duration;
 
 use cobra::{
     exit::Outcome,
+    flag::Flags,
     format::{Format, WRITE_OUT},
-    parse::Arg,
 };
+use follow::Interrupt;
 
+pub use exits::DAMAGED;
 use exits::bad_args;
+pub use restore::explain_damage;
 pub use table::COMMAND;
 use table::{Action, Invocation};
 
 /// After a signal, a command has this long to remove its files or to ship the last entries.
 const GRACE: Duration = Duration::from_secs(15);
 
+/// The caller supplies `backup seed`, which is a restore.
+///
 /// # Errors
 /// The command fails.
-pub fn run(run: Invocation, _argv: &[Arg]) -> Outcome {
+pub fn run(run: Invocation, seed: fn(&Flags, &Interrupt) -> Outcome) -> Outcome {
     let Some(action) = run.path.command().action else { unreachable!("only runnable commands are run") };
     refuse_idle_flags(&run, action)?;
     follow::run_blocking(GRACE, move |interrupt| match action {
         Action::Run => ship::run(&run, &interrupt),
         Action::Restore => restore::run(&run.flags, &interrupt),
-        Action::Seed => seed::run(&run.flags, &interrupt),
+        Action::Seed => seed(&run.flags, &interrupt),
         Action::List => list::run(&run.flags),
         Action::Verify => verify::run(&run.flags, &interrupt),
         Action::Expire => expire::run(&run.flags, &interrupt),

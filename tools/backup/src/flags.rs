@@ -13,3 +13,5 @@ pub const CHAIN: Flag = Flag::string("chain", "", "use only this chain, as `list
 pub const TO_TIME: Flag =
     Flag::string("to-time", "", "such as 2026-03-01T14:30:00Z, \"2026-03-01 14:30\" (local) or \"10m ago\"");
 pub const TO_REVISION: Flag = Flag::int("to-revision", "stop after the write with this revision");
+pub const HOSTS: Flag =
+    Flag::new("hosts", Kind::Strings, "", "all hosts, each with the http URL of its --listen-metrics-urls");

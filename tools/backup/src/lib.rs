@@ -23,7 +23,6 @@ mod commands;
 mod error;
 pub mod flags;
 mod format;
-pub mod hosts;
 mod inventory;
 mod label;
 mod location;
@@ -40,7 +39,7 @@ mod tests;
 
 pub use candidate::age;
 pub use catalog::{Span, Target};
-pub use commands::{COMMAND, run};
+pub use commands::{COMMAND, DAMAGED, explain_damage, run};
 pub use error::Error;
 pub use inventory::{ChainSummary, Inventory};
 pub use prospect::{LatestState, Prospect};

@@ -9,6 +9,7 @@ use std::path::Path;
 use backend::{Bucket, ReadTx, meta, row_key::RowKey};
 use disk::RealDisk;
 use jiff::Timestamp;
+use member::restart::recover::LABEL_KEY;
 use sha2::{Digest as _, Sha256};
 use terminal::Progress;
 
@@ -16,8 +17,6 @@ use crate::{Error, Log, Member, Position, Probe, Scratch, Tail, held::Held};
 
 /// A snapshot is a database, followed by its SHA-256 of this many bytes.
 pub const CHECKSUM_BYTES: u64 = 32;
-/// A row of the bucket `meta`, which every member keeps and ignores.
-pub const LABEL_KEY: &[u8] = b"quorateRestoredFrom";
 /// The log is looked at again after this many bytes of the snapshot.
 const KEEP_UP_BYTES: u64 = 4 << 20;
 /// Bytes of pages cached while a few rows are read.

@@ -18,7 +18,7 @@ mod scratch;
 mod tail;
 
 pub use ::member::committed::Position;
-pub use base::{Base, CHECKSUM_BYTES, LABEL_KEY};
+pub use base::{Base, CHECKSUM_BYTES};
 pub use error::{Error, Lost};
 pub use event_loop::event_loop;
 pub use interrupt::{Interrupt, run_blocking};

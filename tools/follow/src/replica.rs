@@ -173,9 +173,9 @@ impl Replica {
     fn finish(mut self, label: Option<Vec<u8>>) -> Result<Scratch, Error> {
         self.settle()?;
         let mut buffer = backend::Buffer::new(self.committer.reader());
-        label
-            .into_iter()
-            .for_each(|label| buffer.put(backend::Bucket::Meta, crate::base::LABEL_KEY.into(), label.into()));
+        label.into_iter().for_each(|label| {
+            buffer.put(backend::Bucket::Meta, member::restart::recover::LABEL_KEY.into(), label.into())
+        });
         if let Some(batch) = buffer.seal() {
             self.committer.commit(&batch).map_err(|error| self.failed(error.into()))?;
         }

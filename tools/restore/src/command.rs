@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use backup::{
-    flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
-    hosts::HOSTS,
-};
+use backup::flags::{CHAIN, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
 use cobra::{
     exit::{self, Outcome},
     flag::{Flag, Flags, Kind, Values},
@@ -16,18 +13,13 @@ use cobra::{
 use ctl::Session;
 use follow::flags::{WAL_DIR, WORK_DIR};
 
-use crate::{
-    dialogue::bad_args,
-    first::{self, OF_BACKUP},
-    host::Host,
-    join, unattended,
-};
+use crate::{dialogue::bad_args, first, join, settings, stored::OF_BACKUP, unattended};
 
 pub static COMMAND: Command<()> = Command {
     usage: "restore --data-dir DIR [--from SOURCE]... [options]",
     short: "Brings a cluster back from whatever is left of it",
-    long: "Compares the sources, the data in DIR and the members that still run, and makes the newest intact one a member of a\n\
-           new cluster. It asks first, keeps the old data aside, and prints the next steps. It can be run again after a failure.\n\n\
+    long: "Compares the sources, the data in DIR and the members that still run, and makes the one that contains all others a member\n\
+           of a new cluster. It asks first, keeps the old data aside, and prints the next steps. It can be repeated or corrected.\n\n\
            A source is a continuous backup, a snapshot, a database file, or the data directory of a stopped member.\n\
            The member's settings come from the flags, from --config-file or ETCD_* variables, or from the old data.\n\n\
            With --once, it runs before each start of a member under auto, and asks nothing. The host in --on waits until each of\n\
@@ -58,11 +50,12 @@ pub static COMMAND: Command<()> = Command {
         Flag::string("peer-urls", "", "the member's advertised peer URLs"),
         Flag::string("config-file", "", "the member's configuration file"),
         Flag::bool("join", "make this host a member of the restored cluster at --endpoints"),
+        Flag::bool("copy", "make a second cluster, at --peer-urls, that has no tie to the original"),
         Flag::bool("dry-run", "show what would happen, and change nothing"),
         Flag::bool("yes", "do not ask").short('y'),
         Flag::bool(
             "force",
-            "go on beside unknown processes at the old peer URLs; with --join, set newer data aside",
+            "go on beside unknown processes at the old peer URLs; with --join, give up data that the restore has not seen",
         ),
         WORK_DIR,
         Flag::string(
@@ -85,36 +78,41 @@ pub static COMMAND: Command<()> = Command {
     ..Command::NONE
 };
 
-/// Refuses the flags that would have no effect, with `--once` or without it.
+/// Refuses the flags that would have no effect in the chosen mode.
 fn check_mode(flags: &Flags) -> Outcome {
-    let (idle, complaint): (&[&str], _) = if flags.changed("once") {
-        (&["join", "dry-run", "force", "endpoints"], "cannot be combined with")
-    } else {
-        (&["on", HOSTS.name, "lost", "survivor"], "needs")
-    };
-    match idle.iter().find(|name| flags.changed(name)) {
-        Some(name) => Err(bad_args(format!("--{name} {complaint} --once"))),
-        None => Ok(()),
-    }
+    let refuse =
+        |is_mode: bool, idle: &[&str], complaint: &str| match idle.iter().find(|name| flags.changed(name)) {
+            Some(name) if is_mode => Err(bad_args(format!("--{name} {complaint}"))),
+            _ => Ok(()),
+        };
+
+    let is_once = flags.changed("once");
+    refuse(is_once, &["join", "copy", "dry-run", "force", "endpoints"], "cannot be combined with --once")?;
+    refuse(!is_once, &["on", HOSTS.name, "lost", "survivor"], "needs --once")?;
+    refuse(flags.bool("copy"), &["join", "force", "endpoints"], "cannot be combined with --copy")?;
+    refuse(
+        flags.bool("join"),
+        &[&["from", "use"][..], &OF_BACKUP].concat(),
+        "is of no use to --join, which takes the data of the cluster at --endpoints",
+    )
 }
 
 /// # Errors
 /// The command refuses, or fails.
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
+    check_mode(&run.flags)?;
+    let host = settings::host(&mut run.flags)?;
+    if run.flags.bool("copy") && host.peer_urls.is_empty() {
+        return Err(bad_args("a copy takes no address of the original; give its own --peer-urls"));
+    }
+
     let mut session = Session::open(&mut run)?;
     session.config.logger = ctl::SILENT_LOGGER;
     if session.wants_json()? {
         return Err(bad_args("this tool prints only text"));
     }
     let flags = run.flags;
-    let of_first_host = ["from", "use"].into_iter().chain(OF_BACKUP).find(|name| flags.changed(name));
-    if let Some(name) = of_first_host.filter(|_| flags.bool("join")) {
-        return Err(bad_args(format!(
-            "--join takes the data of the cluster at --endpoints, and has no use for --{name}"
-        )));
-    }
-    check_mode(&flags)?;
-    let host = Host::from_settings(&flags)?;
+
     // Every step survives a kill, so a signal ends the command at once.
     follow::run_blocking(Duration::ZERO, move |interrupt| {
         if host.directory.is_unfinished() && !flags.bool("dry-run") {

@@ -6,13 +6,10 @@ use cobra::{
     exit::{self, Failure, write_line, write_out},
     flag::Flags,
 };
+use ctl::planner::refused;
 
 pub fn bad_args(cause: impl Display) -> Failure {
     Failure::new(exit::BAD_ARGS, cause)
-}
-
-pub fn refused(cause: impl Display) -> Failure {
-    Failure::new(exit::ERROR, format!("nothing was changed: {cause}"))
 }
 
 /// Returns false in a dry run, and fails unless the operator agrees.

@@ -1,162 +1,151 @@
 //! The restore on the first host: from the sources to the only member of a new cluster.
 
-use std::hash::{BuildHasher as _, RandomState};
-
-use backup::{
-    REVISION_MARGIN, Target, Wanted,
-    flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
-};
+use backup::{REVISION_MARGIN, Target};
 use cobra::{
-    complain,
     exit::{Failure, Outcome, write_line},
     flag::Flags,
 };
-use ctl::{Directory, Session};
+use ctl::{
+    Session, Shell,
+    planner::{Data, Host, Kind, Plan, Source, choice, refused, report, running},
+};
 use follow::Interrupt;
-use member::restart::recover::{self, Founder};
+use messages::log::Survivor;
 use terminal::argument;
+use tokio::runtime::Handle;
 
 use crate::{
-    choice,
-    dialogue::{bad_args, confirm, refused},
-    host::Host,
-    report, running,
-    source::{Kind, Source},
+    dialogue::{bad_args, confirm},
+    stored,
 };
 
-/// The flags that only a continuous backup can use.
-pub const OF_BACKUP: [&str; 6] =
-    [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
-
 pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
-    kinds_of_from(flags)?;
+    let runtime = Handle::current();
+    let is_copy = flags.bool("copy");
+    let find_running = |sources: &mut Vec<Source>| match is_copy {
+        true => Ok(()),
+        false => runtime.block_on(running::find(sources, flags.bool("force"), session)),
+    };
+
     // The quick refusals come before any download. The default endpoint may belong to another cluster.
-    let mut sources = vec![Source::directory(&host.directory, Kind::Own)?];
-    if flags.changed("endpoints") || flags.changed("discovery-srv") {
+    stored::kinds(flags)?;
+    let mut sources = Source::of_host(&host.directory)?;
+    if !is_copy && (flags.changed("endpoints") || flags.changed("discovery-srv")) {
         for endpoint in &session.config.endpoints {
-            running::ask(endpoint, &mut sources, session)?;
+            runtime.block_on(running::ask(endpoint, &mut sources, session))?;
         }
     }
-    sources.extend(read_from(&host, flags, interrupt)?);
-    running::find(&mut sources, flags.bool("force"), session)?;
-    let at = choose(&sources, flags)?;
+    sources.extend(stored::read_all(&host, flags, interrupt)?);
+    find_running(&mut sources)?;
 
-    let chosen = &sources[at];
-    let facts = chosen.facts.clone().expect("it is usable");
-    let is_in_place = matches!(chosen.kind, Kind::Own | Kind::Running);
-    running::check_minority(&sources, &facts, is_in_place && !flags.changed("use"))?;
-    if chosen.kind == Kind::Running {
-        return Err(refused(report::elsewhere(&facts, flags)));
+    let mut plan = choose(&host, sources, flags, |name| format!("--use {}", argument(name)))?;
+    plan.is_copy = is_copy;
+    if !is_copy {
+        check_place(&plan, flags)?;
+        host.identify(&running::known_members(&plan.sources))?;
     }
-    host.identify(&running::known_members(&sources))?;
-    let next_steps = report::next_steps(&host, &sources, at, flags);
-    if chosen.kind == Kind::Own && chosen.is_unstarted {
-        return write_line(&format!("{} is restored already.\n\n{next_steps}", argument(&chosen.name)));
-    }
-    host.check_stopped()?;
-    write_line(&report::plan(&host, &sources, at))?;
+    runtime.block_on(host.check_stopped())?;
+
+    write_line(&report::plan(&host, &plan))?;
     if !confirm("Restore?", flags)? {
         return Ok(());
     }
+
+    // Members may have come back while the question was open.
     if !flags.bool("yes") {
-        check_again(&mut sources, flags, session)?;
+        let count = plan.sources.len();
+        find_running(&mut plan.sources)?;
+        if plan.sources.len() > count {
+            return Err(refused("a member has come back. Run this command again."));
+        }
+        runtime.block_on(host.check_stopped())?;
     }
-    write(&host, sources, at, flags)?;
+
+    let next_steps = report::next_steps(&host, &plan, flags);
+    write(&host, plan)?;
     write_line(&next_steps)
 }
 
-/// Classifies the values of `--from`, and checks the flags that depend on them.
-fn kinds_of_from(flags: &Flags) -> Result<Vec<Kind>, Failure> {
-    backup::target(flags)?;
-    let kinds = flags.strings("from").iter().map(|name| Kind::of(name)).collect::<Result<Vec<_>, _>>()?;
-    match OF_BACKUP.iter().find(|flag| flags.changed(flag) && !kinds.contains(&Kind::Backup)) {
-        Some(flag) => Err(bad_args(format!("--{flag} needs a continuous backup in --from"))),
-        None => Ok(kinds),
-    }
-}
-
-/// Reads the sources in `--from`.
-pub fn read_from(host: &Host, flags: &Flags, interrupt: &Interrupt) -> Result<Vec<Source>, Failure> {
-    let target = backup::target(flags)?;
-    let given = flags.strings("from").iter().zip(kinds_of_from(flags)?);
-    let mut sources = Vec::new();
-    for (name, kind) in given.filter(|(name, _)| **name != host.directory.data) {
-        complain!("Reading {} ...", argument(name));
-        sources.push(match kind {
-            Kind::File => Source::file(name, &follow::flags::work_dir(flags)?)?,
-            Kind::Backup => {
-                let (selector, checks_hash) = (flags.string("chain"), !flags.bool("skip-hash-check"));
-                let dir = &follow::flags::work_dir(flags)?;
-                Source::backup(name, Wanted { target, selector, checks_hash, dir, interrupt }, flags)?
-            }
-            _ => Source::directory(&Directory { data: name.clone(), wal: None }, kind)?,
-        });
-    }
-    Ok(sources)
-}
-
-/// Prints the sources, and returns the position of the one to restore.
-pub fn choose(sources: &[Source], flags: &Flags) -> Result<usize, Failure> {
+/// Prints the sources, and takes the one in `--use` or the newest. A refusal offers each as `flag` writes it.
+pub fn choose(
+    host: &Host,
+    sources: Vec<Source>,
+    flags: &Flags,
+    flag: fn(&str) -> String,
+) -> Result<Plan, Failure> {
     let is_earlier = backup::target(flags)? != Target::Latest;
-    let choice = named(sources, is_earlier, flags)?.map_or_else(|| choice::newest(sources, is_earlier), Ok);
-    write_line(&report::table(sources, choice.ok()))?;
-    choice.map_err(|doubt| refused(report::doubt(doubt, sources)))
-}
-
-/// The position of the source in `--use`.
-fn named(sources: &[Source], is_earlier: bool, flags: &Flags) -> Result<Option<usize>, Failure> {
-    if !flags.changed("use") {
-        return Ok(None);
-    }
-    match sources.iter().position(|source| source.name == flags.string("use") && source.facts.is_some()) {
-        None => {
-            Err(bad_args("--use must repeat --data-dir or a --from, and that source must have intact data"))
-        }
-        Some(at) if is_earlier && sources[at].kind != Kind::Backup => {
-            Err(bad_args("only a continuous backup has earlier moments"))
-        }
-        at => Ok(at),
-    }
-}
-
-/// Members may have come back while the question was open.
-fn check_again(sources: &mut Vec<Source>, flags: &Flags, session: &Session) -> Outcome {
-    let count = sources.len();
-    running::find(sources, flags.bool("force"), session)?;
-    if sources.len() == count {
-        Ok(())
-    } else {
-        Err(refused("a member has come back. Run this command again."))
-    }
-}
-
-pub fn write(host: &Host, mut sources: Vec<Source>, at: usize, flags: &Flags) -> Outcome {
-    let is_earlier = backup::target(flags)? != Target::Latest;
-    let chosen = &sources[at];
-    // The chosen source comes first.
-    let related =
-        || [chosen].into_iter().chain(sources.iter().filter(|other| choice::is_one_cluster(chosen, other)));
-    let cluster_id =
-        related().flat_map(|source| &source.facts).map(|facts| facts.cluster_id).find(|id| *id != 0);
-    let of_history = |other: &&Source| choice::continues(chosen, other) || choice::continues(other, chosen);
-    let label = related().filter(of_history).find_map(|source| source.label.clone());
-    let revision_max = sources.iter().map(|source| source.revision_max).max().unwrap_or(0);
-    let founder = Founder {
-        name: host.name.clone(),
-        peer_urls: host.peer_urls.clone(),
-        // The standard library seeds its hash keys from the operating system.
-        random: RandomState::new().hash_one(()),
-        revision: revision_max
-            .checked_add(REVISION_MARGIN)
-            .ok_or_else(|| refused("the revision is too large"))?,
-        is_choice: is_earlier
-            || chosen.is_outvoted
-            || related().any(|other| !choice::continues(chosen, other)),
-        label: label.map(|label| (follow::LABEL_KEY.into(), label.into())),
+    let choice = match flags.changed("use") {
+        true => Ok(named(host, &sources, flags.string("use"))),
+        false => choice::newest(&sources, is_earlier).map(Some),
     };
-    let mut remains = sources[at].remains.take().expect("it does not run");
-    remains.survivor.cluster_id = cluster_id.unwrap_or(0);
-    let new = host.replace_data(|disk, layout| recover::prepare_from(disk, layout, remains, founder))?;
+    write_line(&report::table(&sources, choice.ok().flatten()))?;
+
+    let at = choice.map_err(|doubt| refused(report::doubt(doubt, &sources, flag)))?;
+    let at =
+        at.ok_or_else(|| bad_args("--use must name a source of this table, and one that has intact data"))?;
+    if is_earlier && sources[at].kind != Kind::Backup {
+        return Err(bad_args("only a continuous backup has earlier moments"));
+    }
+
+    let mut plan = Plan::new(sources, at);
+    plan.is_earlier = is_earlier;
+    Ok(plan)
+}
+
+/// After an earlier restore, the name of the data directory stands for the data that was there at first.
+fn named(host: &Host, sources: &[Source], name: &str) -> Option<usize> {
+    let is_replaced = |source: &Source| source.kind == Kind::Replaced && name == host.directory.data;
+    let at = sources
+        .iter()
+        .position(|source| source.name == name)
+        .or_else(|| sources.iter().rposition(is_replaced))?;
+    sources[at].data.is_some().then_some(at)
+}
+
+/// Refuses if the cluster needs no restore, or needs it on another host.
+fn check_place(plan: &Plan, flags: &Flags) -> Outcome {
+    let chosen = plan.chosen();
+    let is_own_enough = matches!(chosen.kind, Kind::Own | Kind::Running) && !flags.changed("use");
+    let survivors: Vec<u64> =
+        running::in_place(&plan.sources, is_own_enough).map(|it| it.facts.member_id).collect();
+    running::check_minority(
+        plan.data(),
+        &survivors,
+        "To restore all the same, stop them, and name the source with --use.",
+    )?;
+
+    match plan.data() {
+        Data { facts, remains: None, .. } => Err(refused(elsewhere(facts, flags))),
+        _ => Ok(()),
+    }
+}
+
+/// Sends the operator to the host of a running member. The sources come along, since only there can their keys be compared.
+fn elsewhere(survivor: &Survivor, flags: &Flags) -> String {
+    let data_dir = survivor.data_dir.as_deref().unwrap_or("DIR");
+    let mut words = report::command(data_dir, survivor.wal_dir.as_deref());
+    for flag in ["from", "identity"] {
+        words.extend(flags.strings(flag).iter().map(|value| format!(" --{flag} {}", argument(value))));
+    }
+    for flag in ["chain", "instance-credentials", "skip-hash-check", "force"] {
+        if flags.changed(flag) {
+            words += &format!(" --{flag}={}", argument(flags.text(flag)));
+        }
+    }
+    if flags.changed("use") {
+        words += &format!(" --use {}", argument(data_dir));
+    }
+
+    let member =
+        survivor.peer(survivor.member_id).map_or_else(|| notation::hex(survivor.member_id), report::label);
+    format!(
+        "the chosen data is that of {member}. Stop that member, and run on its host:\n  {}\nCopy any files that it names there first.",
+        Shell::of_caller(flags).again(&words)
+    )
+}
+
+pub fn write(host: &Host, plan: Plan) -> Outcome {
+    let new = plan.write(host, REVISION_MARGIN)?;
     write_line(&format!(
         "Restored revision {} as the new cluster {:x}. It goes on at revision {}, so that watchers read their keys again.\n",
         new.old_revision, new.cluster_id, new.revision

@@ -14,18 +14,23 @@ use cobra::{
     exit::{self, Failure, Outcome, write_line},
     flag::Flags,
 };
-use ctl::{Replacement, Session};
+use ctl::{
+    Replacement, Session,
+    planner::{
+        Data, Host, Source,
+        choice::{self, Loss},
+        refused, report, running,
+    },
+};
 use follow::Scratch;
-use member::restart::recover::{self, Origin, Remains};
+use member::restart::recover;
 use proto::etcdserverpb as pb;
 use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
 
 use crate::{
-    dialogue::{bad_args, confirm, refused},
-    host::Host,
-    running,
-    source::{Kind, Source},
+    dialogue::{bad_args, confirm},
+    stored,
 };
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -44,31 +49,38 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session) -> Outcome {
     }
     let cluster = Cluster { session, client: Handle::current().block_on(session.client())?, flags };
     let (cluster_id, members) = cluster.members()?;
-    let old_ids = host.old_ids();
-    let id = match members.iter().find(|member| old_ids == Some((member.id, cluster_id))) {
+    let old_ids = host.directory.log_ids();
+    let joined = members.iter().find(|member| old_ids == Some((member.id, cluster_id)));
+    let has_moved = |member: &pb::Member| !host.peer_urls.is_empty() && member.peer_ur_ls != host.peer_urls;
+
+    let id = match joined {
         Some(member) if !member.is_learner => {
-            return write_line(&format!(
-                "{} is a voter of this cluster already. Start it if it is down.",
-                host.label()
-            ));
+            let urls = name(member.peer_ur_ls.join(","));
+            let finding = format!("{} is a voter of this cluster already, at {urls}.", host.label());
+            return match has_moved(member) {
+                true => Err(refused(format!(
+                    "{finding} To move it, use `etcdctl member update {:x}`.",
+                    member.id
+                ))),
+                false => write_line(&format!("{finding} Start it if it is down.")),
+            };
         }
         Some(_) if flags.bool("dry-run") => {
-            return write_line("Dry run: only the promotion of this learner is left.");
+            return write_line("Dry run: this learner has its data, and waits for its promotion.");
         }
-        Some(member) => member.id,
-        None => {
-            let own = Source::directory(&host.directory, Kind::Own)?;
-            host.identify(&running::known_members(std::slice::from_ref(&own)))?;
-            host.check_stopped()?;
-            check_place(&host, &members)?;
-            cluster.check_not_newer(&own, &members)?;
-            if let Some(damage) = &own.damage {
-                write_line(&format!(
-                    "{} is damaged, and may have had later writes: {}",
-                    argument(&own.name),
-                    damage.text
-                ))?;
+        Some(member) => {
+            if has_moved(member) {
+                cluster.move_learner(member.id, &host)?;
             }
+            member.id
+        }
+        None => {
+            let own = Source::of_host(&host.directory)?;
+            host.identify(&running::known_members(&own))?;
+            Handle::current().block_on(host.check_stopped())?;
+            check_place(&host, &members)?;
+            cluster.show_losses(&own)?;
+
             let urls = name(host.peer_urls.join(","));
             write_line(&format!(
                 "{} joins the cluster {cluster_id:x}, at {urls}. Any old data is kept aside.",
@@ -80,6 +92,7 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session) -> Outcome {
             cluster.take_in(&host, cluster_id)?
         }
     };
+
     write_line(&format!("Start {} now, as usual. Waiting for it, to give it its vote ...", host.label()))?;
     Handle::current().block_on(cluster.changes(&host).promote_when_ready(id))
 }
@@ -113,41 +126,47 @@ impl Cluster<'_> {
         Replacement::of_nobody(self.session.clone(), self.client.clone(), host.peer_urls.clone())
     }
 
-    /// Refuses to set data aside that the restore has not seen, and would have preferred.
-    fn check_not_newer(&self, own: &Source, members: &[pb::Member]) -> Outcome {
-        let Some(facts) = own.facts.as_ref().filter(|_| !own.is_blank() && !self.flags.bool("force")) else {
-            return Ok(());
-        };
-        // The data is from this very cluster, as after an earlier attempt to join.
-        if members.iter().any(|member| facts.peer(member.id).is_some()) {
+    fn move_learner(&self, id: u64, host: &Host) -> Outcome {
+        let request = pb::MemberUpdateRequest { id, peer_ur_ls: host.peer_urls.clone() };
+        let call = self.client.call(&method::MEMBER_UPDATE, self.session.call(), request);
+        Handle::current().block_on(call).map(drop).map_err(refused)
+    }
+
+    /// Says what this host has and the cluster lacks. Refuses unless the operator has given that up in a restore.
+    fn show_losses(&self, own: &[Source]) -> Outcome {
+        for Source { name, damage, .. } in own {
+            if let Some(damage) = damage {
+                write_line(&format!(
+                    "{} is damaged, and may have had later writes: {}",
+                    argument(name),
+                    damage.text
+                ))?;
+            }
+        }
+        let stored = || own.iter().filter_map(|source| Some((&source.name, source.data.as_ref()?)));
+        if stored().all(|(_, data)| data.is_blank()) {
             return Ok(());
         }
-        let Some(Origin { point, members: old_members }) =
-            self.snapshot()?.remains.as_ref().and_then(Remains::origin)
-        else {
-            return Ok(());
-        };
-        let may_be_same =
-            point.cluster_id == facts.cluster_id || point.cluster_id == 0 || facts.cluster_id == 0;
-        // A database of etcd 3.4 has no term.
-        let has_terms = point.last.term > 0 && facts.last.term > 0;
-        let is_newer = if has_terms { facts.last > point.last } else { facts.last.index > point.last.index };
-        // A salvaged snapshot lists no members, and may lack any of the writes up to its end.
-        let is_fuller = old_members.is_empty() && own.revision >= point.old_revision;
-        if point.is_choice || !may_be_same || !(is_newer || is_fuller) {
-            return Ok(());
+
+        let (cluster, _copy) = self.snapshot()?;
+        for (name, data) in stored() {
+            let loss = choice::loss(&cluster, data);
+            let Some(text) = report::given_up(&cluster, name, data, loss) else { continue };
+            write_line(&text)?;
+
+            if loss > Loss::Overruled && !self.flags.bool("force") && !choice::is_listed(&cluster, data) {
+                let restored = cluster.origin.as_ref().map_or(&cluster.point, |origin| &origin.point);
+                return Err(refused(format!(
+                    "{} has newer or other data than what was restored, and no restore has listed it. It has revision {}, against {}.\n\
+                     To keep it, stop the restored cluster, and repeat the restore on this host; that gives up the writes since \
+                     the restore.\nTo set it aside instead, add --force.",
+                    argument(name),
+                    data.revision(),
+                    restored.old_revision
+                )));
+            }
         }
-        let better = if is_newer { "is newer" } else { "may be more complete" };
-        Err(refused(format!(
-            "{} {better} than what was restored: it has revision {} and log index {}, against {} and {}.\nTo keep it, stop the \
-             restored cluster, and repeat the restore on this host; that gives up the writes since the restore.\nTo set it \
-             aside instead, add --force.",
-            argument(&own.name),
-            own.revision,
-            facts.last.index,
-            point.old_revision,
-            point.last.index
-        )))
+        Ok(())
     }
 
     /// Adds the learner, and writes its data. Returns its ID.
@@ -156,8 +175,10 @@ impl Cluster<'_> {
         let unfinished = |_: &Failure| {
             complain!("The learner {id:x} stays in the cluster. Run this command again to go on.")
         };
-        let mut snapshot = self.snapshot().inspect_err(unfinished)?;
-        let mut remains = snapshot.remains.take().expect("it is intact");
+        let (snapshot, _copy) = self.snapshot().inspect_err(unfinished)?;
+        Handle::current().block_on(host.check_stopped()).inspect_err(unfinished)?;
+
+        let mut remains = snapshot.remains.expect("it is a file");
         remains.survivor.cluster_id = cluster_id;
         remains.survivor.member_id = id;
         host.replace_data(move |disk, layout| recover::prepare_joined(disk, layout, &remains))
@@ -178,8 +199,9 @@ impl Cluster<'_> {
                 (Some(other), _) => {
                     if awaited.replace(other.id) != Some(other.id) {
                         complain!(
-                            "Waiting until the learner at {} votes, or is removed ...",
-                            name(other.peer_ur_ls.join(","))
+                            "Waiting until the learner at {} votes. If it never will, run `etcdctl member remove {:x}`.",
+                            name(other.peer_ur_ls.join(",")),
+                            other.id
                         );
                     }
                     thread::sleep(POLL_INTERVAL);
@@ -190,13 +212,14 @@ impl Cluster<'_> {
         }
     }
 
-    fn snapshot(&self) -> Result<Source, Failure> {
+    /// Returns the cluster's data, and the source that keeps its file.
+    fn snapshot(&self) -> Result<(Data, Source), Failure> {
         let dir = follow::flags::work_dir(self.flags)?;
         let copy = Scratch::new(&dir).map_err(refused)?;
         Handle::current().block_on(self.download(&copy))?;
-        let source = Source::file(&copy.path().display().to_string(), &dir)?;
-        match &source.facts {
-            Some(facts) if facts.last.term > 0 => Ok(source),
+        let mut source = stored::file(&copy.path().display().to_string(), &dir)?;
+        match source.data.take() {
+            Some(data) if data.facts.last.term > 0 => Ok((data, source)),
             Some(_) => {
                 Err(refused("a snapshot of etcd 3.4 has no term; use `etcdctl member add` (docs/members.md)"))
             }

@@ -18,19 +18,17 @@ use cobra::{
     exit::{self, Failure, Outcome, write_line},
     flag::Flags,
 };
-use ctl::Session;
+use ctl::{
+    Session,
+    planner::{Host, Kind, Source, refused, report},
+};
 use follow::Interrupt;
 use notation::os_error;
 use terminal::argument;
+use tokio::runtime::Handle;
 
 use self::census::{Census, Need};
-use crate::{
-    dialogue::{bad_args, refused},
-    first,
-    host::Host,
-    report,
-    source::{Kind, Source},
-};
+use crate::{dialogue::bad_args, first, stored};
 
 pub fn run(host: &Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
     let skip = |reason: &str| write_line(&format!("Nothing is restored here: {reason}."));
@@ -63,26 +61,43 @@ fn restore_if_lost(
     flags: &Flags,
     interrupt: &Interrupt,
 ) -> Result<Need, Failure> {
-    let mut sources = vec![Source::directory(&host.directory, Kind::Own)?];
+    let mut sources = Source::of_host(&host.directory)?;
     // A cluster that needs no restore must not depend on a source that is gone by now.
     if let need @ Need::Nothing(_) = census.take(&mut sources) {
         return Ok(need);
     }
-    sources.extend(first::read_from(host, flags, interrupt)?);
+    sources.extend(stored::read_all(host, flags, interrupt)?);
     // A member may have come back during a long download.
     if let need @ Need::Nothing(_) = census.take(&mut sources) {
         return Ok(need);
     }
-    let at = first::choose(&sources, flags)?;
-    let chosen = &sources[at];
-    if let Some(newer) =
-        census.newer_host(chosen).filter(|_| !flags.changed("use") || chosen.kind == Kind::Running)
-    {
-        return Err(refused(format!("{newer:?} has newer data. Restore on that host.")));
+
+    let plan = first::choose(host, sources, flags, |name| {
+        let flag = format!("--use={name}");
+        format!("{}    (in the Helm chart, add {flag:?} to recover.extraArgs)", argument(&flag))
+    })?;
+    let chosen = plan.chosen();
+    let elsewhere = match chosen.kind {
+        Kind::Running => Some(chosen.name.as_str()),
+        _ if flags.changed("use") => None,
+        _ => census.stopped_beyond(plan.data().facts.last),
+    };
+    if let Some(newer) = elsewhere {
+        return Err(refused(format!(
+            "{newer:?} has newer data. Restore on that host, without --use; in the Helm chart, set recover.pod to it."
+        )));
     }
-    if !(chosen.kind == Kind::Own && chosen.is_unstarted) {
-        write_line(&report::plan(host, &sources, at))?;
-        first::write(host, sources, at, flags)?;
+
+    // A crash may have come between the restore and its record.
+    let is_at_address = plan.data().voters().all(|own| own.peer_urls == host.peer_urls);
+    if !(chosen.kind == Kind::Own
+        && chosen.damage.is_none()
+        && plan.data().is_just_restored()
+        && is_at_address)
+    {
+        Handle::current().block_on(host.check_stopped())?;
+        write_line(&report::plan(host, &plan))?;
+        first::write(host, plan)?;
     }
     Ok(Need::Restore)
 }

@@ -16,7 +16,7 @@ pub fn tools() -> Vec<Tool> {
         Tool::client(&keys::commands::undo::COMMAND, keys::commands::undo::run),
         Tool::client(&keys::commands::usage::COMMAND, keys::commands::usage::run),
         Tool::client(&top::COMMAND, top::run),
-        Tool::client(&backup::COMMAND, backup::run),
+        Tool::client(&backup::COMMAND, |run, _| backup::run(run, restore::seed)),
         Tool::client(&restore::COMMAND, restore::run),
         Tool::client(&trial::COMMAND, trial::run),
         Tool::client(&ctl::quorate::MEMBER, ctl::run),

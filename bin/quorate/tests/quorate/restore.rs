@@ -44,7 +44,7 @@ fn the_newest_source_is_restored_once_and_only_when_it_is_safe() {
 #[test]
 fn a_salvaged_snapshot_is_a_source() {
     let mut site = Site::new(1, "");
-    site.prepare(&["put key precious", "snapshot save file"]);
+    site.prepare(&["put key precious", "snapshot save file", "put key later"]);
     site.kill(&[1]);
     fs::rename(site.dir().join("m1"), site.dir().join("whole")).unwrap();
     assert_eq!(command("quorate", site.dir(), "salvage file --output salvaged").run().code, Some(0));
@@ -102,4 +102,121 @@ fn an_unattended_restore_acts_once_and_only_without_a_majority() {
     );
     site.start(1, "");
     site.until("get key @1", 0, "precious");
+}
+
+const JOIN: &str = "--join --dry-run --peer-urls unix://localhost:22 --endpoints unix://localhost:11";
+
+/// Stops the member, and gives its data directory another name.
+fn keep_as(site: &mut Site, name: &str) {
+    site.kill(&[1]);
+    fs::rename(site.dir().join("m1"), site.dir().join(name)).unwrap();
+}
+
+#[test]
+fn an_abandoned_past_is_a_doubt_although_it_is_compacted() {
+    for bump in ["", "--bump-revision 100 --mark-compacted"] {
+        let mut site = Site::new(1, "");
+        site.prepare(&["put early 1", "snapshot save older", "put bad 1", "put bad 2", "put bad 3"]);
+        site.prepare(&["compaction 5 --physical", "snapshot save safety"]);
+        keep_as(&mut site, "abandoned");
+        let member = "--name m1 --initial-advertise-peer-urls unix://localhost:21 --initial-cluster m1=unix://localhost:21";
+        site.expect(&format!("snapshot restore older --data-dir m1 {member} {bump}"), 0, "restored snapshot");
+        site.start(1, "");
+        site.prepare(&["put good 1"]);
+        keep_as(&mut site, "survivor");
+
+        let line = "--data-dir m1 --name m1 --from survivor --from older";
+        let said = restore(
+            &site,
+            &format!("{line} --from safety --yes"),
+            1,
+            "--use survivor\n      You give up other data in safety",
+        );
+        assert!(said.contains("--use safety\n      You give up other data in survivor"), "{said}");
+        assert!(!restore(&site, &format!("{line} --yes"), 0, "older is older").contains("give up"));
+
+        site.start(1, "");
+        site.until("get good @1", 0, "good");
+        assert!(!restore(&site, &format!("--data-dir survivor {JOIN}"), 0, "joins").contains("give up"));
+        restore(&site, &format!("--data-dir abandoned {JOIN}"), 1, "no restore has listed it");
+    }
+}
+
+#[test]
+fn consent_covers_only_what_was_listed_and_outlasts_later_restores() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "snapshot save first", "put key 2", "snapshot save second", "put key 3"]);
+    keep_as(&mut site, "third");
+    let run = |site: &mut Site, sources: &str| {
+        restore(site, &format!("--data-dir m1 --name m1 --yes {sources}"), 0, "as the new cluster");
+        site.start(1, "");
+        site.prepare(&["put key again"]);
+    };
+
+    run(&mut site, "--from first --from second --use first");
+    restore(&site, &format!("--data-dir third {JOIN}"), 1, "no restore has listed it");
+    restore(&site, &format!("--data-dir third {JOIN} --force"), 0, "You give up");
+    site.kill(&[1]);
+    run(&mut site, "--from third --use m1");
+    keep_as(&mut site, "later");
+    run(&mut site, "--from later --from first");
+    restore(&site, &format!("--data-dir third {JOIN}"), 0, "You give up");
+}
+
+#[test]
+fn a_corrected_command_starts_from_the_data_that_the_first_has_found() {
+    let mut site = Site::new(1, "--wal-dir log");
+    site.prepare(&["put key old", "snapshot save file", "put key newest"]);
+    site.kill(&[1]);
+    let line = "--data-dir m1 --name m1 --from file --yes";
+
+    restore(&site, &format!("{line} --use file --peer-urls unix://localhost:29"), 0, "Restored revision 2 ");
+    restore(&site, &format!("{line} --use file --wal-dir log"), 0, "You give up");
+    restore(&site, &format!("{line} --wal-dir log"), 1, "taken back on purpose");
+    for _ in 0..2 {
+        restore(
+            &site,
+            &format!("{line} --use m1 --wal-dir log --peer-urls unix://localhost:21"),
+            0,
+            "Restored revision 3 ",
+        );
+    }
+
+    site.start(1, "--wal-dir log");
+    site.until("get key @1", 0, "newest");
+    site.expect("member list @1", 0, "unix://localhost:21");
+}
+
+#[test]
+fn outvoted_data_is_restored_only_by_name() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "snapshot save file", "put key 2"]);
+    site.kill(&[1]);
+    fs::write(site.dir().join("m1/member/differs"), "").unwrap();
+
+    restore(&site, "--data-dir m1 --from file --yes", 1, "outvoted");
+    site.expect("cluster recover --data-dir m1", 1, "outvoted");
+    restore(&site, "--data-dir m1 --from file --yes --use m1", 0, "Restored revision 3 ");
+}
+
+#[test]
+fn a_copy_is_made_beside_the_original_and_inherits_nothing() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1"]);
+    site.kill(&[1]);
+    restore(&site, "--data-dir m1 --use m1 --yes", 0, "as the new cluster");
+    site.start(1, "");
+    site.prepare(&["put key 2", "snapshot save file"]);
+
+    let line = "--data-dir copy --from file --name m1 --yes";
+    restore(&site, line, 1, "quorate restore --copy");
+    restore(&site, &format!("{line} --copy"), 128, "its own --peer-urls");
+    let said =
+        restore(&site, &format!("{line} --copy --peer-urls unix://localhost:22"), 0, "as the new cluster");
+    assert!(!said.contains("localhost:11"), "{said}");
+    assert_eq!(fs::read(site.dir().join("copy/member/recovered-at")).unwrap(), b"");
+
+    // A record in the database would reach the files at the next restore.
+    restore(&site, "--data-dir copy --use copy --yes", 0, "as the new cluster");
+    assert_eq!(fs::read_to_string(site.dir().join("copy/member/recovered-from")).unwrap().lines().count(), 1);
 }

@@ -1,93 +1,105 @@
-//! `cluster recover`: re-forms a cluster whose majority is lost, from the survivor with the most up-to-date log.
-//!
-//! [`survey`] collects the facts, [`plan`] decides, [`report`] tells the operator, and [`directory`] changes the files.
-//! Nothing is changed until every member is either a survivor or named as lost. Every refusal says what to do next.
+//! `cluster recover`: a restore from the survivors alone. It asks no question. Instead, nothing is changed until the
+//! [`roll`] has every member either as a survivor or as lost.
 
-mod directory;
-mod plan;
-mod report;
-mod survey;
+mod roll;
 
-use messages::log::EntryId;
-
-pub use self::directory::Directory;
-pub use self::plan::{Listener, Occupant};
-pub use self::survey::{anonymous_page, listeners};
-
-use self::plan::Plan;
-use super::bad_args;
-use crate::cli::Invocation;
-use crate::session::Session;
 use cobra::exit::{self, Failure, Outcome, write_line};
 use cobra::flag::Flags;
+use terminal::argument;
 
-/// The flags that describe members which the command cannot examine.
-#[derive(Debug, Default)]
-struct Claims {
-    /// `--survivor`: names or IDs, each with the last entry of the member's log.
-    survivors: Vec<(String, EntryId)>,
-    lost: Vec<String>,
-    /// `--force`: an unidentified process at a lost member's peer URL is not that member.
-    forced: bool,
-}
+use self::roll::Roll;
+use super::bad_args;
+use crate::cli::Invocation;
+use crate::planner::{Directory, Host, Kind, Plan, Source, choice, refused, report, running};
+use crate::program;
+use crate::session::Session;
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {
         return Err(bad_args("no arguments are accepted; name the survivors with --endpoints or --data-dir"));
     }
-    let claims = claims(&run.flags)?;
-    let directories = directories(&run.flags)?;
-    let dry_run = run.flags.bool("dry-run");
-    let bump = run.flags.int("bump-revision");
-    if bump <= 0 {
+    let session = Session::open(run)?;
+    let flags = &run.flags;
+    let stopped = running::parse_survivors(flags.strings("survivor"))?;
+    let directories = directories(flags)?;
+    if flags.int("bump-revision") <= 0 {
         return Err(bad_args("--bump-revision must be positive, so that watchers notice the recovery"));
     }
-    let session = Session::open(run)?;
-    if let Some(first) = directories.first().filter(|first| !dry_run && first.is_unfinished()) {
+    if let Some(first) = directories.first().filter(|first| !flags.bool("dry-run") && first.is_unfinished()) {
         first.finish().map_err(exit::with(exit::ERROR))?;
-        return write_line(report::RESUMED);
+        return write_line(
+            "Finished an interrupted recovery. Start the member, and add the others (docs/restore.md).",
+        );
     }
 
-    let mut survivors =
-        directories.iter().map(Directory::inspect).collect::<Result<Vec<_>, _>>().map_err(refused)?;
-    // The default endpoint may belong to another cluster than the directories.
-    if directories.is_empty() || run.flags.changed("endpoints") || run.flags.changed("discovery-srv") {
-        survivors.extend(survey::running(&session).await.map_err(refused)?);
-    }
-    let plan = Plan::new(&survivors, &claims).map_err(refused)?;
-    write_line(&report::comparison(&plan))?;
-    plan.check_quorum().map_err(refused)?;
-    let listeners = survey::listeners(&session, &plan.newest.members).await;
-    plan.check_listeners(&listeners, claims.forced).map_err(refused)?;
-    write_line(&report::loss(&plan))?;
+    let plan = plan(&directories, flags, &session).await?;
+    let roll = Roll::call(&plan, &stopped, flags.strings("lost"))?;
+    write_line(&roll.table())?;
+    roll.check_minority()?;
+    roll.check_listeners(
+        &running::listeners(&session, &plan.data().facts.members).await,
+        flags.bool("force"),
+    )?;
+    write_line(&[vec![roll.loss()], report::losses(&plan)].concat().join("\n"))?;
 
-    let steps = report::steps_before(&plan, &run.flags);
-    if dry_run {
+    let steps = roll.steps(flags);
+    if flags.bool("dry-run") {
         return write_line(&format!("Dry run: nothing was changed. {steps}"));
     }
-    plan.check_choice().map_err(|cause| refused(format!("{cause}. {steps}")))?;
-    let recovered = directories[0].recover(bump).map_err(exit::with(exit::ERROR))?;
-    write_line(&report::steps_after(&plan, &recovered, &crate::shell::Shell::of_caller(&run.flags)))
-}
+    let own = roll.own_member().map_err(|cause| refused(format!("{cause}. {steps}")))?.clone();
 
-fn refused(cause: String) -> Failure {
-    Failure::new(exit::ERROR, format!("nothing was changed: {cause}"))
-}
-
-fn claims(flags: &Flags) -> Result<Claims, Failure> {
-    let parse = |text: &str| {
-        let (name, last) = text.rsplit_once('=')?;
-        let (term, index) = last.split_once(':')?;
-        Some((name.to_owned(), EntryId { term: term.parse().ok()?, index: index.parse().ok()? }))
+    let host = Host {
+        directory: directories[0].clone(),
+        name: own.name,
+        peer_urls: own.peer_urls,
+        client_urls: Vec::new(),
     };
-    let invalid =
-        |text| bad_args(format!("--survivor {text}: write NAME=TERM:INDEX, as a dry run on its host shows"));
-    let survivors = flags.strings("survivor").iter().map(|text| parse(text).ok_or_else(|| invalid(text)));
-    Ok(Claims {
-        survivors: survivors.collect::<Result<_, _>>()?,
-        lost: flags.strings("lost").to_vec(),
-        forced: flags.bool("force"),
-    })
+    let next_steps = report::next_steps(&host, &plan, flags);
+    let new = plan.write(&host, flags.int("bump-revision"))?;
+    write_line(&format!(
+        "Recovered: {} is the only member ({:x}) of the new cluster {:x}.\nThe revision rose from {} to {}.\n\n{next_steps}",
+        host.label(),
+        new.member_id,
+        new.cluster_id,
+        new.old_revision,
+        new.revision
+    ))
+}
+
+async fn plan(directories: &[Directory], flags: &Flags, session: &Session) -> Result<Plan, Failure> {
+    let mut sources = Vec::new();
+    for directory in directories {
+        let source =
+            Source::directory(directory, if sources.is_empty() { Kind::Own } else { Kind::Directory })?;
+        if source.damage.is_some() || source.data.is_none() {
+            let cause = source.damage.map_or("there is no log and no database.".into(), |damage| damage.text);
+            return Err(refused(format!(
+                "{}: {cause}\nIf it is damaged, name its member in --lost, or use `quorate restore`.",
+                argument(&source.name)
+            )));
+        }
+        sources.push(source);
+    }
+
+    // The default endpoint may belong to another cluster than the directories.
+    if directories.is_empty() || flags.changed("endpoints") || flags.changed("discovery-srv") {
+        for endpoint in &session.config.endpoints {
+            running::ask(endpoint, &mut sources, session).await?;
+        }
+    }
+    if sources.is_empty() {
+        return Err(refused(format!(
+            "no survivor answers.\nCheck --endpoints and the TLS flags. A member that was restarted without a quorum \
+             serves no clients: stop it, and run on its host:\n  {} cluster recover --dry-run --data-dir DATA_DIR",
+            program::name()
+        )));
+    }
+
+    let at = choice::newest(&sources, false).map_err(|doubt| {
+        let choices = report::doubt(doubt, &sources, |name| format!("--use {}", argument(name)));
+        refused(format!("{choices}\nOnly `quorate restore` has that flag (docs/restore.md)."))
+    })?;
+    Ok(Plan::new(sources, at))
 }
 
 fn directories(flags: &Flags) -> Result<Vec<Directory>, Failure> {

@@ -8,7 +8,7 @@
 //! `tests/models/founding.pml` checks these rules.
 
 use super::{
-    Context, Event, Rejoin,
+    Context, Event, Rejoin, is_unused,
     relocation::are_local,
     rivalry::{self, Rivalry},
     step::placeholder_urls,
@@ -279,17 +279,6 @@ impl Lookout {
         self.failed_founding_rounds = if has_failed { self.failed_founding_rounds + 1 } else { 0 };
         (self.failed_founding_rounds >= FAILED_FOUNDING_ROUNDS).then_some(Rejoin::FoundingFailed)
     }
-}
-
-/// True for a founder under `auto` whose log has only the entries that it wrote itself, which have term 1.
-pub(super) fn is_unused(member: &Member) -> bool {
-    let node = member.consensus().node();
-    // A founder has no membership until its first turn. A member that was restored from a backup has one from the start.
-    let is_auto_founder = match member.state().members().get(member.settings().member_id) {
-        Some(own) => own.attributes.is_auto,
-        None => member.applied_index() == 0 && member.state().members().is_empty(),
-    };
-    is_auto_founder && node.term_of(node.last_index()) == Some(1)
 }
 
 /// False if so many founders have lost their disk or turned to another plan that the rest is no quorum.

@@ -4,11 +4,14 @@
 //! A member of the old cluster gives up its data by itself only if no acknowledged write goes with it, and no member that
 //! it reaches has a leader. Otherwise both clusters go on and report a *dispute*, until an operator keeps one. The winner
 //! records that decision in its [`Lineage`], and each loser obeys when it next asks one of the winner's members.
+//!
+//! A restore from a snapshot, or by another tool, may know nothing of the old cluster. So a member without a leader also
+//! disputes with any cluster that serves on its hosts, with its token.
 
 #[cfg(test)]
 mod tests;
 
-use super::{Rejoin, list_members, observations::Observations};
+use super::{Rejoin, is_unused, list_members, observations::Observations};
 use crate::{
     Lineage, Urls,
     protocol::{MemberReport, Position, Query},
@@ -80,6 +83,7 @@ pub(super) fn report(rivalry: &Rivalry, member: &Member, seen: &Observations) ->
         position: Some(position(member)),
         leader: seen.live_leader(member).unwrap_or(0),
         members: list_members(member),
+        is_unused: is_unused(member),
         ..MemberReport::default()
     }
 }
@@ -162,9 +166,13 @@ impl Rivalry {
         let mut may_yield = false;
         for (id, reports) in others {
             let theirs = lineage_of(reports.values());
-            if !self.is_related(own.cluster_id, id, &theirs) {
+            let is_related = self.is_related(own.cluster_id, id, &theirs);
+            let is_displaced = is_displaced(own, round, id);
+            let is_disputed = reports.values().any(|report| report.disputes.contains(&own.cluster_id));
+            if !(is_related || is_displaced || is_disputed && own.leader != 0 && !is_led(round, id)) {
                 continue;
             }
+
             let won = self.lineage.decision_against(id);
             let lost = theirs.decision_against(own.cluster_id);
             if lost > won {
@@ -181,13 +189,14 @@ impl Rivalry {
                 // The members of an ancestor judge for themselves, and report a dispute.
                 None if self.lineage.ancestors.contains_key(&id) => Claim::None,
                 // Both clusters were recovered from the same one.
-                None => Claim::Certain,
+                None if is_related => Claim::Certain,
+                None if is_displaced => Claim::Doubt,
+                None => Claim::None,
             };
             let is_ancestor = theirs.ancestors.contains_key(&own.cluster_id);
             may_yield |= is_ancestor && claim == Claim::None;
             // Only the recovered side repeats the other's report. Otherwise a doubt could never end.
-            let is_reported =
-                !is_ancestor && reports.values().any(|report| report.disputes.contains(&own.cluster_id));
+            let is_reported = is_disputed && !is_ancestor;
             let fresh = || Sighting {
                 first_ms: now_ms,
                 last_ms: now_ms,
@@ -290,17 +299,38 @@ fn lineage_of<'a>(reports: impl IntoIterator<Item = &'a MemberReport>) -> Lineag
     lineage
 }
 
+fn is_led(round: &Round, cluster_id: u64) -> bool {
+    round.members().any(|report| report.cluster_id == cluster_id && report.leader != 0)
+}
+
+/// True if a newcomer with the local member's settings would join that other cluster.
+fn is_displaced(own: &MemberReport, round: &Round, other_id: u64) -> bool {
+    // A founder without any data ends its founding instead.
+    let is_stranded = !own.is_unused && own.leader == 0 && !is_led(round, own.cluster_id);
+    let serves =
+        |report: &MemberReport| report.cluster_id == other_id && report.leader != 0 && report.has_token;
+    is_stranded && round.members().any(serves)
+}
+
 /// Weighs what the local member and its peers have, against a cluster that was recovered at `point`.
 fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Claim {
     let is_peer =
         |report: &&MemberReport| report.cluster_id == own.cluster_id && report.member_id != own.member_id;
     let reports = || round.members().filter(is_peer).chain([own]);
     let leader = if reports().any(|report| report.leader != 0) { Claim::Leader } else { Claim::None };
-    let Some(point) = point.filter(|point| !point.is_choice) else { return leader };
+    let Some(point) = point else { return leader };
     let positions = || reports().filter_map(|report| report.position);
     if positions().any(|at| at.committed.term > point.last.term || at.committed.index > point.last.index) {
         return Claim::Certain;
     }
+
+    // After `etcdutl snapshot restore`, another past may have the same cluster ID and a shorter log.
+    let member_ids: Vec<u64> = own.members.iter().map(|member| member.id).collect();
+    let has_other_members = !point.member_ids.is_empty() && !point.knows(&member_ids);
+    if own.position.is_some_and(|at| at.revision > 1 && (has_other_members || !point.spans(at.revision))) {
+        return Claim::Certain;
+    }
+
     // A follower may not have learned that its last entries are committed. That takes a majority that holds them.
     let voters = || own.members.iter().filter(|member| !member.is_learner);
     let possible_holders =

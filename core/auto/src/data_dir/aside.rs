@@ -9,7 +9,7 @@
 use super::{DataDir, Ticket};
 use crate::lineage;
 use disk::OpenMode;
-use member::restart::recover::{RECOVERED_AT, RECOVERED_FROM};
+use member::restart::recover::{RECOVERED_AT, RECOVERED_FROM, REPLACED};
 use std::{
     io::{self, ErrorKind},
     path::{Path, PathBuf},
@@ -22,8 +22,8 @@ const LOG_SEGMENTS: u64 = 3;
 /// The name of the mark in `aside/N`.
 const EXPENDABLE: &str = "expendable";
 /// The files without a number that a member leaves in `member` and `member/snap`.
-const OWN_FILES: [&str; 6] =
-    ["db", RECOVERED_FROM, RECOVERED_AT, lineage::FILE, "cloned", "force-new-cluster-used"];
+const OWN_FILES: [&str; 7] =
+    ["db", RECOVERED_FROM, RECOVERED_AT, REPLACED, lineage::FILE, "cloned", "force-new-cluster-used"];
 
 impl DataDir {
     /// Returns `aside/N`.

@@ -24,7 +24,7 @@ impl DataDir {
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Reads the records of `quorate cluster recover`, and those that the member has written.
+    /// Reads the records of `quorate restore`, and those that the member has written.
     pub fn read_lineage(&self, cluster_id: u64) -> io::Result<Lineage> {
         let mut lineage = Lineage::default();
         for id in self.read_member_file(RECOVERED_FROM)?.split_whitespace() {
@@ -32,7 +32,12 @@ impl DataDir {
         }
         for line in self.read_member_file(RECOVERED_AT)?.lines() {
             let point: RecoveryPoint = serde_json::from_str(line)?;
-            lineage.ancestors.insert(point.cluster_id, Some(point));
+
+            // The operator has seen each point of a cluster, so the furthest counts.
+            let known = lineage.ancestors.entry(point.cluster_id).or_default();
+            if known.as_ref().is_none_or(|known| known.last <= point.last) {
+                *known = Some(point);
+            }
         }
         let text = self.read_member_file(FILE)?;
         let stored: Stored = if text.is_empty() { Stored::default() } else { serde_json::from_str(&text)? };

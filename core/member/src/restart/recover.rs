@@ -6,24 +6,24 @@
 //! acknowledged them. The new log continues the old terms and indexes, so the old database never fits it.
 //!
 //! The caller decides whether recovery is safe. This module only refuses data that is in use or damaged.
-//!
-//! The point of a recovery is also a row of the database. A joining host reads it from a snapshot, even one that Go etcd
-//! sends, and sees whether its own data is newer.
 
+mod keys;
+mod origin;
 mod remains;
 mod survivor;
 mod switch;
 #[cfg(test)]
 mod tests;
 
+pub use keys::Likeness;
+pub use origin::{Fate, Origin, RecoveryPoint};
 pub use remains::{Remains, read_file, read_member};
 pub use survivor::describe_running;
-pub use switch::{RECOVERED_AT, RECOVERED_FROM, finish, is_unfinished};
+pub use switch::{RECOVERED_AT, RECOVERED_FROM, REPLACED, finish, is_unfinished};
 
 use super::Layout;
 use super::restored::{self, Log};
 use backend::{Bucket, Buffer, Committer};
-use bytes::Bytes;
 use disk::{Disk, File, LockKind, OpenMode};
 use messages::log::{EntryId, Peer, Survivor};
 use proto::{etcdserverpb, raftpb};
@@ -41,6 +41,8 @@ pub const EMPTY_HOST: &str = "this host is not a member of a cluster yet";
 
 /// The row of the bucket `meta` with the [`Origin`]. Members keep and ignore it, so every snapshot has it.
 const ORIGIN_KEY: &[u8] = b"quorateRecoveredAt";
+/// The row of the bucket `meta` that says from which backup the data is.
+pub const LABEL_KEY: &[u8] = b"quorateRestoredFrom";
 
 /// A failure to read or recover a survivor's data.
 #[derive(Debug, thiserror::Error)]
@@ -53,27 +55,12 @@ pub enum Error {
     Unfinished,
     #[error("the member was removed from its cluster, or never finished joining it")]
     NotMember,
+    #[error("the log is older than the restore that has written the database")]
+    OtherLog,
     #[error(transparent)]
     Database(restored::Error),
     #[error(transparent)]
     Data(super::Error),
-}
-
-impl Error {
-    /// True if the files are at fault, and not the host, the permissions or the release.
-    pub fn is_damage(&self) -> bool {
-        let is_missing = |error: &io::Error| error.kind() == io::ErrorKind::NotFound;
-        let cause = match self {
-            Error::Database(restored::Error::Database(backend::Error::Io(error))) if is_missing(error) => {
-                return true;
-            }
-            Error::NoLog(_) => return true,
-            Error::Database(restored::Error::Database(error)) => crate::fault::of_backend(error),
-            Error::Data(error) => crate::fault::of_start(error),
-            _ => return false,
-        };
-        matches!(cause, crate::Cause::Damage(_) | crate::Cause::FailedRead(_))
-    }
 }
 
 impl<E: Into<super::Error>> From<E> for Error {
@@ -97,30 +84,6 @@ pub struct Recovered {
     pub revision: i64,
     /// The directory that keeps the old data. It is a complete data directory, with the log in `member/wal`.
     pub aside: PathBuf,
-}
-
-/// The place in the old cluster's history from which a recovery has continued. It is stored in [`RECOVERED_AT`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct RecoveryPoint {
-    /// The IDs of the old cluster, and of the survivor in it.
-    pub cluster_id: u64,
-    pub member_id: u64,
-    /// The survivor's last entry.
-    pub last: EntryId,
-    /// The revision after that entry, and the revision at which the new cluster began.
-    pub old_revision: i64,
-    pub revision: i64,
-    /// True if the operator has knowingly given up the entries after `last`.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_choice: bool,
-}
-
-/// The last recovery that a database has gone through.
-#[derive(Clone, Debug, serde::Serialize, serde::Deserialize)]
-pub struct Origin {
-    pub point: RecoveryPoint,
-    /// The members of the old cluster.
-    pub members: Vec<Peer>,
 }
 
 /// New data that is durable beside the old data, but not yet in effect. The member cannot start while this exists.
@@ -154,10 +117,10 @@ pub struct Founder {
     pub random: u64,
     /// The first revision, which is marked as compacted. It must be above that of the data.
     pub revision: i64,
-    /// See [`RecoveryPoint::is_choice`].
-    pub is_choice: bool,
-    /// A further row of the bucket `meta`, which says where the data is from.
-    pub label: Option<(Bytes, Bytes)>,
+    /// `None` for a copy, which succeeds no cluster and continues no backup.
+    pub origin: Option<Origin>,
+    /// A new value for [`LABEL_KEY`].
+    pub label: Option<Vec<u8>>,
 }
 
 /// Writes the data of a new cluster whose only member is this survivor. The revision is raised by `bump`.
@@ -167,12 +130,15 @@ pub fn prepare(disk: &Arc<dyn Disk>, layout: &Layout, random: u64, bump: i64) ->
         old.survivor.peer(old.survivor.member_id).ok_or(Error::NotMember)?.clone();
     let revision =
         old.state.revision().checked_add(bump).ok_or(Error::Database(restored::Error::RevisionTooLarge))?;
-    prepare_from(
-        disk,
-        layout,
-        old,
-        Founder { name, peer_urls, random, revision, is_choice: false, label: None },
-    )
+
+    let origin = Origin {
+        point: RecoveryPoint { revision, ..old.point()? },
+        members: old.survivor.members.clone(),
+        others: old.origin().iter().flat_map(Origin::points).cloned().collect(),
+        is_newest: true,
+    };
+    let founder = Founder { name, peer_urls, random, revision, origin: Some(origin), label: None };
+    prepare_from(disk, layout, old, founder)
 }
 
 /// Like [`prepare`], from any data. The files in `layout` may be damaged or missing.
@@ -182,11 +148,12 @@ pub fn prepare_from(
     mut old: Remains,
     founder: Founder,
 ) -> Result<Prepared, Error> {
-    let Founder { name, peer_urls, random, revision, is_choice, label } = founder;
+    let Founder { name, peer_urls, random, revision, mut origin, label } = founder;
+    origin.iter_mut().for_each(Origin::shorten);
     let old_revision = old.state.revision();
     assert!(revision > old_revision, "watchers must notice the recovery");
-    let Survivor { cluster_id, member_id, last, .. } = old.survivor;
-    let point = RecoveryPoint { cluster_id, member_id, last, old_revision, revision, is_choice };
+
+    let Survivor { cluster_id, last, .. } = old.survivor;
     let member_id = state::member::member_id(&peer_urls, &format!("{cluster_id:x} {random:x}"), None);
     let cluster_id = state::member::cluster_id(&[member_id]);
     let attributes = Attributes { name, ..Attributes::default() };
@@ -200,17 +167,20 @@ pub fn prepare_from(
         if let Some(batch) = old.state.seal() {
             committer.commit(&batch)?;
         }
-        let origin = Origin { point, members: old.survivor.members.clone() };
+
         let mut rows = Buffer::new(committer.reader());
-        rows.put(
-            Bucket::Meta,
-            ORIGIN_KEY.into(),
-            serde_json::to_vec(&origin).map_err(io::Error::from)?.into(),
-        );
-        if let Some((key, value)) = label {
-            rows.put(Bucket::Meta, key, value);
+        if let Some(origin) = &origin {
+            let record = serde_json::to_vec(origin).map_err(io::Error::from)?;
+            rows.put(Bucket::Meta, ORIGIN_KEY.into(), record.into());
+            if let Some(label) = label {
+                rows.put(Bucket::Meta, LABEL_KEY.into(), label.into());
+            }
+        } else {
+            rows.delete(Bucket::Meta, ORIGIN_KEY.into());
+            rows.delete(Bucket::Meta, LABEL_KEY.into());
         }
         committer.commit(&rows.seal().expect("it holds a row"))?;
+
         // The last row is older than the revision if a compaction has removed the newest rows.
         let bump = revision - restored::latest_revision(&committer.reader())?;
         drop((rows, committer));
@@ -218,8 +188,7 @@ pub fn prepare_from(
         restored::write_database(disk, &new.backend(), &members, first, bump).map_err(Error::Database)?;
         let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
         log.write(disk, &members, member_id)?;
-        let known = (point.cluster_id != 0).then_some(&point);
-        let aside = paths.seal(&**disk, known, &format!("before-{cause}-{cluster_id:x}"))?;
+        let aside = paths.seal(&**disk, origin.as_ref(), &format!("before-{cause}-{cluster_id:x}"))?;
         Ok(Recovered { cluster_id, member_id, old_revision, revision, aside })
     })
 }

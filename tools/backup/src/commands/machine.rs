@@ -13,8 +13,8 @@ use std::{
 use cobra::flag::Flags;
 use follow::{Log, Position, Tail, flags::DATA_DIR};
 use jiff::Timestamp;
+use member::restart::recover::{Fate, RecoveryPoint};
 use notation::os_error;
-use serde::Deserialize;
 
 use super::exits::DAMAGED;
 use crate::{
@@ -45,20 +45,6 @@ fn identify(data_dir: &Path) -> Option<u64> {
     Some(token(&format!("{} {}", dir.ino(), created.as_nanos())))
 }
 
-/// A line of `member/recovered-at`, as far as the writer needs it.
-#[derive(Clone, Copy, Deserialize)]
-struct RecoveryPoint {
-    cluster_id: u64,
-    last: EntryId,
-    old_revision: i64,
-}
-
-#[derive(Clone, Copy, Deserialize)]
-struct EntryId {
-    term: u64,
-    index: u64,
-}
-
 pub struct Machine {
     started: Instant,
     data_dir: PathBuf,
@@ -77,7 +63,7 @@ impl Machine {
     }
 
     /// Finds the directory whose log holds the point's entry. A restore also sets aside data that it has not used.
-    fn recovery(&self, point: RecoveryPoint) -> Option<Recovery> {
+    fn recovery(&self, point: &RecoveryPoint) -> Option<Recovery> {
         let last = Position { index: point.last.index, term: point.last.term, request: 0 };
         let is_source = |entry: &fs::DirEntry| {
             let log = Log { dir: entry.path().join("member/wal"), ..self.log.clone() };
@@ -112,7 +98,8 @@ impl Host for Machine {
     fn recoveries(&self) -> Vec<Recovery> {
         // The copies of a recovery outlive the recovered data, but this file does not.
         let lines = fs::read_to_string(self.data_dir.join("member/recovered-at")).unwrap_or_default();
-        lines.lines().filter_map(|line| self.recovery(serde_json::from_str(line).ok()?)).collect()
+        let points = lines.lines().filter_map(|line| serde_json::from_str::<RecoveryPoint>(line).ok());
+        points.filter(|point| point.fate == Fate::Kept).filter_map(|point| self.recovery(&point)).collect()
     }
 
     fn spawn(&self, work: Box<dyn FnOnce() + Send>) {

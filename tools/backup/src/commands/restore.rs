@@ -6,32 +6,23 @@ use cobra::{
     exit::{self, Failure, Outcome, write_out},
     flag::Flags,
 };
-use follow::{Interrupt, Replica, Scratch};
+use follow::Interrupt;
 use jiff::Timestamp;
 use notation::os_error;
 use terminal::argument;
 
+use super::exits::DAMAGED;
 use crate::{
     candidate::age,
-    catalog::Target,
     error::Error,
-    flags::{CHAIN, FROM, TO_REVISION, TO_TIME},
+    flags::FROM,
     moment::show,
     replay::Replayed,
-    source::{REVISION_MARGIN, Rebuilt, Source, Wanted, target},
+    source::{REVISION_MARGIN, Rebuilt, Source, Wanted},
 };
 
-pub struct Restored {
-    pub snapshot: Scratch,
-    pub report: String,
-    /// The name and a peer URL of each.
-    voters: Vec<(String, String)>,
-    /// The amount that raises the revision above all that clients have seen.
-    pub bump: i64,
-}
-
 pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
-    let (target, output) = (target(flags)?, flags.string("output"));
+    let output = flags.string("output");
     let path = Path::new(output);
     if path.file_name().is_none() || output.ends_with('/') || path.symlink_metadata().is_ok() {
         return Err(Failure::new(
@@ -41,22 +32,16 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     }
     let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let failed = |error| Failure::new(exit::ERROR, format!("cannot write {output:?}: {}", os_error(&error)));
-    let Restored { snapshot, report, voters, bump } = restore(flags, target, (dir, output), interrupt)?;
-    snapshot.publish(path).map_err(failed)?;
-    write_out((report + &next_steps(output, &voters, bump, Timestamp::now().as_second())).as_bytes())
-}
 
-/// Makes a snapshot without a name in `dir`. The report says that it went to `output`.
-pub fn restore(
-    flags: &Flags,
-    target: Target,
-    (dir, output): (&Path, &str),
-    interrupt: &Interrupt,
-) -> Result<Restored, Failure> {
+    let wanted = Wanted::by_flags(flags, dir, interrupt)?;
     let source = Source::open(flags.string(FROM.name), flags)?;
-    let (selector, checks_hash) = (flags.string(CHAIN.name), !flags.bool("skip-hash-check"));
-    let Rebuilt { replayed, label, revision_max, hides_history } =
-        source.rebuild(Wanted { target, selector, checks_hash, dir, interrupt })?;
+    let Rebuilt { replayed, label, revision_max, hides_history } = match source.rebuild(wanted) {
+        Err(error) if error.is_damage() => {
+            let (part, _) = source.rebuild_intact_part(wanted)?;
+            return Err(Failure::new(DAMAGED, explain_damage(&error, part.as_ref())));
+        }
+        rebuilt => rebuilt?,
+    };
     let Replayed { replica, chain, time, entries, .. } = replayed;
 
     let state = replica.state();
@@ -73,35 +58,30 @@ pub fn restore(
         report += "WARNING: the store has older data that this state does not continue, as after hosts have come back empty. \
                    A restore without a target shows it.\n";
     }
-    let voters = state
+    let voters: Vec<_> = state
         .members()
         .voters()
         .filter_map(|member| Some((member.name_or_id(), member.peer_urls.first()?.clone())))
         .collect();
-    let ahead = revision_max - replica.revision();
+    let bump = (revision_max - replica.revision()).saturating_add(REVISION_MARGIN);
+
     let snapshot = replica.into_labeled_snapshot(label).map_err(Error::from)?;
     interrupt.check().map_err(Error::from)?;
-    Ok(Restored { snapshot, report, voters, bump: ahead.saturating_add(REVISION_MARGIN) })
+    snapshot.publish(path).map_err(failed)?;
+    write_out((report + &next_steps(output, &voters, bump, Timestamp::now().as_second())).as_bytes())
 }
 
-/// Like [`restore`], if `--from` names a snapshot or a database.
-pub fn restore_file(flags: &Flags, dir: &Path, output: &str) -> Result<Restored, Failure> {
-    let file = flags.string(FROM.name);
-    let of_backup = [TO_TIME.name, TO_REVISION.name, CHAIN.name, "skip-hash-check"];
-    if let Some(name) = of_backup.iter().find(|name| flags.changed(name)) {
-        return Err(Failure::new(exit::BAD_ARGS, format!("--{name} needs a continuous backup in --from")));
-    }
-    let replica =
-        Scratch::new(dir).and_then(|copy| Replica::open_file(Path::new(file), copy)).map_err(Error::from)?;
-    let report = format!(
-        "Restored revision {}, from {}, to {}.\nKeys: {}.\n",
-        replica.revision(),
-        argument(file),
-        argument(output),
-        replica.state().mvcc().keys_of_clients()
-    );
-    let snapshot = replica.into_snapshot().map_err(Error::from)?;
-    Ok(Restored { snapshot, report, voters: Vec::new(), bump: REVISION_MARGIN })
+/// Adds the way to the `part` that works to the error of a damaged backup.
+pub fn explain_damage(error: &Error, part: Option<&Rebuilt>) -> String {
+    let works =
+        part.map_or("No earlier part of it passes the checks.".to_owned(), |Rebuilt { replayed, .. }| {
+            let revision = replayed.replica.revision();
+            format!(
+                "The latest moment that works is {}, which --to-revision {revision} gives.",
+                show(replayed.time)
+            )
+        });
+    format!("{}. {works}", error.to_string().trim_end_matches('.'))
 }
 
 /// `voters` has the name and a peer URL of each.
@@ -113,11 +93,15 @@ fn next_steps(output: &str, voters: &[(String, String)], bump: i64, unique: i64)
         argument(&file)
     );
     let cluster: Vec<String> = voters.iter().map(|(name, url)| format!("{name}={url}")).collect();
-    let mut text =
-        "\nTo make a cluster of it, stop all members and move their data directories (DIR) away.\n\
-                    If they have a --wal-dir, move that away too, and add the flag to the command.\n\n\
-                    With a static list of members, copy the file to each host, and run its line there:\n\n"
-            .to_owned();
+
+    let mut text = format!(
+        "\nTo make a cluster of it, stop all members, and run this on one host. It prints the next steps.\n\n  \
+         quorate restore --data-dir DIR --from {0} --use {0}\n\n\
+         To use etcd's own procedure instead, stop all members and move their data directories (DIR) away.\n\
+         If they have a --wal-dir, move that away too, and add the flag to the command.\n\n\
+         With a static list of members, copy the file to each host, and run its line there:\n\n",
+        argument(&file)
+    );
     for (name, url) in voters {
         let (name, url, cluster) = (argument(name), argument(url), argument(cluster.join(",")));
         text += &format!(

@@ -6,10 +6,7 @@ use cobra::{
 };
 use follow::flags::{DATA_DIR, WAL_DIR, WORK_DIR};
 
-use crate::{
-    flags::{CHAIN, FROM, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
-    hosts::HOSTS,
-};
+use crate::flags::{CHAIN, FROM, HOSTS, IDENTITY, INSTANCE, TO_REVISION, TO_TIME};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {

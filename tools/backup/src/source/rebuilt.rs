@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cobra::complain;
+use cobra::{complain, exit::Failure, flag::Flags};
 use follow::{Interrupt, Scratch};
 
 use crate::{
@@ -32,9 +32,26 @@ pub struct Wanted<'a> {
     pub interrupt: &'a Interrupt,
 }
 
+impl<'a> Wanted<'a> {
+    pub fn by_flags(
+        flags: &'a Flags,
+        dir: &'a Path,
+        interrupt: &'a Interrupt,
+    ) -> Result<Wanted<'a>, Failure> {
+        let selector = flags.string(crate::flags::CHAIN.name);
+        Ok(Wanted {
+            target: super::target(flags)?,
+            selector,
+            checks_hash: !flags.bool("skip-hash-check"),
+            dir,
+            interrupt,
+        })
+    }
+}
+
 pub struct Rebuilt {
     pub replayed: Replayed,
-    /// The row [`follow::LABEL_KEY`] of a cluster that continues this state.
+    /// The encoded [`Label`] of a cluster that continues this state.
     pub label: Vec<u8>,
     /// The highest revision in the store.
     pub revision_max: i64,

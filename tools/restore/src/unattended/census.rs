@@ -5,22 +5,20 @@ use std::{
     time::{Duration, Instant},
 };
 
-use backup::hosts::{HostState, ListedHost};
 use cobra::{complain, exit::Failure, flag::Flags};
-use ctl::{Session, anonymous_page};
+use ctl::{
+    Session,
+    planner::{Data, Host, Kind, Source, running},
+};
 use messages::log::{self, EntryId, Peer, Survivor};
 use notation::Url;
 use tokio::runtime::Handle;
 
 use crate::{
     dialogue::bad_args,
-    host::Host,
-    running,
-    source::{Kind, Source},
+    hosts::{HostState, ListedHost, RETRY_INTERVAL},
 };
 
-/// The pause between two rounds of questions.
-const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Silence counts only this long after the start. A new pod may lack its network at first, and DNS caches for 30 s.
 const SILENCE_MIN: Duration = Duration::from_secs(35);
 
@@ -46,14 +44,10 @@ impl<'a> Census<'a> {
     pub fn new(host: &Host, flags: &'a Flags, session: &'a Session) -> Result<Census<'a>, Failure> {
         let mut others = ListedHost::all(flags, flags.string("on"))?;
         others.retain(|other| other.name != host.name);
-        let stopped = flags.strings("survivor").iter().map(|text| {
-            parse_survivor(text)
-                .ok_or_else(|| bad_args(format!("--survivor {text:?}: write NAME=TERM:INDEX")))
-        });
         Ok(Census {
             others,
             lost: flags.strings("lost"),
-            stopped: stopped.collect::<Result<_, _>>()?,
+            stopped: running::parse_survivors(flags.strings("survivor"))?,
             peer_url: Url::parse(&host.peer_urls[0]).map_err(bad_args)?,
             session,
             started: Instant::now(),
@@ -91,12 +85,8 @@ impl<'a> Census<'a> {
         }
     }
 
-    /// Names the host whose data is newer than all that this host can read.
-    pub fn newer_host<'b>(&'b self, chosen: &'b Source) -> Option<&'b str> {
-        if chosen.kind == Kind::Running {
-            return Some(&chosen.name);
-        }
-        let own = chosen.facts.as_ref()?.last;
+    /// Names a stopped survivor whose log goes beyond `own`.
+    pub fn stopped_beyond(&self, own: EntryId) -> Option<&str> {
         self.stopped.iter().find(|(_, last)| *last > own).map(|(name, _)| *name)
     }
 
@@ -108,7 +98,7 @@ impl<'a> Census<'a> {
         let is_named = words.any(|word| word == host.name || is_member(word));
         match host.state().await {
             HostState::Member => {
-                let page = anonymous_page(self.session, host.metrics_url.as_str(), log::PATH).await;
+                let page = running::anonymous_page(self.session, host.metrics_url.as_str(), log::PATH).await;
                 let body = page.map_err(|error| error.to_string())?.body;
                 serde_json::from_str(&body)
                     .map(Some)
@@ -128,7 +118,7 @@ impl<'a> Census<'a> {
         let address = config::bracketed(host.metrics_url.host());
         let url = self.peer_url.with_host(&address, self.peer_url.port()).to_string();
         let peer = Peer { id: 0, name: host.name.to_owned(), peer_urls: vec![url], is_voter: false };
-        if !ctl::listeners(self.session, &[peer]).await.is_empty() {
+        if !running::listeners(self.session, &[peer]).await.is_empty() {
             Err(format!("its peer port is open, but {} does not answer", host.metrics_url))
         } else if self.started.elapsed() < SILENCE_MIN {
             Err(format!("it is silent, and counts as down after {} s", SILENCE_MIN.as_secs()))
@@ -138,23 +128,16 @@ impl<'a> Census<'a> {
     }
 
     fn is_majority_in_place(&self, sources: &[Source]) -> bool {
-        let in_place: Vec<&Survivor> = running::in_place(sources, true).collect();
-        let Some(newest) = in_place.iter().max_by_key(|facts| facts.last) else { return false };
+        let in_place: Vec<&Data> = running::in_place(sources, true).collect();
+        let Some(newest) = in_place.iter().max_by_key(|data| data.facts.last) else { return false };
         let survives = |peer: &&Peer| {
-            in_place.iter().any(|facts| facts.member_id == peer.id)
+            in_place.iter().any(|data| data.facts.member_id == peer.id)
                 || self.stopped.iter().any(|(word, _)| names(word, peer))
         };
-        let voters = || newest.members.iter().filter(|peer| peer.is_voter);
-        2 * voters().filter(survives).count() > voters().count()
+        2 * newest.voters().filter(survives).count() > newest.voters().count()
     }
 }
 
 fn names(word: &str, peer: &Peer) -> bool {
     word == peer.name || u64::from_str_radix(word, 16) == Ok(peer.id)
-}
-
-fn parse_survivor(text: &str) -> Option<(&str, EntryId)> {
-    let (name, last) = text.rsplit_once('=')?;
-    let (term, index) = last.split_once(':')?;
-    Some((name, EntryId { term: term.parse().ok()?, index: index.parse().ok()? }))
 }

@@ -30,7 +30,8 @@ fn recovered() -> MemberReport {
         last: entry(10),
         old_revision: 10,
         revision: 100,
-        is_choice: false,
+        member_ids: vec![1, 2, 3],
+        ..RecoveryPoint::default()
     };
     let lineage = Lineage { ancestors: [(OLD, Some(point))].into(), ..Lineage::default() };
     let position = Some(Position { revision: 107, ..Position::default() });
@@ -53,8 +54,14 @@ fn with_record(report: &MemberReport, rivalry: &Rivalry) -> MemberReport {
 #[test]
 fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
     let successor = MemberReport { member_id: 3, ..recovered() };
+    let mut regrown = old(2, 8, 8);
+    regrown.members[1..].iter_mut().for_each(|member| member.id += 10);
+    let mut rewritten = old(2, 8, 8);
+    rewritten.position.as_mut().unwrap().revision = 11;
     for (case, own, third, yields) in [
         ("nothing new", old(2, 10, 9), None, true),
+        ("another past with other members", regrown, None, false),
+        ("another past with a higher revision", rewritten, None, false),
         ("its own commit", old(2, 11, 11), None, false),
         ("it lags behind a peer's commit", old(2, 8, 8), Some(old(3, 11, 11)), false),
         (
@@ -154,4 +161,22 @@ fn a_doubt_that_both_sides_report_ends_when_the_silent_voter_answers() {
     assert_eq!(meet(&mut doubting, &own, &others, LATER_MS), Some(Rejoin::Recovered));
     meet(&mut new, &recovered(), &[], LATER_MS + SIGHT_TIMEOUTS * ELECTION_MS);
     assert!(new.disputes().is_empty());
+}
+
+#[test]
+fn a_stranded_member_disputes_with_a_cluster_that_knows_nothing_of_it() {
+    for (has_token, leader, disputes) in [(true, 0, true), (false, 0, false), (true, 3, false)] {
+        let restored = MemberReport { lineage: Lineage::default(), has_token, ..recovered() };
+        let own = MemberReport { leader, ..old(2, 8, 8) };
+        let [mut stranded, mut serving] = [(); 2].map(|()| Rivalry::default());
+        for now_ms in [0, LATER_MS, 2 * LATER_MS] {
+            assert_eq!(meet(&mut stranded, &own, &[&restored], now_ms), None);
+            assert_eq!(meet(&mut serving, &restored, &[&with_record(&own, &stranded)], now_ms), None);
+        }
+        assert_eq!([stranded.disputes() == [NEW], serving.disputes() == [OLD]], [disputes; 2]);
+
+        assert_eq!(serving.keep(&restored).is_ok(), disputes);
+        let outcome = meet(&mut stranded, &own, &[&with_record(&restored, &serving)], 2 * LATER_MS);
+        assert_eq!(outcome, disputes.then_some(Rejoin::Defeated));
+    }
 }

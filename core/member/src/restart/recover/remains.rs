@@ -1,9 +1,8 @@
 //! Reads what is left of a cluster: a stopped member's files, or a database alone. Nothing is changed.
 
-use super::{Error, ORIGIN_KEY, Origin, is_unfinished, survivor};
+use super::{Error, ORIGIN_KEY, Origin, RecoveryPoint, is_unfinished, survivor};
 use crate::restart::{self, Layout, choose_snapshot, consistent_index, implied_commit, restored};
 use backend::{Bucket, ReadTx, View};
-use bytes::Bytes;
 use disk::Disk;
 use messages::log::{EntryId, Survivor};
 use proto::raftpb;
@@ -23,7 +22,7 @@ pub struct Remains {
     /// A database alone does not tell the IDs of its cluster and its member, which are 0 then.
     pub survivor: Survivor,
     pub state: State,
-    view: View,
+    pub(super) view: View,
     /// The highest term that the member has seen.
     pub(super) term: u64,
     /// The file on which `state` is based: the backend, or a received database that was not yet installed.
@@ -34,16 +33,28 @@ pub struct Remains {
 
 impl Remains {
     pub fn origin(&self) -> Option<Origin> {
-        serde_json::from_slice(&self.state.read_tx().get(Bucket::Meta.name(), ORIGIN_KEY).ok()??).ok()
+        let row = self.state.read_tx().get(Bucket::Meta.name(), ORIGIN_KEY).ok()??;
+        let mut origin: Origin = serde_json::from_slice(&row).ok()?;
+
+        // Earlier releases have listed the members only once.
+        if origin.point.member_ids.is_empty() {
+            origin.point.member_ids = origin.members.iter().map(|peer| peer.id).collect();
+        }
+        Some(origin)
     }
 
-    /// The rows of one revision, unless it is compacted or not reached.
-    pub fn write_at(&self, revision: i64) -> Option<Vec<Bytes>> {
-        if revision <= self.state.mvcc().compact_revision() || revision > self.state.revision() {
-            return None;
-        }
-        let (changes, _) = mvcc::history(&self.view, revision, revision + 1, 1).ok()?;
-        Some(changes.into_iter().map(|change| change.kv).collect())
+    /// Describes the end of this data. It reads every key.
+    pub fn point(&self) -> Result<RecoveryPoint, Error> {
+        let members = self.state.members();
+        let old_revision = self.state.revision();
+        Ok(RecoveryPoint {
+            old_revision,
+            // The row with which a restore raises the revision counts as a key without a name.
+            first_revision: self.state.mvcc().row(b"", old_revision).map_or(0, |row| row.main),
+            member_ids: members.iter().map(|member| member.id).chain(members.removed()).collect(),
+            digest: Some(self.digest()?),
+            ..RecoveryPoint::of_log(&self.survivor)
+        })
     }
 }
 
@@ -127,14 +138,23 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
         ..survivor::from_state(&state, rest.iter().cloned())
     };
     apply(&mut state, rest, &context)?;
-    Ok(Remains {
+
+    let remains = Remains {
         survivor,
         view: state.view(),
         state,
         term: hard_state.term().max(last.term),
         database,
         _lock: backend,
-    })
+    };
+
+    // A restore with a wrong `--wal-dir` leaves the old log beside the new database.
+    let members = remains.state.members();
+    let id = metadata.node_id();
+    if remains.origin().is_some() && members.get(id).is_none() && !members.is_removed(id) {
+        return Err(Error::OtherLog);
+    }
+    Ok(remains)
 }
 
 fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<(), Error> {

@@ -2,7 +2,7 @@
 
 use crate::raft::Node;
 use messages::log::{EntryId, Peer, Survivor};
-use proto::{Message, raftpb};
+use proto::{Message, etcdserverpb::AlarmType, raftpb};
 use state::{
     State,
     member::{Change, Member},
@@ -35,6 +35,7 @@ pub(super) fn from_state(state: &State, unapplied: impl Iterator<Item = raftpb::
         revision: state.revision(),
         members: state.members().iter().map(peer).collect(),
         has_alarm: !state.alarms().is_empty(),
+        suspects: state.alarms().list(AlarmType::Corrupt as i32).iter().map(|it| it.member_id).collect(),
         ..Survivor::default()
     };
     for entry in unapplied.filter(|entry| entry.r#type() == raftpb::EntryType::EntryConfChange) {

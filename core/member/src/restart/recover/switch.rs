@@ -7,7 +7,7 @@
 //! The fence is a directory with the name of a log segment. The member therefore never looks empty, and a program that
 //! does not call [`finish`], such as Go etcd, fails to open the log instead of mixing old and new files.
 
-use super::RecoveryPoint;
+use super::Origin;
 use crate::restart::{DIRECTORIES_SYNCED, Layout};
 use disk::{Disk, File, LockKind, OpenMode, ancestors::parent};
 use std::{
@@ -22,8 +22,12 @@ const FENCE: &str = "ffffffffffffffff-0000000000000000.wal";
 const ASIDE_NAME: &str = "aside-name";
 /// The file in `member/` that lists the former cluster IDs in hexadecimal, one per line.
 pub const RECOVERED_FROM: &str = "recovered-from";
-/// The file in `member/` with a [`RecoveryPoint`] in JSON on each line. Recoveries by earlier releases have none.
+/// The file in `member/` with a [`super::RecoveryPoint`] in JSON on each line. Recoveries by earlier releases have none.
 pub const RECOVERED_AT: &str = "recovered-at";
+/// The file in `member/` that names the folder under `aside` with the data that was there before.
+pub const REPLACED: &str = "replaced";
+/// The files in `member/` that every switch writes anew.
+const RECORDS: [&str; 3] = [RECOVERED_FROM, RECOVERED_AT, REPLACED];
 /// The files in `member/` that pass a verdict on the old data.
 const VERDICTS: [&str; 4] = ["cloned", "stray", "differs", "failed-read.json"];
 /// Bytes copied at a time.
@@ -36,7 +40,7 @@ pub(super) struct Paths {
     member: PathBuf,
     /// The parent of all directories with old data.
     pub aside: PathBuf,
-    /// Holds the new `snap`, [`RECOVERED_FROM`] and [`RECOVERED_AT`], and a copy of the old log under `old`.
+    /// Holds the new `snap` and [`RECORDS`], and a copy of the old log under `old`.
     pub staging: PathBuf,
     /// Holds the new `wal` and [`ASIDE_NAME`].
     pub wal_staging: PathBuf,
@@ -85,29 +89,37 @@ impl Paths {
         remove(disk, &self.wal_staging)
     }
 
-    /// Copies the old log, records the old cluster's ID, and makes the staging directories durable. Returns the
+    /// Copies the old log, records the old clusters, and makes the staging directories durable. Returns the
     /// directory that will keep the old data.
-    pub fn seal(&self, disk: &dyn Disk, point: Option<&RecoveryPoint>, name: &str) -> io::Result<PathBuf> {
+    pub fn seal(&self, disk: &dyn Disk, origin: Option<&Origin>, stem: &str) -> io::Result<PathBuf> {
         let old_wal = self.staging.join("old/member/wal");
         disk.create_dir_all(&old_wal)?;
         for name in segments(disk, &self.layout.wal_dir)? {
             copy(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name))?;
         }
-        let mut added = Vec::new();
-        if let Some(point) = point {
-            added.push((RECOVERED_FROM, notation::hex(point.cluster_id)));
-            added.push((RECOVERED_AT, serde_json::to_string(point)?));
-        }
-        for (name, line) in added {
-            let mut former = String::new();
+        for name in RECORDS.into_iter().chain(VERDICTS) {
             if disk.exists(&self.member.join(name))? {
-                former = read(&*disk.open(&self.member.join(name), OpenMode::Read)?)?;
-                write(disk, &old_wal.with_file_name(name), &former)?;
+                copy(disk, &self.member.join(name), &old_wal.with_file_name(name))?;
             }
-            let lines: Vec<&str> = former.lines().chain([line.as_str()]).collect();
-            write(disk, &self.staging.join(name), &(lines.join("\n") + "\n"))?;
         }
-        write(disk, &self.wal_staging.join(ASIDE_NAME), name)?;
+
+        // A join that is repeated has the same member ID.
+        let mut name = stem.to_owned();
+        while disk.exists(&self.aside.join(&name))? {
+            name += "+";
+        }
+        write(disk, &self.wal_staging.join(ASIDE_NAME), &name)?;
+        write(disk, &self.staging.join(REPLACED), &name)?;
+
+        let mut ids = String::new();
+        let mut points = String::new();
+        for point in origin.into_iter().flat_map(Origin::points).filter(|point| point.cluster_id != 0) {
+            ids += &format!("{:x}\n", point.cluster_id);
+            points += &format!("{}\n", serde_json::to_string(point)?);
+        }
+        write(disk, &self.staging.join(RECOVERED_FROM), &ids)?;
+        write(disk, &self.staging.join(RECOVERED_AT), &points)?;
+
         // The directories of the member may be new too.
         disk::ancestors::sync(disk, &self.layout.wal_dir, DIRECTORIES_SYNCED)?;
         disk::ancestors::sync(disk, &self.layout.snap_dir, DIRECTORIES_SYNCED)?;
@@ -147,7 +159,7 @@ impl Paths {
             remove(disk, snap_dir)?;
             rename(disk, &self.staging.join("snap"), snap_dir)?;
         }
-        for name in [RECOVERED_FROM, RECOVERED_AT] {
+        for name in RECORDS {
             if disk.exists(&self.staging.join(name))? {
                 rename(disk, &self.staging.join(name), &self.member.join(name))?;
             }

@@ -152,8 +152,7 @@ fn a_full_disk_leaves_the_old_or_the_new_data() {
 /// Restores the member at `from` into `to`.
 fn restore(disk: &Arc<dyn Disk>, from: &Layout, to: &Layout) -> Recovered {
     let peer_urls = vec!["http://n:2380".into()];
-    let founder =
-        Founder { name: "n".into(), peer_urls, random: 1, revision: 99, is_choice: true, label: None };
+    let founder = Founder { name: "n".into(), peer_urls, random: 1, revision: 99, origin: None, label: None };
     prepare_from(disk, to, read_member(disk, from).unwrap(), founder).unwrap().commit(&**disk).unwrap()
 }
 
@@ -177,7 +176,6 @@ fn a_restore_into_an_empty_directory_can_be_repeated_after_a_crash() {
             }
         }
         sim.crash(Crash::DropUnsynced);
-        let point = read_member(&disk, &to).unwrap().origin().unwrap().point;
-        assert_eq!((point.old_revision, point.is_choice), (7, true));
+        assert_eq!(read_member(&disk, &to).unwrap().point().unwrap().first_revision, 99);
     }
 }

@@ -15,14 +15,14 @@ use messages::{
 };
 use notation::path::query_values;
 
-/// Describes the member for `quorate cluster recover`. Only the client port, which also shows the command line, names the
+/// Describes the member for `quorate restore`. Only the client port, which also shows the command line, names the
 /// directories.
 pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     let shown = |dir: &Option<String>| dir.clone().filter(|_| request.port == Port::Client);
     let member = &server.member;
     let process = server.upkeep.process();
     let settings = member.settings();
-    RouteReply::Now(json(&Survivor {
+    let mut survivor = Survivor {
         data_dir: shown(&process.data_dir),
         wal_dir: shown(&process.wal_dir),
         apply_checks: member.apply_rule().choice.checks,
@@ -32,7 +32,11 @@ pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply
             member.consensus().node(),
             member.state(),
         )
-    }))
+    };
+    if server.upkeep.is_outvoted() {
+        survivor.suspects.push(settings.member_id);
+    }
+    RouteReply::Now(json(&survivor))
 }
 
 pub(super) fn members(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {

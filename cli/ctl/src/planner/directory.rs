@@ -1,19 +1,16 @@
-//! Reads and recovers a data directory on this host.
+//! Replaces the data in a directory on this host, and gives it to the member's user.
 
 use disk::{Disk, RealDisk, error::failed};
 use member::restart::Layout;
 use member::restart::recover::{self, Error, Prepared, Recovered};
-use messages::log::Survivor;
-use std::hash::{BuildHasher, RandomState};
 use std::os::unix::fs::{MetadataExt, chown, lchown};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io, thread};
-
-use super::plan::Source;
+use terminal::argument;
 
 /// A `--data-dir` and its `--wal-dir`.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct Directory {
     pub data: String,
     pub wal: Option<String>,
@@ -30,24 +27,23 @@ impl Directory {
         }
     }
 
-    pub(super) fn inspect(&self) -> Result<(Source, Survivor), String> {
-        let survivor = self.with_large_stack(recover::inspect).map_err(|error| {
-            self.explain(
-                &error,
-                "Check that you may read it. If it is damaged, name its member in --lost instead; if no other member \
-                 survives, use `quorate restore` (docs/restore.md).",
-            )
-        })?;
-        Ok((
-            Source::Directory,
-            Survivor { data_dir: Some(self.data.clone()), wal_dir: self.wal.clone(), ..survivor },
-        ))
+    /// The data that the last restore or join here has set aside.
+    pub(super) fn replaced(&self, root: &Directory) -> Option<Directory> {
+        let name = fs::read_to_string(Path::new(&self.data).join("member").join(recover::REPLACED)).ok()?;
+        let data = Path::new(&root.data).join("aside").join(name).display().to_string();
+        let mut aside = Directory { data, wal: None };
+
+        // With a wrong `--wal-dir`, that command has left the old log where it was.
+        if aside.log_ids().is_none() {
+            aside.wal = Some(self.layout().wal_dir.display().to_string());
+        }
+        aside.layout().backend().exists().then_some(aside)
     }
 
-    pub(super) fn recover(&self, bump: i64) -> Result<Recovered, String> {
-        // The standard library seeds its hash keys from the operating system.
-        let random = RandomState::new().hash_one(());
-        self.replace(|disk, layout| recover::prepare(disk, layout, random, bump))
+    /// The IDs of the member and of its cluster, if the log still tells them.
+    #[must_use]
+    pub fn log_ids(&self) -> Option<(u64, u64)> {
+        wal::find_metadata(&RealDisk, &self.layout().wal_dir).map(|ids| (ids.node_id(), ids.cluster_id()))
     }
 
     /// The file whose owner gets the new data: the old database, or else the data directory. If root has just made or
@@ -62,10 +58,8 @@ impl Directory {
     }
 
     /// Puts the data that `prepare` writes in place of the old, and gives it to the member's user.
-    ///
-    /// # Errors
-    /// The text says whether anything was changed, and what to do.
-    pub fn replace(
+    /// An error says whether anything was changed, and what to do.
+    pub(super) fn replace(
         &self,
         prepare: impl FnOnce(&Arc<dyn Disk>, &Layout) -> Result<Prepared, Error> + Send,
     ) -> Result<Recovered, String> {
@@ -84,12 +78,12 @@ impl Directory {
         });
         let advice = "Correct that, and run the same command again. It must run as root or as the owner of the data, \
                       and needs free space for a copy of the database and the log.";
-        let prepared =
-            prepared.map_err(|error| format!("nothing was changed: {}", self.explain(&error, advice)))?;
+        let prepared = prepared
+            .map_err(|error| format!("nothing was changed: {}: {error}.\n{advice}", argument(&self.data)))?;
         prepared.commit(&RealDisk).map_err(|error| interrupted(&error))
     }
 
-    /// An unreadable directory gives false here, and an error in [`Directory::inspect`].
+    /// An unreadable directory gives false here, and an error when it is read.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
         recover::is_unfinished(&RealDisk, &self.layout()).unwrap_or(false)
@@ -102,7 +96,7 @@ impl Directory {
     }
 
     /// Runs `work` on a thread whose stack suffices for the most deeply nested transaction.
-    fn with_large_stack<T: Send>(
+    pub(super) fn with_large_stack<T: Send>(
         &self,
         work: impl FnOnce(&Arc<dyn Disk>, &Layout) -> Result<T, Error> + Send,
     ) -> Result<T, Error> {
@@ -113,22 +107,6 @@ impl Directory {
             let worker = worker.map_err(notation::os_context("start a thread"))?;
             worker.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
         })
-    }
-
-    fn explain(&self, error: &Error, general_advice: &str) -> String {
-        let advice = match error {
-            Error::InUse => {
-                "Stop the member, and keep its service manager from restarting it. To compare a running member, give \
-                 its client URL in --endpoints instead."
-            }
-            Error::NoLog(_) => "Give the member's own --data-dir, and its --wal-dir if it has one.",
-            Error::Unfinished => {
-                "To finish it, run this command with only that directory and without --dry-run."
-            }
-            Error::NotMember => "Recover another survivor.",
-            Error::Database(_) | Error::Data(_) => general_advice,
-        };
-        format!("{}: {error}.\n{advice}", self.data)
     }
 }
 

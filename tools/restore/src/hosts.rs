@@ -2,18 +2,18 @@
 
 use std::time::Duration;
 
+use backup::flags::HOSTS;
 use client::{CallOptions, Client, Config, metrics};
 use cobra::{
     exit::{self, Failure},
-    flag::{Flag, Flags, Kind},
+    flag::Flags,
 };
 use notation::Url;
 
 /// Limits one question to a host, which is asked again after a pause.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
-
-pub const HOSTS: Flag =
-    Flag::new("hosts", Kind::Strings, "", "all hosts, each with the http URL of its --listen-metrics-urls");
+/// The pause between two rounds of questions.
+pub const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct ListedHost<'a> {
     pub name: &'a str,

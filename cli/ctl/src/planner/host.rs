@@ -2,30 +2,25 @@
 
 use std::{
     fs::{self, File},
-    net::IpAddr,
     os::unix::fs::{DirBuilderExt as _, MetadataExt as _},
     path::Path,
     sync::Arc,
     time::Duration,
 };
 
-use cobra::{
-    exit::{self, Failure, Outcome, write_line},
-    flag::Flags,
-};
-use ctl::Directory;
-use disk::{Disk, RealDisk};
+use cobra::exit::{self, Failure, Outcome, write_line};
+use disk::Disk;
 use member::restart::{
     Layout,
     recover::{Error, Prepared, Recovered},
 };
 use messages::log::Peer;
-use notation::{Url, os_error, parse_urls};
+use notation::os_error;
 use rustix::fs::{FlockOperation, flock};
 use terminal::{argument, name};
-use tokio::{runtime::Handle, time::timeout};
+use tokio::time::timeout;
 
-use crate::dialogue::{bad_args, refused};
+use super::{Directory, refused};
 
 const DIR_MODE: u32 = 0o700;
 /// A connection to this host's own address needs less time.
@@ -41,39 +36,10 @@ pub struct Host {
 }
 
 impl Host {
-    pub fn from_settings(flags: &Flags) -> Result<Host, Failure> {
-        let text = |(key, value): (std::ffi::OsString, std::ffi::OsString)| {
-            key.into_string().ok().zip(value.into_string().ok())
-        };
-        let variables: Vec<(String, String)> = std::env::vars_os().filter_map(text).collect();
-        let own = config::whereabouts(flags.string("config-file"), &variables).map_err(bad_args)?;
-        let flag_or =
-            |flag, setting| if flags.changed(flag) { flags.string(flag).to_owned() } else { setting };
-        let data = flag_or("data-dir", own.data_dir);
-        if data.is_empty() {
-            return Err(bad_args("give the member's --data-dir"));
-        }
-        Ok(Host {
-            directory: Directory {
-                data,
-                wal: Some(flag_or("wal-dir", own.wal_dir)).filter(|dir| !dir.is_empty()),
-            },
-            name: flag_or("name", own.name),
-            peer_urls: peer_urls(&flag_or("peer-urls", own.peer_urls))?,
-            client_urls: urls(&own.client_urls)?,
-        })
-    }
-
-    /// The IDs of the old member and of its cluster, if the log still tells them.
-    pub fn old_ids(&self) -> Option<(u64, u64)> {
-        wal::find_metadata(&RealDisk, &self.directory.layout().wal_dir)
-            .map(|ids| (ids.node_id(), ids.cluster_id()))
-    }
-
     /// Completes the settings from the old member that has this host's name, URLs, data or host name.
     pub fn identify(&mut self, members: &[Peer]) -> Outcome {
         let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-        let old_id = self.old_ids().map(|(member_id, _)| member_id);
+        let old_id = self.directory.log_ids().map(|(member_id, _)| member_id);
         let old = match (self.name.is_empty(), self.peer_urls.is_empty()) {
             (false, _) => members.iter().find(|peer| peer.name == self.name),
             (true, false) => members.iter().find(|peer| peer.peer_urls == self.peer_urls),
@@ -109,10 +75,9 @@ impl Host {
     }
 
     /// A process without data holds no lock, but listens.
-    pub fn check_stopped(&self) -> Outcome {
+    pub async fn check_stopped(&self) -> Outcome {
         for url in &self.peer_urls {
-            if Handle::current().block_on(timeout(DIAL_TIMEOUT, client::probe::is_listening(url))) == Ok(true)
-            {
+            if timeout(DIAL_TIMEOUT, client::probe::is_listening(url)).await == Ok(true) {
                 return Err(refused(format!("{} is in use. Stop {} first.", name(url), self.label())));
             }
         }
@@ -136,7 +101,7 @@ impl Host {
         if flock(&dir, FlockOperation::NonBlockingLockExclusive) == Err(rustix::io::Errno::WOULDBLOCK) {
             return Err(refused(format!("another restore is writing to {}", argument(data))));
         }
-        self.check_stopped()?;
+
         write_line(&format!("Writing {} ...", argument(data)))?;
         let recovered = self.directory.replace(prepare).map_err(exit::with(exit::ERROR))?;
         // This succeeds only if there was no old data.
@@ -154,23 +119,6 @@ impl Host {
         }
         Ok(recovered)
     }
-}
-
-fn peer_urls(text: &str) -> Result<Vec<String>, Failure> {
-    let is_wildcard = |url: &Url| url.host().parse().is_ok_and(|ip: IpAddr| ip.is_unspecified());
-    if text.is_empty() || parse_urls(text).is_ok_and(|urls| !urls.iter().any(is_wildcard)) {
-        return urls(text);
-    }
-    Err(bad_args(format!(
-        "the peer URLs {text:?} are of no use to other hosts; give --peer-urls such as https://10.0.0.1:2380"
-    )))
-}
-
-fn urls(text: &str) -> Result<Vec<String>, Failure> {
-    let parsed = if text.is_empty() { Vec::new() } else { parse_urls(text).map_err(bad_args)? };
-    let mut urls: Vec<String> = parsed.iter().map(Url::to_string).collect();
-    urls.sort();
-    Ok(urls)
 }
 
 /// The flags that make a host this member.

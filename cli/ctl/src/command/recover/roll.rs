@@ -1,0 +1,244 @@
+//! The members of the old cluster, each as a survivor, as lost or as missing. It does no I/O.
+
+#[cfg(test)]
+mod tests;
+
+use cobra::exit::{Failure, Outcome};
+use cobra::flag::Flags;
+use messages::log::{EntryId, Peer};
+use notation::hex;
+use terminal::{Align, Columns, Palette, name};
+
+use crate::planner::running::{self, Listener, Occupant};
+use crate::planner::{Kind, Plan, Source, refused};
+use crate::program;
+
+#[derive(Clone, Copy)]
+enum Status<'a> {
+    Examined(&'a Source),
+    /// The member is named in `--survivor`.
+    Claimed(EntryId),
+    Lost,
+    Missing,
+}
+
+struct Row<'a> {
+    peer: &'a Peer,
+    /// The member's name, or its ID if the name is empty or ambiguous.
+    label: String,
+    status: Status<'a>,
+}
+
+impl Row<'_> {
+    /// The last entry of the member's log; `None` unless it survives.
+    fn last(&self) -> Option<EntryId> {
+        match self.status {
+            Status::Examined(source) => source.data.as_ref().map(|data| data.facts.last),
+            Status::Claimed(last) => Some(last),
+            Status::Lost | Status::Missing => None,
+        }
+    }
+}
+
+pub struct Roll<'a> {
+    plan: &'a Plan,
+    rows: Vec<Row<'a>>,
+}
+
+impl<'a> Roll<'a> {
+    pub fn call(plan: &'a Plan, stopped: &[(&str, EntryId)], lost: &[String]) -> Result<Roll<'a>, Failure> {
+        let newest = &plan.data().facts;
+        let row = |peer: &'a Peer| {
+            let is_unique = newest.members.iter().filter(|other| other.name == peer.name).count() == 1;
+            let label = if is_unique && !peer.name.is_empty() { peer.name.clone() } else { hex(peer.id) };
+            Row { peer, label, status: Status::Missing }
+        };
+        let mut roll = Roll { plan, rows: newest.members.iter().map(row).collect() };
+        roll.rows.sort_by(|a, b| a.label.cmp(&b.label));
+
+        for (source, facts) in plan.sources.iter().filter_map(|it| Some((it, &it.data.as_ref()?.facts))) {
+            if facts.cluster_id != newest.cluster_id || newest.peer(facts.member_id).is_none() {
+                return Err(refused(format!(
+                    "{} belongs to cluster {:x}, and is no member of the cluster {:x} as the newest survivor knows it.\n\
+                     Leave it out. If that survivor is recovered already, add the others to it.",
+                    name(&source.name),
+                    facts.cluster_id,
+                    newest.cluster_id
+                )));
+            }
+            roll.set(&hex(facts.member_id), Status::Examined(source))?;
+        }
+
+        // Check this before the names, which a recovered member no longer knows.
+        if roll.rows.len() == 1 {
+            roll.check_minority()?;
+        }
+        stopped.iter().try_for_each(|(word, last)| roll.set(word, Status::Claimed(*last)))?;
+        lost.iter().try_for_each(|word| roll.set(word, Status::Lost))?;
+        Ok(roll)
+    }
+
+    fn set(&mut self, word: &str, status: Status<'a>) -> Outcome {
+        let id = u64::from_str_radix(word, 16).ok();
+        let Some(row) = self.rows.iter_mut().find(|row| row.label == word || Some(row.peer.id) == id) else {
+            return Err(refused(format!(
+                "there is no member {word:?}.\nChoose from {}.",
+                self.labels(|_| true)
+            )));
+        };
+        match (row.status, status) {
+            (Status::Missing, _) => row.status = status,
+            // A running member's own report counts. `ETCDCTL_ENDPOINTS` may name it beside a printed command.
+            (Status::Examined(source), Status::Claimed(_)) if source.kind == Kind::Running => {}
+            _ => return Err(refused(format!("{} is given twice. Give each member once.", name(&row.label)))),
+        }
+        Ok(())
+    }
+
+    fn labels(&self, select: impl Fn(&Row) -> bool) -> String {
+        self.rows.iter().filter(|row| select(row)).map(|row| name(&row.label)).collect::<Vec<_>>().join(",")
+    }
+
+    /// The planner's choice, unless a member that it could not read claims a later entry.
+    fn best(&self) -> &Row<'a> {
+        let is_chosen = |row: &Row| row.peer.id == self.plan.data().facts.member_id;
+        let rivals =
+            self.rows.iter().filter(|row| is_chosen(row) || matches!(row.status, Status::Claimed(_)));
+        rivals.max_by_key(|row| (row.last(), is_chosen(row))).expect("the chosen source is a member")
+    }
+
+    fn surviving_voters(&self) -> Vec<u64> {
+        self.rows
+            .iter()
+            .filter(|row| row.peer.is_voter && row.last().is_some())
+            .map(|row| row.peer.id)
+            .collect()
+    }
+
+    pub fn check_minority(&self) -> Outcome {
+        let advice = "If you have just recovered this member, the recovery is complete.";
+        running::check_minority(self.plan.data(), &self.surviving_voters(), advice)
+    }
+
+    /// Refuses if a member that is taken for lost may be running, or if a new cluster may exist already.
+    pub fn check_listeners(&self, listeners: &[Listener], is_forced: bool) -> Outcome {
+        for row in &self.rows {
+            for Listener { url, occupant, .. } in listeners.iter().filter(|it| it.id == row.peer.id) {
+                let (finding, advice) = match (occupant, row.status) {
+                    (Occupant::Stranger, _) => (
+                        "has lost its address: another cluster answers",
+                        "If the cluster is recovered already, add this host to it. Otherwise stop that process.",
+                    ),
+                    (_, Status::Examined(_) | Status::Claimed(_)) => continue,
+                    (Occupant::Unidentified, Status::Lost) if is_forced => continue,
+                    (Occupant::Member, _) => {
+                        ("is not lost: it answers", "Give it in --endpoints or --survivor.")
+                    }
+                    (Occupant::Unidentified, _) => (
+                        "may not be lost: a process listens",
+                        "If it has data, give it in --endpoints or --survivor. Otherwise name it in --lost, and add --force.",
+                    ),
+                };
+                return Err(refused(format!("{} {finding} at {}.\n{advice}", name(&row.label), name(url))));
+            }
+        }
+        Ok(())
+    }
+
+    /// The member of the first `--data-dir`, if it has the best log and all others are accounted for.
+    pub fn own_member(&self) -> Result<&Peer, String> {
+        let missing = self.labels(|row| matches!(row.status, Status::Missing));
+        let best = self.best();
+        match best.status {
+            _ if !missing.is_empty() => Err(format!("--lost does not name {missing}")),
+            Status::Examined(source) if source.kind == Kind::Own => Ok(best.peer),
+            _ => Err(format!(
+                "{} has a more up-to-date log, and must be the first --data-dir",
+                name(&best.label)
+            )),
+        }
+    }
+
+    pub fn table(&self) -> String {
+        let cells = |row: &Row| {
+            let status = match row.status {
+                Status::Examined(it) if it.kind == Kind::Running => format!("running at {}", name(&it.name)),
+                Status::Examined(it) => format!("stopped, in {}", name(&it.name)),
+                Status::Claimed(_) => "named in --survivor".to_owned(),
+                Status::Lost => "named in --lost".to_owned(),
+                Status::Missing => format!("missing ({})", name(row.peer.peer_urls.join(","))),
+            };
+            let role = if row.peer.is_voter { "voter" } else { "learner" };
+            [name(&row.label), hex(row.peer.id), role.into(), row.last().map_or("-".into(), entry), status]
+        };
+
+        let headings = ["MEMBER", "ID", "ROLE", "LAST TERM:INDEX", "STATUS"].map(|text| (text, Align::Left));
+        format!(
+            "Cluster {:x}: found {} of {} voters.\n{}",
+            self.plan.data().facts.cluster_id,
+            self.surviving_voters().len(),
+            self.plan.data().voters().count(),
+            Columns { headings, rows: self.rows.iter().map(cells).collect() }.draw(Palette::of_stdout())
+        )
+    }
+
+    /// Names the best log, and says which writes may be lost.
+    pub fn loss(&self) -> String {
+        let data = self.plan.data();
+        let loss = if matches!(self.best().status, Status::Claimed(_)) {
+            "A dry run on its host says what may be lost.".to_owned()
+        } else if 2 * self.surviving_voters().len() >= data.voters().count() && !data.facts.has_pending_change
+        {
+            "No acknowledged write is lost, because every majority included a survivor, unless its data is an older copy.".to_owned()
+        } else {
+            format!(
+                "May be lost: writes after revision {} that reached only {}.\n\
+                 A backup may have them: `quorate restore --data-dir DIR --from BACKUP` takes whichever is newer.",
+                data.revision(),
+                self.labels(|row| row.last().is_none())
+            )
+        };
+        format!("{} has the most up-to-date log.\n{loss}", name(&self.best().label))
+    }
+
+    /// The steps that lead to the recovery, with the exact command.
+    pub fn steps(&self, flags: &Flags) -> String {
+        let best = self.best();
+        let facts = Some(&self.plan.data().facts).filter(|facts| facts.member_id == best.peer.id);
+        let data_dir = facts.and_then(|facts| facts.data_dir.as_deref()).unwrap_or("DATA_DIR");
+
+        let mut command = format!("{} cluster recover --data-dir {}", program::name(), list_item(data_dir));
+        command.extend(
+            facts.and_then(|it| it.wal_dir.as_ref()).map(|dir| format!(" --wal-dir {}", list_item(dir))),
+        );
+        for row in self.rows.iter().filter(|row| row.peer.id != best.peer.id) {
+            command += &match row.last() {
+                Some(last) => format!(" --survivor {}", list_item(&format!("{}={}", row.label, entry(last)))),
+                None => format!(" --lost {}", list_item(&row.label)),
+            };
+        }
+        for flag in ["bump-revision", "force"].into_iter().filter(|flag| flags.changed(flag)) {
+            command += &format!(" --{flag}={}", flags.text(flag));
+        }
+
+        format!(
+            "Next:\n  1. Make sure that {} will never start with the old data, which could form a second cluster.\n  \
+             2. Keep {} stopped, and run on its host:\n     {command}",
+            self.labels(|row| row.last().is_none()),
+            name(&best.label)
+        )
+    }
+}
+
+fn entry(id: EntryId) -> String {
+    format!("{}:{}", id.term, id.index)
+}
+
+/// Quotes one value of a flag that takes a comma-separated list.
+fn list_item(text: &str) -> String {
+    if text.contains([',', '"']) {
+        terminal::argument(format!("\"{}\"", text.replace('"', "\"\"")))
+    } else {
+        terminal::argument(text)
+    }
+}

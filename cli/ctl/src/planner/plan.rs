@@ -1,0 +1,129 @@
+//! The chosen source, the loss of each other one, and the record of both in the new data.
+
+use std::hash::{BuildHasher as _, RandomState};
+
+use cobra::exit::Failure;
+use member::restart::recover::{self, Fate, Founder, Origin, Recovered, RecoveryPoint};
+
+use super::{
+    Host,
+    choice::{self, End, Loss},
+    refused,
+    source::{Data, Source},
+};
+
+pub struct Plan {
+    pub sources: Vec<Source>,
+    at: usize,
+    /// One for each source that was compared.
+    losses: Vec<Loss>,
+    /// True if the operator has asked the chosen backup for an earlier moment.
+    pub is_earlier: bool,
+    /// True for a second cluster beside the original.
+    pub is_copy: bool,
+}
+
+impl Plan {
+    /// The source at `at` must have data.
+    pub fn new(sources: Vec<Source>, at: usize) -> Plan {
+        let mut plan = Plan { sources, at, losses: Vec::new(), is_earlier: false, is_copy: false };
+        let loss =
+            |other: &Source| other.data.as_ref().map_or(Loss::Nothing, |it| choice::loss(plan.data(), it));
+        plan.losses = plan.sources.iter().map(loss).collect();
+        plan
+    }
+
+    pub fn chosen(&self) -> &Source {
+        &self.sources[self.at]
+    }
+
+    pub fn data(&self) -> &Data {
+        self.chosen().data.as_ref().expect("only a source with data is chosen")
+    }
+
+    /// The sources with data, apart from the chosen one.
+    pub(super) fn others(&self) -> impl Iterator<Item = (&Source, &Data, Loss)> {
+        let others =
+            self.sources.iter().zip(&self.losses).filter(|(it, _)| !std::ptr::eq(*it, self.chosen()));
+        others.filter_map(|(source, loss)| Some((source, source.data.as_ref()?, *loss)))
+    }
+
+    /// The highest revision of the chosen backup, if the operator goes back from there.
+    pub(super) fn skipped_revision(&self) -> Option<i64> {
+        let highest = self.chosen().shipped.as_ref()?.revision_max;
+        (self.is_earlier && highest > self.data().revision()).then_some(highest)
+    }
+
+    /// Records what [`super::report::plan`] has shown, and what the sources have inherited.
+    fn origin(&self, revision: i64) -> Origin {
+        let chosen = self.data();
+        let earlier = chosen.unchanged_origin();
+        let mut point = earlier.map_or(&chosen.point, |origin| &origin.point).clone();
+        let mut points: Vec<RecoveryPoint> = chosen.points().filter(|it| **it != point).cloned().collect();
+
+        for (_, other, loss) in self.others() {
+            let is_same_cluster = End::of(other).is_of(&point);
+            // A file does not name its cluster.
+            if point.cluster_id == 0 && is_same_cluster && loss != Loss::Other {
+                point.cluster_id = other.point.cluster_id;
+            }
+
+            let fate = match loss {
+                Loss::Nothing if is_same_cluster => continue,
+                Loss::Nothing => Fate::Kept,
+                Loss::Later => Fate::Later,
+                Loss::Overruled | Loss::Other => Fate::Other,
+            };
+            for inherited in other.points() {
+                let listed = RecoveryPoint { fate: fate.max(inherited.fate), ..inherited.clone() };
+                if !points.contains(&listed) && !points.contains(inherited) {
+                    points.push(listed);
+                }
+            }
+        }
+        if let Some(old_revision) = self.skipped_revision() {
+            points.push(RecoveryPoint {
+                old_revision,
+                digest: None,
+                fate: Fate::Later,
+                ..chosen.point.clone()
+            });
+        }
+
+        // The points of earlier restores keep their revision.
+        point.revision = revision;
+        points.iter_mut().filter(|it| it.revision == 0).for_each(|it| it.revision = revision);
+        Origin {
+            point,
+            members: earlier.map_or(&chosen.facts.members, |origin| &origin.members).clone(),
+            others: points,
+            is_newest: !self.is_earlier
+                && earlier.is_none_or(|origin| origin.is_newest)
+                && self.losses.iter().all(|loss| *loss <= Loss::Overruled),
+        }
+    }
+
+    /// Makes `host` the only member of a new cluster, whose revision is `margin` above all that clients may have seen.
+    pub fn write(mut self, host: &Host, margin: i64) -> Result<Recovered, Failure> {
+        let shipped = self.sources.iter().flat_map(|source| &source.shipped).map(|it| it.revision_max);
+        let stored = self.sources.iter().flat_map(|source| &source.data).map(Data::revision);
+        let revision = shipped.chain(stored).max().and_then(|highest| highest.checked_add(margin));
+        let revision = revision.ok_or_else(|| refused("the revision is too large"))?;
+
+        let of_history = self.others().filter(|(.., loss)| *loss != Loss::Other).map(|(source, ..)| source);
+        let backup = [self.chosen()].into_iter().chain(of_history).find_map(|it| it.shipped.as_ref());
+        let founder = Founder {
+            name: host.name.clone(),
+            peer_urls: host.peer_urls.clone(),
+            // The standard library seeds its hash keys from the operating system.
+            random: RandomState::new().hash_one(()),
+            revision,
+            origin: (!self.is_copy).then(|| self.origin(revision)),
+            label: backup.map(|it| it.label.clone()),
+        };
+
+        let remains = self.sources[self.at].data.take().and_then(|data| data.remains);
+        let remains = remains.expect("a running member is restored on its own host");
+        host.replace_data(|disk, layout| recover::prepare_from(disk, layout, remains, founder))
+    }
+}

@@ -1,0 +1,259 @@
+//! The texts that say what was found, what will be missing, and what to do next.
+
+use cobra::flag::Flags;
+use messages::log::Peer;
+use notation::{Url, hex};
+use terminal::{Align, Columns, Palette, argument, counted, name};
+
+use super::{
+    Plan,
+    choice::{self, Doubt, Loss},
+    host::{Host, identity_flags},
+    running,
+    source::{Data, Kind, Source, usable},
+};
+use crate::shell::Shell;
+
+const CLIENT_PORT: u16 = 2379;
+
+pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
+    let row = |(at, source): (usize, &Source)| {
+        let data = source.data.as_ref();
+        // The result of a restore is easier to compare by its source.
+        let point = data.map(|data| match &data.origin {
+            Some(origin) if data.is_just_restored() => &origin.point,
+            _ => &data.point,
+        });
+        let cells = [
+            Some(argument(&source.name)),
+            point.filter(|point| point.cluster_id != 0).map(|point| hex(point.cluster_id)),
+            point.map(|point| format!("{}:{}", point.last.term, point.last.index)),
+            point.map(|point| point.old_revision.to_string()),
+            data.and_then(|data| data.remains.as_ref())
+                .map(|it| it.state.mvcc().keys_of_clients().to_string()),
+            source.shipped.as_ref().map(|shipped| shipped.age.clone()),
+            Some(format!("{}{}", state(source, sources), if chosen == Some(at) { ", chosen" } else { "" })),
+        ];
+        cells.map(|cell| cell.unwrap_or_else(|| "-".into()))
+    };
+
+    let headings = ["SOURCE", "CLUSTER", "TERM:INDEX", "REVISION", "KEYS", "AGE", "STATE"]
+        .map(|text| (text, Align::Left));
+    let mut text =
+        Columns { headings, rows: sources.iter().enumerate().map(row).collect() }.draw(Palette::of_stdout());
+    for source in sources {
+        text.extend(
+            source.damage.iter().map(|damage| format!("\n{}: {}\n", argument(&source.name), damage.text)),
+        );
+    }
+    text
+}
+
+fn state(source: &Source, sources: &[Source]) -> &'static str {
+    match (&source.data, &source.damage) {
+        (None, Some(_)) => "damaged",
+        _ if choice::is_suspect(source, sources) => "may differ from the majority",
+        (Some(_), Some(_)) => "partly damaged",
+        _ if source.kind == Kind::Running => "running",
+        (Some(data), _) if data.is_just_restored() => "restored already",
+        (Some(data), _) if !data.is_blank() => "intact",
+        _ => "empty",
+    }
+}
+
+/// Says what the source with this name loses. Returns `None` if `chosen` contains it.
+pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<String> {
+    let name = argument(name);
+    let last = other.revision();
+    Some(match (loss, u64::try_from(last - chosen.revision())) {
+        (Loss::Nothing, _) => return None,
+        (Loss::Overruled, _) => format!(
+            "You give up the entries after revision {} in {name}. They are not known to be committed, and a later leader has others.",
+            other.facts.revision
+        ),
+        (Loss::Later, Ok(count @ 1..)) if other.point.spans(chosen.revision()) => {
+            format!("You give up {} in {name}.", counted(count, "later revision"))
+        }
+        (Loss::Later, _) => format!("You give up later changes in {name}, up to revision {last}."),
+        (Loss::Other, _) => {
+            let fork =
+                choice::fork(chosen, other).map(|first| format!(" It differs from revision {first} on."));
+            format!("You give up other data in {name}, up to revision {last}.{}", fork.unwrap_or_default())
+        }
+    })
+}
+
+/// Shows each choice with its loss. `flag` writes the text that chooses the source with this name.
+pub fn doubt(doubt: Doubt, sources: &[Source], flag: impl Fn(&str) -> String) -> String {
+    let cause = match doubt {
+        Doubt::NothingIntact => {
+            return "no source has intact data. Name a backup or a snapshot with --from, or run this on a host that has data.".into();
+        }
+        Doubt::Damaged(at) => {
+            return format!(
+                "a damaged source may have later writes. If you cannot mend it, take the newest state that works, by adding:\n  {}",
+                flag(&sources[at].name)
+            );
+        }
+        Doubt::Suspect => {
+            "the newest data was outvoted by its cluster's majority, or is under the alarm CORRUPT"
+        }
+        Doubt::Unrelated => {
+            "the data is of different clusters, has different pasts, or was taken back on purpose"
+        }
+    };
+
+    let mut text = format!("{cause}. Choose a source, and add its flag:");
+    for (_, source, data) in usable(sources) {
+        text += &format!("\n  {}", flag(&source.name));
+        let losses = usable(sources)
+            .filter_map(|(_, it, other)| given_up(data, &it.name, other, choice::loss(data, other)));
+        text.extend(losses.map(|loss| format!("\n      {loss}")));
+    }
+    text
+}
+
+pub fn label(peer: &Peer) -> String {
+    if peer.name.is_empty() { name(peer.peer_urls.join(",")) } else { name(&peer.name) }
+}
+
+pub fn command(data_dir: &str, wal_dir: Option<&str>) -> String {
+    let wal_dir = wal_dir.map(|dir| format!(" --wal-dir {}", argument(dir)));
+    format!("quorate restore --data-dir {}{}", argument(data_dir), wal_dir.unwrap_or_default())
+}
+
+/// The voters of the old cluster, without this host's.
+fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
+    // A member knows today's hosts better than the older data for which it is given up.
+    let member = plan.others().find(|(_, data, loss)| *loss >= Loss::Later && data.facts.member_id != 0);
+    let hosts = member.map_or(plan.data(), |(_, data, _)| data).hosts();
+
+    let is_own =
+        |peer: &Peer| peer.peer_urls == host.peer_urls || !peer.name.is_empty() && peer.name == host.name;
+    let mut others: Vec<&Peer> =
+        hosts.iter().filter(|peer| !plan.is_copy && peer.is_voter && !is_own(peer)).collect();
+    others.sort_by_key(|peer| &peer.name);
+    others
+}
+
+/// The losses of the sources, and the reasons why the operator may want another choice.
+pub fn losses(plan: &Plan) -> Vec<String> {
+    let chosen = argument(&plan.chosen().name);
+    let mut lines = Vec::new();
+    if let Some(revision) = plan.skipped_revision() {
+        lines.push(format!("You give up later changes in {chosen}, up to revision {revision}."));
+    }
+    lines.extend(
+        plan.others().filter_map(|(source, data, loss)| given_up(plan.data(), &source.name, data, loss)),
+    );
+
+    for source in plan.sources.iter().filter(|source| source.damage.is_some()) {
+        lines.push(format!("{} is damaged, and may have had later writes.", argument(&source.name)));
+    }
+    if plan.data().facts.members.is_empty() {
+        lines.push(format!(
+            "{chosen} lists no members. If it was salvaged, it also lacks what the salvage reported as lost."
+        ));
+    }
+    lines
+}
+
+/// Says what the restore will do, and what will be missing.
+pub fn plan(host: &Host, plan: &Plan) -> String {
+    let revision = plan.data().revision();
+    let time = plan.chosen().shipped.as_ref().map(|shipped| format!(" ({})", shipped.time));
+    let mut lines = vec![
+        format!(
+            "{} becomes the only member of a new cluster, at {}.",
+            host.label(),
+            name(host.peer_urls.join(","))
+        ),
+        format!("Any writes after revision {revision}{} will be missing.", time.unwrap_or_default()),
+    ];
+    lines.extend(losses(plan));
+
+    for (source, data, loss) in plan.others() {
+        let is_given = matches!(source.kind, Kind::File | Kind::Directory | Kind::Backup);
+        if is_given && loss == Loss::Nothing && data.point.digest != plan.data().point.digest {
+            let name = argument(&source.name);
+            lines.push(format!("{name} is older, and is not used. To go back to it, add --use {name}."));
+        }
+    }
+    if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
+        lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
+    }
+
+    let is_unseen = |peer: &&Peer| usable(&plan.sources).all(|(.., data)| data.facts.member_id != peer.id);
+    let unseen: Vec<String> = other_voters(host, plan).into_iter().filter(is_unseen).map(label).collect();
+    if !unseen.is_empty() {
+        lines.push(format!(
+            "Not compared: {}. Make sure that they are down, and not just cut off. If one still has data, compare a --dry-run there.",
+            unseen.join(", ")
+        ));
+    }
+    lines.join("\n")
+}
+
+/// The URL at which the other hosts can reach the restored member. Without better knowledge, it has the usual port.
+fn client_url(host: &Host, plan: &Plan) -> String {
+    let peer_url = &host.peer_urls[0];
+    let known = [host.client_urls.clone(), running::client_urls(peer_url, &plan.sources)].concat();
+    let host_of = |url: &str| Url::parse(url).ok().map(|url| url.host().to_owned());
+
+    match known.iter().find(|url| host_of(url) == host_of(peer_url)).or(known.first()) {
+        Some(url) => url.clone(),
+        // The original may have that port on this very host.
+        None if plan.is_copy => "CLIENT_URL".into(),
+        None => format!("{}:{CLIENT_PORT}", peer_url.rsplit_once(':').unwrap_or_default().0),
+    }
+}
+
+pub fn next_steps(host: &Host, plan: &Plan, flags: &Flags) -> String {
+    let is_any_given = |names: &[&str]| names.iter().any(|name| flags.changed(name));
+    let has_users = plan.data().remains.as_ref().is_some_and(|it| it.state.auth().is_enabled());
+    let user = if has_users && !is_any_given(&["user", "secret-file", "cert"]) { " --user root" } else { "" };
+    let endpoint = client_url(host, plan);
+    let line = |words: &str| format!("\n  {}{user}", Shell::of_caller(flags).line(words, &[&endpoint], &[]));
+
+    let mut steps = Vec::new();
+    if plan.is_copy {
+        steps.push(
+            "Give the copy its own --initial-cluster-token, list of hosts and backup store.".to_owned(),
+        );
+    }
+    steps.push(format!("Start {} as usual. It serves clients at once.", host.label()));
+    if plan.data().facts.has_alarm {
+        steps.push(format!(
+            "An alarm of the old cluster still refuses writes. Lift it:{}",
+            line("etcdctl alarm disarm")
+        ));
+    }
+
+    let mut identities: Vec<String> = other_voters(host, plan).into_iter().map(identity_flags).collect();
+    if identities.is_empty() {
+        identities.push("--name NAME --peer-urls URL".into());
+    }
+    let restore = command(&host.directory.data, host.directory.wal.as_deref());
+    let joins: String =
+        identities.iter().map(|identity| line(&format!("{restore} --join {identity}"))).collect();
+    steps.extend([
+        format!(
+            "On each other host, stop the member and run its line, which says when to start it.\n\
+             Correct the line if that host has a new address or other directories.\n\
+             Never start one on its old data. Under auto, a host that is empty or still runs joins by itself,\n\
+             unless the doctor names it as a rival.{joins}"
+        ),
+        format!("Check the cluster:{}", line("quorate doctor")),
+        "Restart the clients that cache keys, such as kube-apiserver and its controllers.".to_owned(),
+        format!("Start the continuous backup if it is stopped, or save a snapshot:{}", line("etcdctl snapshot save after-restore.db")),
+    ]);
+
+    let mut text = "Next:".to_owned();
+    text.extend(
+        (1..).zip(steps).map(|(number, step)| format!("\n  {number}. {}", step.replace('\n', "\n     "))),
+    );
+    if endpoint.starts_with("https:") && !is_any_given(&["secret-file", "cacert"]) {
+        text += "\nAdd --secret-file, or --cacert, --cert and --key, to these commands.";
+    }
+    text
+}

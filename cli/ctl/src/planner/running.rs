@@ -1,0 +1,236 @@
+//! Finds the members that still run. They are sources too, and a restore beside their quorum would make a second cluster.
+//!
+//! No request logs in, because a member without a leader cannot authenticate a user.
+
+use client::{
+    Client, Config, Login,
+    http::{self, Page},
+    metrics::{self, Metrics},
+    probe,
+};
+use cobra::{
+    complain,
+    exit::{self, Failure, Outcome},
+};
+use member::restart::recover::EMPTY_HOST;
+use messages::log::{self, EntryId, Peer, Survivor};
+use terminal::name;
+use tokio::task::JoinSet;
+
+use super::{
+    refused,
+    source::{Data, Kind, Source, usable},
+};
+use crate::{program, session::Session};
+
+const STOP_AND_COMPARE: &str = "Stop that member, and run this command again. If its data may be newer, first compare a --dry-run on its host.";
+
+/// A peer URL of member `id` that accepts connections.
+pub struct Listener {
+    pub id: u64,
+    pub url: String,
+    pub occupant: Occupant,
+}
+
+/// The process that listens at a member's peer URL.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Occupant {
+    Member,
+    /// It belongs to a cluster that does not list the member.
+    Stranger,
+    /// It lists no members, for example because it requires a peer certificate.
+    Unidentified,
+}
+
+pub async fn anonymous_page(session: &Session, url: &str, path: &str) -> Result<Page, client::Error> {
+    let client = Client::connect(Config { login: Login::Anonymous, ..session.config_for(url) }).await?;
+    http::request(&client, "GET", url, path, session.call()).await
+}
+
+/// Returns the peer URLs of `members` that accept a connection, except those where a host without data waits.
+pub async fn listeners(session: &Session, members: &[Peer]) -> Vec<Listener> {
+    let urls = members.iter().flat_map(|peer| peer.peer_urls.iter().map(|url| (peer.id, url.clone())));
+    let probes: JoinSet<_> = urls.map(|(id, url)| listener(session.for_peer_port(), id, url)).collect();
+    let mut found: Vec<Listener> = probes.join_all().await.into_iter().flatten().collect();
+    found.sort_by(|a, b| a.url.cmp(&b.url));
+    found
+}
+
+async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
+    // A zero timeout would make every member look dead.
+    let timeout = session.config.dial_timeout.max(std::time::Duration::from_secs(1));
+    tokio::time::timeout(timeout, probe::is_listening(&url)).await.ok().filter(|listening| *listening)?;
+    let page = anonymous_page(&session, &url, "/members").await.ok();
+    if page.as_ref().is_some_and(|page| page.body.trim_end() == EMPTY_HOST) {
+        return None;
+    }
+    let members: Vec<serde_json::Value> =
+        page.and_then(|page| serde_json::from_str(&page.body).ok()).unwrap_or_default();
+    let occupant = if members.iter().any(|member| member["id"] == id) {
+        Occupant::Member
+    } else if members.is_empty() {
+        Occupant::Unidentified
+    } else {
+        Occupant::Stranger
+    };
+    Some(Listener { id, url, occupant })
+}
+
+/// Adds the member at `endpoint` to the sources, if it tells the end of its log. Fails if it has a leader.
+pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, session: &Session) -> Outcome {
+    let page = match anonymous_page(session, endpoint, log::PATH).await {
+        Ok(page) => page.body,
+        Err(error) => {
+            complain!("Warning: {} does not answer: {error}", name(endpoint));
+            return Ok(());
+        }
+    };
+
+    // Go etcd and a damaged member have only their metrics.
+    let Ok(survivor) = serde_json::from_str::<Survivor>(&page) else {
+        let page = anonymous_page(session, endpoint, metrics::PATH).await;
+        let metrics = Metrics::parse(&page.map(|page| page.body).unwrap_or_default());
+        if metrics.has_leader() == Some(true) && metrics.value("etcd_server_is_learner") != Some(1.0) {
+            return Err(has_quorum(endpoint));
+        }
+        return Err(refused(format!(
+            "{} does not tell the end of its log. {STOP_AND_COMPARE}",
+            name(endpoint)
+        )));
+    };
+
+    if has_leader(&survivor) {
+        return Err(has_quorum(endpoint));
+    }
+    if running_members(sources).all(|peer| peer.id != survivor.member_id) {
+        sources.push(Source::running(endpoint, survivor));
+    }
+    Ok(())
+}
+
+fn has_quorum(endpoint: &str) -> Failure {
+    refused(format!(
+        "the cluster still has a quorum, since {} has a leader. If members have only just failed, try again in a few seconds.\n\
+         To bring one member back, use `{} member replace`. To replace the cluster's data, stop all members first.\n{COPY}",
+        name(endpoint),
+        program::name()
+    ))
+}
+
+const COPY: &str = "For a rehearsal or a copy, leave the cluster running:\n  \
+                    quorate restore --copy --data-dir DIR --from SOURCE --name NAME --peer-urls URL";
+
+/// A learner never campaigns, so it remembers a dead leader.
+pub fn has_leader(survivor: &Survivor) -> bool {
+    survivor.leader != 0 && survivor.peer(survivor.member_id).is_some_and(|own| own.is_voter)
+}
+
+fn running_members(sources: &[Source]) -> impl Iterator<Item = &Peer> {
+    let running = usable(sources).filter(|(_, source, _)| source.kind == Kind::Running);
+    running.filter_map(|(.., data)| data.facts.peer(data.facts.member_id))
+}
+
+/// The members of all sources, each once. This host's data knows them best, and then the newest source.
+pub fn known_members(sources: &[Source]) -> Vec<Peer> {
+    let mut all: Vec<_> = usable(sources).collect();
+    all.sort_by_key(|(_, source, data)| {
+        (source.kind == Kind::Own && source.damage.is_none(), data.facts.last)
+    });
+
+    let mut members: Vec<Peer> = Vec::new();
+    for peer in all.into_iter().rev().flat_map(|(.., data)| data.facts.members.iter().chain(data.hosts())) {
+        if members.iter().all(|known| known.id != peer.id) {
+            members.push(peer.clone());
+        }
+    }
+    members.sort_by(|a, b| a.name.cmp(&b.name));
+    members
+}
+
+/// The client URLs that any member at this peer URL has published.
+pub(super) fn client_urls(peer_url: &String, sources: &[Source]) -> Vec<String> {
+    let members =
+        usable(sources).flat_map(|(.., data)| &data.remains).flat_map(|it| it.state.members().iter());
+    members
+        .filter(|it| it.peer_urls.contains(peer_url))
+        .flat_map(|it| it.attributes.client_urls.clone())
+        .collect()
+}
+
+/// Looks at the peer URLs of all known members, and asks those that run. Fails unless each process there is accounted for.
+pub async fn find(sources: &mut Vec<Source>, is_forced: bool, session: &Session) -> Outcome {
+    let mut found = listeners(session, &known_members(sources)).await;
+    // Members of several clusters may have had one address. The one that runs there gives the best refusal.
+    found.sort_by_key(|it| it.occupant != Occupant::Member);
+
+    for Listener { url, occupant, .. } in found {
+        let is_asked =
+            |sources: &[Source]| running_members(sources).any(|peer| peer.peer_urls.contains(&url));
+        if is_asked(sources) || is_forced && occupant == Occupant::Stranger {
+            continue;
+        }
+
+        // A stranger without a leader may be left of a cluster that was restored after these sources were made.
+        if let Some(endpoint) = client_urls(&url, sources).first()
+            && let Err(refusal) = ask(endpoint, sources, session).await
+            && occupant != Occupant::Stranger
+        {
+            return Err(refusal);
+        }
+        if is_asked(sources) || is_forced && occupant == Occupant::Unidentified {
+            continue;
+        }
+
+        let url = name(&url);
+        return Err(refused(match occupant {
+            Occupant::Member => {
+                format!(
+                    "a member runs at {url}, and does not tell the end of its log.\n{STOP_AND_COMPARE}\n{COPY}"
+                )
+            }
+            Occupant::Unidentified => format!(
+                "a member may run at {url}.\n{STOP_AND_COMPARE}\nIf that process has no data, add --force.\n{COPY}"
+            ),
+            Occupant::Stranger => format!(
+                "another cluster runs at {url}.\nIf that is the restored one, use --join on this host. If its hosts have come back \
+                 empty, stop them. If it has nothing to do with this cluster, add --force.\n{COPY}"
+            ),
+        }));
+    }
+    Ok(())
+}
+
+/// The members that run, or need only a start. This host's own counts if `is_own_enough`.
+pub fn in_place(sources: &[Source], is_own_enough: bool) -> impl Iterator<Item = &Data> {
+    usable(sources).filter_map(move |(_, source, data)| {
+        let is_whole = source.damage.is_none() && !data.is_just_restored() && !data.is_blank();
+        (source.kind == Kind::Running || source.kind == Kind::Own && is_own_enough && is_whole)
+            .then_some(data)
+    })
+}
+
+/// Fails if the members with the IDs `survivors` are a majority of `cluster`.
+pub fn check_minority(cluster: &Data, survivors: &[u64], advice: &str) -> Outcome {
+    let count = cluster.voters().filter(|peer| survivors.contains(&peer.id)).count();
+    let voters = cluster.voters().count();
+    if 2 * count <= voters {
+        return Ok(());
+    }
+    Err(refused(format!(
+        "the survivors are a majority ({count} of {voters} voters), so the cluster needs no restore.\nStart them as usual. If \
+         they elect no leader, run `quorate doctor`. {advice}"
+    )))
+}
+
+/// Parses the values of `--survivor`, which describe stopped members on other hosts.
+pub fn parse_survivors(values: &[String]) -> Result<Vec<(&str, EntryId)>, Failure> {
+    fn parse(text: &str) -> Option<(&str, EntryId)> {
+        let (name, last) = text.rsplit_once('=')?;
+        let (term, index) = last.split_once(':')?;
+        Some((name, EntryId { term: term.parse().ok()?, index: index.parse().ok()? }))
+    }
+
+    let invalid =
+        |text| format!("--survivor {text:?}: write NAME=TERM:INDEX, as a dry run on its host shows");
+    values.iter().map(|text| parse(text).ok_or_else(|| Failure::new(exit::BAD_ARGS, invalid(text)))).collect()
+}

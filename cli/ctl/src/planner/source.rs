@@ -1,0 +1,210 @@
+//! One source of a restore: how far it reaches, and whether it is intact.
+
+use std::{any::Any, path::Path};
+
+use cobra::exit::Failure;
+use disk::RealDisk;
+use member::restart::{
+    outvoted_note,
+    recover::{self, Fate, Origin, RecoveryPoint, Remains},
+};
+use messages::log::{Peer, Survivor};
+use terminal::{argument, line};
+
+use super::{Directory, refused};
+
+/// The last kind wins among equally new sources.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    Running,
+    File,
+    Directory,
+    Backup,
+    /// Data that was in `--data-dir` before a restore which is now repeated or corrected.
+    Replaced,
+    /// The data in `--data-dir`.
+    Own,
+}
+
+pub struct Source {
+    pub name: String,
+    pub kind: Kind,
+    /// `None` if no part of the source can be used.
+    pub data: Option<Data>,
+    pub damage: Option<Damage>,
+    pub shipped: Option<Shipped>,
+    /// The working copy that `data` reads. Dropping it deletes the file.
+    pub copy: Option<Box<dyn Any + Send + Sync>>,
+}
+
+pub struct Damage {
+    /// The cause and the remedy, escaped.
+    pub text: String,
+    /// The index of the last entry that the source should have, if that is known.
+    pub end: Option<u64>,
+}
+
+/// The facts that only a continuous backup has. A file's time may be that of a download.
+pub struct Shipped {
+    pub time: String,
+    pub age: String,
+    /// The highest revision in the store.
+    pub revision_max: i64,
+    /// Tells the next writer which history the restored cluster continues.
+    pub label: Vec<u8>,
+}
+
+pub struct Data {
+    pub facts: Survivor,
+    /// The end, with the entries that are not known to be committed.
+    pub point: RecoveryPoint,
+    pub origin: Option<Origin>,
+    /// `None` for a running member.
+    pub remains: Option<Remains>,
+}
+
+impl Data {
+    pub fn of_files(remains: Remains) -> Result<Data, recover::Error> {
+        let point = remains.point()?;
+        Ok(Data { facts: remains.survivor.clone(), point, origin: remains.origin(), remains: Some(remains) })
+    }
+
+    pub fn revision(&self) -> i64 {
+        self.point.old_revision
+    }
+
+    /// True if nothing was ever stored, as in a member that has come back empty.
+    pub fn is_blank(&self) -> bool {
+        let is_used = |it: &Remains| it.state.auth().was_changed() || !it.state.leases().is_empty();
+        self.revision() <= 1 && !self.remains.as_ref().is_some_and(is_used)
+    }
+
+    /// The restore that has made this data, if no client has changed it since.
+    pub fn unchanged_origin(&self) -> Option<&Origin> {
+        self.origin.as_ref().filter(|Origin { point, .. }| {
+            point.revision == self.revision() && (point.digest.is_none() || point.digest == self.point.digest)
+        })
+    }
+
+    /// True for the result of a restore that has got neither a write nor a second voter.
+    pub fn is_just_restored(&self) -> bool {
+        self.unchanged_origin().is_some() && self.voters().count() == 1
+    }
+
+    pub fn voters(&self) -> impl Iterator<Item = &Peer> {
+        self.facts.members.iter().filter(|peer| peer.is_voter)
+    }
+
+    /// The members, or those of the old cluster while none of them has joined.
+    pub fn hosts(&self) -> &[Peer] {
+        match &self.origin {
+            Some(origin) if self.is_just_restored() => &origin.members,
+            _ => &self.facts.members,
+        }
+    }
+
+    /// The points of all restores that this data has gone through, and then its own.
+    pub fn points(&self) -> impl Iterator<Item = &RecoveryPoint> {
+        self.origin.iter().flat_map(Origin::points).chain([&self.point])
+    }
+
+    pub fn kept_points(&self) -> impl Iterator<Item = &RecoveryPoint> {
+        self.points().filter(|point| point.fate == Fate::Kept)
+    }
+}
+
+impl Source {
+    pub fn new(name: &str, kind: Kind) -> Source {
+        Source { name: name.to_owned(), kind, data: None, damage: None, shipped: None, copy: None }
+    }
+
+    pub fn running(endpoint: &str, facts: Survivor) -> Source {
+        let data = Data { point: RecoveryPoint::of_log(&facts), facts, origin: None, remains: None };
+        Source { data: Some(data), ..Source::new(endpoint, Kind::Running) }
+    }
+
+    /// Reads `--data-dir`. A command that corrects an earlier one also gets the data which that one has set aside.
+    pub fn of_host(root: &Directory) -> Result<Vec<Source>, Failure> {
+        let mut sources: Vec<Source> = Vec::new();
+        let mut next = Some(root.clone());
+        while let Some(directory) = next.take_if(|it| sources.iter().all(|read| read.name != it.data)) {
+            let source =
+                Source::directory(&directory, if sources.is_empty() { Kind::Own } else { Kind::Replaced })?;
+
+            let has_other_log = |data: &Data| data.facts.member_id == 0 && directory.log_ids().is_some();
+            if source.data.as_ref().is_some_and(|data| data.is_just_restored() || has_other_log(data)) {
+                next = directory.replaced(root);
+            }
+            sources.push(source);
+        }
+
+        // `--use DIR` must still mean the data that it has meant in the first command.
+        if let [own, .., Source { data: Some(_), .. }] = &mut sources[..] {
+            own.name = Path::new(&root.data).join("member").display().to_string();
+        }
+        Ok(sources)
+    }
+
+    /// Reads a stopped member. If its log cannot be used, its database counts alone.
+    pub fn directory(directory: &Directory, kind: Kind) -> Result<Source, Failure> {
+        let layout = directory.layout();
+        let mut source = Source::new(&directory.data, kind);
+        let busy = |error, advice| refused(format!("{}: {error}. {advice}", argument(&directory.data)));
+
+        match directory.with_large_stack(recover::read_member).and_then(Data::of_files) {
+            Ok(data) => source.data = Some(data),
+            Err(recover::Error::NoLog(_)) if !layout.backend().exists() => {}
+            Err(error @ recover::Error::InUse) => return Err(busy(error, "Stop that member first.")),
+            Err(error @ recover::Error::Unfinished) => {
+                return Err(busy(error, "Run the command with this --data-dir, and without --dry-run."));
+            }
+            Err(error) => {
+                let remedy = match database_alone(directory) {
+                    Ok(data) => {
+                        source.data = Some(data);
+                        "Its database is intact, and counts without the log. If the log is elsewhere, give its --wal-dir.".to_owned()
+                    }
+                    Err(error @ recover::Error::InUse) => return Err(busy(error, "Stop that member first.")),
+                    Err(_) if !layout.backend().exists() => "No database was found.".to_owned(),
+                    Err(_) => salvage(&layout.backend()),
+                };
+                source.damage =
+                    Some(Damage { text: format!("{}. {remedy}", line(error.to_string())), end: None });
+            }
+        }
+
+        if let Some(Data { facts, .. }) = &mut source.data {
+            facts.data_dir = Some(directory.data.clone());
+            facts.wal_dir.clone_from(&directory.wal);
+            if outvoted_note::exists(&RealDisk, &layout).map_err(refused)? {
+                facts.suspects.push(facts.member_id);
+            }
+        }
+        Ok(source)
+    }
+}
+
+fn database_alone(directory: &Directory) -> Result<Data, recover::Error> {
+    let mut remains = recover::read_file(&RealDisk, &directory.layout().backend())?;
+
+    // The log may be that of another cluster.
+    if let Some((member_id, cluster_id)) = directory.log_ids()
+        && remains.survivor.peer(member_id).is_some()
+    {
+        remains.survivor.member_id = member_id;
+        remains.survivor.cluster_id = cluster_id;
+    }
+    Data::of_files(remains)
+}
+
+/// The sources that have data, each with its position.
+pub fn usable(sources: &[Source]) -> impl Iterator<Item = (usize, &Source, &Data)> {
+    sources.iter().enumerate().filter_map(|(at, source)| Some((at, source, source.data.as_ref()?)))
+}
+
+pub fn salvage(file: &Path) -> String {
+    let file = argument(file.display().to_string());
+    format!(
+        "If nothing better is left, `quorate salvage {file} --output salvaged.db` makes a source of its intact pages."
+    )
+}

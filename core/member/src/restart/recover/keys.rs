@@ -1,0 +1,118 @@
+//! Compares the keys of two sources, as far as compaction has left them.
+//!
+//! Positions in the log cannot replace this. `etcdutl snapshot restore`, or a start on empty disks, gives another past
+//! the same IDs, terms and indexes.
+
+use super::Remains;
+use backend::{RowCursor, row_key::RowKey};
+use bytes::Bytes;
+use mvcc::{KeyValueRef, Revision};
+use sha2::{Digest, Sha256};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Likeness {
+    /// The sources have different writes at this revision.
+    Differs(i64),
+    /// Nothing differs, but compaction has removed the older source's last write from the newer one.
+    Hidden,
+    /// Nothing differs, and both have that write.
+    SameWrite,
+    /// Both have the same keys and values at the revision.
+    SameState,
+}
+
+type Row = (RowKey, Bytes);
+
+/// Skips the empty row with which a restore raises the revision.
+fn next_write(rows: &mut RowCursor) -> backend::Result<Option<Row>> {
+    loop {
+        match rows.next()? {
+            Some((_, value)) if value.is_empty() => {}
+            row => return Ok(row),
+        }
+    }
+}
+
+impl Remains {
+    /// Compares the writes up to `revision`, which both sources must have reached.
+    pub fn compare(&self, older: &Remains, revision: i64) -> backend::Result<Likeness> {
+        // The versions that were current here must be in both sources. The other rows up to here may be compacted.
+        let floor = self.compacted().max(older.compacted().min(revision));
+        let is_exact = floor <= revision;
+        let mut likeness = if is_exact { Likeness::SameState } else { Likeness::Hidden };
+
+        let mut new_rows = self.view.rows(0, 0)?;
+        let mut old_rows = older.view.rows(0, 0)?;
+        let mut new = next_write(&mut new_rows)?;
+        let mut old = next_write(&mut old_rows)?;
+        while let Some(at) = new.iter().chain(&old).map(|(at, _)| Revision::from(*at)).min()
+            && at.main <= revision
+        {
+            let is_here = |(key, _): &mut Row| Revision::from(*key) == at;
+            let fits = match (new.take_if(is_here), old.take_if(is_here)) {
+                (Some(new), None) => at.main <= older.compacted() && !self.is_current(&new, floor)?,
+                (None, Some(old)) => {
+                    at.main <= self.compacted() && !(is_exact && older.is_current(&old, floor)?)
+                }
+                (new, old) => {
+                    if at.main == revision && !is_exact {
+                        likeness = Likeness::SameWrite;
+                    }
+                    new == old
+                }
+            };
+            if !fits {
+                return Ok(Likeness::Differs(at.main));
+            }
+
+            if new.is_none() {
+                new = next_write(&mut new_rows)?;
+            }
+            if old.is_none() {
+                old = next_write(&mut old_rows)?;
+            }
+        }
+
+        // A key that was overwritten since still tells when it was created.
+        while !is_exact && let Some((_, row)) = new {
+            let KeyValueRef { key, create_revision, .. } = KeyValueRef::decode(&row)?;
+            let earlier = older.state.mvcc().find(key, revision.max(older.compacted()));
+            if (1..=revision).contains(&create_revision)
+                && earlier.is_none_or(|earlier| earlier.created.main != create_revision)
+            {
+                return Ok(Likeness::Differs(create_revision));
+            }
+            new = next_write(&mut new_rows)?;
+        }
+        Ok(likeness)
+    }
+
+    /// Hashes the current keys, the IDs of the leases, and the state of authentication. Restores store the result.
+    pub(super) fn digest(&self) -> backend::Result<u64> {
+        let mut hash = Sha256::new();
+        let mut rows = self.view.rows(0, 0)?;
+        while let Some(row) = next_write(&mut rows)? {
+            if self.is_current(&row, self.state.revision())? {
+                hash.update(&row.1);
+            }
+        }
+
+        let mut leases: Vec<i64> = self.state.leases().iter().map(|lease| lease.id).collect();
+        leases.sort_unstable();
+        leases.iter().for_each(|id| hash.update(id.to_be_bytes()));
+        hash.update(self.state.auth().revision().to_be_bytes());
+        hash.update([u8::from(self.state.auth().is_enabled())]);
+
+        Ok(u64::from_be_bytes(*hash.finalize().first_chunk().expect("it has 32 bytes")))
+    }
+
+    fn compacted(&self) -> i64 {
+        self.state.mvcc().compact_revision()
+    }
+
+    /// True if the row holds its key's value at `revision`, or else at the oldest revision that can be read.
+    fn is_current(&self, (at, row): &Row, revision: i64) -> backend::Result<bool> {
+        let key = KeyValueRef::decode(row)?.key;
+        Ok(self.state.mvcc().row(key, revision.max(self.compacted())) == Some(Revision::from(*at)))
+    }
+}

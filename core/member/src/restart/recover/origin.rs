@@ -1,0 +1,95 @@
+//! The record of a restore: the data that it has kept, and the data that the operator has seen and given up.
+//!
+//! It is a row of the database, so it reaches every later member and snapshot, even through Go etcd. Each restore adds
+//! the records of its sources to its own. Old members compare their data with it before they give that up.
+
+use messages::log::{EntryId, Peer, Survivor};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Origin {
+    /// The data that was restored.
+    pub point: RecoveryPoint,
+    /// The members of the old cluster.
+    pub members: Vec<Peer>,
+    /// The other sources, and the points of earlier restores. The oldest come first.
+    #[serde(default)]
+    pub others: Vec<RecoveryPoint>,
+    /// False if the operator may have gone back on purpose.
+    #[serde(default)]
+    pub is_newest: bool,
+}
+
+impl Origin {
+    pub fn points(&self) -> impl Iterator<Item = &RecoveryPoint> {
+        self.others.iter().chain([&self.point])
+    }
+
+    /// Members under `auto` send the points in each query, whose size is limited. Data that a shortened record does not
+    /// cover needs the operator's consent again.
+    pub(super) fn shorten(&mut self) {
+        const POINTS_MAX: usize = 63;
+        const MEMBER_IDS_MAX: usize = 24;
+
+        self.others.drain(..self.others.len().saturating_sub(POINTS_MAX));
+        for point in self.others.iter_mut().chain([&mut self.point]) {
+            point.member_ids.truncate(MEMBER_IDS_MAX);
+        }
+    }
+}
+
+/// The part that a source has in the restored data.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Fate {
+    #[default]
+    Kept,
+    /// It has continued the restored data, and its later writes were given up.
+    Later,
+    /// It has another past, or one that could not be compared, and was given up.
+    Other,
+}
+
+/// The end of one source's history. Earlier releases have stored only the first five fields.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RecoveryPoint {
+    /// The IDs of the source's cluster and member; 0 if it does not tell them.
+    pub cluster_id: u64,
+    pub member_id: u64,
+    pub last: EntryId,
+    /// The revision after the last entry, and the revision at which the restored cluster began.
+    pub old_revision: i64,
+    pub revision: i64,
+    /// The revision to which an earlier restore had raised the source, or 0.
+    pub first_revision: i64,
+    /// The present members, and then the removed ones.
+    pub member_ids: Vec<u64>,
+    /// A hash of the data that no compaction changes. A running member tells none.
+    pub digest: Option<u64>,
+    pub fate: Fate,
+}
+
+impl RecoveryPoint {
+    pub fn of_log(survivor: &Survivor) -> RecoveryPoint {
+        RecoveryPoint {
+            cluster_id: survivor.cluster_id,
+            member_id: survivor.member_id,
+            last: survivor.last,
+            old_revision: survivor.revision,
+            member_ids: survivor.members.iter().map(|peer| peer.id).collect(),
+            ..RecoveryPoint::default()
+        }
+    }
+
+    /// True if most of these members have been in the source's cluster. One is not enough: each `etcdutl snapshot
+    /// restore` with the same flags gives its member, and so its cluster, the same ID.
+    pub fn knows(&self, member_ids: &[u64]) -> bool {
+        2 * member_ids.iter().filter(|id| self.member_ids.contains(id)).count() > member_ids.len()
+    }
+
+    /// True if the source has gone through this revision. A restore skips revisions, which another past may have used.
+    pub fn spans(&self, revision: i64) -> bool {
+        (self.first_revision..=self.old_revision).contains(&revision)
+    }
+}

@@ -1,0 +1,119 @@
+//! `backup seed`. Only one host ever restores, and only after all others have said that they are empty. So the command may
+//! stay in a host's start-up: beside a running cluster, it never makes a second one.
+
+use std::{fs, path::Path, thread};
+
+use backup::{
+    REVISION_MARGIN, Target,
+    flags::{CHAIN, FROM, TO_REVISION, TO_TIME},
+};
+use cobra::{
+    complain,
+    exit::{self, Failure, Outcome, write_line},
+    flag::Flags,
+};
+use ctl::planner::{Directory, Host, Plan, Source, report};
+use disk::RealDisk;
+use follow::Interrupt;
+use notation::{Url, os_error};
+use terminal::argument;
+use tokio::runtime::Handle;
+
+use crate::{
+    dialogue::bad_args,
+    hosts::{HostState, ListedHost, RETRY_INTERVAL},
+    stored,
+};
+
+pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
+    let target = backup::target(flags)?;
+    let name = flags.string("name");
+    let output = flags.string("data-dir");
+    let peer_url =
+        Url::parse(flags.string("peer-url")).map_err(|error| bad_args(format!("--peer-url: {error}")))?;
+    let hosts = ListedHost::all(flags, name)?;
+    let (last, others) = hosts.split_last().expect("this host is listed");
+    let skip = |reason: String| write_line(&format!("Nothing is restored here: {reason}."));
+
+    let directory = Directory { data: output.to_owned(), wal: None };
+    let layout = directory.layout();
+    let failed = |cause: String| Failure::new(exit::ERROR, format!("cannot restore to {output:?}: {cause}"));
+    let has_folder =
+        Path::new(output).join("member").try_exists().map_err(|error| failed(os_error(&error)))?;
+    // An interrupted run has left an empty `snap`.
+    let is_interrupted = fs::read_dir(&layout.snap_dir).is_ok_and(|mut files| files.next().is_none());
+    if wal::Wal::exists(&RealDisk, &layout.wal_dir).map_err(|error| failed(error.to_string()))? {
+        return skip("this host has data".into());
+    } else if has_folder && !is_interrupted {
+        return skip(format!("{output:?} has a folder \"member\" without a log; to restore, move it away"));
+    }
+    if last.name != name {
+        return skip(format!("only {:?} restores", last.name));
+    }
+    if let Some(member) = find_member(others, interrupt)? {
+        return skip(format!("{member:?} has data"));
+    }
+
+    let mut plan = Plan::new(vec![read(flags, interrupt)?], 0);
+    plan.is_earlier = target != Target::Latest;
+    // A volume may have come back during a long download.
+    if let Some(member) = find_member(others, interrupt)? {
+        return skip(format!("{member:?} has data"));
+    }
+
+    let host = Host {
+        directory,
+        name: name.to_owned(),
+        peer_urls: vec![peer_url.to_string()],
+        client_urls: Vec::new(),
+    };
+    write_line(&(report::table(&plan.sources, Some(0)) + &report::losses(&plan).join("\n")))?;
+    let new = plan.write(&host, REVISION_MARGIN)?;
+    write_line(&format!("Restored revision {}, to {}.", new.old_revision, argument(output)))
+}
+
+/// Reads the only source. Nobody is there to accept a part of it.
+fn read(flags: &Flags, interrupt: &Interrupt) -> Result<Source, Failure> {
+    let from = flags.string(FROM.name);
+    let of_backup = [TO_TIME.name, TO_REVISION.name, CHAIN.name, "skip-hash-check"];
+    let (source, code) = if !Path::new(from).is_file() {
+        (stored::store(from, flags, interrupt)?, backup::DAMAGED)
+    } else if let Some(name) = of_backup.iter().find(|name| flags.changed(name)) {
+        return Err(bad_args(format!("--{name} needs a continuous backup in --from")));
+    } else {
+        (stored::file(from, &follow::flags::work_dir(flags)?)?, exit::ERROR)
+    };
+
+    match &source.damage {
+        Some(damage) => Err(Failure::new(code, format!("{}: {}", argument(from), damage.text))),
+        None => Ok(source),
+    }
+}
+
+/// Waits until one of the hosts answers as a member, or all of them as empty.
+fn find_member<'a>(
+    hosts: &[ListedHost<'a>],
+    interrupt: &Interrupt,
+) -> Result<Option<&'a str>, backup::Error> {
+    let mut reported = Vec::new();
+    loop {
+        let mut doubts = Vec::new();
+        for host in hosts {
+            match Handle::current().block_on(host.state()) {
+                HostState::Member | HostState::Damaged => return Ok(Some(host.name)),
+                HostState::Empty => {}
+                HostState::Unclear(reason) => doubts.push(format!("{:?}: {reason}", host.name)),
+                HostState::Silent(error) => doubts.push(format!("{:?}: {error}", host.name)),
+            }
+        }
+        if doubts.is_empty() {
+            return Ok(None);
+        }
+        if doubts != reported {
+            complain!("Waiting until all other hosts say whether they have data. {}", doubts.join("; "));
+            reported = doubts;
+        }
+        thread::sleep(RETRY_INTERVAL);
+        interrupt.check()?;
+    }
+}

@@ -1,0 +1,130 @@
+//! Reads the sources in `--from`: files, continuous backups and the directories of stopped members.
+
+use std::{fs, os::unix::fs::FileExt as _, path::Path};
+
+use backup::{
+    Rebuilt, Target, Wanted,
+    flags::{CHAIN, IDENTITY, INSTANCE, TO_REVISION, TO_TIME},
+};
+use cobra::{complain, exit::Failure, flag::Flags};
+use ctl::planner::{Damage, Data, Directory, Host, Kind, Shipped, Source, refused, salvage};
+use disk::RealDisk;
+use follow::{Interrupt, Replica, Scratch};
+use member::restart::recover;
+use notation::os_error;
+use rustix::fs::{FlockOperation, flock};
+use terminal::{argument, line};
+
+use crate::dialogue::bad_args;
+
+/// The flags that only a continuous backup can use.
+pub const OF_BACKUP: [&str; 6] =
+    [TO_TIME.name, TO_REVISION.name, CHAIN.name, IDENTITY.name, INSTANCE.name, "skip-hash-check"];
+
+/// The first bytes of compressed files, each with the program that unpacks it.
+const PACKERS: [(&[u8], &str); 5] = [
+    (b"\x1f\x8b", "gunzip"),
+    (b"\x28\xb5\x2f\xfd", "unzstd"),
+    (b"\xfd7zX", "unxz"),
+    (b"BZh", "bunzip2"),
+    (b"PK", "unzip"),
+];
+
+/// Classifies the values of `--from`, and checks the flags that depend on them.
+pub fn kinds(flags: &Flags) -> Result<Vec<Kind>, Failure> {
+    let kind = |name: &String| match fs::metadata(name) {
+        _ if name.contains("://") => Ok(Kind::Backup),
+        Ok(found) if !found.is_dir() => Ok(Kind::File),
+        Ok(_) if Path::new(name).join("member").exists() => Ok(Kind::Directory),
+        Ok(_) => Ok(Kind::Backup),
+        Err(error) => Err(refused(format!("--from {}: {}", argument(name), os_error(&error)))),
+    };
+
+    backup::target(flags)?;
+    let kinds = flags.strings("from").iter().map(kind).collect::<Result<Vec<_>, _>>()?;
+    match OF_BACKUP.iter().find(|flag| flags.changed(flag) && !kinds.contains(&Kind::Backup)) {
+        Some(flag) => Err(bad_args(format!("--{flag} needs a continuous backup in --from"))),
+        None => Ok(kinds),
+    }
+}
+
+pub fn read_all(host: &Host, flags: &Flags, interrupt: &Interrupt) -> Result<Vec<Source>, Failure> {
+    let given = flags.strings("from").iter().zip(kinds(flags)?);
+    let mut sources = Vec::new();
+    for (name, kind) in given.filter(|(name, _)| **name != host.directory.data) {
+        complain!("Reading {} ...", argument(name));
+        sources.push(match kind {
+            Kind::File => file(name, &follow::flags::work_dir(flags)?)?,
+            Kind::Backup => store(name, flags, interrupt)?,
+            _ => Source::directory(&Directory { data: name.clone(), wal: None }, kind)?,
+        });
+    }
+    Ok(sources)
+}
+
+pub fn file(name: &str, work_dir: &Path) -> Result<Source, Failure> {
+    let shown = argument(name);
+    let file = fs::File::open(name).map_err(|error| refused(format!("{shown}: {}", os_error(&error))))?;
+    if flock(&file, FlockOperation::NonBlockingLockShared) == Err(rustix::io::Errno::WOULDBLOCK) {
+        return Err(refused(format!("{shown} is in use. Stop that member first.")));
+    }
+
+    let mut source = Source::new(name, Kind::File);
+    match Replica::open_file(name.as_ref(), Scratch::new(work_dir).map_err(refused)?) {
+        Ok(replica) => fill(&mut source, replica, 0)?,
+        Err(follow::Error::File { reason, .. }) => {
+            let mut head = [0; 4];
+            let _too_short = file.read_exact_at(&mut head, 0);
+            let text = match PACKERS.iter().find(|(magic, _)| head.starts_with(magic)) {
+                Some((_, program)) => {
+                    format!("it is compressed. Unpack it with {program}, and give the result.")
+                }
+                None => format!("{}. {}", line(reason), salvage(name.as_ref())),
+            };
+            source.damage = Some(Damage { text, end: None });
+        }
+        Err(error) => return Err(refused(error)),
+    }
+    Ok(source)
+}
+
+/// Rebuilds the wanted state. A damaged backup gives the latest state that works, unless a moment is wanted.
+pub fn store(url: &str, flags: &Flags, interrupt: &Interrupt) -> Result<Source, Failure> {
+    let dir = follow::flags::work_dir(flags)?;
+    let wanted = Wanted::by_flags(flags, &dir, interrupt)?;
+    let store = backup::Source::open(url, flags)?;
+    let unusable = |error: backup::Error| refused(format!("{}: {error}", argument(url)));
+
+    let mut source = Source::new(url, Kind::Backup);
+    let rebuilt = match store.rebuild(wanted) {
+        Err(error) if error.is_damage() => {
+            let (part, end) = store.rebuild_intact_part(wanted).map_err(unusable)?;
+            source.damage =
+                Some(Damage { text: backup::explain_damage(&error, part.as_ref()), end: Some(end) });
+            if wanted.target == Target::Latest { part } else { None }
+        }
+        rebuilt => Some(rebuilt.map_err(unusable)?),
+    };
+
+    if let Some(Rebuilt { replayed, label, revision_max, hides_history }) = rebuilt {
+        if hides_history {
+            complain!(
+                "Warning: the store has older data that this state does not continue; see `quorate backup list`."
+            );
+        }
+        let time = backup::moment::show(replayed.time);
+        source.shipped = Some(Shipped { time, age: backup::age(replayed.time), revision_max, label });
+        fill(&mut source, replayed.replica, replayed.chain.cluster_id)?;
+    }
+    Ok(source)
+}
+
+fn fill(source: &mut Source, replica: Replica, cluster_id: u64) -> Result<(), Failure> {
+    let copy = replica.into_database().map_err(refused)?;
+    let mut remains = recover::read_file(&RealDisk, &copy.path()).map_err(refused)?;
+    remains.survivor.cluster_id = cluster_id;
+
+    source.data = Some(Data::of_files(remains).map_err(refused)?);
+    source.copy = Some(Box::new(copy));
+    Ok(())
+}
