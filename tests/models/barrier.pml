@@ -2,7 +2,7 @@
 // acknowledged write lost, and no majority that would confirm a read of a deposed leader.
 //
 // Stands for:
-//   core/upkeep/src/repair/admission.rs   pass_barrier survey_terms
+//   core/upkeep/src/repair/admission.rs   pass_barrier note_answers survey_terms
 //   core/upkeep/src/repair/support.rs     help
 //   core/upkeep/src/repair/start.rs       open_for_refill
 //   core/upkeep/src/repair/refill.rs      limit_votes tick
@@ -12,17 +12,20 @@
 // Member 0 of VOTERS leads term 1. There are TERMS terms, ENTRIES entries and CAMPAIGNS campaigns in all, and LOSSES members
 // lose their data, never a majority at once. Each notices its loss. A candidate may also lose power before it has synced its term.
 // Votes, appends and the leader's answers are delayed without limit. With GO=1 the leaders append no barrier, and the member
-// asks every voter for its term; those answers must be younger than the loss. The membership does not change.
+// asks every voter for its term; it starts again when it first finds that a voter has lost its data too. Each answer must be
+// younger than the start of its survey. The membership does not change.
 //
 // search VOTERS=3 TERMS=3 ENTRIES=3 CAMPAIGNS=2 LOSSES=2 GO=0 | reaches forgets_vote forgets_committed votes_while_refilling repaired
 // search VOTERS=3 TERMS=3 ENTRIES=3 CAMPAIGNS=2 LOSSES=1 GO=1 | reaches forgets_vote forgets_committed votes_while_refilling repaired
 // search VOTERS=5 TERMS=2 ENTRIES=2 CAMPAIGNS=2 LOSSES=1 GO=0 | reaches forgets_vote forgets_committed votes_while_refilling repaired
 // search VOTERS=5 TERMS=2 ENTRIES=2 CAMPAIGNS=1 LOSSES=2 GO=0 | reaches forgets_vote forgets_committed two_damaged
 // search VOTERS=5 TERMS=2 ENTRIES=1 CAMPAIGNS=2 LOSSES=1 GO=1 | reaches forgets_vote forgets_committed repaired
+// search VOTERS=5 TERMS=2 ENTRIES=0 CAMPAIGNS=1 LOSSES=2 GO=1 | reaches forgets_vote admitted_beside_damaged two_admitted
 // search VOTERS=3 TERMS=2 ENTRIES=1 CAMPAIGNS=1 LOSSES=1 GO=0 FAULT=takes_old_entry  | breaks no_stale_majority
 // search VOTERS=3 TERMS=2 ENTRIES=1 CAMPAIGNS=1 LOSSES=1 GO=0 FAULT=skips_commit     | breaks no_stale_majority
 // search VOTERS=3 TERMS=2 ENTRIES=1 CAMPAIGNS=2 LOSSES=1 GO=0 FAULT=takes_old_votes  | breaks no_stale_majority
 // search VOTERS=5 TERMS=2 ENTRIES=0 CAMPAIGNS=1 LOSSES=1 GO=1 FAULT=asks_majority    | breaks no_stale_majority
+// search VOTERS=5 TERMS=2 ENTRIES=0 CAMPAIGNS=1 LOSSES=2 GO=1 FAULT=trusts_term_zero | breaks no_stale_majority
 // search VOTERS=3 TERMS=2 ENTRIES=1 CAMPAIGNS=1 LOSSES=1 GO=1 FAULT=has_no_floor     | breaks no_write_lost
 // search VOTERS=3 TERMS=2 ENTRIES=1 CAMPAIGNS=2 LOSSES=1 GO=1 FAULT=ends_floor_early | breaks no_write_lost
 
@@ -31,7 +34,7 @@
 #include "checks.h"
 #include "logs.h"
 
-mtype = { takes_old_entry, skips_commit, takes_old_votes, asks_majority, has_no_floor, ends_floor_early };
+mtype = { takes_old_entry, skips_commit, takes_old_votes, asks_majority, trusts_term_zero, has_no_floor, ends_floor_early };
 #define follower 0
 #define candidate 1
 #define leader 2
@@ -49,8 +52,8 @@ byte holders[ALL_ENTRIES];
 byte voted = EVERYONE, waiting, refilling;
 // For a damaged member: the entries that were appended since its process began, and the least log for which it votes.
 short fresh[VOTERS], least[VOTERS];
-// For a survey: the voters that have answered, and their highest term.
-byte asked[VOTERS], highest[VOTERS];
+// For a survey: the voters that have answered, their highest term, and those that have ever answered with term 0.
+byte asked[VOTERS], highest[VOTERS], emptied[VOTERS];
 
 byte entries, campaigns, losses;
 hidden byte i, behind;
@@ -167,10 +170,16 @@ inline lose_data() {
     }
 }
 
+#define is_newly_emptied(id) (term[id] == 0 && !HAS(emptied[me], id) && !planted(trusts_term_zero))
+
 inline ask_term(voter) {
     d_step {
-        GO && !is_in_raft && voter != me && !HAS(asked[me], voter);
+        GO && !is_in_raft && voter != me && (!HAS(asked[me], voter) || is_newly_emptied(voter));
         tell("m%d tells m%d its term\n", voter, me);
+        if
+        :: is_newly_emptied(voter) -> emptied[me] = emptied[me] | BIT(voter); asked[me] = 0; highest[me] = 0
+        :: else
+        fi;
         asked[me] = asked[me] | BIT(voter);
         highest[me] = (term[voter] > highest[me] -> term[voter] : highest[me])
     }
@@ -187,10 +196,13 @@ inline admit(has_proof, its_term, least_log) {
         voted = voted | BIT(me);
         least[me] = (planted(has_no_floor) -> 0 : least_log);
         waiting = waiting & ~BIT(me);
+        landmark(admitted_beside_damaged, waiting & emptied[me]);
+        landmark(two_admitted, refilling & emptied[me]);
         refilling = refilling | BIT(me);
         fresh[me] = 0;
         asked[me] = 0;
         highest[me] = 0;
+        emptied[me] = 0;
         check_terms()
     }
 }

@@ -55,6 +55,8 @@ pub struct Host {
     pub messages_sent: usize,
     /// If set, no raft message reaches the host.
     pub is_deaf: bool,
+    /// No raft message of this type reaches the host.
+    pub lost_type: Option<raftpb::MessageType>,
     /// If set, the result of a hash arrives only in the next step.
     pub hashes_slowly: bool,
     /// The number of snapshots that the member has logged.
@@ -153,6 +155,7 @@ impl Hosts {
             began_open: false,
             messages_sent: 0,
             is_deaf: false,
+            lost_type: None,
             hashes_slowly: false,
             disk_snapshots: 0,
             snapshots_sent: 0,
@@ -257,7 +260,8 @@ impl Hosts {
     /// Every process with the receiver's ID gets the message.
     fn send(&mut self, from: usize, message: raftpb::Message) {
         self.all[from].messages_sent += 1;
-        let is_receiver = |host: &Host| !host.is_deaf && host.member().settings().member_id == message.to();
+        let hears = |host: &Host| !host.is_deaf && host.lost_type != Some(message.r#type());
+        let is_receiver = |host: &Host| hears(host) && host.member().settings().member_id == message.to();
         for (index, host) in self.all.iter_mut().enumerate().filter(|(_, host)| is_receiver(host)) {
             let mut message = message.clone();
             for entry in message.entries.iter_mut().filter(|_| host.garbles_entries) {

@@ -6,6 +6,7 @@ use crate::{
 };
 use disk::sim::SimDisk;
 use member::{Cause, Part};
+use proto::raftpb::MessageType;
 use server::Exit;
 use std::sync::Arc;
 use upkeep::repair::Step;
@@ -115,6 +116,24 @@ fn under_a_go_leader_a_member_is_admitted_once_every_voter_has_told_its_term() {
     assert!(hosts.all[4].end.is_none());
     hosts.all[3].is_deaf = false;
     hosts.until(|all| matches!(all[4].end, Some(Ok(Exit::Restart))));
+}
+
+#[test]
+fn under_a_go_leader_a_second_emptied_member_voids_the_terms_that_were_told_before() {
+    let mut hosts = among_go("abcde", Part::Log);
+    hosts.kill(3);
+    hosts.pass_seconds(4);
+
+    // This voter has told its term, and may since have voted for the member that now comes back empty. Its heartbeat
+    // responses keep the leader in office.
+    hosts.all[2].lost_type = Some(MessageType::MsgPreVote);
+    let mut hosts = with_damaged(hosts, "abced", Part::Log);
+    hosts.pass_seconds(6);
+    assert!(hosts.all[4].end.is_none());
+
+    // Neither emptied member waits for the other.
+    hosts.all[2].lost_type = None;
+    hosts.until(|all| all[4..].iter().all(|host| matches!(host.end, Some(Ok(Exit::Restart)))));
 }
 
 #[test]

@@ -8,6 +8,10 @@
 //! - Go etcd and earlier builds append no barrier. Then *every* other voter must report its term, since a majority could
 //!   miss that candidate. The leader of the highest term must also outlast its own check of the quorum.
 //!
+//! A voter that has lost its log too reports term 0. It may have been that candidate, and have won with the vote of a member
+//! that had already reported. It can win no more, so the survey starts again, and then finds its voters. Waiting for its
+//! term instead would make two such members wait for each other.
+//!
 //! With five voters, the terms of a mere majority prove nothing. A barrier spares the wait for every voter, and after it
 //! the member's heartbeat responses may count for reads.
 //!
@@ -22,7 +26,7 @@ use super::{
 use crate::Context;
 use call::peer;
 use proto::raftpb::{Message, MessageType};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A leader without a quorum steps down within this many election timeouts.
 const QUORUM_CHECK_TIMEOUTS: u64 = 2;
@@ -50,8 +54,12 @@ pub(super) struct Wait {
     /// The term and index of the barrier.
     barrier: Option<(u64, u64)>,
     heartbeats: Heartbeats,
-    /// The term that each member has reported since this process started.
+    /// The term that each member has reported since `survey_from_ms`.
     terms: BTreeMap<u64, u64>,
+    survey_from_ms: u64,
+    /// The members that have reported term 0.
+    emptied: BTreeSet<u64>,
+    /// 0 until the survey has sent a probe.
     next_probe_ms: u64,
 }
 
@@ -73,9 +81,28 @@ impl Wait {
         *known = term.max(*known);
     }
 
+    /// Takes the terms from the contacts' answers, and starts the survey again for each member that has forgotten its own.
+    fn note_answers(&mut self, contacts: &Contacts, cx: &Context<'_>) {
+        for answer in contacts.answers() {
+            if answer.term == 0 && self.emptied.insert(answer.member_id) {
+                self.terms.clear();
+                self.next_probe_ms = 0;
+                // A response does not name its probe, so those in flight get time to arrive and be ignored.
+                self.survey_from_ms = cx.now_ms + cx.member.settings().election_ms;
+                self.heartbeats = Heartbeats { first_ms: cx.now_ms, last_ms: cx.now_ms, ..self.heartbeats };
+            }
+        }
+
+        for contact in &contacts.0 {
+            if let Some(answer) = contact.answer().filter(|_| contact.reply_asked_ms >= self.survey_from_ms) {
+                self.note_term(answer.member_id, answer.term);
+            }
+        }
+    }
+
     pub fn tick(&mut self, contacts: &mut Contacts, compared: &Sources, cx: &mut Context<'_>) -> Outcome {
         let member::Settings { member_id, cluster_id, .. } = *cx.member.settings();
-        contacts.answers().for_each(|answer| self.note_term(answer.member_id, answer.term));
+        self.note_answers(contacts, cx);
         let leading =
             contacts.answers().filter(|answer| answer.leads()).map(|answer| (answer.term, answer.member_id));
         let (_, leader) = leading.fold((self.heartbeats.term, self.heartbeats.leader), Ord::max);
@@ -122,7 +149,7 @@ impl Wait {
         let member::Settings { member_id, election_ms, .. } = *cx.member.settings();
         let voters = members.iter().filter(|member| !member.is_learner && member.id != member_id);
         let silent: Vec<_> = voters.filter(|voter| !self.terms.contains_key(&voter.id)).collect();
-        if cx.now_ms >= self.next_probe_ms && !silent.is_empty() {
+        if cx.now_ms >= self.next_probe_ms.max(self.survey_from_ms) && !silent.is_empty() {
             self.next_probe_ms = cx.now_ms + election_ms;
             cx.jobs.messages.extend(silent.iter().map(|voter| term_probe(member_id, voter.id)));
         }

@@ -33,11 +33,14 @@ impl Reply {
 pub(super) struct Contact {
     pub member: peer::Member,
     pub reply: Reply,
+    /// The time of the request that `reply` answers.
+    pub reply_asked_ms: u64,
     /// The wish to send with the next query.
     pub wish: Option<Wish>,
     /// The successor to name in the next query.
     pub successor: Option<u64>,
     in_flight: Option<u64>,
+    asked_ms: u64,
     next_ms: u64,
 }
 
@@ -152,6 +155,7 @@ impl Contacts {
             };
             contact.in_flight =
                 Some(out.request(&contact.member.peer_urls, route, body, request_timeout_ms / 2));
+            contact.asked_ms = cx.now_ms;
             contact.next_ms = cx.now_ms + election_ms / POLLS_PER_TIMEOUT;
         }
     }
@@ -173,6 +177,7 @@ impl Contacts {
                 .map(|answer| Reply::Answer(Box::new(answer))),
         };
         (contact.in_flight, contact.reply) = (None, reply.unwrap_or_default());
+        contact.reply_asked_ms = contact.asked_ms;
         let members = contact.reply.members().to_vec();
         self.learn(members, settings.member_id, out);
     }
