@@ -13,6 +13,7 @@
 //
 // A member may campaign or give way at any time, and no leader's lease holds back a vote. That includes every outcome of
 // pre-votes and of a quick succession. A vote counts also for a later process of its candidate, as one of Go etcd does.
+// The searches have too few terms for figure 8 of the Raft paper, so they do not check how entries of earlier terms commit.
 //
 // search VOTERS=3 TERMS=2 CAMPAIGNS=3 CUTS=1 | reaches early_vote vote_for_earlier_process leader_loses_answered_write
 // search VOTERS=1 TERMS=3 CAMPAIGNS=5 CUTS=3 | reaches unsynced_leader

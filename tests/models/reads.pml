@@ -6,8 +6,8 @@
 // A renewal also extends its lease on arrival. That answers nothing, so it is left out.
 //
 // Stands for:
-//   core/member/src/raft/node/reads.rs       confirm_read is_majority_with accept_read_index number_read
-//   core/member/src/member/confirmation.rs   next_confirmation is_confirmed_by awaits_confirmation awaits_catch_up
+//   core/member/src/raft/node/reads.rs       confirm_read is_majority_with accept_read_index
+//   core/member/src/member/confirmation.rs   is_confirmed_by awaits_confirmation awaits_catch_up
 //   core/member/src/raft/node.rs             leads_alone leads_as_removed mistakes_itself_for_sole_voter
 //   core/member/src/restart.rs               implied_commit
 //   core/api/src/lease.rs                    on_forwarded_renewals on_forwarded_time_to_live
@@ -15,6 +15,7 @@
 // Member 0 of MEMBERS leads term 1 of TERMS, and the leaders append ENTRIES entries in all. The voters change from the set V0
 // to V1 and then V2, each written as bits; a member that is no voter is a learner or was removed. Each member applies a change when it likes.
 // One request begins at any time, for any leader, and may come through any member.
+// So the sharing and numbering of read rounds, and batches of renewals, are not checked.
 // An election is one step, since a read gains nothing from a vote that is cast earlier. Clocks and a lease's expiry are left out.
 //
 // search MEMBERS=3 TERMS=3 ENTRIES=3 V0=7 V1=7 V2=7    | reaches by_follower by_round by_deposed_leader

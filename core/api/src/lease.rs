@@ -6,7 +6,7 @@
 //! A renewal that has to wait extends its lease twice: on arrival, so that the lease does not expire meanwhile, and with
 //! the response, from which the client counts the TTL.
 //!
-//! `tests/models/reads.pml` checks these rules.
+//! `tests/models/reads.pml` checks the confirmation of a single renewal.
 
 mod keepalive;
 

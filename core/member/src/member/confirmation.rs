@@ -10,7 +10,7 @@
 //! A follower uses the same rounds to learn that it has applied all that was committed when a renewal arrived. It can then
 //! check the permission for the lease's keys.
 //!
-//! `tests/models/reads.pml` checks these rules.
+//! `tests/models/reads.pml` checks these rules for a single request, and not the sharing of rounds.
 
 use super::Member;
 use crate::consensus::Turn;
