@@ -19,6 +19,7 @@ use crate::{
     archive::Archive,
     error::Error,
     format::name::{ChainName, Digest, End, Kind, Note, Object},
+    moment::show,
 };
 
 /// The chain that a cluster writes is among this many of the newest finished ones, since hosts that start at once begin one each.
@@ -119,9 +120,24 @@ impl Chain {
         self.notes().any(|other| other == note)
     }
 
-    /// The time at which the chain was last found to be damaged.
+    /// The time at which the chain was last found to be damaged, or to differ.
     pub fn unsound(&self) -> Option<Timestamp> {
-        self.notes().filter_map(|note| if let Note::Unsound(time) = note { Some(time) } else { None }).max()
+        let time = |note| match note {
+            Note::Unsound(time) | Note::Differs(time) => Some(time),
+            _ => None,
+        };
+        self.notes().filter_map(time).max()
+    }
+
+    /// See [`Note::Differs`].
+    pub fn differs(&self) -> bool {
+        self.notes().any(|note| matches!(note, Note::Differs(_)))
+    }
+
+    /// Says why the chain is [`Chain::unsound`].
+    pub fn describe_unsound(&self) -> Option<String> {
+        let test = if self.differs() { "the comparison with the other members" } else { "a verification" };
+        Some(format!("{} has failed {test} at {}", self.name, show(self.unsound()?)))
     }
 
     pub fn is_restorable(&self) -> bool {
@@ -189,7 +205,15 @@ impl Chain {
         };
         let proofs =
             self.objects().filter(|object| matches!(object.kind, Kind::Hash { .. } | Kind::Verified { .. }));
-        Line { base, logs, proofs: proofs.copied().collect(), flaw, is_unsound: self.unsound().is_some() }
+        Line {
+            base,
+            logs,
+            proofs: proofs.copied().collect(),
+            flaw,
+            is_unsound: self.unsound().is_some(),
+            differs: self.differs(),
+            is_agreed: self.has(Note::Agreed),
+        }
     }
 
     pub fn logs(&self) -> impl Iterator<Item = &Object> {

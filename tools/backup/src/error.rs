@@ -30,6 +30,16 @@ pub enum Error {
         "DIFFERENT: after entry {index} the replay is at revision {found}, but the cluster was at {recorded}, as {object} records"
     )]
     OtherRevision { object: String, index: u64, recorded: i64, found: i64 },
+    #[error(
+        "DIFFERENT: the base of {chain} is from member {member_id:x}, whose data differed from other members'; choose another \
+         --chain from `quorate backup list`, or restore that member's data with --skip-hash-check"
+    )]
+    BaseDiffers { chain: String, member_id: u64 },
+    #[error(
+        "this member's data differs from other members', or the alarm CORRUPT names it; see `quorate doctor \
+         --compare`, and run a writer beside another member"
+    )]
+    Contradicted,
     #[error("{}", Candidate::offer(.0))]
     Choice(Vec<Candidate>),
     #[error(
@@ -58,6 +68,7 @@ impl Error {
                 | Error::Missing(_)
                 | Error::Different { .. }
                 | Error::OtherRevision { .. }
+                | Error::BaseDiffers { .. }
                 | Error::Follow(follow::Error::Unapplied(_))
         )
     }

@@ -6,7 +6,6 @@ use crate::{
     archive::Archive,
     catalog::{self, Chain, Era, Flaw, HOLE, Line, Span, histories},
     error::Error,
-    moment::show,
     retention::last_chains,
 };
 
@@ -94,12 +93,10 @@ fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool)
     let best =
         lines.iter().filter(|line| line.flaw.is_none() && !line.is_unsound).max_by_key(|line| line.reach());
     let flawed = lines.iter().find_map(|line| Some((line, line.flaw?)));
-    let (state, problem) = match (flawed, chain.unsound()) {
+    let (state, problem) = match (flawed, chain.describe_unsound()) {
         (Some((_, Flaw::NoPart { was_whole: false, .. })), None) => ("unfinished", None),
         (Some((line, flaw)), _) => ("damaged", Some(line.describe(flaw))),
-        (None, Some(time)) => {
-            ("damaged", Some(format!("{} has failed a verification at {}", chain.name, show(time))))
-        }
+        (None, Some(problem)) => ("damaged", Some(problem)),
         (None, None) => (if best.is_some() { "restorable" } else { "unfinished" }, None),
     };
     let cluster_id = chain.name.cluster_id;

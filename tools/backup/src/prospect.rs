@@ -9,7 +9,6 @@ use crate::{
     catalog::{Chain, Line, Target, choose, eras},
     error::Error,
     format::name::Object,
-    moment::show,
 };
 
 #[derive(Clone, Debug, Default)]
@@ -76,8 +75,7 @@ fn hidden_damage(archive: &Archive, chains: &[Chain], tips: &[Object]) -> Option
         }
     }
     let chosen = tips.first()?.chain;
-    let time = chains.iter().find(|chain| chain.name == chosen)?.unsound()?;
-    Some(format!("{chosen} has failed a verification at {}", show(time)))
+    chains.iter().find(|chain| chain.name == chosen)?.describe_unsound()
 }
 
 /// Only their entries tell whether two lines of one era agree. If these are encrypted, the newest line stands for its era.

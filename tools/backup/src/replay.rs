@@ -24,7 +24,7 @@ pub struct Replay<'a> {
     pub target: Target,
     /// The hash objects to compare. Each comparison reads the whole database.
     pub hashes: &'a [Object],
-    /// If false, the revisions in the marks are not compared.
+    /// If false, the revisions in the marks are not compared, and a base that differs is accepted.
     pub checks_revisions: bool,
     pub interrupt: &'a Interrupt,
 }
@@ -42,6 +42,11 @@ pub struct Replayed {
 
 impl Replay<'_> {
     pub fn run(&self, scratch: Scratch) -> Result<Replayed, Error> {
+        if self.checks_revisions && self.line.differs {
+            let chain = self.line.chain().to_string();
+            return Err(Error::BaseDiffers { chain, member_id: self.line.first().writer });
+        }
+
         let mark = if let Target::Time(time) = self.target { Some(self.mark_before(time)?) } else { None };
         let is_reached = |replica: &Replica| match self.target {
             Target::Revision(revision) => replica.revision() >= revision,

@@ -7,6 +7,7 @@ mod descent;
 mod golden;
 mod histories;
 mod memory;
+mod outvoted;
 mod proofs;
 mod prospects;
 mod retention;

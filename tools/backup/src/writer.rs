@@ -7,6 +7,7 @@
 
 mod bases;
 mod chores;
+mod comparison;
 mod context;
 mod descent;
 mod health;
@@ -195,8 +196,10 @@ impl Writer {
     fn start_jobs(&mut self) {
         self.surveys.start_if_due(&self.cx, self.role());
         self.chores.start_if_due(&self.cx, &self.phase);
-        if matches!(&self.phase, Phase::Writing(shipper) if shipper.wants_successor(&self.cx)) {
-            self.bases.start_if_due(&self.cx, self.surveys.rival());
+        if let Phase::Writing(shipper) = &self.phase
+            && shipper.wants_successor(&self.cx)
+        {
+            self.bases.start_if_due(&self.cx, self.surveys.rival(), !shipper.is_sound());
         }
     }
 
@@ -232,13 +235,18 @@ impl Writer {
                 log::info!(target: LOGGER, chain:% = shipper.chain(); "continuing the chain");
                 self.phase.add(shipper);
             }
-            Advice::Found => self.bases.start_if_due(&self.cx, self.surveys.rival()),
+            Advice::Found => self.bases.start_if_due(&self.cx, self.surveys.rival(), false),
         }
         Ok(())
     }
 
     fn finish_base(&mut self) {
-        let Some(founding) = self.bases.finish(&self.cx) else { return };
+        let Some(taken) = self.bases.finish(&self.cx) else { return };
+        if matches!(taken, Err(Error::Contradicted)) {
+            self.give_way();
+        }
+
+        let Some(founding) = self.cx.check(Activity::Snapshot, taken) else { return };
         let follow::Base { revision, bytes, origin, .. } = founding.base;
         let shipper = Shipper::found(&self.cx, founding, self.prober.marks());
         log::info!(
@@ -246,6 +254,19 @@ impl Writer {
             "beginning a chain"
         );
         self.phase.add(shipper);
+    }
+
+    /// Lets the line go stale, so that another host takes the base that this one cannot. If none does, this host resumes.
+    fn give_way(&mut self) {
+        // Hosts that may not list the store never stand by for each other.
+        if self.is_idle() || self.cx.settings.is_write_only {
+            return;
+        }
+
+        let now = self.cx.host.uptime();
+        self.close();
+        self.surveys.suspend(now);
+        self.bases.postpone(now);
     }
 
     fn finish_chores(&mut self) {

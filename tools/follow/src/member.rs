@@ -21,6 +21,12 @@ pub trait Member: Send + Sync {
     /// hash from before that compaction. Returns `None` if the revision is compacted, or does not exist yet.
     fn hash(&self, revision: i64) -> Result<Option<Hash>, Error>;
 
+    /// Calls `HashKV` on each other voter. Has `None` for one that is no [`Witness`], gives no hash, or says that it is outvoted.
+    fn peer_hashes(&self, revision: i64) -> Result<Vec<Option<Hash>>, Error>;
+
+    /// True if the member says that a majority has other data, or if the alarm CORRUPT names it.
+    fn is_outvoted(&self) -> Result<bool, Error>;
+
     /// Returns the other members that are seen to share this member's log. A member that does not respond is left out.
     fn witnesses(&self) -> Vec<Witness>;
 }

@@ -10,7 +10,11 @@ use std::{
     time::Duration,
 };
 
-use client::{CallOptions, Client, Code, Config, Login, ServerStream, http, method};
+use client::{
+    CallOptions, Client, Code, Config, Login, ServerStream,
+    endpoint::{Endpoint, Security},
+    http, method, metrics,
+};
 use ctl::Session;
 use jiff::Timestamp;
 use messages::log::Survivor;
@@ -19,11 +23,14 @@ use state::{ApplyChecks, Version, version::V3_7};
 use tokio::runtime::Handle;
 
 use crate::{Error, Hash, Log, Member, Probe, Sink, Witness, error::explained, read_password};
+use peers::Sighting;
 
 /// The longest wait for a piece of a snapshot. The member sends without a pause.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The longest wait for a hash, which reads the whole database.
 const HASH_TIMEOUT: Duration = Duration::from_secs(3600);
+/// A peer gets less time, because a chain cannot be verified while its first hash waits for the comparison.
+const PEER_HASH_TIMEOUT: Duration = Duration::from_secs(600);
 const HASH_OF_NO_ROWS: u32 = 1_084_519_789;
 /// A probe counts this key, as `etcdctl endpoint health` reads it.
 const PROBED_KEY: &str = "health";
@@ -122,20 +129,45 @@ impl Remote {
         Err(Error::Unreachable { reasons })
     }
 
+    /// Returns the IDs of the other voters, and the peers that share the local member's log.
+    ///
     /// A peer counts if its commit index lies between two of the local member's. A copy of a cluster lists the original's URLs.
-    fn find_witnesses(&self) -> Result<Vec<Witness>, Error> {
+    fn find_peers(&self) -> Result<(Vec<u64>, Vec<Sighting>), Error> {
         let before = self.probe()?;
-        let mut sightings = self.runtime.block_on(async {
+        let (mut sightings, members) = self.runtime.block_on(async {
             let client = self.client().await?;
             let list = client
                 .call(&method::MEMBER_LIST, self.session.call(), pb::MemberListRequest::default())
                 .await;
             let members = list.map_err(refused("the list of members"))?.members;
-            Ok::<_, Error>(peers::sight_all(&self.session.config, &members, &before).await)
+            Ok::<_, Error>((peers::sight_all(&self.session.config, &members, &before).await, members))
         })?;
         let after = self.probe()?;
         sightings.retain(|it| it.witness.cluster_id == after.cluster_id && it.commit <= after.commit);
-        Ok(sightings.into_iter().map(|it| it.witness).collect())
+
+        let voters = members.iter().filter(|member| !member.is_learner && member.id != after.member_id);
+        Ok((voters.map(|voter| voter.id).collect(), sightings))
+    }
+
+    async fn peer_hash(&self, peer: &Sighting, revision: i64) -> Option<Hash> {
+        // The list of members must not take a password out of TLS.
+        let config = &self.session.config;
+        let uses_tls = |url: &String| match Endpoint::parse(url).security {
+            Security::Required => true,
+            Security::IfConfigured => config.tls.is_some(),
+            Security::Disabled => false,
+        };
+        let leaves_tls = config.endpoints.iter().any(uses_tls) && !uses_tls(&peer.url);
+
+        let login = if leaves_tls { Login::Anonymous } else { self.login().ok()? };
+        let (client, id) = self.connect(&peer.url, login).await.ok()?;
+        if id != peer.witness.member_id {
+            return None;
+        }
+
+        // After this read, the peer has applied the revision.
+        client.call(&method::RANGE, self.session.call(), linearizable_read()).await.ok()?;
+        hash_of(&client, revision, PEER_HASH_TIMEOUT).await.ok()?
     }
 
     /// Go's checks follow from its version. Quorate announces 3.7, or the first patch of an older release, and must be asked.
@@ -160,8 +192,7 @@ impl Member for Remote {
         self.runtime.block_on(async {
             let client = self.client().await?;
             let before = self.status(&client).await?;
-            let read = pb::RangeRequest { key: PROBED_KEY.into(), count_only: true, ..Default::default() };
-            let read = client.call(&method::RANGE, self.session.call(), read).await;
+            let read = client.call(&method::RANGE, self.session.call(), linearizable_read()).await;
             // Older releases give their status to anyone, so only this call notices a changed password.
             if read.as_ref().is_err_and(client::Error::is_login_refused) {
                 self.remember(None);
@@ -197,26 +228,63 @@ impl Member for Remote {
     }
 
     fn witnesses(&self) -> Vec<Witness> {
-        self.find_witnesses().unwrap_or_default()
+        let (_, sightings) = self.find_peers().unwrap_or_default();
+        sightings.into_iter().map(|it| it.witness).collect()
     }
 
     fn hash(&self, revision: i64) -> Result<Option<Hash>, Error> {
-        let answer = self.runtime.block_on(async {
-            let (client, call) = (self.client().await?, CallOptions::with_timeout(HASH_TIMEOUT));
-            Ok::<_, Error>(client.call(&method::HASH_KV, call, pb::HashKvRequest { revision }).await)
-        })?;
-        let pb::HashKvResponse { header, hash, compact_revision, .. } = match answer {
-            Err(error) if error.code() == Some(Code::OutOfRange) => return Ok(None),
-            answer => answer.map_err(refused("a hash"))?,
-        };
-        let current = header.unwrap_or_default().revision;
-        // After a compaction at revision 0, its stored hash is the answer to 0.
-        if revision == 0 && hash == HASH_OF_NO_ROWS && compact_revision < 0 && current > 1 {
-            return self.hash(current);
-        }
-        let revision = if revision == 0 { current } else { revision };
-        Ok(Some(Hash { revision, compact_revision: compact_revision.max(0), hash }))
+        self.runtime.block_on(async { hash_of(&self.client().await?, revision, HASH_TIMEOUT).await })
     }
+
+    fn peer_hashes(&self, revision: i64) -> Result<Vec<Option<Hash>>, Error> {
+        let (voters, sightings) = self.find_peers()?;
+        // One peer at a time, because Go etcd cannot commit while it hashes.
+        let ask = |id| {
+            let peer = sightings.iter().find(|it| it.witness.member_id == id && !it.is_outvoted)?;
+            self.runtime.block_on(self.peer_hash(peer, revision))
+        };
+        Ok(voters.into_iter().map(ask).collect())
+    }
+
+    fn is_outvoted(&self) -> Result<bool, Error> {
+        self.runtime.block_on(async {
+            let client = self.client().await?;
+            if is_named_corrupt(&self.status(&client).await?) {
+                return Ok(true);
+            }
+
+            // A port that serves only gRPC has no metrics, which must not stop the backup.
+            let page = metrics::fetch(&client, &client.endpoints()[0], self.session.call()).await;
+            Ok(page.is_ok_and(|page| peers::is_outvoted(&page)))
+        })
+    }
+}
+
+fn linearizable_read() -> pb::RangeRequest {
+    pb::RangeRequest { key: PROBED_KEY.into(), count_only: true, ..Default::default() }
+}
+
+/// A status has the alarms in protobuf's text format, whose spaces vary. The call `Alarm` would propose an entry.
+fn is_named_corrupt(status: &pb::StatusResponse) -> bool {
+    let member = format!("memberID:{}", status.header.unwrap_or_default().member_id);
+    status.errors.iter().any(|text| text.split_whitespace().eq([member.as_str(), "alarm:CORRUPT"]))
+}
+
+async fn hash_of(client: &Client, revision: i64, timeout: Duration) -> Result<Option<Hash>, Error> {
+    let call = CallOptions::with_timeout(timeout);
+    let answer = client.call(&method::HASH_KV, call, pb::HashKvRequest { revision }).await;
+    let pb::HashKvResponse { header, hash, compact_revision, .. } = match answer {
+        Err(error) if error.code() == Some(Code::OutOfRange) => return Ok(None),
+        answer => answer.map_err(refused("a hash"))?,
+    };
+
+    let current = header.unwrap_or_default().revision;
+    // After a compaction at revision 0, its stored hash is the answer to 0.
+    if revision == 0 && hash == HASH_OF_NO_ROWS && compact_revision < 0 && current > 1 {
+        return Box::pin(hash_of(client, current, timeout)).await;
+    }
+    let revision = if revision == 0 { current } else { revision };
+    Ok(Some(Hash { revision, compact_revision: compact_revision.max(0), hash }))
 }
 
 async fn in_time<T>(piece: impl Future<Output = Result<T, client::Error>>) -> Result<T, Error> {
@@ -231,4 +299,23 @@ fn refused(call: &'static str) -> impl FnOnce(client::Error) -> Error {
 /// The time, rounded up to the milliseconds that a backup stores.
 fn now() -> Timestamp {
     Timestamp::from_millisecond(Timestamp::now().as_millisecond() + 1).unwrap_or(Timestamp::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_members_own_corrupt_alarm_counts() {
+        let is_named = |text: &str| {
+            let header = Some(pb::ResponseHeader { member_id: 12, ..Default::default() });
+            is_named_corrupt(&pb::StatusResponse { header, errors: vec![text.into()], ..Default::default() })
+        };
+        assert!(["memberID:12 alarm:CORRUPT ", "memberID:12  alarm:CORRUPT"].into_iter().all(is_named));
+        assert!(
+            !["memberID:123 alarm:CORRUPT", "memberID:12 alarm:NOSPACE", "alarm:CORRUPT"]
+                .into_iter()
+                .any(is_named)
+        );
+    }
 }

@@ -31,6 +31,10 @@ pub struct Line {
     pub flaw: Option<Flaw>,
     /// True if the chain was found to be damaged. A restore to a target before the damage may still succeed.
     pub is_unsound: bool,
+    /// True if the base is from a member whose data differed from its peers'. That affects every target.
+    pub differs: bool,
+    /// True if a majority of the voters had one of the chain's hashes.
+    pub is_agreed: bool,
 }
 
 /// A time in which every second can be restored.

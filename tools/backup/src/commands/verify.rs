@@ -23,6 +23,9 @@ use crate::{
     source::Source,
 };
 
+const UNCONFIRMED: &str = "No majority of the members has confirmed these hashes: too few answered the writer, or it did not \
+    ask. `quorate doctor --compare` compares the members.";
+
 struct Verifier<'a> {
     archive: &'a Archive,
     chains: &'a [Chain],
@@ -135,6 +138,9 @@ impl Verifier<'_> {
             "The hashes prove the keys up to revision {proved_revision}{rest}. The end is {}.",
             age(time)
         ))?;
+        if !line.is_agreed {
+            write_line(UNCONFIRMED)?;
+        }
         Ok(time)
     }
 

@@ -118,6 +118,10 @@ pub enum Note {
     Directory(u64),
     /// A verification has failed, or objects have disappeared.
     Unsound(Timestamp),
+    /// A majority of the voters had one of the hashes that the chain records.
+    Agreed,
+    /// The member that gave the base had another hash than its peers, and no majority had its own.
+    Differs(Timestamp),
     /// An operator has asked for a new base.
     BaseWanted(Timestamp),
 }
@@ -135,6 +139,8 @@ impl Note {
             },
             ["directory", token] => Note::Directory(hex(token)?),
             ["unsound", time] => Note::Unsound(parse_time(time)?),
+            ["agreed"] => Note::Agreed,
+            ["differs", time] => Note::Differs(parse_time(time)?),
             ["base", "wanted", time] => Note::BaseWanted(parse_time(time)?),
             _ => return None,
         })
@@ -152,6 +158,8 @@ impl Display for Note {
             }
             Note::Directory(token) => write!(f, "directory-{token:016x}"),
             Note::Unsound(time) => write!(f, "unsound-{}", time.strftime(TIME)),
+            Note::Agreed => write!(f, "agreed"),
+            Note::Differs(time) => write!(f, "differs-{}", time.strftime(TIME)),
             Note::BaseWanted(time) => write!(f, "base-wanted-{}", time.strftime(TIME)),
         }
     }
@@ -310,6 +318,8 @@ mod tests {
             "note-passes-00000000000000a1-20261226T094505.000Z-90".to_owned(),
             "note-directory-00000000000000a1".to_owned(),
             "note-unsound-20261226T094505.000Z".to_owned(),
+            "note-agreed".to_owned(),
+            "note-differs-20261226T094505.000Z".to_owned(),
             "note-base-wanted-20261226T094505.000Z".to_owned(),
         ] {
             let name = format!("{kind}-{digest}.zst");

@@ -53,6 +53,10 @@ pub struct Node {
     /// The commit index in the log.
     commit: u64,
     pub is_connected: bool,
+    /// True if the member's database has another value than [`Cluster::write_balance`] has logged.
+    pub has_wrong_balance: bool,
+    /// True if the member has found that out, or an alarm says so.
+    pub is_outvoted: bool,
 }
 
 /// All that a restore must reproduce.
@@ -85,6 +89,17 @@ fn replay(entries: &[Entry]) -> Replica {
     replica
 }
 
+fn balance(value: &'static str) -> Vec<u8> {
+    let put = Some(pb::PutRequest { key: "balance".into(), value: value.into(), ..Default::default() });
+    pb::InternalRaftRequest { put, ..Default::default() }.encode_to_vec()
+}
+
+fn content(saved: &Scratch) -> Vec<u8> {
+    let mut bytes = vec![0; saved.file.metadata().unwrap().len() as usize];
+    saved.file.read_exact_at(&mut bytes, 0).unwrap();
+    bytes
+}
+
 impl Cluster {
     pub fn new(mut rng: Rng) -> Cluster {
         let next_request = rng.between(1 << 50, 1 << 51);
@@ -100,6 +115,8 @@ impl Cluster {
                 last: 0,
                 commit: 0,
                 is_connected: true,
+                has_wrong_balance: false,
+                is_outvoted: false,
             }
         };
         let nodes = (0..MEMBERS).map(node).collect();
@@ -171,6 +188,17 @@ impl Cluster {
         });
         let data = pb::InternalRaftRequest { put, ..Default::default() }.encode_to_vec();
         self.append(Entry::new(EntryType::EntryNormal, self.term, self.commit() + 1, data.into()));
+    }
+
+    /// Commits a key that no other request touches.
+    pub fn write_balance(&mut self) {
+        self.append(Entry::new(
+            EntryType::EntryNormal,
+            self.term,
+            self.commit() + 1,
+            balance("right").into(),
+        ));
+        self.write(1);
     }
 
     pub fn elect(&mut self) {
@@ -355,14 +383,41 @@ impl Cluster {
         self.nodes[n].is_connected.then_some(probe)
     }
 
-    pub fn snapshot(&mut self) -> Vec<u8> {
+    /// The state of a member, if it is not the cluster's.
+    fn wrong_replica(&self, n: usize) -> Option<Replica> {
+        self.nodes[n].has_wrong_balance.then(|| {
+            let mut entries = self.history().to_vec();
+            let put = entries.iter_mut().find(|entry| entry.data() == balance("right")).unwrap();
+            put.data = Some(balance("wrong").into());
+            replay(&entries)
+        })
+    }
+
+    pub fn hash(&mut self, n: usize, revision: i64) -> Option<Hash> {
+        let mut wrong = self.wrong_replica(n);
+        let replica = wrong.as_mut().unwrap_or(self.replica());
+        replica.hash(if revision == 0 { replica.revision() } else { revision }).unwrap()
+    }
+
+    pub fn peer_hashes(&mut self, n: usize, revision: i64) -> Vec<Option<Hash>> {
+        let ask = |peer: usize| {
+            let Node { is_connected, is_outvoted, .. } = self.nodes[peer];
+            self.hash(peer, revision).filter(|_| is_connected && !is_outvoted)
+        };
+        (0..MEMBERS).filter(|peer| *peer != n).map(ask).collect()
+    }
+
+    pub fn snapshot(&mut self, n: usize) -> Vec<u8> {
+        if let Some(wrong) = self.wrong_replica(n) {
+            return content(&wrong.into_snapshot().unwrap());
+        }
+
         let replica = self.replica.take().unwrap();
         let saved = match self.label.clone() {
             Some(label) => replica.into_labeled_snapshot(label).unwrap(),
             None => replica.into_snapshot().unwrap(),
         };
-        let mut bytes = vec![0; saved.file.metadata().unwrap().len() as usize];
-        saved.file.read_exact_at(&mut bytes, 0).unwrap();
+        let bytes = content(&saved);
         self.replica = Some(Replica::open(saved).unwrap());
         bytes
     }

@@ -45,8 +45,9 @@ fn a_restore_is_right_or_refused() {
     let mut world = World::new(7);
     (world.key_file, world.base_interval) = (Some(Keys::generate().0), SignedDuration::from_secs(40));
     world.start(0);
-    world.run(70, 1);
-    world.run(7, 0);
+    world.run(65, 1);
+    // Nothing shows the loss of the last log object, so it must hold no entry.
+    world.run(12, 0);
     let sound = world.store.content().objects.clone();
     let chains = world.chains();
     let (first, newest) =

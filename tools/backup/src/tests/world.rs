@@ -111,7 +111,7 @@ impl Member for Seat {
         let time = self.probe()?.time;
         let mut shared = self.shared.lock().unwrap();
         shared.saved[self.n] = shared.cluster.histories.len() - 1;
-        for (number, piece) in shared.cluster.snapshot().chunks(1 << 20).enumerate() {
+        for (number, piece) in shared.cluster.snapshot(self.n).chunks(1 << 20).enumerate() {
             // A large snapshot takes so long that the member purges its log meanwhile.
             if number > 0 {
                 shared.cluster.write(5);
@@ -130,9 +130,15 @@ impl Member for Seat {
     }
 
     fn hash(&self, revision: i64) -> Result<Option<Hash>, follow::Error> {
-        let mut shared = self.shared.lock().unwrap();
-        let replica = shared.cluster.replica();
-        replica.hash(if revision == 0 { replica.revision() } else { revision })
+        Ok(self.shared.lock().unwrap().cluster.hash(self.n, revision))
+    }
+
+    fn peer_hashes(&self, revision: i64) -> Result<Vec<Option<Hash>>, follow::Error> {
+        Ok(self.shared.lock().unwrap().cluster.peer_hashes(self.n, revision))
+    }
+
+    fn is_outvoted(&self) -> Result<bool, follow::Error> {
+        Ok(self.shared.lock().unwrap().cluster.nodes[self.n].is_outvoted)
     }
 }
 

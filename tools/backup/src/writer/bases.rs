@@ -5,7 +5,6 @@ use std::{sync::Arc, time::Duration};
 use super::{
     context::{Context, Job, discard},
     descent::{self, Founding},
-    reports::Activity,
 };
 use crate::{error::Error, format::name::ChainName};
 
@@ -37,20 +36,24 @@ impl Bases {
         self.job.is_none()
     }
 
-    pub fn start_if_due(&mut self, cx: &Arc<Context>, rival: Option<ChainName>) {
+    pub fn start_if_due(&mut self, cx: &Arc<Context>, rival: Option<ChainName>, is_suspect: bool) {
         if self.is_idle() && cx.host.uptime() >= self.pace.due {
-            self.job = Some(Job::start(cx, move |cx| descent::found(cx, rival)));
+            self.job = Some(Job::start(cx, move |cx| descent::found(cx, rival, is_suspect)));
         }
     }
 
-    pub fn finish(&mut self, cx: &Context) -> Option<Founding> {
+    pub fn finish(&mut self, cx: &Context) -> Option<Result<Founding, Error>> {
         let taken = Job::finish(&mut self.job)?;
         self.pace.due = cx.host.uptime() + self.pace.pause;
         // The listing comes before the snapshot, so its failure has cost the member nothing.
         if !matches!(taken, Err(Error::Store(_))) {
             self.pace.pause = (self.pace.pause * 2).min(PAUSE_MAX);
         }
-        cx.check(Activity::Snapshot, taken)
+        Some(taken)
+    }
+
+    pub fn postpone(&mut self, now: Duration) {
+        self.pace.due = now + PAUSE_MAX;
     }
 
     pub fn cancel(&mut self, cx: &Context) {

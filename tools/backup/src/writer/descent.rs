@@ -11,7 +11,10 @@
 use follow::{Base, Probe, Tail, Witness};
 use jiff::{SignedDuration, Timestamp};
 
-use super::context::{Context, Recovery};
+use super::{
+    comparison::check_source,
+    context::{Context, Recovery},
+};
 use crate::{
     catalog::{Chain, Era, Line, Relation, eras, histories},
     error::Error,
@@ -75,8 +78,11 @@ struct Start {
 }
 
 /// Takes a base. `rival` is a chain that this host has seen another cluster write while its own was running.
-pub fn found(cx: &Context, rival: Option<ChainName>) -> Result<Founding, Error> {
+/// `is_suspect` says that this host's present chain is unsound.
+pub fn found(cx: &Context, rival: Option<ChainName>, is_suspect: bool) -> Result<Founding, Error> {
     let chains = if cx.settings.is_write_only { Vec::new() } else { Chain::load_all(&cx.archive)? };
+    check_source(&*cx.member, is_suspect || chains.iter().any(Chain::differs))?;
+
     let eras = eras(&chains);
     let mut end = cx.log.end()?;
     let probe = cx.member.probe()?;

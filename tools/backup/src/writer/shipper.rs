@@ -90,8 +90,14 @@ impl Shipper {
     /// Continues a line.
     pub fn resume(cx: &Context, resumption: Resumption, marks: &VecDeque<Mark>) -> Shipper {
         let Resumption { line, tail, member_id } = resumption;
-        let shipper =
-            Shipper::new(line.chain(), member_id, tail, line.last(), marks, Extras::after(&line, cx));
+        let shipper = Shipper::new(
+            line.chain(),
+            member_id,
+            tail,
+            line.last(),
+            marks,
+            Extras::after(&line, member_id, cx),
+        );
         Shipper {
             founded: line.first().from,
             tip: Some(line.tip()),
@@ -272,6 +278,10 @@ impl Shipper {
             cx.reports.on_entries(stored.stretch().last.index - before);
         }
         let has_hash = self.extras.step(cx, self.chain, self.tip, probe, may_complete)?;
+        if self.extras.is_base_outvoted() {
+            self.condemn();
+            self.retire_by(cx.host.uptime());
+        }
         let is_full = self.tail.ready_bytes() >= cx.settings.object_bytes;
         if self.upload.is_idle() && (is_full || self.closing.is_some() || cx.host.uptime() >= self.ship_due) {
             self.seal(cx, is_full);

@@ -11,6 +11,8 @@ use crate::{error::Error, format::name::ChainName};
 /// A writer lists the store less often than a standby, since it only checks its chain, and looks for a second writer.
 const STANDBY_INTERVAL: Duration = Duration::from_secs(10);
 const WRITER_INTERVAL: Duration = Duration::from_secs(30);
+/// A host that gives way makes no survey for this long. Another host takes over within 45 s.
+const SUSPENSION: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub struct Surveys {
@@ -18,6 +20,7 @@ pub struct Surveys {
     lookout: Lookout,
     job: Option<Job<(Lookout, Result<Advice, Error>)>>,
     due: Duration,
+    suspended_until: Duration,
     rival: Option<ChainName>,
 }
 
@@ -35,9 +38,13 @@ impl Surveys {
         self.due = self.due.min(now + STANDBY_INTERVAL);
     }
 
+    pub fn suspend(&mut self, now: Duration) {
+        self.suspended_until = now + SUSPENSION;
+    }
+
     pub fn start_if_due(&mut self, cx: &Arc<Context>, role: Role) {
         let now = cx.host.uptime();
-        if now < self.due || self.job.is_some() {
+        if now < self.due.max(self.suspended_until) || self.job.is_some() {
             return;
         }
         self.due = match role {

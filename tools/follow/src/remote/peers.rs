@@ -17,6 +17,8 @@ const CATCH_UP_PAUSE: Duration = Duration::from_millis(250);
 pub struct Sighting {
     pub witness: Witness,
     pub commit: u64,
+    pub url: String,
+    pub is_outvoted: bool,
 }
 
 /// Returns the peers that have a leader, are connected to the local member, and have reached its commit index.
@@ -50,8 +52,13 @@ async fn sight(config: &Config, url: &str, member_id: u64, local: &Probe) -> Opt
             let started = page.value("process_start_time_seconds").filter(|seconds| *seconds > 0.0)?;
             let started_ms = (started * 1000.0).round() as u64;
             let witness = Witness { cluster_id: local.cluster_id, member_id, started_ms };
-            return Some(Sighting { witness, commit });
+            return Some(Sighting { witness, commit, url: url.to_owned(), is_outvoted: is_outvoted(&page) });
         }
         sleep(CATCH_UP_PAUSE).await;
     }
+}
+
+/// Go etcd has no such metric.
+pub fn is_outvoted(page: &metrics::Metrics) -> bool {
+    page.raised("quorate_unfit_to_lead").any(|sample| sample.label("reason") == "data-differs")
 }

@@ -34,6 +34,8 @@ impl Takeover {
         end.check(&probe)?;
         let own =
             listing.chains.values_mut().filter(|watched| watched.chain.name.cluster_id == probe.cluster_id);
+        // The chain before one that differs may still be continued, which leaves no gap.
+        let own = own.filter(|watched| !watched.chain.differs());
         let lines = own.filter_map(|watched| Some((watched.chain.best_line()?, watched)));
         let Some((known, watched)) = lines.max_by_key(|(line, _)| line.reach()) else {
             return Ok(Advice::Found);

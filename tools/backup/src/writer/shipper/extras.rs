@@ -1,5 +1,5 @@
 //! The objects of a line besides its log: first its notes, then the parts of the base, and then a hash of the live member every
-//! hour and at the end.
+//! hour and at the end. The hourly hashes are compared with the peers' until the chain has a note with the result.
 
 use std::{collections::VecDeque, os::unix::fs::FileExt as _, sync::Arc, time::Duration};
 
@@ -11,6 +11,7 @@ use crate::{
     error::Error,
     format::name::{ChainName, Kind, Note, Object},
     writer::{
+        comparison::{Verdict, judged_hash},
         context::{Context, Job, discard},
         reports::Activity,
         upload::Upload,
@@ -20,6 +21,8 @@ use crate::{
 /// A hash makes the member read its whole database.
 const HASH_INTERVAL: Duration = Duration::from_secs(3600);
 const HASH_RETRY_PAUSE: Duration = Duration::from_secs(30);
+
+type HashJob = Job<Result<Option<(Hash, Verdict)>, Error>>;
 
 #[derive(Default)]
 pub struct Extras {
@@ -31,11 +34,15 @@ pub struct Extras {
     /// Stored bytes of the base.
     base_bytes: u64,
     hash_due: Duration,
-    asking: Option<Job<Result<Option<Hash>, follow::Error>>>,
+    asking: Option<HashJob>,
     /// A hash that waits for the line to hold all that it depends on: the entries up to the next probe's index.
     hash: Option<(Hash, Option<u64>)>,
     /// True once the last hash has been asked for.
     is_ending: bool,
+    /// True if another member gave the base. A fault of this member then says nothing about it.
+    is_base_foreign: bool,
+    /// The verdict that the chain has as a note, which may not be stored yet.
+    noted: Option<Verdict>,
 }
 
 struct Parts {
@@ -50,7 +57,7 @@ impl Extras {
         Extras { base: Some(Parts { base: Arc::new(base), stored: 0, count }), ..Extras::default() }
     }
 
-    pub fn after(line: &Line, cx: &Context) -> Extras {
+    pub fn after(line: &Line, member_id: u64, cx: &Context) -> Extras {
         let age = match line.hashes().last().map(|hash| hash.kind) {
             Some(Kind::Hash { time, .. }) => cx.host.now().duration_since(time).unsigned_abs(),
             _ => HASH_INTERVAL,
@@ -59,6 +66,8 @@ impl Extras {
         Extras {
             base_bytes: line.base.iter().map(|part| part.stored_bytes).sum(),
             hash_due,
+            is_base_foreign: line.first().writer != member_id,
+            noted: line.is_agreed.then_some(Verdict::Agreed),
             ..Extras::default()
         }
     }
@@ -70,12 +79,21 @@ impl Extras {
     /// Asks for the hash at the line's last revision, in place of any that is on its way.
     pub fn end(&mut self, cx: &Arc<Context>, revision: i64) {
         (self.hash, self.is_ending) = (None, true);
-        self.asking = Some(Job::start(cx, move |cx| cx.member.hash(revision)));
+        self.asking = Some(Job::start(cx, move |cx| judged_hash(&*cx.member, revision, false)));
     }
 
     /// True while the last hash is on its way.
     pub fn is_ending(&self) -> bool {
-        self.is_ending && (self.asking.is_some() || self.hash.is_some() || !self.upload.is_idle())
+        self.is_ending && (self.asking.is_some() || self.hash.is_some() || !self.has_stored_all())
+    }
+
+    /// True only once the note is stored, because the line may end at once.
+    pub fn is_base_outvoted(&self) -> bool {
+        self.noted == Some(Verdict::Outvoted) && self.has_stored_all()
+    }
+
+    fn has_stored_all(&self) -> bool {
+        self.notes.is_empty() && self.upload.is_idle()
     }
 
     pub fn is_base_stored(&self) -> bool {
@@ -140,6 +158,22 @@ impl Extras {
         }
     }
 
+    /// Notes the verdict on the base. Refuses a contradicted hash, which would fail the verification of a right chain.
+    fn accept(&mut self, cx: &Context, (hash, verdict): (Hash, Verdict)) -> Result<Hash, Error> {
+        let (note, outcome) = match verdict {
+            Verdict::Unknown => return Ok(hash),
+            Verdict::Agreed => (Note::Agreed, Ok(hash)),
+            Verdict::Disputed | Verdict::Outvoted if self.is_base_foreign => return Err(Error::Contradicted),
+            Verdict::Disputed | Verdict::Outvoted => (Note::Differs(cx.host.now()), Err(Error::Contradicted)),
+        };
+
+        if self.noted.is_none() {
+            self.noted = Some(verdict);
+            self.add_note(note);
+        }
+        outcome
+    }
+
     fn step_hash(&mut self, cx: &Arc<Context>, tip: Object, probe: Option<&Probe>) {
         let now = cx.host.uptime();
         if let Some(Probe { commit, .. }) = probe.copied() {
@@ -148,14 +182,17 @@ impl Extras {
                 Some((_, index)) if self.is_ending => *index = Some(0),
                 Some((_, index)) => *index = index.or(Some(commit)),
                 None if !self.is_ending && self.asking.is_none() && now >= self.hash_due => {
-                    self.asking = Some(Job::start(cx, |cx| cx.member.hash(0)));
+                    let asks_peers = self.noted.is_none();
+                    self.asking = Some(Job::start(cx, move |cx| judged_hash(&*cx.member, 0, asks_peers)));
                 }
                 None => {}
             }
         }
         if let Some(answer) = Job::finish(&mut self.asking) {
-            self.hash = cx.check(Activity::Hash, answer).flatten().map(|hash| (hash, None));
-            self.hash_due = now + if self.hash.is_some() { HASH_INTERVAL } else { HASH_RETRY_PAUSE };
+            self.hash_due =
+                now + if matches!(answer, Ok(Some(_))) { HASH_INTERVAL } else { HASH_RETRY_PAUSE };
+            let accepted = answer.and_then(|judged| judged.map(|judged| self.accept(cx, judged)).transpose());
+            self.hash = cx.check(Activity::Hash, accepted).flatten().map(|hash| (hash, None));
         }
         let is_held = |(hash, index): &mut (Hash, Option<u64>)| {
             hash.revision <= tip.stretch().revision
