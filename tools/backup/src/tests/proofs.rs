@@ -114,7 +114,10 @@ fn a_forced_start_voids_the_revisions_of_the_entries_that_it_drops() {
     }
     let lines: Vec<_> =
         world.chains().iter().flat_map(Chain::lines).filter(|line| line.flaw.is_none()).collect();
-    assert!(!lines.is_empty() && lines.iter().all(|line| world.replay(line, Target::Latest).is_ok()));
+    assert!(!lines.is_empty());
+    for line in &lines {
+        world.replay(line, Target::Latest).unwrap();
+    }
 }
 
 #[test]

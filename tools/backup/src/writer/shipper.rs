@@ -307,6 +307,7 @@ impl Shipper {
         };
         // A forced start replaces entries that a probe has called committed.
         if let Some(last) = self.tail.take_overwritten() {
+            self.extras.void_hash();
             for mark in self.marks.iter_mut().filter(|mark| mark.index <= last) {
                 (mark.revision, mark.exact) = (0, false);
             }

@@ -82,6 +82,15 @@ impl Extras {
         self.asking = Some(Job::start(cx, move |cx| judged_hash(&*cx.member, revision, false)));
     }
 
+    /// Drops a hash that is on its way, since it may cover entries that the log has replaced. The next one is due at once.
+    pub fn void_hash(&mut self) {
+        if self.asking.is_some() || self.hash.is_some() {
+            self.asking = None;
+            self.hash = None;
+            self.hash_due = Duration::ZERO;
+        }
+    }
+
     /// True while the last hash is on its way.
     pub fn is_ending(&self) -> bool {
         self.is_ending && (self.asking.is_some() || self.hash.is_some() || !self.has_stored_all())
