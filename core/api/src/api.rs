@@ -13,6 +13,7 @@ use crate::{
     connected::Connected,
     dispatch::Services,
     env::{Context, Shared},
+    outage::Outage,
     slow::SlowCall,
     usage::Walks,
     waits::Requester,
@@ -22,7 +23,7 @@ use call::{
     peer::{ReceivedResponse, RequestError, RequestId},
 };
 use member::{Member, reader::ReadDone};
-use messages::top::Report;
+use messages::{refusal::ClientRefusal, top::Report};
 use proto::method::Role;
 use std::sync::Arc;
 
@@ -209,7 +210,19 @@ impl Api {
 
     /// Ends the streams that require a leader. Call this after three election timeouts without a leader.
     pub fn no_leader(&mut self, cx: &mut Context<'_>) {
-        self.services.on_no_leader(&mut self.shared.env(cx));
+        self.services.on_outage(Outage::NoLeader, &mut self.shared.env(cx));
+    }
+
+    /// With a reason, ends all watches, renewals, locks and elections, and from then on admits only an operator's calls.
+    pub fn set_refusal(&mut self, refusal: Option<ClientRefusal>, cx: &mut Context<'_>) {
+        self.services.refusal = refusal;
+        if let Some(refusal) = refusal {
+            self.services.on_outage(Outage::Refusal(refusal), &mut self.shared.env(cx));
+        }
+    }
+
+    pub fn refusal(&self) -> Option<ClientRefusal> {
+        self.services.refusal
     }
 
     /// Starts the test read of an HTTP health endpoint. [`Api::take_probes`] returns the outcome.

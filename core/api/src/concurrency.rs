@@ -15,6 +15,7 @@ use crate::{
     continuation::Continuation,
     env::Env,
     kv, lease, metadata,
+    outage::Outage,
     range::Ranges,
     request::Call,
     slow::CallTiming,
@@ -242,11 +243,11 @@ impl Concurrency {
         self.execute(run, Step::Abort(status.clone()), keys, env);
     }
 
-    pub fn on_no_leader(&mut self, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
-        let calls: Vec<CallId> =
-            self.runs.values().filter(|run| run.requires_leader).map(|run| run.call).collect();
-        for call in calls {
-            self.abort(call, &status::no_leader(), keys, env);
+    pub fn on_outage(&mut self, outage: Outage, keys: &mut KeySpace<'_>, env: &mut Env<'_>) {
+        let ended =
+            self.runs.values().filter_map(|run| Some((run.call, outage.status(run.requires_leader)?)));
+        for (call, status) in ended.collect::<Vec<_>>() {
+            self.abort(call, &status, keys, env);
         }
     }
 

@@ -15,6 +15,7 @@ use crate::{
     lease::{self, Leases},
     maintenance::{self, Maintenance, downgrade},
     metadata, methods,
+    outage::{self, Outage},
     peer::{self, PeerRequest},
     range::Ranges,
     request::Call,
@@ -26,6 +27,7 @@ use crate::{
 };
 use bytes::Bytes;
 use call::{CallId, Event, HttpRequest, Metadata, Origin, Status, http::not_found, peer::RequestId};
+use messages::refusal::ClientRefusal;
 use proto::method::{Kind, Rpc};
 
 #[derive(Debug, Default)]
@@ -41,6 +43,7 @@ pub struct Services {
     pub watches: Watches,
     pub clients: Clients,
     pub timeouts: Timeouts,
+    pub refusal: Option<ClientRefusal>,
 }
 
 impl Services {
@@ -115,6 +118,14 @@ impl Services {
         methods::check_learner(rpc, body, env.member)?;
         self.clients.count(metadata, rpc.kind() == Kind::Bidirectional)?;
         metadata::check_leader(metadata, env.member)?;
+
+        if let Some(refusal) = self.refusal
+            && !outage::is_for_operator(rpc)
+            && let Some(status) = Outage::Refusal(refusal).status(metadata::requires_leader(metadata))
+        {
+            return Err(status);
+        }
+
         if !env.is_auth_enabled() && !methods::makes_later_requests(rpc) {
             return Ok(Credentials::default());
         }
@@ -259,13 +270,15 @@ impl Services {
         self.watches.tick(env);
     }
 
-    pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
+    pub fn on_outage(&mut self, outage: Outage, env: &mut Env<'_>) {
         self.auth.on_no_leader();
         self.start_deferred_calls(env);
-        self.watches.on_no_leader(env);
-        self.leases.on_no_leader(env);
+
+        // Locks and elections come first, because they close their own watches.
         let (concurrency, mut keys) = self.concurrency();
-        concurrency.on_no_leader(&mut keys, env);
+        concurrency.on_outage(outage, &mut keys, env);
+        self.watches.on_outage(outage, env);
+        self.leases.on_outage(outage, env);
     }
 
     fn start_deferred_calls(&mut self, env: &mut Env<'_>) {

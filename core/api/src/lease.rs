@@ -17,6 +17,7 @@ use crate::{
     continuation::LeaseStep,
     env::Env,
     headers,
+    outage::Outage,
     peer::{
         self,
         leases::{Follower, Renewals, Renewed, TimeToLive},
@@ -31,7 +32,7 @@ use member::{Confirmation, proposal::Payload};
 use proto::etcdserverpb as pb;
 use state::{auth::Access, lease::Renewal};
 use std::{
-    collections::{BTreeSet, VecDeque},
+    collections::{BTreeMap, VecDeque},
     mem,
 };
 
@@ -166,10 +167,11 @@ impl Leases {
         }
     }
 
-    pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
-        let ended = self.streams.extract_if(|_, stream| stream.requires_leader());
-        for id in ended.map(|(id, _)| id).collect::<BTreeSet<_>>() {
-            env.fail(id, &status::no_leader());
+    pub fn on_outage(&mut self, outage: Outage, env: &mut Env<'_>) {
+        let ended =
+            self.streams.iter().filter_map(|(id, it)| Some((*id, outage.status(it.requires_leader())?)));
+        for (id, status) in ended.collect::<BTreeMap<_, _>>() {
+            self.fail_stream(id, &status, env);
         }
     }
 

@@ -37,6 +37,7 @@ mod headers;
 mod memory_waits;
 mod metadata;
 mod methods;
+mod outage;
 mod peer;
 mod request;
 pub mod slow;

@@ -2,6 +2,7 @@
 
 use call::Status;
 use member::proposal::Refused;
+use messages::refusal::ClientRefusal;
 use state::{Reject, auth::Refusal, kv::Invalid};
 
 pub use call::code::*;
@@ -92,6 +93,11 @@ pub fn leader_changed() -> Status {
 
 pub fn no_leader() -> Status {
     new(UNAVAILABLE, "etcdserver: no leader")
+}
+
+/// The code makes a client try its other endpoints.
+pub fn refuses_clients(refusal: ClientRefusal) -> Status {
+    new(UNAVAILABLE, &format!("etcdserver: this member refuses clients, because {refusal}"))
 }
 
 pub fn timeout() -> Status {

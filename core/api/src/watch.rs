@@ -13,7 +13,9 @@ use crate::{
     auth::{access, credentials::Credentials},
     call_map::{CallMap, KeyedHash},
     env::Env,
-    headers, status,
+    headers,
+    outage::Outage,
+    status,
 };
 use bytes::Bytes;
 use call::{CallId, Status};
@@ -345,11 +347,11 @@ impl Watches {
         }
     }
 
-    pub fn on_no_leader(&mut self, env: &mut Env<'_>) {
-        let calls: Vec<_> =
-            self.streams.values().filter(|s| s.requires_leader).map(|s| s.sender.call).collect();
-        for call in calls {
-            self.fail(call, &status::no_leader(), env);
+    pub fn on_outage(&mut self, outage: Outage, env: &mut Env<'_>) {
+        let ended =
+            self.streams.values().filter_map(|it| Some((it.sender.call, outage.status(it.requires_leader)?)));
+        for (call, status) in ended.collect::<Vec<_>>() {
+            self.fail(call, &status, env);
         }
     }
 

@@ -301,6 +301,18 @@ impl Caretaker {
         self.lookout.rivalry.disputes().len()
     }
 
+    /// True if a rival that needs an operator is neither an ancestor of the local cluster, nor has lost against it.
+    pub fn knows_successor(&self) -> bool {
+        let lineage = self.lookout.rivalry.lineage();
+        let succeeds = |id: &u64| !lineage.ancestors.contains_key(id) && lineage.decision_against(*id) == 0;
+        self.lookout.rivalry.disputes().iter().any(succeeds)
+    }
+
+    /// True if the member leads, or has heard its leader within an election timeout.
+    pub fn has_live_leader(&self, member: &Member) -> bool {
+        self.seen.live_leader(member).is_some()
+    }
+
     /// Describes the local cluster, and then each rival that needs an operator.
     pub fn sides(&self, member: &Member) -> Vec<Side> {
         self.lookout.rivalry.sides(&rivalry::report(&self.lookout.rivalry, member, &self.seen))

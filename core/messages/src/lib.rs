@@ -11,6 +11,7 @@ pub mod keep;
 pub mod log;
 pub mod members;
 pub mod process;
+pub mod refusal;
 pub mod release;
 pub mod rivals;
 pub mod stoppable;

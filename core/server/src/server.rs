@@ -3,6 +3,7 @@
 mod driver;
 mod inputs;
 mod outputs;
+mod refusal;
 mod routes;
 mod snapshots;
 
@@ -299,6 +300,7 @@ impl Server {
             self.departure.get_or_insert((now_ms, reason));
         }
         self.with_upkeep(Upkeep::tick)?;
+        self.update_refusal();
         if self.has_joined()
             && let Some(job) = self.root_setup.as_mut().and_then(|it| it.tick(&mut self.member, now_ms))
         {

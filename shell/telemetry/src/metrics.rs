@@ -179,6 +179,7 @@ families! {
     client_memory_waiting: Labelled<Gauge, 1> = labelled("quorate_client_memory_waiting_seconds", "For how long some work of this kind has been waiting for memory without a break.", ["work"]),
     client_memory_evictions: Labelled<Counter, 0> = labelled("quorate_client_memory_evictions_total", "Connections that were closed, or whose unread streams were reset, because of their unread responses.", []),
     client_memory_refused_watchers: Labelled<Counter, 0> = labelled("quorate_client_memory_refused_watchers_total", "Watchers that were refused for lack of memory.", []),
+    refusing_clients: Labelled<Gauge, 1> = labelled("quorate_refusing_clients", "1 while this member refuses reads and writes, because its data stays behind until an operator acts.", ["reason"]),
     unfit_to_lead: Labelled<Gauge, 1> = labelled("quorate_unfit_to_lead", "1 while this member's disk or differing data makes it leave the leadership to others.", ["reason"]),
     handovers: Labelled<Counter, 0> = labelled("quorate_leader_handovers_total", "Transfers of the leadership that this member has begun because of its disk or its network.", []),
     no_leader: Labelled<Gauge, 1> = labelled("quorate_no_leader_info", "1 while this member reports that it has no leader.", ["reason"]),

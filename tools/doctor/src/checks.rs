@@ -33,6 +33,7 @@ const CHECKS: &[Check] = &[
     quorum::endpoints,
     links::causes,
     log::strays,
+    log::refusing_members,
     log::hung_disks,
     host::descriptors,
     space::disks,

@@ -6,6 +6,7 @@ mod sides;
 use std::{fmt, ops::RangeInclusive, time::Duration};
 
 use client::metrics::{Metrics, Sample};
+use messages::refusal::ClientRefusal;
 use notation::hex;
 use proto::{authpb::Permission, etcdserverpb as pb};
 
@@ -331,6 +332,11 @@ impl Member {
     pub(crate) fn is_unfit(&self, reason: &str) -> bool {
         self.metrics()
             .is_some_and(|it| it.raised("quorate_unfit_to_lead").any(|it| it.label("reason") == reason))
+    }
+
+    pub(crate) fn refusal(&self) -> Option<ClientRefusal> {
+        let raised = self.metrics()?.raised("quorate_refusing_clients").next()?;
+        ClientRefusal::ALL.into_iter().find(|reason| reason.label() == raised.label("reason"))
     }
 
     /// True if the member's own comparison has found that a majority has other data.

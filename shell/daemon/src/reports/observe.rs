@@ -98,6 +98,10 @@ pub fn handovers(metrics: &Metrics, upkeep: &upkeep::Upkeep) {
 /// Updates the metrics of client calls. `slow_applies` is the number of main loop iterations that were slow to apply
 /// their entries.
 pub fn calls(metrics: &Metrics, api: &Api, slow_applies: u64) {
+    for reason in messages::refusal::ClientRefusal::ALL {
+        metrics.refusing_clients.with([reason.label()]).set(i64::from(api.refusal() == Some(reason)));
+    }
+
     raise(&metrics.slow_apply, api.slow_reads() + slow_applies);
     raise(&metrics.slow_read_indexes, api.reads_timed_out());
     for calls in api.client_calls() {

@@ -11,6 +11,7 @@ use crate::{boot, process::Due, simulation::Simulation};
 use auto::Rejoin;
 use disk::Disk;
 use member::restart::recover;
+use messages::refusal::ClientRefusal;
 use server::PeerEvent;
 use std::sync::Arc;
 
@@ -46,6 +47,8 @@ impl AutoWorld {
                 world.leader_of(cluster).is_some_and(|slot| world.has_dispute(slot))
             })?;
         }
+        self.isolate_old_member(clusters[0])?;
+
         let winner = *self.env.draw.pick(&clusters);
         let loser = clusters[usize::from(winner == clusters[0])];
         for slot in self.hosts_of(loser) {
@@ -84,6 +87,23 @@ impl AutoWorld {
         let apart = *self.env.draw.pick(&[0, ELECTION, 20 * ELECTION]);
         self.run_for(apart);
         Ok(split)
+    }
+
+    /// A member of the old cluster must refuse clients while it has no leader, and no longer.
+    fn isolate_old_member(&mut self, old: u64) -> Result<(), String> {
+        let Some(slot) = self.leader_of(old).filter(|slot| self.has_dispute(*slot)) else { return Ok(()) };
+        let refusal = |world: &AutoWorld| world.env.process(slot).and_then(|it| it.server.api().refusal());
+
+        self.until(20 * ELECTION, |world| {
+            // The end of an earlier fault may heal the links.
+            world.env.cut_links(slot, true, true);
+            ensure(refusal(world) == Some(ClientRefusal::Superseded), || {
+                format!("m{slot} serves stale reads")
+            })
+        })?;
+
+        self.env.heal_links();
+        self.cue("the old member to serve again", |world| refusal(world).is_none())
     }
 
     /// Heals the network, and then injects some faults.

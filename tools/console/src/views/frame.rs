@@ -34,7 +34,7 @@ const TABS: [(Tab, &str, &str); 6] = [
 ];
 
 /// The findings that make the headline, in the order of how much they hurt.
-const HEADLINES: [(&str, &str); 18] = [
+const HEADLINES: [(&str, &str); 19] = [
     ("no-answer", "No member answers"),
     ("quorum-lost", "The quorum is lost"),
     ("no-leader", "There is no leader"),
@@ -44,6 +44,7 @@ const HEADLINES: [(&str, &str); 18] = [
     ("hash-mismatch", "The members' data differs"),
     ("revision-mismatch", "The members' data differs"),
     ("disk-hung", "A disk hangs"),
+    ("member-refusing", "A member refuses clients"),
     ("member-down", "A member is down"),
     ("member-cut-off", "A member is cut off"),
     ("member-stalled", "A member takes no writes"),

@@ -92,7 +92,14 @@ fn summary(console: &Console, health: &Health) -> String {
     let voters = survey.members.iter().filter(|member| !member.is_learner);
     let is_failing = |it| {
         report.names(
-            &["member-hangs", "member-stalled", "member-repairing", "member-returning", "disk-hung"],
+            &[
+                "member-hangs",
+                "member-stalled",
+                "member-refusing",
+                "member-repairing",
+                "member-returning",
+                "disk-hung",
+            ],
             it,
         )
     };

@@ -1,5 +1,7 @@
 //! Checks that the log takes entries, and that all members follow the same one.
 
+use messages::refusal::ClientRefusal;
+
 use crate::{
     report::{Finding, Report, Severity, Step, names},
     shell::Shell,
@@ -26,7 +28,9 @@ pub fn passages(survey: &Survey, _: &Shell, report: &mut Report) {
     report.pass("log", format!("a request went through the log on {}", names(passed)));
     refusals(survey, report);
     for (member, error) in failed {
-        if !report.names(&["member-cut-off", "member-repairing", "member-returning"], member) {
+        if !report
+            .names(&["member-cut-off", "member-refusing", "member-repairing", "member-returning"], member)
+        {
             let message = format!(
                 "{} answers, but gets no request through the log, unlike the others ({error})",
                 member.label()
@@ -120,6 +124,22 @@ pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
         let advice = "Find out which side has your keys, and stop the other (docs/recovery.md, \"Members have different pasts\").";
         report
             .add(Finding::new("other-cluster", severity, message).about([member]).fix([Step::note(advice)]));
+    }
+}
+
+/// Names the members that refuse clients, with their own reason.
+pub fn refusing_members(survey: &Survey, _: &Shell, report: &mut Report) {
+    for member in &survey.members {
+        let Some(reason) = member.refusal() else { continue };
+        let advice = match reason {
+            ClientRefusal::Superseded => {
+                "Choose the cluster to keep (docs/auto.md, \"The lost members return\")."
+            }
+        };
+
+        let message = format!("{} refuses clients, because {reason}", member.label());
+        let finding = Finding::new("member-refusing", Severity::Critical, message);
+        report.add(finding.about([member]).fix([Step::note(advice)]));
     }
 }
 

@@ -15,8 +15,14 @@ const WEAK_QUORUM: [&str; 7] = [
 ];
 const BAD_DATA: [&str; 3] = ["hash-mismatch", "revision-mismatch", "alarm-corrupt"];
 /// These findings say why.
-const CAUSES: [&str; 5] =
-    ["peer-certificate", "other-cluster", "stale-peer-url", "voter-never-started", "disk-hung"];
+const CAUSES: [&str; 6] = [
+    "peer-certificate",
+    "other-cluster",
+    "stale-peer-url",
+    "voter-never-started",
+    "disk-hung",
+    "member-refusing",
+];
 
 /// A restart or a defragmentation takes a voter out, and a promotion raises the quorum.
 fn needs_margin(step: &Step) -> bool {
@@ -59,7 +65,7 @@ fn refer_to_causes(report: &mut Report) {
 
 pub fn hold_back(report: &mut Report) {
     refer_to_causes(report);
-    hold(report, &["disk-hung", "member-repairing", "member-returning"], needs_margin);
+    hold(report, &["disk-hung", "member-refusing", "member-repairing", "member-returning"], needs_margin);
     hold(report, &WEAK_QUORUM, needs_margin);
     hold(report, &BAD_DATA, needs_sound_data);
 }

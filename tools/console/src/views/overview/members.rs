@@ -37,7 +37,9 @@ fn seat<'a>(survey: &Survey, report: &Report, member: &'a Member) -> Seat<'a> {
         None if is_heard => ("connected", Tone::Plain),
         None if survey.is_running(member) != Some(false) => ("no answer", Tone::Warning),
         None => ("down", Tone::Bad),
-        Some(_) if report.names(&["member-stalled", "disk-hung"], member) => ("stalled", Tone::Bad),
+        Some(_) if report.names(&["member-stalled", "member-refusing", "disk-hung"], member) => {
+            ("stalled", Tone::Bad)
+        }
         Some(_) if leads => ("leader", Tone::Good),
         Some(reading) if !reading.has_leader() => ("no leader", Tone::Warning),
         Some(_) if member.is_learner => ("learner", Tone::Plain),

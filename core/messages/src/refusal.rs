@@ -1,0 +1,29 @@
+//! The reasons for which a running member refuses clients' reads and writes. Tools read them from a metric.
+
+use std::fmt;
+
+/// Why a member's data stays behind until an operator acts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientRefusal {
+    /// The member has no leader, and a restored cluster continues its data.
+    Superseded,
+}
+
+impl ClientRefusal {
+    pub const ALL: [ClientRefusal; 1] = [ClientRefusal::Superseded];
+
+    /// The label `reason` of `quorate_refusing_clients`.
+    pub fn label(self) -> &'static str {
+        match self {
+            ClientRefusal::Superseded => "superseded",
+        }
+    }
+}
+
+impl fmt::Display for ClientRefusal {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ClientRefusal::Superseded => "it has no leader, and a restored cluster continues its data",
+        })
+    }
+}
