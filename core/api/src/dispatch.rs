@@ -120,7 +120,7 @@ impl Services {
         metadata::check_leader(metadata, env.member)?;
 
         if let Some(refusal) = self.refusal
-            && !outage::is_for_operator(rpc)
+            && !outage::is_for_operator(rpc, body, refusal)
             && let Some(status) = Outage::Refusal(refusal).status(metadata::requires_leader(metadata))
         {
             return Err(status);

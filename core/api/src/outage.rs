@@ -3,7 +3,8 @@
 use crate::status;
 use call::Status;
 use messages::refusal::ClientRefusal;
-use proto::method::Rpc;
+use prost::Message;
+use proto::{etcdserverpb::RangeRequest, method::Rpc};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Outage {
@@ -24,12 +25,16 @@ impl Outage {
 }
 
 /// True for a call that an operator needs to examine, save or replace a member that refuses clients.
-pub fn is_for_operator(rpc: Rpc) -> bool {
+pub fn is_for_operator(rpc: Rpc, body: &[u8], refusal: ClientRefusal) -> bool {
     match rpc {
         Rpc::Status | Rpc::Hash | Rpc::HashKv | Rpc::Snapshot | Rpc::Defragment => true,
         Rpc::MemberList | Rpc::MemberAdd | Rpc::MemberRemove | Rpc::MemberUpdate | Rpc::MemberPromote => true,
         // A failed liveness probe would restart the member again and again.
         Rpc::HealthCheck | Rpc::HealthList | Rpc::HealthWatch => true,
+        // The operator chooses a side by its keys. A read that names its revision cannot be stale.
+        Rpc::Range if refusal == ClientRefusal::Outvoted => {
+            RangeRequest::decode(body).is_ok_and(|request| request.serializable && request.revision > 0)
+        }
         _ => false,
     }
 }

@@ -325,6 +325,7 @@ impl Server {
         driver.observe(Phase::BeforeApply, self);
         let index = self.member.applied_index();
         let revision = self.member.state().revision();
+        self.member.withhold_database(self.upkeep.is_outvoted(), &mut self.out);
         self.member.turn(self.now_ms, &mut self.out)?;
         if self.member.has_long_entry() {
             self.dispatch(driver);

@@ -5,8 +5,14 @@
 //! are slow. Times are counted in ticks, which a pause of the whole process does not advance.
 //!
 //! A member with a poor disk campaigns late, but it does campaign, because it may have the only complete log.
+//!
+//! An outvoted leader sends no snapshot. If a follower needs one, that leader steps down even without a successor. It too
+//! campaigns again, because a voter that returns later may need only its entries.
 
-use member::{Member, raft::Reluctance};
+use member::{
+    Member,
+    raft::{Reluctance, ReturnStage},
+};
 use notation::hex;
 use std::fmt;
 
@@ -18,6 +24,8 @@ const DATABASE_TIMEOUTS: u64 = 3;
 const SYNCS_PER_BATCH: u64 = 4;
 /// Election timeouts for which a leader waits to hear whether the others are reluctant too. A slow log does not wait.
 const HEARING_TIMEOUTS: u64 = 2;
+/// Election timeouts before an outvoted leader steps down. A hand-over gets its chance first, since it is quicker.
+const STEP_DOWN_TIMEOUTS: u64 = HEARING_TIMEOUTS + 1;
 /// A reason still keeps a member from leading for this many election timeouts after it was last seen.
 const MEMORY_TIMEOUTS: u64 = 5;
 /// Election timeouts between two attempts. Writes wait during an attempt, which takes up to one timeout.
@@ -72,6 +80,8 @@ pub struct Handover {
     /// The last tick at which the member did not lead.
     last_followed: u64,
     trouble: Option<Trouble>,
+    /// The ticks for which this outvoted leader has kept a follower waiting for a snapshot.
+    blocking_ticks: u64,
     next_attempt: u64,
     /// The voter of the last attempt. The next attempt prefers another.
     last_successor: u64,
@@ -93,9 +103,18 @@ impl Handover {
         self.remember(reason, timeout, member);
         member.node_mut().set_reluctance(self.trouble.map_or(self.configured, |_| Reluctance::Unfit));
 
+        let is_blocking = is_outvoted && can_only_send_snapshots(member);
+        self.blocking_ticks = if is_blocking { self.blocking_ticks + 1 } else { 0 };
+
         let id = member.settings().member_id;
         if !member.consensus().is_leader() {
             self.last_followed = now;
+        } else if self.blocking_ticks > STEP_DOWN_TIMEOUTS * timeout {
+            log::error!(
+                "local-member-id":% = hex(id), see = "docs/recovery.md";
+                "stepping down instead of sending a snapshot, because this member's data differs from a majority's"
+            );
+            member.node_mut().step_down();
         } else if let Some(trouble) = self.trouble.filter(|_| reason.is_some()) {
             let hearing = if trouble.reason == Reason::SlowLog { 0 } else { HEARING_TIMEOUTS * timeout };
             let Some(successor) = self.attempt(trouble.first_seen + hearing, Reluctance::Avoids, member)
@@ -158,6 +177,12 @@ impl Handover {
     pub fn attempts(&self) -> u64 {
         self.attempts
     }
+}
+
+/// True if a follower waits for a snapshot, and none catches up from the WAL, which could make it a successor.
+fn can_only_send_snapshots(member: &Member) -> bool {
+    let has = |stage| member.consensus().node().returns().any(|it| it.stage == stage);
+    has(ReturnStage::AwaitsSnapshot) && !has(ReturnStage::FromLog)
 }
 
 fn diagnose(member: &Member, timeout: u64) -> Option<Reason> {

@@ -95,6 +95,8 @@ pub struct Upkeep {
     go_checks: GoChecks,
     corruption: CorruptionCheck,
     hashes: Option<HashCheck>,
+    /// The index of the last snapshot that the member has refused because it was outvoted.
+    refused_snapshot: u64,
     /// Set until restored data is known to be the cluster's.
     restored: Option<RestoreCheck>,
     /// Set while this member is being repaired. The other policies rest meanwhile.
@@ -125,6 +127,7 @@ impl Upkeep {
             go_checks: GoChecks::new(apply_checks, seeds, member),
             corruption: CorruptionCheck::new(config.corruption_checks, member, now_ms),
             hashes: config.hash_check_ms.map(|interval_ms| HashCheck::new(interval_ms, is_outvoted)),
+            refused_snapshot: 0,
             restored: repair.is_none().then(|| RestoreCheck::start(member, now_ms)).flatten(),
             repair,
             support: Support::default(),
@@ -267,6 +270,15 @@ impl Upkeep {
     /// True while a majority is known to have other data than this member.
     pub fn is_outvoted(&self) -> bool {
         self.hashes.as_ref().is_some_and(HashCheck::is_outvoted)
+    }
+
+    pub fn on_snapshot_refused(&mut self, index: u64) {
+        self.refused_snapshot = index;
+    }
+
+    /// True while an outvoted member is behind a snapshot that it has refused. Another leader may still have the entries.
+    pub fn lacks_refused_snapshot(&self, member: &Member) -> bool {
+        self.is_outvoted() && member.applied_index() < self.refused_snapshot
     }
 
     /// See [`repair::Findings::read_again_unix_ms`].

@@ -53,6 +53,8 @@ pub(super) struct Snapshots {
     installed: u64,
     /// Set until a snapshot has replaced a damaged database.
     pub(super) lack: Option<Lack>,
+    /// See [`Member::withhold_database`].
+    is_withheld: bool,
 }
 
 impl Snapshots {
@@ -63,8 +65,28 @@ impl Snapshots {
 }
 
 impl Member {
+    /// Stops or resumes snapshots and offers for all peers. Only a transfer that the driver has begun goes on.
+    #[inline]
+    pub fn withhold_database(&mut self, is_withheld: bool, out: &mut Outputs) {
+        self.snapshots.is_withheld = is_withheld;
+        if is_withheld {
+            self.cancel_queued_snapshots(out);
+        }
+    }
+
+    fn cancel_queued_snapshots(&mut self, out: &mut Outputs) {
+        let mut queued = std::mem::take(&mut self.snapshots.wanted);
+        queued.extend(self.snapshots.waiting.drain(..).map(|(_, message)| message));
+        queued.extend(out.snapshots.drain(..).map(|job| job.message));
+
+        for message in queued {
+            self.snapshot_sent(message.to(), false);
+        }
+    }
+
     pub(super) fn may_send_snapshot(&self, peer: u64) -> bool {
         !self.lacks_database()
+            && !self.snapshots.is_withheld
             && !self.is_sending_snapshot(peer)
             && !self.snapshots.pauses.is_paused(peer, self.now_ms)
             && self.snapshots.sending.len() < SENDS_MAX

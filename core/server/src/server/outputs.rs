@@ -7,6 +7,7 @@ use super::{
 use crate::io::Output;
 use auto::Rejoin;
 use member::Notice;
+use messages::refusal::ClientRefusal;
 use std::{collections::BTreeMap, mem::take};
 
 /// A member keeps running this long after it has applied its own removal, so that its last messages reach the others.
@@ -37,8 +38,10 @@ impl Server {
             }
             driver.notify(notice, &self.member);
         }
+
+        // An outvoted member that starts too far behind never joins, but the operator must reach its data.
         if !self.is_serving
-            && self.has_joined()
+            && (self.has_joined() || self.api.refusal() == Some(ClientRefusal::Outvoted))
             && self.root_setup.as_ref().is_none_or(|it| it.conclude(&self.member))
         {
             self.root_setup = None;

@@ -20,6 +20,10 @@ impl Server {
     }
 
     fn reason_to_refuse(&self) -> Option<ClientRefusal> {
+        if self.upkeep.lacks_refused_snapshot(&self.member) {
+            return Some(ClientRefusal::Outvoted);
+        }
+
         // The data is still stale when the successor goes out of sight.
         let has_successor =
             self.api.refusal() == Some(ClientRefusal::Superseded) || self.caretaker.knows_successor();

@@ -61,21 +61,28 @@ impl Server {
         if !passes {
             return Some((SNAPSHOT_UNWANTED, "this member was restored from a backup"));
         }
-        if self.upkeep.is_outvoted() {
-            log::error!(see = "docs/recovery.md"; "refused a snapshot, because this member's data differs from a majority's");
-            return Some((SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
-        }
 
         // Raft would ignore it.
-        let is_stale = message.term() < self.member.consensus().status().term;
-        is_stale.then_some((503, "the sender is no longer the leader"))
+        if message.term() < self.member.consensus().status().term {
+            return Some((503, "the sender is no longer the leader"));
+        }
+
+        if self.upkeep.is_outvoted() {
+            log::error!(see = "docs/recovery.md"; "refused a snapshot, because this member's data differs from a majority's");
+            self.upkeep.on_snapshot_refused(snapshot_index(message).unwrap_or(0));
+            return Some((SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
+        }
+        None
     }
 
     /// A failed read proves nothing, so raft's word that the member is behind holds then.
     fn is_of_other_past(&self, message: &Message, driver: &impl Driver) -> bool {
-        let metadata = message.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref());
-        let Some((files, metadata)) = driver.files().zip(metadata) else { return false };
+        let Some((files, index)) = driver.files().zip(snapshot_index(message)) else { return false };
         let own = self.member.state().read_tx();
-        lacks_newest_write(&*files.disk, &files.layout, metadata.index(), own).unwrap_or(false)
+        lacks_newest_write(&*files.disk, &files.layout, index, own).unwrap_or(false)
     }
+}
+
+fn snapshot_index(message: &Message) -> Option<u64> {
+    Some(message.snapshot.as_ref()?.metadata.as_ref()?.index())
 }

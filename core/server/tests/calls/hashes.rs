@@ -1,8 +1,9 @@
 //! The regular comparison of hashes.
 
 use crate::hosts::{Hosts, like_go, url};
-use proto::etcdserverpb as pb;
-use server::Config;
+use call::{CallId, Event, Metadata, peer::RequestId};
+use proto::{etcdserverpb as pb, method::Rpc, raftpb};
+use server::{Config, PeerEvent};
 
 const INTERVAL_S: u64 = 20;
 const ODD: usize = 2;
@@ -134,6 +135,57 @@ fn an_outvoted_leader_hands_over_and_stays_outvoted_while_its_peers_are_silent()
     (0..ODD).for_each(|host| hosts.kill(host));
     hosts.pass_seconds(INTERVAL_S);
     assert_eq!(outvoted(&hosts), [ODD]);
+}
+
+/// Announces a snapshot that is one entry ahead of the odd member.
+fn announce_snapshot(hosts: &mut Hosts) {
+    let member = hosts.all[ODD].member();
+    let metadata = raftpb::SnapshotMetadata { index: Some(member.applied_index() + 1), ..Default::default() };
+    let message = Box::new(raftpb::Message {
+        term: Some(member.consensus().status().term),
+        snapshot: Some(Box::new(raftpb::Snapshot { metadata: Some(metadata), data: None })),
+        ..Default::default()
+    });
+    hosts.all[ODD].driver.peer_events.push(PeerEvent::SnapshotAnnounced { id: RequestId(0), message });
+}
+
+/// Counts the calls that the odd member refuses or ends within a second.
+fn refusals(hosts: &mut Hosts) -> usize {
+    hosts.pass_seconds(1);
+    let errors = std::mem::take(&mut hosts.all[ODD].errors);
+    assert!(errors.iter().all(|error| error.contains("refuses clients")), "{errors:?}");
+    errors.len()
+}
+
+#[test]
+fn an_outvoted_member_refuses_clients_while_it_needs_a_snapshot() {
+    let mut hosts = diverged("abc", &[ODD], checking);
+    hosts.until(|all| all[ODD].server.upkeep().is_outvoted());
+
+    let read = pb::RangeRequest { key: "k".into(), serializable: true, ..Default::default() };
+    hosts.call(ODD, "Range", &read);
+    for (stream, rpc) in [(1, Rpc::Watch), (3, Rpc::LeaseKeepAlive)] {
+        let id = CallId { connection: 2, stream };
+        let open = Event::Open { id, method: rpc as usize, metadata: Metadata::default() };
+        hosts.all[ODD].driver.client_events.push(open);
+    }
+    assert_eq!(refusals(&mut hosts), 0);
+
+    announce_snapshot(&mut hosts);
+    assert_eq!(refusals(&mut hosts), 2, "the streams end");
+
+    hosts.call(ODD, "Range", &read);
+    hosts.call(ODD, "Put", &pb::PutRequest { key: "k".into(), ..Default::default() });
+    assert_eq!(refusals(&mut hosts), 2);
+
+    for name in ["Status", "HashKV", "Snapshot", "MemberList"] {
+        hosts.call(ODD, name, &());
+    }
+    hosts.call(ODD, "Range", &pb::RangeRequest { revision: 2, ..read });
+    assert_eq!(refusals(&mut hosts), 0, "the operator is served");
+
+    hosts.put(0, "the missing entry");
+    hosts.until(|all| all[ODD].server.api().refusal().is_none());
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use api::auth::secret::{Secret, SecretJob, SecretResult};
 use call::{
-    CallId, Event, HttpRequest, HttpResponse, Metadata,
+    CallId, Event, HttpRequest, HttpResponse, Metadata, ResponsePart,
     peer::{ReceivedResponse, Request, RequestError, RequestId},
 };
 use disk::{Disk, sim::SimDisk};
@@ -69,6 +69,8 @@ pub struct Host {
     /// True if the last comparison found no majority.
     pub is_undecided: bool,
     pub space_notices: Vec<upkeep::SpaceNotice>,
+    /// The texts with which clients' calls have failed.
+    pub errors: Vec<String>,
 }
 
 impl Host {
@@ -163,6 +165,7 @@ impl Hosts {
             comparisons: Vec::new(),
             is_undecided: false,
             space_notices: Vec::new(),
+            errors: Vec::new(),
         });
         self.all.len() - 1
     }
@@ -214,7 +217,8 @@ impl Hosts {
         self.now_ms += HEARTBEAT_MS;
         let (count, mut late) = (self.all.len(), Vec::new());
         for index in (0..TURNS).flat_map(|_| 0..count) {
-            let Host { server, driver, end: end @ None, disk_snapshots, .. } = &mut self.all[index] else {
+            let Host { server, driver, end: end @ None, disk_snapshots, errors, .. } = &mut self.all[index]
+            else {
                 continue;
             };
             let is_saved = |done: &LogDone| matches!(done, LogDone::SnapshotSaved { .. });
@@ -223,6 +227,11 @@ impl Hosts {
             *disk_snapshots += driver.job_results.iter().filter(has_saved).count();
             driver.now_ms = self.now_ms;
             *end = server.turn(driver).transpose();
+            driver.responses.drain(|_, part, _| {
+                if let ResponsePart::Fail(status) = part {
+                    errors.push(status.message);
+                }
+            });
             driver.run_jobs().unwrap().into_iter().for_each(|output| self.execute(index, output));
             let Host { driver, hashes_slowly, .. } = &mut self.all[index];
             let is_late = |result: &JobResult| {

@@ -223,6 +223,10 @@ impl World {
     }
 
     pub(super) fn send_snapshot(&mut self, from: usize, job: SnapshotJob) {
+        if self.is_outvoted(from) {
+            return self.env.fail(format!("m{from} is outvoted, but sends its database"));
+        }
+
         let (peer, incarnation) = (job.message.to(), self.env.machines[from].incarnation);
         let to = self.slot_of(peer).filter(|to| !self.env.network.is_cut((from, *to)));
         let sent = to.map(|to| Transfer::begin(job.message, &job.read_tx).map(|transfer| (to, transfer)));

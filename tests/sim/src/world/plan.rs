@@ -219,6 +219,15 @@ impl Plan {
                 (self.corruption_checks, self.compacts, self.initial_members) =
                     (Intervals::default(), false, 5)
             }
+            WorldScenario::OutvotedLeader | WorldScenario::OutvotedFollower => {
+                self.corruption_checks = Intervals::default();
+                self.compacts = false;
+
+                // A restart needs no snapshot, but a longer absence does.
+                self.common.limits.catchup_entries = 100;
+                self.common.limits.log_bytes_max = 30_000;
+                self.common.limits.sends_from_wal = false;
+            }
             WorldScenario::RefillBesideOneVoter | WorldScenario::LateLeader | WorldScenario::Clone => {}
             WorldScenario::SlowLeaderDatabase => self.features.batch_changes_max = Some(4),
             WorldScenario::BackupDuringInstall => {

@@ -3,6 +3,7 @@
 //! A script fails unless its case occurs. The seed still decides all timing, and all checks of a random run apply.
 
 mod consensus;
+mod outvoted;
 mod repairs;
 mod torn_commit;
 
@@ -43,6 +44,10 @@ listed! {
         WrongLeaderOfThree,
         /// As above, with five voters. The follower must copy a right member.
         WrongLeaderOfFive,
+        /// An outvoted member has the only complete log, and its follower needs a snapshot. It must send none, and step down.
+        OutvotedLeader,
+        /// An outvoted member returns, and needs a snapshot. It must keep its data, and answer only the operator.
+        OutvotedFollower,
         /// A member refills its log when the leader restarts and the third member is gone. The two must elect a leader.
         RefillBesideOneVoter,
         /// A second machine starts from a copy of a running member's disk. It must exit without a raft message.
@@ -86,6 +91,8 @@ impl World {
             WorldScenario::WrongLeaderOfThree | WorldScenario::WrongLeaderOfFive => {
                 self.repair_under_wrong_leader(leader, followers[0])
             }
+            WorldScenario::OutvotedLeader => self.outvoted_leader(leader, followers),
+            WorldScenario::OutvotedFollower => self.outvoted_follower(leader, followers[0]),
             WorldScenario::RefillBesideOneVoter => self.refill_beside_one_voter(leader, followers),
             WorldScenario::Clone => self.clone_member(leader),
             WorldScenario::LateLeader => self.late_leader(leader),

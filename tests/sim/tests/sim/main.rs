@@ -124,6 +124,16 @@ fn a_source_that_the_others_contradict_is_not_copied() {
 }
 
 #[test]
+fn an_outvoted_leader_steps_down_instead_of_sending_a_snapshot() {
+    play(WorldScenario::OutvotedLeader);
+}
+
+#[test]
+fn an_outvoted_member_that_needs_a_snapshot_answers_only_the_operator() {
+    play(WorldScenario::OutvotedFollower);
+}
+
+#[test]
 fn a_member_that_refills_its_log_helps_to_elect_a_leader() {
     play(WorldScenario::RefillBesideOneVoter);
 }

@@ -132,6 +132,9 @@ pub fn refusing_members(survey: &Survey, _: &Shell, report: &mut Report) {
     for member in &survey.members {
         let Some(reason) = member.refusal() else { continue };
         let advice = match reason {
+            ClientRefusal::Outvoted => {
+                "Leave it running, and choose the data to keep (docs/recovery.md, \"The members' data differs\")."
+            }
             ClientRefusal::Superseded => {
                 "Choose the cluster to keep (docs/auto.md, \"The lost members return\")."
             }
@@ -150,7 +153,10 @@ pub fn hung_disks(survey: &Survey, _: &Shell, report: &mut Report) {
         // A member that is cut off has nothing to sync.
         let is_fed = survey.members.len() == 1
             || survey.members.iter().any(|it| answer.received_from(it.id) > Some(0.0));
-        let waits = answer.first.has_leader() && answer.last.has_leader() && failure(answer).is_some();
+        // Neither has a member whose snapshot is refused or withheld because the data differs.
+        let is_blocked = member.refusal().is_some() || survey.leader().is_some_and(Member::is_contradicted);
+        let waits =
+            !is_blocked && answer.first.has_leader() && answer.last.has_leader() && failure(answer).is_some();
         let evidence = if member.is_unfit("hung-database") {
             "it reports that its database file does not respond"
         } else if is_still

@@ -23,6 +23,10 @@ fn progress<'a>(reading: &'a Reading, member: &Member) -> Option<(u64, &'a str)>
 pub fn returning(survey: &Survey, _: &Shell, report: &mut Report) {
     let Some(leader) = survey.leader().and_then(|leader| leader.answer.as_ref()) else { return };
     for member in survey.members.iter().filter(|member| survey.is_running(member) != Some(false)) {
+        if member.refusal().is_some() {
+            continue;
+        }
+
         let Some((entries, step)) = progress(&leader.last, member) else { continue };
         // A member acknowledges entries while it installs a snapshot. In an idle cluster, the leader does not learn of the end.
         if entries == 0 && member.answer.is_some() {
@@ -60,7 +64,7 @@ fn snapshots_in_a_row(sender: &Answer, member: &Member) -> Option<f64> {
 
 pub fn repeated_snapshots(survey: &Survey, _: &Shell, report: &mut Report) {
     for (sender, answer) in survey.answering() {
-        for member in &survey.members {
+        for member in survey.members.iter().filter(|member| member.refusal().is_none()) {
             let Some(count) = snapshots_in_a_row(answer, member).filter(|count| *count > SNAPSHOTS_MAX)
             else {
                 continue;

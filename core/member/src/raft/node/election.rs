@@ -286,6 +286,12 @@ impl Node {
         self.redraw_election_timeout();
     }
 
+    /// Ends this node's leadership without a successor, as the loss of its quorum would. It keeps its term and its vote.
+    pub fn step_down(&mut self) {
+        self.raw.raft.become_follower(self.raw.raft.term, INVALID_ID);
+        self.redraw_election_timeout();
+    }
+
     /// Replaces the raft crate's random election timeout with a seeded one, so that simulations are reproducible.
     ///
     /// Call this after every operation that may change the term or role. It compares both with their values at the

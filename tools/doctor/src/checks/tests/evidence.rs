@@ -50,6 +50,10 @@ fn a_disk_hangs_only_if_its_member_hears_its_peers() {
     expect(&survey, &[("member-stalled", Critical)]);
     answer(&mut survey, 3).first.metrics = Ok(Metrics::parse(&counters(1)));
     has(&expect(&survey, &[("disk-hung", Critical), ("member-stalled", Critical)]), "Fix disk-hung first");
+
+    let refusing = format!("{}\nquorate_refusing_clients{{reason=\"data-differs\"}} 1", counters(9));
+    answer(&mut survey, 3).last.metrics = Ok(Metrics::parse(&refusing));
+    has(&expect(&survey, &[("member-refusing", Critical)]), "m3 refuses clients, because its data differs");
 }
 
 #[test]
