@@ -54,7 +54,7 @@ fn check(read_tx: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> 
         Wal::read(&RealDisk, wal, &snapshot).map_err(|error| text(&error))?;
     let index = meta::number(read_tx, meta::CONSISTENT_INDEX).map_err(|error| text(&error))?;
     let term = meta::number(read_tx, meta::TERM).map_err(|error| text(&error))?;
-    // Quorate logs a new commit index only with the next entries. An entry that it has applied was committed.
+    // Quorate may log a new commit index only with the next entries. An entry that it has applied was committed.
     let is_logged = entries.iter().any(|entry| (entry.index(), entry.term()) == (index, term));
     let commit = if is_logged && !exact { state.commit().max(index) } else { state.commit() };
     for (name, stored, logged, log_name) in [

@@ -13,6 +13,8 @@ use wal::Wal;
 #[derive(Debug)]
 pub enum LogJob {
     Persist(Persist),
+    /// Records a commit index that no entries have carried into the log. Nothing waits for it.
+    Commit(raftpb::HardState),
     /// Records a snapshot and releases the log segments before it. The backend must already be durable up to the
     /// snapshot's index.
     Snapshot(raftpb::Snapshot),
@@ -86,6 +88,7 @@ impl LogWriter {
                     persisted = Some(job.number);
                     self.append(job)?;
                 }
+                LogJob::Commit(state) => self.wal.append_state(&state),
                 LogJob::Snapshot(snapshot) => {
                     let index = self.append_snapshot(&snapshot, &encode(&snapshot))?;
                     saved = Some(index);

@@ -337,6 +337,7 @@ impl Member {
         self.queue.release_reads(&mut out.readable);
         self.compact(out);
         self.backend_duties(out);
+        self.log_commit_index(out);
         self.consider_defragmentation(out);
         self.prepare_snapshots(out);
         watches::catch_up(&mut self.hub, &mut self.state, out);
@@ -361,7 +362,7 @@ impl Member {
         let backend = [self.seal_due_ms(), self.compaction.wake_ms()]
             .into_iter()
             .filter(|_| !self.snapshots.installing());
-        backend.chain([queued, self.expiry.wake_ms()]).flatten().min()
+        backend.chain([queued, self.expiry.wake_ms(), self.batches.log_commit_ms]).flatten().min()
     }
 
     fn take_turn(&mut self, mut turn: Turn, out: &mut Outputs) {
@@ -373,6 +374,8 @@ impl Member {
             if let Some(last) = job.entries.last() {
                 self.stats.timeline.handed(job.number, last.index(), self.now_ms);
             }
+            // The job carries the commit index.
+            self.batches.log_commit_ms = None;
             out.log.push(LogJob::Persist(job));
         }
         let is_snapshot = |message: &raftpb::Message| message.r#type() == raftpb::MessageType::MsgSnap;

@@ -70,6 +70,7 @@ impl InlineDriver {
         for output in mem::take(&mut self.outputs) {
             let result = match output {
                 Output::Log(LogJob::Persist(job)) => JobResult::Logged(vec![LogDone::Persisted(job.number)]),
+                Output::Log(LogJob::Commit(_)) => continue,
                 Output::Log(LogJob::Snapshot(snapshot)) => {
                     let index = snapshot.metadata.unwrap_or_default().index();
                     JobResult::Logged(vec![LogDone::SnapshotSaved { index }])

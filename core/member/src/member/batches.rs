@@ -10,10 +10,13 @@
 //! A light batch waits a second for its commit, because the cost of a commit hardly depends on its size. Code that needs
 //! the file to be current must commit first.
 //!
+//! `--force-new-cluster` and a restore need the commit index sooner. The next entries carry it into the log for free. If
+//! none follow within etcd's interval, it is logged alone. That takes one write and one sync, far less than a commit.
+//!
 //! `tests/models/slow_log.pml` checks that no batch gets ahead of the log.
 
 use super::Member;
-use crate::outputs::Outputs;
+use crate::{log_writer::LogJob, outputs::Outputs};
 use backend::{Batch, ReadTx, Urgency};
 use std::collections::VecDeque;
 
@@ -48,6 +51,8 @@ pub(super) struct Batches {
     sealed: u64,
     committed: u64,
     last_seal_ms: u64,
+    /// The time at which to log the commit index of the open batch, unless entries carry it first.
+    pub log_commit_ms: Option<u64>,
     /// Total size of the entries in the open batch.
     open_bytes: usize,
     /// Sealed batches that wait for the log, each with the index of its last entry.
@@ -167,6 +172,21 @@ impl Member {
             // The quota sees only committed changes.
             && self.space.has_room(2 * LIGHT_BYTES as u64, self.state.read_tx().size());
         self.settings.batch_interval_ms.unwrap_or(if is_light { LIGHT_INTERVAL_MS } else { INTERVAL_MS })
+    }
+
+    /// Logs the commit index once changes have waited [`INTERVAL_MS`] for a batch or an entry that would record it.
+    pub(super) fn log_commit_index(&mut self, out: &mut Outputs) {
+        let node = self.consensus.node_mut();
+        if !node.has_unlogged_commit() || self.state.buffer_pending() == 0 {
+            self.batches.log_commit_ms = None;
+            return;
+        }
+
+        let due_ms = *self.batches.log_commit_ms.get_or_insert(self.now_ms + INTERVAL_MS);
+        if self.now_ms >= due_ms {
+            self.batches.log_commit_ms = None;
+            out.log.extend(node.take_unlogged_commit().map(LogJob::Commit));
+        }
     }
 
     /// Seals the open batch if it is due, or if it should not wait and the committer is idle.

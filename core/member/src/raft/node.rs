@@ -466,6 +466,16 @@ impl Node {
         }
     }
 
+    /// True if the commit index has risen since the last job for the log.
+    pub fn has_unlogged_commit(&self) -> bool {
+        self.lazy_state.is_some()
+    }
+
+    /// Returns the hard state with that commit index. It must be logged after all jobs so far, which have its entries.
+    pub fn take_unlogged_commit(&mut self) -> Option<raftpb::HardState> {
+        self.lazy_state.take()
+    }
+
     fn outgoing(&self, mut message: eraftpb::Message) -> raftpb::Message {
         match message.msg_type {
             eraftpb::MessageType::MsgRequestVote => message.reject_hint = self.votes.process,

@@ -24,7 +24,7 @@ pub struct Forced {
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     let before = hard_state.commit();
-    // Keep all applied entries. The logged commit index may lag behind them, because it is not synced on its own.
+    // Keep all applied entries. A commit index that the database has recorded may be missing from the log.
     let mut commit = before.max(opened.state.consistent_index());
     let kept = entries.iter().take_while(|entry| entry.index() <= commit).count();
     let discarded = entries.len() - kept;

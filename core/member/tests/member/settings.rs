@@ -37,6 +37,26 @@ fn changes_are_committed_after_as_long_or_as_many_as_the_settings_say() {
 }
 
 #[test]
+fn the_commit_index_is_logged_alone_only_if_no_batch_records_it() {
+    let mut world = started(|settings| settings.batch_interval_ms = None);
+    let is_log_written = |world: &mut World, turns: usize| {
+        let before = world.writer.written().records;
+        (0..turns).for_each(|_| world.turn());
+        world.writer.written().records > before
+    };
+
+    world.idle(3000);
+    world.put("committed at once", 0);
+    assert!(!is_log_written(&mut world, 2));
+
+    world.put("in a light batch", 0);
+    assert!(is_log_written(&mut world, 1));
+    assert!(committed(&world) < world.member.applied_index());
+
+    assert!(!is_log_written(&mut world, 10), "an idle member writes nothing");
+}
+
+#[test]
 fn by_default_only_a_light_batch_waits_for_a_second() {
     let light: fn(&mut World) = |world| {
         world.call(Payload::LeaseGrant(&pb::LeaseGrantRequest { id: 7, ttl: 60 })).unwrap();

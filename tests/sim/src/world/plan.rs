@@ -200,6 +200,7 @@ impl Plan {
             | WorldScenario::UnknownPromotion
             | WorldScenario::LateRejection
             | WorldScenario::LostProbe
+            | WorldScenario::ForcedAfterLastWrite
             | WorldScenario::DeposedWithBacklog => {
                 self.keep_log_in_memory();
                 // The final checks follow the script at once.

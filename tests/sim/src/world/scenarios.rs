@@ -3,6 +3,7 @@
 //! A script fails unless its case occurs. The seed still decides all timing, and all checks of a random run apply.
 
 mod consensus;
+mod last_write;
 mod outvoted;
 mod repairs;
 mod torn_commit;
@@ -70,6 +71,8 @@ listed! {
         /// A leader applies entries that its hung log lacks. It is deposed (raft-rs#561), stops applying early (#543), is told to
         /// campaign with that backlog (#530), and loses power.
         DeposedWithBacklog,
+        /// A member loses power soon after the last write. `--force-new-cluster` must keep that write.
+        ForcedAfterLastWrite,
     }
 }
 
@@ -102,6 +105,7 @@ impl World {
             WorldScenario::LateRejection => self.late_rejection(leader, followers[0]),
             WorldScenario::LostProbe => self.lost_probe(leader, followers[0]),
             WorldScenario::DeposedWithBacklog => self.deposed_with_backlog(leader),
+            WorldScenario::ForcedAfterLastWrite => self.force_after_last_write(),
             WorldScenario::TornCommit => self.tear_commit(),
             WorldScenario::SlowLeaderDatabase => self.slow_leader_database(leader),
             WorldScenario::BackupDuringInstall => self.backup_during_install(leader, followers[0]),

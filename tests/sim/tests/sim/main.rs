@@ -99,6 +99,11 @@ fn a_torn_commit_index_elects_no_second_leader() {
 }
 
 #[test]
+fn a_forced_new_cluster_keeps_the_last_write() {
+    play(WorldScenario::ForcedAfterLastWrite);
+}
+
+#[test]
 fn a_leader_with_a_slow_database_hands_over() {
     play(WorldScenario::SlowLeaderDatabase);
 }
