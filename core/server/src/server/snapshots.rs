@@ -17,10 +17,15 @@ const TEXT: &str = "text/plain; charset=utf-8";
 impl Server {
     /// Decides whether the database of this snapshot is worth receiving.
     pub(super) fn on_announcement(&mut self, message: &Message) -> HttpResponse {
-        match self.refuse_snapshot(message) {
-            Some((status, reason)) => text_error(status, reason),
-            None => plain(204, TEXT, String::new()),
+        if let Some((status, reason)) = self.refuse_snapshot(message) {
+            return text_error(status, reason);
         }
+
+        // The snapshot is compared with the newest write in the file, and a light batch would wait for a second.
+        if self.upkeep.repair().is_none() {
+            self.member.force_commit(&mut self.out);
+        }
+        plain(204, TEXT, String::new())
     }
 
     /// Passes the snapshot to raft, or refuses it. Returns the response to its sender.

@@ -149,6 +149,17 @@ fn announce_snapshot(hosts: &mut Hosts) {
     hosts.all[ODD].driver.peer_events.push(PeerEvent::SnapshotAnnounced { id: RequestId(0), message });
 }
 
+#[test]
+fn the_newest_write_is_committed_for_the_comparison_with_a_snapshot() {
+    let mut hosts = Hosts::found("abc", |config| config.member.batch_interval_ms = Some(60_000));
+    hosts.put(ODD, "value");
+    assert_ne!(hosts.all[ODD].member().state().buffer_pending(), 0);
+
+    announce_snapshot(&mut hosts);
+    hosts.step();
+    assert_eq!(hosts.all[ODD].member().state().buffer_pending(), 0);
+}
+
 /// Counts the calls that the odd member refuses or ends within a second.
 fn refusals(hosts: &mut Hosts) -> usize {
     hosts.pass_seconds(1);
