@@ -96,14 +96,16 @@ impl Node {
     pub(super) fn can_compare(&self) -> bool {
         let committed = self.raw.raft.raft_log.committed;
         let overlap = committed.saturating_sub(OVERLAP_ENTRIES) + 1..=committed;
+        overlap.filter_map(|index| self.own_entry(index)).any(|own| own.term > 1 && !own.data.is_empty())
+    }
 
-        // The entries that have arrived in this turn are not in the store yet.
+    /// Also finds the entries that have arrived in this turn, which are not in the store yet.
+    fn own_entry(&self, index: u64) -> Option<&Entry> {
         let unstable = &self.raw.raft.raft_log.unstable;
-        let entry = |index: u64| match index.checked_sub(unstable.offset) {
+        match index.checked_sub(unstable.offset) {
             Some(slot) => unstable.entries.get(slot as usize),
             None => self.raw.store().entry(index),
-        };
-        overlap.filter_map(entry).any(|own| own.term > 1 && !own.data.is_empty())
+        }
     }
 
     fn contradicted_index(&self, append: &Message) -> Option<u64> {
@@ -118,8 +120,7 @@ impl Node {
         };
         // Each founder writes the entries of term 1 itself.
         let has_other_data = |entry: &Entry| {
-            let own =
-                self.raw.store().entry(entry.index).filter(|own| own.term == entry.term && own.term > 1);
+            let own = self.own_entry(entry.index).filter(|own| own.term == entry.term && own.term > 1);
             own.is_some_and(|own| own.data != entry.data)
         };
         if has_other_term(append.index, append.log_term) {

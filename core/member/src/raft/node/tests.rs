@@ -307,6 +307,26 @@ fn a_node_with_a_vote_floor_elects_only_a_log_that_reaches_it() {
     }
 }
 
+#[test]
+fn an_entry_that_was_committed_in_the_same_turn_is_compared_too() {
+    let append = |leader: u64, data: &'static str| raftpb::Message {
+        r#type: Some(raftpb::MessageType::MsgApp as i32),
+        from: Some(leader),
+        to: Some(3),
+        term: Some(leader + 1),
+        index: Some(1),
+        log_term: Some(1),
+        commit: Some(2),
+        entries: vec![raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, 2, data.into())],
+        ..Default::default()
+    };
+
+    let mut node = cluster(3).swap_remove(2);
+    node.step(&append(1, "one past")).unwrap();
+    node.step(&append(2, "another past")).unwrap();
+    assert_eq!(node.doubts.conflict.map(|conflict| (conflict.leader, conflict.index)), Some((2, 2)));
+}
+
 /// Node 3 has committed the entry at index 2. The others have forgotten it, and have written another in a new term.
 #[test]
 fn a_leader_that_contradicts_a_committed_entry_is_not_acknowledged() {
