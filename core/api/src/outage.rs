@@ -4,7 +4,10 @@ use crate::status;
 use call::Status;
 use messages::refusal::ClientRefusal;
 use prost::Message;
-use proto::{etcdserverpb::RangeRequest, method::Rpc};
+use proto::{
+    etcdserverpb::{MemberListRequest, RangeRequest},
+    method::Rpc,
+};
 
 #[derive(Clone, Copy, Debug)]
 pub enum Outage {
@@ -28,7 +31,9 @@ impl Outage {
 pub fn is_for_operator(rpc: Rpc, body: &[u8], refusal: ClientRefusal) -> bool {
     match rpc {
         Rpc::Status | Rpc::Hash | Rpc::HashKv | Rpc::Snapshot | Rpc::Defragment => true,
-        Rpc::MemberList | Rpc::MemberAdd | Rpc::MemberRemove | Rpc::MemberUpdate | Rpc::MemberPromote => true,
+        Rpc::MemberAdd | Rpc::MemberRemove | Rpc::MemberUpdate | Rpc::MemberPromote => true,
+        // A linearizable list would wait until its deadline. After a refusal, the client asks another member.
+        Rpc::MemberList => MemberListRequest::decode(body).is_ok_and(|request| !request.linearizable),
         // A failed liveness probe would restart the member again and again.
         Rpc::HealthCheck | Rpc::HealthList | Rpc::HealthWatch => true,
         // The operator chooses a side by its keys. A read that names its revision cannot be stale.
