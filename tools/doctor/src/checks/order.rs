@@ -65,7 +65,8 @@ fn refer_to_causes(report: &mut Report) {
 
 pub fn hold_back(report: &mut Report) {
     refer_to_causes(report);
-    hold(report, &["disk-hung", "member-refusing", "member-repairing", "member-returning"], needs_margin);
+    hold(report, &["disk-hung", "member-repairing", "member-returning"], needs_margin);
+    hold(report, &["member-refusing"], needs_margin);
     hold(report, &WEAK_QUORUM, needs_margin);
     hold(report, &BAD_DATA, needs_sound_data);
 }
@@ -75,12 +76,13 @@ fn hold(report: &mut Report, causes: &[&str], is_harmful: fn(&Step) -> bool) {
     let Some(cause) = report.findings.iter().map(|finding| finding.id).find(|id| causes.contains(id)) else {
         return;
     };
-    // A certificate or a hanging member may be the reason for the cause.
+    // A certificate, a hanging member or differing data may be the reason for the cause.
     let is_exempt = |id: &str| {
         WEAK_QUORUM.contains(&id)
             || causes.contains(&id)
             || id.starts_with("certificate-")
             || id == "member-hangs"
+            || cause == "member-refusing" && BAD_DATA.contains(&id)
     };
     for finding in report.findings.iter_mut().filter(|finding| !is_exempt(finding.id)) {
         if let Some(at) = finding.fix.iter().position(is_harmful) {

@@ -51,6 +51,17 @@ fn a_contradicted_member_is_named_without_hashes() {
 }
 
 #[test]
+fn a_member_that_refuses_clients_holds_back_no_step_of_its_own_remedy() {
+    let mut survey = cluster(3);
+    let metrics = ["quorate_unfit_to_lead", "quorate_refusing_clients"]
+        .map(|name| format!("{name}{{reason=\"data-differs\"}} 1"));
+    set_metrics(&mut survey, &[2], &metrics.join("\n"));
+
+    let report = expect(&survey, &[("member-refusing", Critical), ("hash-mismatch", Critical)]);
+    assert!(!report.contains("Fix member-refusing first"), "{report}");
+}
+
+#[test]
 fn a_requested_comparison_warns_of_a_voter_without_a_hash() {
     let (mut survey, mut report) = (cluster(3), Report::default());
     require_hashes(&survey, &mut report);
