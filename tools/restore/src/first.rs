@@ -7,7 +7,11 @@ use cobra::{
 };
 use ctl::{
     Session, Shell,
-    planner::{Data, Host, Kind, Plan, Source, choice, refused, report, running},
+    planner::{
+        Data, Host, Kind, Plan, Source,
+        choice::{self, Among},
+        refused, report, running,
+    },
 };
 use follow::Interrupt;
 use messages::log::Survivor;
@@ -74,9 +78,16 @@ pub fn choose(
     flag: fn(&str) -> String,
 ) -> Result<Plan, Failure> {
     let is_earlier = backup::target(flags)? != Target::Latest;
+    let among = if is_earlier {
+        Among::Backups
+    } else if flags.bool("copy") && sources.iter().any(|source| source.kind < Kind::Replaced) {
+        Among::Given
+    } else {
+        Among::All
+    };
     let choice = match flags.changed("use") {
         true => Ok(named(host, &sources, flags.string("use"))),
-        false => choice::newest(&sources, is_earlier).map(Some),
+        false => choice::newest(&sources, among).map(Some),
     };
     write_line(&report::table(&sources, choice.ok().flatten()))?;
 
@@ -111,7 +122,8 @@ fn check_place(plan: &Plan, flags: &Flags) -> Outcome {
     running::check_minority(
         plan.data(),
         &survivors,
-        "To restore all the same, stop them, and name the source with --use.",
+        "But if one of them has come back empty or was restored, they may have different pasts. Then, or to restore all \
+         the same, stop them, and name the source with --use.",
     )?;
 
     match plan.data() {
@@ -145,9 +157,10 @@ fn elsewhere(survivor: &Survivor, flags: &Flags) -> String {
 }
 
 pub fn write(host: &Host, plan: Plan) -> Outcome {
+    let restored = plan.data().last_write().old_revision;
     let new = plan.write(host, REVISION_MARGIN)?;
     write_line(&format!(
-        "Restored revision {} as the new cluster {:x}. It goes on at revision {}, so that watchers read their keys again.\n",
-        new.old_revision, new.cluster_id, new.revision
+        "Restored revision {restored} as the new cluster {:x}. It goes on at revision {}, so that watchers read their keys again.\n",
+        new.cluster_id, new.revision
     ))
 }

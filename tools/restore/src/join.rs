@@ -24,6 +24,7 @@ use ctl::{
 };
 use follow::Scratch;
 use member::restart::recover;
+use messages::log::{self, Survivor};
 use proto::etcdserverpb as pb;
 use terminal::{Progress, argument, name};
 use tokio::{runtime::Handle, time::timeout};
@@ -79,6 +80,7 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session) -> Outcome {
             host.identify(&running::known_members(&own))?;
             Handle::current().block_on(host.check_stopped())?;
             check_place(&host, &members)?;
+            cluster.check_endpoints()?;
             cluster.show_losses(&own)?;
 
             let urls = name(host.peer_urls.join(","));
@@ -111,6 +113,15 @@ fn check_place(host: &Host, members: &[pb::Member]) -> Outcome {
     }
 }
 
+fn check_sound(facts: &Survivor) -> Outcome {
+    if facts.suspects.iter().all(|id| *id != 0 && facts.peer(*id).is_none()) {
+        return Ok(());
+    }
+    Err(refused(
+        "a member at --endpoints was outvoted, or the alarm CORRUPT is raised. Run `quorate doctor` first.",
+    ))
+}
+
 impl Cluster<'_> {
     fn members(&self) -> Result<(u64, Vec<pb::Member>), Failure> {
         let call = self.client.call(
@@ -124,6 +135,17 @@ impl Cluster<'_> {
 
     fn changes(&self, host: &Host) -> Replacement {
         Replacement::of_nobody(self.session.clone(), self.client.clone(), host.peer_urls.clone())
+    }
+
+    /// A second copy of wrong data could outvote the right one.
+    fn check_endpoints(&self) -> Outcome {
+        for endpoint in &self.session.config.endpoints {
+            let page = Handle::current().block_on(running::anonymous_page(self.session, endpoint, log::PATH));
+            if let Some(facts) = page.ok().and_then(|page| serde_json::from_str(&page.body).ok()) {
+                check_sound(&facts)?;
+            }
+        }
+        Ok(())
     }
 
     fn move_learner(&self, id: u64, host: &Host) -> Outcome {
@@ -219,7 +241,7 @@ impl Cluster<'_> {
         Handle::current().block_on(self.download(&copy))?;
         let mut source = stored::file(&copy.path().display().to_string(), &dir)?;
         match source.data.take() {
-            Some(data) if data.facts.last.term > 0 => Ok((data, source)),
+            Some(data) if data.facts.last.term > 0 => check_sound(&data.facts).map(|()| (data, source)),
             Some(_) => {
                 Err(refused("a snapshot of etcd 3.4 has no term; use `etcdctl member add` (docs/members.md)"))
             }

@@ -107,13 +107,10 @@ pub fn store(url: &str, flags: &Flags, interrupt: &Interrupt) -> Result<Source, 
     };
 
     if let Some(Rebuilt { replayed, label, revision_max, hides_history }) = rebuilt {
-        if hides_history {
-            complain!(
-                "Warning: the store has older data that this state does not continue; see `quorate backup list`."
-            );
-        }
+        let has_other_history = hides_history || !wanted.selector.is_empty();
         let time = backup::moment::show(replayed.time);
-        source.shipped = Some(Shipped { time, age: backup::age(replayed.time), revision_max, label });
+        source.shipped =
+            Some(Shipped { time, age: backup::age(replayed.time), revision_max, has_other_history, label });
         fill(&mut source, replayed.replica, replayed.chain.cluster_id)?;
     }
     Ok(source)

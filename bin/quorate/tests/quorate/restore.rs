@@ -190,7 +190,7 @@ fn a_corrected_command_starts_from_the_data_that_the_first_has_found() {
 #[test]
 fn outvoted_data_is_restored_only_by_name() {
     let mut site = Site::new(1, "");
-    site.prepare(&["put key 1", "snapshot save file", "put key 2"]);
+    site.prepare(&["put key 1", "put key 2", "snapshot save file"]);
     site.kill(&[1]);
     fs::write(site.dir().join("m1/member/differs"), "").unwrap();
 
@@ -219,4 +219,34 @@ fn a_copy_is_made_beside_the_original_and_inherits_nothing() {
     // A record in the database would reach the files at the next restore.
     restore(&site, "--data-dir copy --use copy --yes", 0, "as the new cluster");
     assert_eq!(fs::read_to_string(site.dir().join("copy/member/recovered-from")).unwrap().lines().count(), 1);
+}
+
+#[test]
+fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put gone 1", "snapshot save early"]);
+    keep_as(&mut site, "survivor");
+    site.start(1, "");
+    site.prepare(&[
+        "put hot 1",
+        "del hot",
+        "put hot 2",
+        "put hot 3",
+        "compaction 5 --physical",
+        "snapshot save file",
+    ]);
+    keep_as(&mut site, "other");
+
+    restore(
+        &site,
+        "--data-dir survivor --from file --yes",
+        1,
+        "--use file\n      The result lacks 1 key of survivor",
+    );
+    restore(
+        &site,
+        "--data-dir m1 --name m1 --from other --from early --yes",
+        0,
+        "The result lacks 1 key of early",
+    );
 }

@@ -95,10 +95,17 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
             lines.push(format!("\nCluster {id}: does not answer."));
             continue;
         }
-        let origin = if side.is_recovered { "recovered" } else { "original" };
+        let origin = match side.is_recovered {
+            true => "recovered",
+            false if sides.iter().any(|other| other.is_recovered || !other.answers) => "original",
+            false => "of unknown origin",
+        };
         let leader = if side.has_leader { "has a leader" } else { "has no leader" };
         lines.push(format!("\nCluster {id} ({origin}): seen at {}; {leader}.", joined(&side.names)));
-        lines.extend(side.own_revisions.map(|count| format!("  Revisions that only it has: {count}")));
+        lines.push(match side.own_revisions {
+            Some(count) => format!("  Revisions that only it has: {count}"),
+            None => "  It may have writes that the other lacks.".to_owned(),
+        });
         lines.push(match side.has_leader {
             true => {
                 let endpoints: Vec<&str> = side.client_urls.iter().map(String::as_str).collect();

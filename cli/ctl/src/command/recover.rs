@@ -95,7 +95,7 @@ async fn plan(directories: &[Directory], flags: &Flags, session: &Session) -> Re
         )));
     }
 
-    let at = choice::newest(&sources, false).map_err(|doubt| {
+    let at = choice::newest(&sources, choice::Among::All).map_err(|doubt| {
         let choices = report::doubt(doubt, &sources, |name| format!("--use {}", argument(name)));
         refused(format!("{choices}\nOnly `quorate restore` has that flag (docs/restore.md)."))
     })?;

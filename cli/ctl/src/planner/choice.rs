@@ -15,7 +15,7 @@ use super::source::{Data, Kind, Source, usable};
 pub enum Doubt {
     NothingIntact,
     Unrelated,
-    /// The newest source may have wrong keys.
+    /// A source may have wrong keys, and then so may one that contains it.
     Suspect,
     /// A damaged source may have more than the newest intact one, which has this position among the sources.
     Damaged(usize),
@@ -25,6 +25,8 @@ pub enum Doubt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loss {
     Nothing,
+    /// This many keys, unless they were deleted. The logs say so, but compaction has removed the proof.
+    Unproven(u64),
     /// Entries that its member never saw committed, and that a later leader has replaced.
     Overruled,
     /// The writes with which it continues the restored data.
@@ -32,34 +34,42 @@ pub enum Loss {
     Other,
 }
 
-/// Returns the position of the source that contains all others. With `is_earlier`, only a backup has the wanted moment.
-pub fn newest(sources: &[Source], is_earlier: bool) -> Result<usize, Doubt> {
-    let mut all: Vec<_> =
-        usable(sources).filter(|(_, it, _)| !is_earlier || it.kind == Kind::Backup).collect();
+/// The sources that the operator's flags leave in question.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Among {
+    All,
+    /// The sources in `--from`. The data of the last rehearsal must not win against them.
+    Given,
+    /// Only a backup has an earlier moment.
+    Backups,
+}
+
+/// Returns the position of the source that contains all others.
+pub fn newest(sources: &[Source], among: Among) -> Result<usize, Doubt> {
+    let is_in_question = |kind| match among {
+        Among::All => true,
+        Among::Given => kind < Kind::Replaced,
+        Among::Backups => kind == Kind::Backup,
+    };
+    let mut all: Vec<_> = usable(sources).filter(|(_, source, _)| is_in_question(source.kind)).collect();
+    if all.is_empty() {
+        return Err(Doubt::NothingIntact);
+    }
+    if all.iter().any(|(.., data)| is_suspect(data, sources)) {
+        return Err(Doubt::Suspect);
+    }
+
     // Sources with the same keys may still differ in leases and members, so the end of the log counts first.
     all.sort_by_key(|(_, source, data)| Reverse((data.point.last, source.damage.is_none(), source.kind)));
+    let best = all.iter().find(|(.., data)| all.iter().all(|(.., other)| supersedes(data, other)));
+    let &(at, _, data) = best.ok_or(Doubt::Unrelated)?;
 
-    let mut doubt = if all.is_empty() { Doubt::NothingIntact } else { Doubt::Unrelated };
-    for &(at, source, data) in &all {
-        if !all.iter().all(|(_, other, theirs)| supersedes(data, other.kind, theirs)) {
-            continue;
-        }
-        if is_suspect(source, sources) {
-            doubt = Doubt::Suspect;
-            continue;
-        }
-        let is_short = !is_earlier && sources.iter().any(|other| may_have_had_more(other, data));
-        return if is_short { Err(Doubt::Damaged(at)) } else { Ok(at) };
-    }
-    Err(doubt)
+    let is_short = among != Among::Backups && sources.iter().any(|other| may_have_had_more(other, data));
+    if is_short { Err(Doubt::Damaged(at)) } else { Ok(at) }
 }
 
 /// True if a majority has contradicted this source, or the alarm CORRUPT may mean it.
-pub fn is_suspect(source: &Source, sources: &[Source]) -> bool {
-    // A backup's writer compares its base with the other members itself.
-    let Some(Data { facts, .. }) = source.data.as_ref().filter(|_| source.kind != Kind::Backup) else {
-        return false;
-    };
+pub fn is_suspect(Data { facts, .. }: &Data, sources: &[Source]) -> bool {
     match facts.member_id {
         // A database does not tell whose it is.
         0 => !facts.suspects.is_empty(),
@@ -70,29 +80,33 @@ pub fn is_suspect(source: &Source, sources: &[Source]) -> bool {
 fn may_have_had_more(source: &Source, chosen: &Data) -> bool {
     // Damage to this host's own data is the usual reason for a restore.
     let Some(damage) = source.damage.as_ref().filter(|_| source.kind < Kind::Replaced) else { return false };
-    let is_same_log = source.data.as_ref().is_none_or(|data| End::of(data).is_of(&chosen.point));
+    let is_same_log = source.data.as_ref().is_none_or(|data| is_of(&data.point, &chosen.point));
     !is_same_log || damage.end.is_none_or(|end| end > chosen.point.last.index)
 }
 
 /// True if `newer` may be preferred without a question.
-fn supersedes(newer: &Data, kind: Kind, older: &Data) -> bool {
+fn supersedes(newer: &Data, older: &Data) -> bool {
     // A cluster that was taken back is contained in the past that it has abandoned, until its first write.
     let may_be_taken_back = match older.unchanged_origin() {
         Some(origin) => !origin.is_newest,
-        None => !matches!(kind, Kind::File | Kind::Backup),
+        None => older.is_member(),
     };
-    let is_descendant = newer.kept_points().any(|point| End::of(older).is_of(point));
+    let is_descendant = newer.kept_points().any(|point| is_of(&older.point, point));
 
-    loss(newer, older) <= Loss::Overruled
-        && (is_descendant || !may_be_taken_back || older.is_blank() || contains(older, newer))
+    match loss(newer, older) {
+        // A member is seldom a whole compaction behind a snapshot, unless the cluster was taken back from there.
+        Loss::Unproven(_) if older.is_member() && !newer.is_member() => false,
+        Loss::Later | Loss::Other => false,
+        _ => is_descendant || !may_be_taken_back || older.is_blank() || contains(older, newer).is_some(),
+    }
 }
 
 pub fn loss(chosen: &Data, other: &Data) -> Loss {
-    if contains(chosen, other) {
-        Loss::Nothing
+    if let Some(loss) = contains(chosen, other) {
+        loss
     } else if overrules(chosen, other) {
         Loss::Overruled
-    } else if contains(other, chosen) {
+    } else if contains(other, chosen).is_some() {
         Loss::Later
     } else {
         Loss::Other
@@ -110,7 +124,6 @@ pub fn fork(one: &Data, other: &Data) -> Option<i64> {
 
 /// True if a restore of `cluster` has shown this data to the operator, who has given it up.
 pub fn is_listed(cluster: &Data, old: &Data) -> bool {
-    let end = End::of(old);
     cluster.points().any(|listed| match listed.fate {
         Fate::Kept => false,
         _ if listed.digest == old.point.digest => true,
@@ -120,90 +133,87 @@ pub fn is_listed(cluster: &Data, old: &Data) -> bool {
         {
             true
         }
-        Fate::Later => end.is_of(listed) && listed.spans(old.revision()) && fork(cluster, old).is_none(),
+        Fate::Later => {
+            is_of(&old.point, listed)
+                && listed.first_revision == old.point.first_revision
+                && listed.spans(old.revision())
+                && fork(cluster, old).is_none()
+        }
         Fate::Other => false,
     })
 }
 
-/// A place in a source's history.
-pub(super) struct End {
-    point: RecoveryPoint,
-    /// The members at that time, without the removed ones.
-    member_ids: Vec<u64>,
+/// True if both points are of one cluster. A file does not name its cluster, but lists the members.
+pub(super) fn is_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
+    let ids = [end.cluster_id, later.cluster_id];
+    // All members may have been replaced since a snapshot was saved.
+    let is_outlived = end.member_id == 0 && end.member_ids.iter().any(|id| later.removed_ids.contains(id));
+    (ids.contains(&0) || ids[0] == ids[1]) && (later.knows(&end.member_ids) || is_outlived)
 }
 
-impl End {
-    pub fn of(data: &Data) -> End {
-        End { point: data.point.clone(), member_ids: data.facts.members.iter().map(|peer| peer.id).collect() }
-    }
-
-    /// True if `later` is of the same cluster. A file does not name its cluster, but lists the members.
-    pub fn is_of(&self, later: &RecoveryPoint) -> bool {
-        let ids = [self.point.cluster_id, later.cluster_id];
-        (ids.contains(&0) || ids[0] == ids[1]) && later.knows(&self.member_ids)
-    }
-
-    fn is_in_log_of(&self, later: &RecoveryPoint) -> bool {
-        let EntryId { term, index } = self.point.last;
-        // A database of etcd 3.4 has no term.
-        self.is_of(later) && index <= later.last.index && (term <= later.last.term || later.last.term == 0)
-    }
+fn is_in_log_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
+    let EntryId { term, index } = end.last;
+    // A database of etcd 3.4 has no term.
+    is_of(end, later) && index <= later.last.index && (term <= later.last.term || later.last.term == 0)
 }
 
-fn contains(newer: &Data, older: &Data) -> bool {
+/// Returns `None` unless `newer` holds the history of `older`.
+fn contains(newer: &Data, older: &Data) -> Option<Loss> {
+    if std::ptr::eq(newer, older) || older.is_blank() {
+        return Some(Loss::Nothing);
+    }
+
     // The result of a restore is as good as its source, although its revision and its IDs are new.
-    let source = older.unchanged_origin().map(|origin| End {
-        point: origin.point.clone(),
-        member_ids: origin.members.iter().map(|peer| peer.id).collect(),
-    });
-    std::ptr::eq(newer, older)
-        || older.is_blank()
-        || source.into_iter().chain([End::of(older)]).any(|end| reaches(newer, older, &end))
+    let source = older.unchanged_origin().map(|origin| &origin.point);
+    source.into_iter().chain([&older.point]).find_map(|end| reaches(newer, older, end))
 }
 
 fn overrules(newer: &Data, older: &Data) -> bool {
-    let mut committed = End::of(older);
-    committed.point.last.index = older.facts.commit;
-    committed.point.old_revision = older.facts.revision;
-    committed.point.digest = None;
+    let committed = RecoveryPoint {
+        last: EntryId { index: older.facts.commit, ..older.point.last },
+        old_revision: older.facts.revision,
+        digest: None,
+        ..older.point.clone()
+    };
 
     let has_later_leader =
-        |it: &RecoveryPoint| committed.is_in_log_of(it) && it.last.term > older.point.last.term;
-    older.facts.commit < older.point.last.index
+        |it: &RecoveryPoint| is_in_log_of(&committed, it) && it.last.term > committed.last.term;
+    committed.last < older.point.last
         && newer.kept_points().any(has_later_leader)
-        && reaches(newer, older, &committed)
+        && reaches(newer, older, &committed) == Some(Loss::Nothing)
 }
 
-/// True if `newer` holds the history of `older` up to `end`.
-fn reaches(newer: &Data, older: &Data, end: &End) -> bool {
-    let revision = end.point.old_revision;
-    let is_in_log = newer.kept_points().any(|kept| end.is_in_log_of(kept) && kept.spans(revision));
+/// Like [`contains`], for the history up to `end`.
+fn reaches(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Loss> {
+    let revision = end.old_revision;
+    let is_in_log = newer.kept_points().any(|kept| is_in_log_of(end, kept) && kept.spans(revision));
     let (Some(new), Some(old)) = (&newer.remains, &older.remains) else {
         // A running member tells no revision for the entries that it has not applied.
-        let is_unapplied = newer.remains.is_none() && newer.facts.commit < end.point.last.index;
-        return is_in_log || is_unapplied && end.is_in_log_of(&newer.point);
+        let is_unapplied = newer.remains.is_none() && newer.facts.commit < end.last.index;
+        return (is_in_log || is_unapplied && is_in_log_of(end, &newer.point)).then_some(Loss::Nothing);
     };
 
     let at_revision =
         || newer.kept_points().filter(|kept| kept.old_revision == revision && kept.digest.is_some());
-    if at_revision().any(|kept| kept.digest == end.point.digest) {
-        return true;
+    if at_revision().any(|kept| kept.digest == end.digest) {
+        return Some(Loss::Nothing);
     }
 
     // Users and leases change without a revision.
     let auth = |it: &Remains| (it.state.auth().revision(), it.state.auth().is_enabled());
-    let has_later_entries = !is_in_log && at_revision().any(|kept| end.is_of(kept));
+    let has_later_entries = !is_in_log && at_revision().any(|kept| is_of(end, kept));
     if newer.revision() < revision || newer.is_blank() || auth(new) < auth(old) || has_later_entries {
-        return false;
+        return None;
     }
 
     // A salvaged snapshot lists no members, and may lack any write before its last.
     let has_holes =
         newer.kept_points().any(|kept| kept.member_ids.is_empty() && kept.old_revision >= revision);
-    match new.compare(old, revision) {
-        Ok(Likeness::SameState) => true,
-        Ok(Likeness::SameWrite) => is_in_log || !has_holes,
-        Ok(Likeness::Hidden) => is_in_log,
-        Ok(Likeness::Differs(_)) | Err(_) => false,
+    match new.compare(old, revision).ok()? {
+        Likeness::SameState => Some(Loss::Nothing),
+        Likeness::SameWrite if !has_holes => Some(Loss::Nothing),
+        Likeness::SameWrite | Likeness::Hidden(0) => is_in_log.then_some(Loss::Nothing),
+        Likeness::Hidden(missing) => is_in_log.then_some(Loss::Unproven(missing)),
+        Likeness::Differs(_) => None,
     }
 }

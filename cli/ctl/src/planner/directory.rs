@@ -27,15 +27,14 @@ impl Directory {
         }
     }
 
-    /// The data that the last restore or join here has set aside.
-    pub(super) fn replaced(&self, root: &Directory) -> Option<Directory> {
+    /// The data that the last restore or join here has set aside. If it has no log, it gets `left_log`.
+    pub(super) fn replaced(&self, root: &Directory, left_log: Option<String>) -> Option<Directory> {
         let name = fs::read_to_string(Path::new(&self.data).join("member").join(recover::REPLACED)).ok()?;
         let data = Path::new(&root.data).join("aside").join(name).display().to_string();
         let mut aside = Directory { data, wal: None };
 
-        // With a wrong `--wal-dir`, that command has left the old log where it was.
-        if aside.log_ids().is_none() {
-            aside.wal = Some(self.layout().wal_dir.display().to_string());
+        if matches!(wal::Wal::exists(&RealDisk, &aside.layout().wal_dir), Ok(false)) {
+            aside.wal = left_log;
         }
         aside.layout().backend().exists().then_some(aside)
     }

@@ -7,10 +7,13 @@ use member::restart::recover::{self, Fate, Founder, Origin, Recovered, RecoveryP
 
 use super::{
     Host,
-    choice::{self, End, Loss},
+    choice::{self, Loss},
     refused,
     source::{Data, Source},
 };
+
+/// Members under `auto` send the points in each query, whose size is limited. Older data needs consent again.
+const POINTS_MAX: usize = 63;
 
 pub struct Plan {
     pub sources: Vec<Source>,
@@ -48,31 +51,33 @@ impl Plan {
         others.filter_map(|(source, loss)| Some((source, source.data.as_ref()?, *loss)))
     }
 
-    /// The highest revision of the chosen backup, if the operator goes back from there.
-    pub(super) fn skipped_revision(&self) -> Option<i64> {
-        let highest = self.chosen().shipped.as_ref()?.revision_max;
-        (self.is_earlier && highest > self.data().revision()).then_some(highest)
-    }
-
     /// Records what [`super::report::plan`] has shown, and what the sources have inherited.
     fn origin(&self, revision: i64) -> Origin {
         let chosen = self.data();
         let earlier = chosen.unchanged_origin();
-        let mut point = earlier.map_or(&chosen.point, |origin| &origin.point).clone();
+        let mut point = chosen.last_write().clone();
+        if self.is_copy {
+            // This names no cluster, and serves only a command that corrects this one.
+            let point =
+                RecoveryPoint { cluster_id: 0, member_id: 0, member_ids: Vec::new(), revision, ..point };
+            return Origin { point, ..Origin::default() };
+        }
+
         let mut points: Vec<RecoveryPoint> = chosen.points().filter(|it| **it != point).cloned().collect();
 
         for (_, other, loss) in self.others() {
-            let is_same_cluster = End::of(other).is_of(&point);
+            let is_same_cluster = choice::is_of(&other.point, &point);
             // A file does not name its cluster.
             if point.cluster_id == 0 && is_same_cluster && loss != Loss::Other {
                 point.cluster_id = other.point.cluster_id;
             }
 
             let fate = match loss {
-                Loss::Nothing if is_same_cluster => continue,
+                // An emptied member has the old IDs, and its log must not stand for the old cluster's.
+                _ if is_same_cluster && other.is_blank() => continue,
                 Loss::Nothing => Fate::Kept,
                 Loss::Later => Fate::Later,
-                Loss::Overruled | Loss::Other => Fate::Other,
+                Loss::Unproven(_) | Loss::Overruled | Loss::Other => Fate::Other,
             };
             for inherited in other.points() {
                 let listed = RecoveryPoint { fate: fate.max(inherited.fate), ..inherited.clone() };
@@ -81,14 +86,15 @@ impl Plan {
                 }
             }
         }
-        if let Some(old_revision) = self.skipped_revision() {
+        if self.is_earlier {
             points.push(RecoveryPoint {
-                old_revision,
+                old_revision: i64::MAX,
                 digest: None,
                 fate: Fate::Later,
                 ..chosen.point.clone()
             });
         }
+        points.drain(..points.len().saturating_sub(POINTS_MAX));
 
         // The points of earlier restores keep their revision.
         point.revision = revision;
@@ -118,8 +124,8 @@ impl Plan {
             // The standard library seeds its hash keys from the operating system.
             random: RandomState::new().hash_one(()),
             revision,
-            origin: (!self.is_copy).then(|| self.origin(revision)),
-            label: backup.map(|it| it.label.clone()),
+            origin: self.origin(revision),
+            label: if self.is_copy { Some(Vec::new()) } else { backup.map(|it| it.label.clone()) },
         };
 
         let remains = self.sources[self.at].data.take().and_then(|data| data.remains);

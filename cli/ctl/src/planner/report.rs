@@ -20,10 +20,7 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
     let row = |(at, source): (usize, &Source)| {
         let data = source.data.as_ref();
         // The result of a restore is easier to compare by its source.
-        let point = data.map(|data| match &data.origin {
-            Some(origin) if data.is_just_restored() => &origin.point,
-            _ => &data.point,
-        });
+        let point = data.map(|data| if data.is_just_restored() { data.last_write() } else { &data.point });
         let cells = [
             Some(argument(&source.name)),
             point.filter(|point| point.cluster_id != 0).map(|point| hex(point.cluster_id)),
@@ -52,7 +49,7 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
 fn state(source: &Source, sources: &[Source]) -> &'static str {
     match (&source.data, &source.damage) {
         (None, Some(_)) => "damaged",
-        _ if choice::is_suspect(source, sources) => "may differ from the majority",
+        (Some(data), _) if choice::is_suspect(data, sources) => "may differ from the majority",
         (Some(_), Some(_)) => "partly damaged",
         _ if source.kind == Kind::Running => "running",
         (Some(data), _) if data.is_just_restored() => "restored already",
@@ -67,6 +64,10 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
     let last = other.revision();
     Some(match (loss, u64::try_from(last - chosen.revision())) {
         (Loss::Nothing, _) => return None,
+        (Loss::Unproven(count), _) => format!(
+            "The result lacks {} of {name}. Its log is older, so they count as deleted, but compaction has removed the proof.",
+            counted(count, "key")
+        ),
         (Loss::Overruled, _) => format!(
             "You give up the entries after revision {} in {name}. They are not known to be committed, and a later leader has others.",
             other.facts.revision
@@ -95,11 +96,9 @@ pub fn doubt(doubt: Doubt, sources: &[Source], flag: impl Fn(&str) -> String) ->
                 flag(&sources[at].name)
             );
         }
-        Doubt::Suspect => {
-            "the newest data was outvoted by its cluster's majority, or is under the alarm CORRUPT"
-        }
+        Doubt::Suspect => "a source was outvoted by its cluster's majority, or is under the alarm CORRUPT",
         Doubt::Unrelated => {
-            "the data is of different clusters, has different pasts, or was taken back on purpose"
+            "the data may be of different clusters, have different pasts, or be taken back on purpose"
         }
     };
 
@@ -125,7 +124,7 @@ pub fn command(data_dir: &str, wal_dir: Option<&str>) -> String {
 /// The voters of the old cluster, without this host's.
 fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
     // A member knows today's hosts better than the older data for which it is given up.
-    let member = plan.others().find(|(_, data, loss)| *loss >= Loss::Later && data.facts.member_id != 0);
+    let member = plan.others().find(|(_, data, loss)| *loss >= Loss::Later && data.is_member());
     let hosts = member.map_or(plan.data(), |(_, data, _)| data).hosts();
 
     let is_own =
@@ -140,15 +139,23 @@ fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
 pub fn losses(plan: &Plan) -> Vec<String> {
     let chosen = argument(&plan.chosen().name);
     let mut lines = Vec::new();
-    if let Some(revision) = plan.skipped_revision() {
-        lines.push(format!("You give up later changes in {chosen}, up to revision {revision}."));
+    if plan.is_earlier {
+        lines.push(format!(
+            "You give up the later writes in {chosen}, and those on all hosts of that cluster."
+        ));
     }
     lines.extend(
         plan.others().filter_map(|(source, data, loss)| given_up(plan.data(), &source.name, data, loss)),
     );
 
-    for source in plan.sources.iter().filter(|source| source.damage.is_some()) {
-        lines.push(format!("{} is damaged, and may have had later writes.", argument(&source.name)));
+    for source in &plan.sources {
+        let name = argument(&source.name);
+        if source.damage.is_some() {
+            lines.push(format!("{name} is damaged, and may have had later writes."));
+        }
+        if source.shipped.as_ref().is_some_and(|shipped| shipped.has_other_history) {
+            lines.push(format!("You give up any other history in {name}. `quorate backup list` shows them."));
+        }
     }
     if plan.data().facts.members.is_empty() {
         lines.push(format!(
@@ -160,7 +167,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
 
 /// Says what the restore will do, and what will be missing.
 pub fn plan(host: &Host, plan: &Plan) -> String {
-    let revision = plan.data().revision();
+    let revision = plan.data().last_write().old_revision;
     let time = plan.chosen().shipped.as_ref().map(|shipped| format!(" ({})", shipped.time));
     let mut lines = vec![
         format!(
@@ -174,7 +181,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
 
     for (source, data, loss) in plan.others() {
         let is_given = matches!(source.kind, Kind::File | Kind::Directory | Kind::Backup);
-        if is_given && loss == Loss::Nothing && data.point.digest != plan.data().point.digest {
+        if is_given && loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
             let name = argument(&source.name);
             lines.push(format!("{name} is older, and is not used. To go back to it, add --use {name}."));
         }

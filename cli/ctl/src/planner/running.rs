@@ -218,7 +218,7 @@ pub fn check_minority(cluster: &Data, survivors: &[u64], advice: &str) -> Outcom
     }
     Err(refused(format!(
         "the survivors are a majority ({count} of {voters} voters), so the cluster needs no restore.\nStart them as usual. If \
-         they elect no leader, run `quorate doctor`. {advice}"
+         they elect no leader, run `quorate doctor`.\n{advice}"
     )))
 }
 

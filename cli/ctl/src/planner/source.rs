@@ -50,6 +50,8 @@ pub struct Shipped {
     pub age: String,
     /// The highest revision in the store.
     pub revision_max: i64,
+    /// True if the store may have data that this state does not continue.
+    pub has_other_history: bool,
     /// Tells the next writer which history the restored cluster continues.
     pub label: Vec<u8>,
 }
@@ -84,6 +86,16 @@ impl Data {
         self.origin.as_ref().filter(|Origin { point, .. }| {
             point.revision == self.revision() && (point.digest.is_none() || point.digest == self.point.digest)
         })
+    }
+
+    /// The point at which a client has last changed this data, which a restore does not move.
+    pub fn last_write(&self) -> &RecoveryPoint {
+        self.unchanged_origin().map_or(&self.point, |origin| &origin.point)
+    }
+
+    /// False for a backup, and for a database without its log.
+    pub fn is_member(&self) -> bool {
+        self.facts.member_id != 0
     }
 
     /// True for the result of a restore that has got neither a write nor a second voter.
@@ -127,13 +139,20 @@ impl Source {
     pub fn of_host(root: &Directory) -> Result<Vec<Source>, Failure> {
         let mut sources: Vec<Source> = Vec::new();
         let mut next = Some(root.clone());
+        // With a wrong `--wal-dir`, a command leaves the old log where it was.
+        let mut left_log = None;
         while let Some(directory) = next.take_if(|it| sources.iter().all(|read| read.name != it.data)) {
             let source =
                 Source::directory(&directory, if sources.is_empty() { Kind::Own } else { Kind::Replaced })?;
 
-            let has_other_log = |data: &Data| data.facts.member_id == 0 && directory.log_ids().is_some();
-            if source.data.as_ref().is_some_and(|data| data.is_just_restored() || has_other_log(data)) {
-                next = directory.replaced(root);
+            if let Some(data) = &source.data {
+                let has_other_log = !data.is_member() && directory.log_ids().is_some();
+                if has_other_log {
+                    left_log = Some(directory.layout().wal_dir.display().to_string());
+                }
+                if has_other_log || data.is_just_restored() {
+                    next = directory.replaced(root, left_log.clone());
+                }
             }
             sources.push(source);
         }

@@ -324,7 +324,7 @@ fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Cl
         return Claim::Certain;
     }
 
-    // After `etcdutl snapshot restore`, another past may have the same cluster ID and a shorter log.
+    // After `etcdutl snapshot restore` or `--force-new-cluster`, another past may have the same cluster ID and a shorter log.
     let member_ids: Vec<u64> = own.members.iter().map(|member| member.id).collect();
     let has_other_members = !point.member_ids.is_empty() && !point.knows(&member_ids);
     if own.position.is_some_and(|at| at.revision > 1 && (has_other_members || !point.spans(at.revision))) {
@@ -336,14 +336,8 @@ fn claim(own: &MemberReport, round: &Round, point: Option<&RecoveryPoint>) -> Cl
     let possible_holders =
         voters().filter(|voter| match reports().find(|report| report.member_id == voter.id) {
             Some(report) => report.position.is_none_or(|at| at.last > point.last),
-            // A voter is gone if another member or an empty host has its address.
-            None => {
-                voter.id != point.member_id
-                    && !matches!(
-                        round.answers.get(&voter.peer_urls),
-                        Some(Answer::Empty(_) | Answer::Member(_))
-                    )
-            }
+            // A voter that has lost its data since has still counted for that majority.
+            None => voter.id != point.member_id,
         });
     let is_in_doubt =
         positions().any(|at| at.last > point.last) && possible_holders.count() >= quorum(voters().count());

@@ -117,9 +117,8 @@ pub struct Founder {
     pub random: u64,
     /// The first revision, which is marked as compacted. It must be above that of the data.
     pub revision: i64,
-    /// `None` for a copy, which succeeds no cluster and continues no backup.
-    pub origin: Option<Origin>,
-    /// A new value for [`LABEL_KEY`].
+    pub origin: Origin,
+    /// A new value for [`LABEL_KEY`]. An empty one ends the tie to a backup.
     pub label: Option<Vec<u8>>,
 }
 
@@ -137,7 +136,7 @@ pub fn prepare(disk: &Arc<dyn Disk>, layout: &Layout, random: u64, bump: i64) ->
         others: old.origin().iter().flat_map(Origin::points).cloned().collect(),
         is_newest: true,
     };
-    let founder = Founder { name, peer_urls, random, revision, origin: Some(origin), label: None };
+    let founder = Founder { name, peer_urls, random, revision, origin, label: None };
     prepare_from(disk, layout, old, founder)
 }
 
@@ -148,8 +147,7 @@ pub fn prepare_from(
     mut old: Remains,
     founder: Founder,
 ) -> Result<Prepared, Error> {
-    let Founder { name, peer_urls, random, revision, mut origin, label } = founder;
-    origin.iter_mut().for_each(Origin::shorten);
+    let Founder { name, peer_urls, random, revision, origin, label } = founder;
     let old_revision = old.state.revision();
     assert!(revision > old_revision, "watchers must notice the recovery");
 
@@ -169,15 +167,12 @@ pub fn prepare_from(
         }
 
         let mut rows = Buffer::new(committer.reader());
-        if let Some(origin) = &origin {
-            let record = serde_json::to_vec(origin).map_err(io::Error::from)?;
-            rows.put(Bucket::Meta, ORIGIN_KEY.into(), record.into());
-            if let Some(label) = label {
-                rows.put(Bucket::Meta, LABEL_KEY.into(), label.into());
-            }
-        } else {
-            rows.delete(Bucket::Meta, ORIGIN_KEY.into());
-            rows.delete(Bucket::Meta, LABEL_KEY.into());
+        let record = serde_json::to_vec(&origin).map_err(io::Error::from)?;
+        rows.put(Bucket::Meta, ORIGIN_KEY.into(), record.into());
+        match label {
+            Some(label) if label.is_empty() => rows.delete(Bucket::Meta, LABEL_KEY.into()),
+            Some(label) => rows.put(Bucket::Meta, LABEL_KEY.into(), label.into()),
+            None => {}
         }
         committer.commit(&rows.seal().expect("it holds a row"))?;
 
@@ -188,7 +183,7 @@ pub fn prepare_from(
         restored::write_database(disk, &new.backend(), &members, first, bump).map_err(Error::Database)?;
         let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
         log.write(disk, &members, member_id)?;
-        let aside = paths.seal(&**disk, origin.as_ref(), &format!("before-{cause}-{cluster_id:x}"))?;
+        let aside = paths.seal(&**disk, Some(&origin), &format!("before-{cause}-{cluster_id:x}"))?;
         Ok(Recovered { cluster_id, member_id, old_revision, revision, aside })
     })
 }

@@ -11,7 +11,7 @@ use terminal::{Align, Columns, Palette, name};
 
 use crate::planner::running::{self, Listener, Occupant};
 use crate::planner::{Kind, Plan, Source, refused};
-use crate::program;
+use crate::{program, session::variable};
 
 #[derive(Clone, Copy)]
 enum Status<'a> {
@@ -217,8 +217,11 @@ impl<'a> Roll<'a> {
                 None => format!(" --lost {}", list_item(&row.label)),
             };
         }
-        for flag in ["bump-revision", "force"].into_iter().filter(|flag| flags.changed(flag)) {
-            command += &format!(" --{flag}={}", flags.text(flag));
+        for flag in ["bump-revision", "force", "secret-file", "cacert", "cert", "key"] {
+            // `etcdctl` refuses a flag beside its variable.
+            if flags.changed(flag) && std::env::var_os(variable(flag)).is_none() {
+                command += &format!(" --{flag}={}", terminal::argument(flags.text(flag)));
+            }
         }
 
         format!(

@@ -73,7 +73,7 @@ fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
         ("a silent voter may have the entry", old(2, 11, 10), None, false),
         ("a majority has the entry", old(2, 11, 10), Some(old(3, 11, 10)), false),
         ("no other voter has the entry", old(2, 11, 10), Some(old(3, 10, 10)), true),
-        ("the other voter has yielded", old(2, 11, 10), Some(successor), true),
+        ("the other voter has lost the data", old(2, 11, 10), Some(successor), false),
     ] {
         let recovered = recovered();
         let others: Vec<_> = [&recovered].into_iter().chain(&third).collect();

@@ -13,8 +13,9 @@ use sha2::{Digest, Sha256};
 pub enum Likeness {
     /// The sources have different writes at this revision.
     Differs(i64),
-    /// Nothing differs, but compaction has removed the older source's last write from the newer one.
-    Hidden,
+    /// Nothing differs, but compaction has removed the older source's last write from the newer one. The newer lacks this many
+    /// of the older one's keys, which it has either deleted or never had.
+    Hidden(u64),
     /// Nothing differs, and both have that write.
     SameWrite,
     /// Both have the same keys and values at the revision.
@@ -39,7 +40,8 @@ impl Remains {
         // The versions that were current here must be in both sources. The other rows up to here may be compacted.
         let floor = self.compacted().max(older.compacted().min(revision));
         let is_exact = floor <= revision;
-        let mut likeness = if is_exact { Likeness::SameState } else { Likeness::Hidden };
+        let mut proof = is_exact.then_some(Likeness::SameState);
+        let mut missing = 0;
 
         let mut new_rows = self.view.rows(0, 0)?;
         let mut old_rows = older.view.rows(0, 0)?;
@@ -52,11 +54,16 @@ impl Remains {
             let fits = match (new.take_if(is_here), old.take_if(is_here)) {
                 (Some(new), None) => at.main <= older.compacted() && !self.is_current(&new, floor)?,
                 (None, Some(old)) => {
-                    at.main <= self.compacted() && !(is_exact && older.is_current(&old, floor)?)
+                    let is_current = older.is_current(&old, floor.min(revision))?;
+                    if is_current && self.state.mvcc().row(KeyValueRef::decode(&old.1)?.key, floor).is_none()
+                    {
+                        missing += 1;
+                    }
+                    at.main <= self.compacted() && !(is_exact && is_current)
                 }
                 (new, old) => {
                     if at.main == revision && !is_exact {
-                        likeness = Likeness::SameWrite;
+                        proof = Some(Likeness::SameWrite);
                     }
                     new == old
                 }
@@ -84,7 +91,7 @@ impl Remains {
             }
             new = next_write(&mut new_rows)?;
         }
-        Ok(likeness)
+        Ok(proof.unwrap_or(Likeness::Hidden(missing)))
     }
 
     /// Hashes the current keys, the IDs of the leases, and the state of authentication. Restores store the result.

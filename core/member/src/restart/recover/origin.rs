@@ -6,7 +6,7 @@
 use messages::log::{EntryId, Peer, Survivor};
 use serde::{Deserialize, Serialize};
 
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Origin {
     /// The data that was restored.
     pub point: RecoveryPoint,
@@ -23,18 +23,6 @@ pub struct Origin {
 impl Origin {
     pub fn points(&self) -> impl Iterator<Item = &RecoveryPoint> {
         self.others.iter().chain([&self.point])
-    }
-
-    /// Members under `auto` send the points in each query, whose size is limited. Data that a shortened record does not
-    /// cover needs the operator's consent again.
-    pub(super) fn shorten(&mut self) {
-        const POINTS_MAX: usize = 63;
-        const MEMBER_IDS_MAX: usize = 24;
-
-        self.others.drain(..self.others.len().saturating_sub(POINTS_MAX));
-        for point in self.others.iter_mut().chain([&mut self.point]) {
-            point.member_ids.truncate(MEMBER_IDS_MAX);
-        }
     }
 }
 
@@ -63,8 +51,10 @@ pub struct RecoveryPoint {
     pub revision: i64,
     /// The revision to which an earlier restore had raised the source, or 0.
     pub first_revision: i64,
-    /// The present members, and then the removed ones.
     pub member_ids: Vec<u64>,
+    /// Their number has no bound, so they are not stored.
+    #[serde(skip)]
+    pub removed_ids: Vec<u64>,
     /// A hash of the data that no compaction changes. A running member tells none.
     pub digest: Option<u64>,
     pub fate: Fate,
@@ -82,8 +72,8 @@ impl RecoveryPoint {
         }
     }
 
-    /// True if most of these members have been in the source's cluster. One is not enough: each `etcdutl snapshot
-    /// restore` with the same flags gives its member, and so its cluster, the same ID.
+    /// True if most of these are still members at this point. One is not enough: after `--force-new-cluster`, or a second
+    /// `etcdutl snapshot restore` with the same flags, two pasts share the IDs of the cluster and of one member.
     pub fn knows(&self, member_ids: &[u64]) -> bool {
         2 * member_ids.iter().filter(|id| self.member_ids.contains(id)).count() > member_ids.len()
     }

@@ -51,7 +51,8 @@ impl Remains {
             old_revision,
             // The row with which a restore raises the revision counts as a key without a name.
             first_revision: self.state.mvcc().row(b"", old_revision).map_or(0, |row| row.main),
-            member_ids: members.iter().map(|member| member.id).chain(members.removed()).collect(),
+            member_ids: members.iter().map(|member| member.id).collect(),
+            removed_ids: members.removed().collect(),
             digest: Some(self.digest()?),
             ..RecoveryPoint::of_log(&self.survivor)
         })

@@ -32,6 +32,8 @@ const RECORDS: [&str; 3] = [RECOVERED_FROM, RECOVERED_AT, REPLACED];
 const VERDICTS: [&str; 4] = ["cloned", "stray", "differs", "failed-read.json"];
 /// Bytes copied at a time.
 const CHUNK_BYTES: usize = 1 << 20;
+/// A bad sector fails the read of this many bytes.
+const PAGE_BYTES: usize = 4096;
 
 /// The directories that a recovery touches.
 #[derive(Debug)]
@@ -95,7 +97,7 @@ impl Paths {
         let old_wal = self.staging.join("old/member/wal");
         disk.create_dir_all(&old_wal)?;
         for name in segments(disk, &self.layout.wal_dir)? {
-            copy(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name))?;
+            copy_by(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name), read_what_is_left)?;
         }
         for name in RECORDS.into_iter().chain(VERDICTS) {
             if disk.exists(&self.member.join(name))? {
@@ -114,7 +116,10 @@ impl Paths {
         let mut ids = String::new();
         let mut points = String::new();
         for point in origin.into_iter().flat_map(Origin::points).filter(|point| point.cluster_id != 0) {
-            ids += &format!("{:x}\n", point.cluster_id);
+            let id = notation::hex(point.cluster_id);
+            if ids.lines().all(|listed| listed != id) {
+                ids += &(id + "\n");
+            }
             points += &format!("{}\n", serde_json::to_string(point)?);
         }
         write(disk, &self.staging.join(RECOVERED_FROM), &ids)?;
@@ -190,11 +195,36 @@ pub(super) fn segments(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<String>> {
 
 /// Copies a file and syncs the copy. Chunks of zeroes, such as the unused end of a segment, take no space.
 pub(super) fn copy(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
+    copy_by(disk, from, to, |file, chunk, offset| file.read_at(chunk, offset))
+}
+
+/// Reads zeroes in place of bad sectors, which are a usual reason for a restore.
+fn read_what_is_left(file: &dyn File, chunk: &mut [u8], offset: u64) -> io::Result<usize> {
+    match file.read_at(chunk, offset) {
+        Err(error) if disk::error::is_unreadable(&error) => {}
+        result => return result,
+    }
+
+    let count = (file.len()? - offset).min(chunk.len() as u64) as usize;
+    for (page, at) in chunk[..count].chunks_mut(PAGE_BYTES).zip((offset..).step_by(PAGE_BYTES)) {
+        if file.read_at(page, at).is_err() {
+            page.fill(0);
+        }
+    }
+    Ok(count)
+}
+
+fn copy_by(
+    disk: &dyn Disk,
+    from: &Path,
+    to: &Path,
+    read: impl Fn(&dyn File, &mut [u8], u64) -> io::Result<usize>,
+) -> io::Result<()> {
     let (from, to) = (disk.open(from, OpenMode::Read)?, disk.open(to, OpenMode::Truncate)?);
     let (len, mut chunk, zeroes) = (from.len()?, vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]);
     to.set_len(len)?;
     for offset in (0..len).step_by(CHUNK_BYTES) {
-        let count = from.read_at(&mut chunk, offset)?;
+        let count = read(&*from, &mut chunk, offset)?;
         if chunk[..count] != zeroes[..count] {
             to.write_at(&chunk[..count], offset)?;
         }

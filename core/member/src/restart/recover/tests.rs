@@ -152,7 +152,14 @@ fn a_full_disk_leaves_the_old_or_the_new_data() {
 /// Restores the member at `from` into `to`.
 fn restore(disk: &Arc<dyn Disk>, from: &Layout, to: &Layout) -> Recovered {
     let peer_urls = vec!["http://n:2380".into()];
-    let founder = Founder { name: "n".into(), peer_urls, random: 1, revision: 99, origin: None, label: None };
+    let founder = Founder {
+        name: "n".into(),
+        peer_urls,
+        random: 1,
+        revision: 99,
+        origin: Origin::default(),
+        label: None,
+    };
     prepare_from(disk, to, read_member(disk, from).unwrap(), founder).unwrap().commit(&**disk).unwrap()
 }
 
