@@ -9,7 +9,8 @@
 #   disasters          disasters.py, for `quorate restore`
 #
 #   QUORATE_ORACLE     the directory for Go's programs (tests/conformance/oracles.sh)
-#   QUORATE_AT_ONCE    how many cases run at a time (3); they spend most of their time waiting
+#   QUORATE_AT_ONCE    how many cases run at a time (3), and how many seeds of disasters (10); they mostly wait
+#   QUORATE_SEEDS      the seeds of disasters: a count (30), or ranges without their ends, such as 7..8,20..30
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
@@ -28,7 +29,7 @@ packages=(age curl faketime iproute2 openssl python3 zstd)
 if ! dpkg -s "${packages[@]}" >/dev/null 2>&1; then
     { apt-get -q update && apt-get -q install -y "${packages[@]}"; } >/dev/null || skip "Debian's ${packages[*]}"
 fi
-if [ ! -x "$stores/bin/weed" ]; then
+if [[ $* != disasters && ! -x $stores/bin/weed ]]; then
     timeout 600 micromamba create -q -y -p "$stores" -c conda-forge garage seaweedfs || skip "micromamba and conda-forge"
 fi
 if [[ $* = *disasters* && ! -x $kubernetes/bin/kubectl ]]; then
@@ -38,7 +39,7 @@ tests/conformance/oracles.sh || skip "Go etcd"
 bin=$(tests/programs.sh)
 
 run_case() {
-    local dir=$target/backup/$1 server=$oracle/etcd command begun=$SECONDS
+    local dir=$target/backup/$1 server=$oracle/etcd command begun=$SECONDS seconds_max=1200
     export STORE_PORT=3900
     case $1 in
         *-3.5) server=$oracle/3.5/etcd ;;
@@ -47,11 +48,15 @@ run_case() {
     command=(python3 tests/backup/trial.py "$server" "$dir")
     [[ $1 = trial-* ]] || command=(kit up --members 3 --program "$server" --port 2379 --dir "$dir/members" --flag --bcrypt-cost=4
         -- python3 tests/backup/drill.py "${1%-*}" "$server" "$oracle/etcdutl" "$dir")
-    [ "$1" != disasters ] || command=(python3 tests/backup/disasters.py "$bin/etcd" "$dir")
+    if [ "$1" = disasters ]; then
+        command=(python3 tests/backup/disasters.py "$bin/etcd" "$oracle/etcdutl" "$dir" "${QUORATE_SEEDS:-}")
+        # No limit fits every number of seeds, and each wait within a seed has its own.
+        [ -z "${QUORATE_SEEDS:-}" ] || seconds_max=0
+    fi
     rm -rf "$dir" && mkdir -p "$dir"
     # faketime names its files in /dev/shm by its process ID, which repeats in each namespace.
     if PATH=$bin:$PATH:$stores/bin:$kubernetes/bin PYTHONPATH=tests/kit/python:tests/conformance/kubernetes \
-        timeout -k 10 1200 unshare --net --pid --fork --kill-child \
+        timeout -k 10 "$seconds_max" unshare --net --pid --fork --kill-child \
         --mount-proc bash -ec 'ip link set lo up; mount -t tmpfs none /dev/shm; "$@"' - "${command[@]}" >"$dir/log" 2>&1; then
         printf 'ok      %-16s %4d s  %s\n' "$1" $((SECONDS - begun)) "$(tail -n 1 "$dir/log")"
     else
