@@ -137,8 +137,10 @@ class Restore:
             require(len(survivors) >= 2, "one survivor counts as a majority")
 
             # Raft would mix two pasts whose members have the same IDs, if the operator started them as advised.
+            # A running member shows only the end of its log, so the refusal must warn of that.
             pasts = sorted((contents.writes for contents in survivors if contents.era is not None), key=len)
-            self.site.expect(all(past <= pasts[-1] for past in pasts), "survivors with different pasts count as a majority")
+            is_one_past = all(past <= pasts[-1] for past in pasts)
+            self.site.expect(is_one_past or "different pasts" in said, "survivors with different pasts count as a majority")
         self.site.stop_all()
 
     def stop_occupant(self, occupant: Host, said: str) -> None:

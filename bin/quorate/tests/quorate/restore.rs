@@ -121,6 +121,7 @@ fn an_abandoned_past_is_a_doubt_although_it_is_compacted() {
         keep_as(&mut site, "abandoned");
         let member = "--name m1 --initial-advertise-peer-urls unix://localhost:21 --initial-cluster m1=unix://localhost:21";
         site.expect(&format!("snapshot restore older --data-dir m1 {member} {bump}"), 0, "restored snapshot");
+        restore(&site, "--data-dir m1 --from safety --yes", 1, "taken back on purpose");
         site.start(1, "");
         site.prepare(&["put good 1"]);
         keep_as(&mut site, "survivor");
@@ -249,4 +250,23 @@ fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
         0,
         "The result lacks 1 key of early",
     );
+}
+
+#[test]
+fn an_earlier_version_of_a_key_proves_another_past() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put balance 1", "put balance 2"]);
+    keep_as(&mut site, "survivor");
+    site.start(1, "");
+    site.prepare(&[
+        "put balance 1",
+        "put hot 1",
+        "del hot",
+        "put hot 2",
+        "compaction 5 --physical",
+        "snapshot save file",
+    ]);
+    site.kill(&[1]);
+
+    restore(&site, "--data-dir survivor --from file --yes", 1, "It differs from revision 3 on");
 }

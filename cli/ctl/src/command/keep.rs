@@ -88,6 +88,7 @@ fn kept(winner: u64, answer: &Kept) -> String {
 fn comparison(sides: &[Side], shell: &Shell) -> String {
     let mut lines = vec![
         "These clusters continue the same data. Only the writes of the one that you keep stay.".to_owned(),
+        "Members of the others that are down now may have further writes, and give those up too.".to_owned(),
     ];
     for side in sides {
         let id = hex(side.cluster_id);

@@ -86,18 +86,24 @@ fn may_have_had_more(source: &Source, chosen: &Data) -> bool {
 
 /// True if `newer` may be preferred without a question.
 fn supersedes(newer: &Data, older: &Data) -> bool {
+    // The operator is sent to that member's host, where the keys are compared.
+    if newer.remains.is_none() && !older.is_member() && newer.revision() > older.revision() {
+        return true;
+    }
+
     // A cluster that was taken back is contained in the past that it has abandoned, until its first write.
-    let may_be_taken_back = match older.unchanged_origin() {
-        Some(origin) => !origin.is_newest,
-        None => older.is_member(),
-    };
     let is_descendant = newer.kept_points().any(|point| is_of(&older.point, point));
+    let may_be_taken_back = match older.unchanged_origin() {
+        _ if older.is_reset && !newer.is_member() => true,
+        Some(origin) => !is_descendant && !origin.is_newest,
+        None => !is_descendant && older.is_member(),
+    };
 
     match loss(newer, older) {
-        // A member is seldom a whole compaction behind a snapshot, unless the cluster was taken back from there.
-        Loss::Unproven(_) if older.is_member() && !newer.is_member() => false,
+        // A snapshot or a backup may be of any past, so it needs proof against a member.
+        Loss::Unproven(_) | Loss::Overruled if older.is_member() && !newer.is_member() => false,
         Loss::Later | Loss::Other => false,
-        _ => is_descendant || !may_be_taken_back || older.is_blank() || contains(older, newer).is_some(),
+        _ => !may_be_taken_back || older.is_blank() || contains(older, newer).is_some(),
     }
 }
 
@@ -180,7 +186,7 @@ fn overrules(newer: &Data, older: &Data) -> bool {
         |it: &RecoveryPoint| is_in_log_of(&committed, it) && it.last.term > committed.last.term;
     committed.last < older.point.last
         && newer.kept_points().any(has_later_leader)
-        && reaches(newer, older, &committed) == Some(Loss::Nothing)
+        && reaches(newer, older, &committed).is_some()
 }
 
 /// Like [`contains`], for the history up to `end`.

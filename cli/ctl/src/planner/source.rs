@@ -8,7 +8,7 @@ use member::restart::{
     outvoted_note,
     recover::{self, Fate, Origin, RecoveryPoint, Remains},
 };
-use messages::log::{Peer, Survivor};
+use messages::log::{EntryId, Peer, Survivor};
 use terminal::{argument, line};
 
 use super::{Directory, refused};
@@ -61,6 +61,8 @@ pub struct Data {
     /// The end, with the entries that are not known to be committed.
     pub point: RecoveryPoint,
     pub origin: Option<Origin>,
+    /// True if its log begins with `etcdutl snapshot restore`, which leaves no record of what was abandoned.
+    pub is_reset: bool,
     /// `None` for a running member.
     pub remains: Option<Remains>,
 }
@@ -68,7 +70,13 @@ pub struct Data {
 impl Data {
     pub fn of_files(remains: Remains) -> Result<Data, recover::Error> {
         let point = remains.point()?;
-        Ok(Data { facts: remains.survivor.clone(), point, origin: remains.origin(), remains: Some(remains) })
+        Ok(Data {
+            facts: remains.survivor.clone(),
+            point,
+            origin: remains.origin(),
+            is_reset: false,
+            remains: Some(remains),
+        })
     }
 
     pub fn revision(&self) -> i64 {
@@ -131,7 +139,13 @@ impl Source {
     }
 
     pub fn running(endpoint: &str, facts: Survivor) -> Source {
-        let data = Data { point: RecoveryPoint::of_log(&facts), facts, origin: None, remains: None };
+        let data = Data {
+            point: RecoveryPoint::of_log(&facts),
+            facts,
+            origin: None,
+            is_reset: false,
+            remains: None,
+        };
         Source { data: Some(data), ..Source::new(endpoint, Kind::Running) }
     }
 
@@ -192,7 +206,10 @@ impl Source {
             }
         }
 
-        if let Some(Data { facts, .. }) = &mut source.data {
+        if let Some(Data { facts, is_reset, .. }) = &mut source.data {
+            let snapshots = wal::Wal::valid_snapshots(&RealDisk, &layout.wal_dir).unwrap_or_default();
+            *is_reset = snapshots.iter().any(|snapshot| snapshot.term() == EntryId::FIRST.term);
+
             facts.data_dir = Some(directory.data.clone());
             facts.wal_dir.clone_from(&directory.wal);
             if outvoted_note::exists(&RealDisk, &layout).map_err(refused)? {

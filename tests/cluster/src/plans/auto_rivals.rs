@@ -44,6 +44,8 @@ async fn recover(group: &mut Group) -> Result<i64, Failure> {
 }
 
 async fn lost_members_return(group: &mut Group) -> Result<(), Failure> {
+    // A lost leader could have further entries, which only an operator may give up.
+    group.make_leader(SURVIVOR).await?;
     group.stop_member(3).await?;
     // Once the other two have committed an entry, the survivor has all acknowledged writes.
     group.wait("a write succeeds", async || group.etcdctl_on(SURVIVOR, "put marker 1").await.ok()).await?;

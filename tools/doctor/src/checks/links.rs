@@ -63,7 +63,7 @@ pub fn causes(survey: &Survey, shell: &Shell, report: &mut Report) {
             .any(|it| it.foreign_cluster == Some(*id) && report.names(&["other-cluster"], it))
         {
             let message = format!("{endpoint} belongs to the cluster {}, not to this one", hex(*id));
-            let advice = "Take it out of the clients' endpoints. If it should be a member, move its data aside and add it (docs/members.md).";
+            let advice = "Take it out of the clients' endpoints. If it should be a member, stop it, and run `quorate restore --join` on its host (docs/restore.md).";
             report.add(Finding::new("other-cluster", Severity::Critical, message).fix([Step::note(advice)]));
         }
     }

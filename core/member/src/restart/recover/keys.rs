@@ -55,11 +55,13 @@ impl Remains {
                 (Some(new), None) => at.main <= older.compacted() && !self.is_current(&new, floor)?,
                 (None, Some(old)) => {
                     let is_current = older.is_current(&old, floor.min(revision))?;
-                    if is_current && self.state.mvcc().row(KeyValueRef::decode(&old.1)?.key, floor).is_none()
-                    {
-                        missing += 1;
-                    }
-                    at.main <= self.compacted() && !(is_exact && is_current)
+                    let kept = self.state.mvcc().row(KeyValueRef::decode(&old.1)?.key, floor);
+                    missing += u64::from(is_current && kept.is_none());
+
+                    // A source that still has an earlier version of the key has never had this write.
+                    at.main <= self.compacted()
+                        && kept.is_none_or(|kept| kept > at)
+                        && !(is_exact && is_current)
                 }
                 (new, old) => {
                     if at.main == revision && !is_exact {

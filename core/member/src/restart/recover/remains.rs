@@ -33,6 +33,10 @@ pub struct Remains {
 
 impl Remains {
     pub fn origin(&self) -> Option<Origin> {
+        // A salvaged database lists no members, and may have lost what its record vouches for.
+        if self.survivor.members.is_empty() {
+            return None;
+        }
         let row = self.state.read_tx().get(Bucket::Meta.name(), ORIGIN_KEY).ok()??;
         let mut origin: Origin = serde_json::from_slice(&row).ok()?;
 

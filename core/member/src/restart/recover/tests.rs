@@ -186,3 +186,16 @@ fn a_restore_into_an_empty_directory_can_be_repeated_after_a_crash() {
         assert_eq!(read_member(&disk, &to).unwrap().point().unwrap().first_revision, 99);
     }
 }
+
+#[test]
+fn a_bad_sector_in_the_old_log_does_not_block_a_restore() {
+    let (sim, disk, from) = survivor("member/wal");
+    let to = layout(Path::new("/new"), "member/wal");
+    restore(&disk, &from, &to);
+    let segment = switch::segments(&*disk, &to.wal_dir).unwrap().remove(0);
+    sim.make_unreadable(&to.wal_dir.join(&segment), 5000).unwrap();
+
+    let new = restore(&disk, &from, &to);
+    assert_eq!(open(&disk, &to, None).unwrap().state.revision(), 99);
+    assert!(wal::find_metadata(&*disk, &new.aside.join("member/wal")).is_some());
+}
