@@ -196,6 +196,7 @@ fn outvoted_data_is_restored_only_by_name() {
     fs::write(site.dir().join("m1/member/differs"), "").unwrap();
 
     restore(&site, "--data-dir m1 --from file --yes", 1, "outvoted");
+    restore(&site, "--data-dir m1 --from file --yes", 1, "agrees with doubtful data");
     site.expect("cluster recover --data-dir m1", 1, "outvoted");
     restore(&site, "--data-dir m1 --from file --yes --use m1", 0, "Restored revision 3 ");
 }
@@ -242,13 +243,13 @@ fn a_member_is_not_passed_over_for_a_snapshot_that_compaction_has_emptied() {
         &site,
         "--data-dir survivor --from file --yes",
         1,
-        "--use file\n      The result lacks 1 key of survivor",
+        "--use file\n      The result lacks 1 write of survivor",
     );
     restore(
         &site,
         "--data-dir m1 --name m1 --from other --from early --yes",
         0,
-        "The result lacks 1 key of early",
+        "The result lacks 1 write of early",
     );
 }
 

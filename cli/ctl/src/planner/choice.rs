@@ -25,7 +25,7 @@ pub enum Doubt {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Loss {
     Nothing,
-    /// This many keys, unless they were deleted. The logs say so, but compaction has removed the proof.
+    /// This many writes, unless later ones have replaced them. The logs say so, but compaction has removed the proof.
     Unproven(u64),
     /// Entries that its member never saw committed, and that a later leader has replaced.
     Overruled,

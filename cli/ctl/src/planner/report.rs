@@ -47,9 +47,16 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
 }
 
 fn state(source: &Source, sources: &[Source]) -> &'static str {
+    // A snapshot or a backup of a suspect member has its keys.
+    let shares_suspicion = |data| {
+        let mut suspects = usable(sources).filter(|(.., it)| choice::is_suspect(it, sources));
+        suspects.any(|(.., it)| it.remains.is_some() && choice::loss(data, it) != Loss::Other)
+    };
+
     match (&source.data, &source.damage) {
         (None, Some(_)) => "damaged",
         (Some(data), _) if choice::is_suspect(data, sources) => "may differ from the majority",
+        (Some(data), _) if shares_suspicion(data) => "agrees with doubtful data",
         (Some(_), Some(_)) => "partly damaged",
         _ if source.kind == Kind::Running => "running",
         (Some(data), _) if data.is_just_restored() => "restored already",
@@ -65,8 +72,8 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
     Some(match (loss, u64::try_from(last - chosen.revision())) {
         (Loss::Nothing, _) => return None,
         (Loss::Unproven(count), _) => format!(
-            "The result lacks {} of {name}. Its log is older, so they count as deleted, but compaction has removed the proof.",
-            counted(count, "key")
+            "The result lacks {} of {name}. Its log is older, so they count as overwritten or deleted, but compaction has removed the proof.",
+            counted(count, "write")
         ),
         (Loss::Overruled, _) => format!(
             "You give up the entries after revision {} in {name}. They are not known to be committed, and a later leader has others.",

@@ -14,7 +14,7 @@ pub enum Likeness {
     /// The sources have different writes at this revision.
     Differs(i64),
     /// Nothing differs, but compaction has removed the older source's last write from the newer one. The newer lacks this many
-    /// of the older one's keys, which it has either deleted or never had.
+    /// of the older one's last writes to a key. It has either replaced them, or never had them.
     Hidden(u64),
     /// Nothing differs, and both have that write.
     SameWrite,
@@ -55,8 +55,10 @@ impl Remains {
                 (Some(new), None) => at.main <= older.compacted() && !self.is_current(&new, floor)?,
                 (None, Some(old)) => {
                     let is_current = older.is_current(&old, floor.min(revision))?;
-                    let kept = self.state.mvcc().row(KeyValueRef::decode(&old.1)?.key, floor);
-                    missing += u64::from(is_current && kept.is_none());
+                    let kept = self.version(&old, floor)?;
+                    let is_undeleted =
+                        old.0.tombstone && kept.is_some() && older.version(&old, revision)?.is_none();
+                    missing += u64::from(is_current || is_undeleted);
 
                     // A source that still has an earlier version of the key has never had this write.
                     at.main <= self.compacted()
@@ -119,9 +121,12 @@ impl Remains {
         self.state.mvcc().compact_revision()
     }
 
-    /// True if the row holds its key's value at `revision`, or else at the oldest revision that can be read.
-    fn is_current(&self, (at, row): &Row, revision: i64) -> backend::Result<bool> {
-        let key = KeyValueRef::decode(row)?.key;
-        Ok(self.state.mvcc().row(key, revision.max(self.compacted())) == Some(Revision::from(*at)))
+    /// The version of the row's key at `revision`, or else at the oldest revision that can be read.
+    fn version(&self, (_, row): &Row, revision: i64) -> backend::Result<Option<Revision>> {
+        Ok(self.state.mvcc().row(KeyValueRef::decode(row)?.key, revision.max(self.compacted())))
+    }
+
+    fn is_current(&self, row: &Row, revision: i64) -> backend::Result<bool> {
+        Ok(self.version(row, revision)? == Some(Revision::from(row.0)))
     }
 }
