@@ -122,7 +122,9 @@ class Restore:
         self.site.meet(f"asked for {flag}")
 
         if flag == "--use" and not (is_mistaken or self.has_gone_back or CHOICE.search(self.line)):
-            self.site.expect(not self.is_ordinary(said), "an ordinary night needs --use")
+            # A member that is a whole compaction behind a snapshot cannot be told from one of another past.
+            is_far_behind = re.search(r"The result lacks .*? of data", said)
+            self.site.expect(is_far_behind or not self.is_ordinary(said), "an ordinary night needs --use")
         self.line += f" {offer}"
 
     def is_ordinary(self, said: str) -> bool:
