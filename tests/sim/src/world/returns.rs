@@ -68,7 +68,8 @@ impl World {
         let may_need_snapshot = self.may_need_snapshot(&round);
         self.await_return(&round)?;
 
-        let new_faults = self.highest_term() - term;
+        // A short disk is the one reason to drop the log after a snapshot before its receiver has caught up.
+        let new_faults = self.highest_term() - term + u64::from(round.has(Hardship::ShortDisk));
         let allowed = u64::from(may_need_snapshot || self.highest_term() > first_term) + new_faults;
         let snapshots = self.hosts[round.slot].snapshots - before;
         if snapshots > allowed {
