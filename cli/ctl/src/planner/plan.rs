@@ -4,6 +4,7 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use cobra::exit::Failure;
 use member::restart::recover::{self, Fate, Founder, Origin, Recovered, RecoveryPoint};
+use messages::log::EntryId;
 
 use super::{
     Host,
@@ -88,6 +89,7 @@ impl Plan {
         }
         if self.is_earlier {
             points.push(RecoveryPoint {
+                last: EntryId { term: u64::MAX, index: u64::MAX },
                 old_revision: i64::MAX,
                 digest: None,
                 fate: Fate::Later,

@@ -196,6 +196,12 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
     }
+    if !plan.is_copy && !usable(&plan.sources).any(|(.., data)| data.is_member()) {
+        lines.push(
+            "Members that were added after these sources were not looked for. Name any in --endpoints."
+                .into(),
+        );
+    }
 
     let is_unseen = |peer: &&Peer| usable(&plan.sources).all(|(.., data)| data.facts.member_id != peer.id);
     let unseen: Vec<String> = other_voters(host, plan).into_iter().filter(is_unseen).map(label).collect();
