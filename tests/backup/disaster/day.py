@@ -35,8 +35,9 @@ class Backup:
 
         host = site.draw.choice(site.serving)
         line = f"quorate backup run {site.directory_flags} --to {STORE} --work-dir .. {site.connection(host)}"
-        self.writer = site.cluster.spawn(f"cd {host.name}; exec {line}", site.directory / f"writer-{len(site.ledger.known)}.log")
-        until("the backup has a new chain", lambda: self.new_objects("hash-*"))
+        log = site.directory / f"writer-{len(site.ledger.known)}.log"
+        self.writer = site.cluster.spawn(f"cd {host.name}; exec {line}", log)
+        until("the backup has a chain", lambda: self.new_objects("hash-*") or "continuing the chain" in log.read_text())
 
     def new_objects(self, pattern: str) -> list[Path]:
         return sorted(set(self.path.glob(f"v1-*/{pattern}")) - self.earlier_objects)

@@ -64,8 +64,7 @@ class Joins:
                 host.member.kill()
             return True
 
-        if is_rival and site.happens(0.5, "cluster keep"):
-            self.keep_restored_cluster(host)
+        if is_rival and site.happens(0.5, "cluster keep") and self.keep_restored_cluster(host):
             return True
         return self.join_by_command(host)
 
@@ -105,6 +104,11 @@ class Joins:
         """Checks the signs of a member that stays out. Returns false if it has joined meanwhile."""
         site = self.site
         report = self.ask_doctor()
+        if "rival-cluster" in report and not re.search(rf"same data, on .*{host.name}", report):
+            # That dispute is about another host, and this one has only just started.
+            time.sleep(SELF_JOIN_SECONDS)
+            report = self.ask_doctor()
+
         stale_read = host.client.try_call("kv/range", key=encode(PREFIX), serializable=True)
         if self.is_listed(host):
             return False
@@ -113,12 +117,17 @@ class Joins:
         findings = "".join(re.findall(r"^(?:critical|warning).*(?:\n .*)*", report, re.MULTILINE))
         is_named = re.search(rf"\b({host.name}|{re.escape(host.member.host)})\b", findings)
         site.expect(is_named, f"{host.name} stays out, and the doctor does not name it")
-        site.expect(not stale_read, f"{host.name} stays out, and serves stale reads")
+
+        # A host that was restored too leads a cluster of its own, which goes on serving.
+        site.expect(not stale_read or host.client.metric("etcd_server_is_leader"), f"{host.name} stays out, and serves stale reads")
         return True
 
-    def keep_restored_cluster(self, host: Host) -> None:
+    def keep_restored_cluster(self, host: Host) -> bool:
+        """Returns false if the command advises `--join` instead."""
         site = self.site
         said = terminal.run(site, self.first, f"quorate cluster keep {site.connection(self.first)}")
+        if "quorate restore --join" in said:
+            return False
 
         # A count of zero says that nothing is lost.
         for names, count in re.findall(r"seen at (\S+);.*\n(?: +Revisions that only it has: (\d+))?", said):
@@ -128,6 +137,7 @@ class Joins:
         if not self.is_listed(host):
             terminal.run(site, self.first, terminal.printed(r"To keep it: (.*)", self.first, said))
         self.admit(host)
+        return True
 
     def join_line(self, host: Host) -> str:
         if own := re.search(rf"quorate restore .* --join {re.escape(host.identity)} .*", self.steps):

@@ -1,5 +1,7 @@
 """The kinds of disasters, each with the tool that brings a cluster back."""
 
+import time
+
 from kit import until
 
 from . import terminal
@@ -149,6 +151,9 @@ class Night:
     def force_new_cluster(self) -> None:
         site = self.site
         site.meet("--force-new-cluster")
+
+        # As in Go etcd, the flag may drop what was committed in the last 100 ms before a kill.
+        time.sleep(1)
         site.stop_all()
         host = site.draw.choice(site.serving)
 

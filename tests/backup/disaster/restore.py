@@ -182,6 +182,9 @@ class Restore:
         is_one_era = all(source.era == ledger.era for source in sources.values() if source.histories)
         ledger.go_on_from(result, is_same_era=is_one_era and not is_asked)
         ledger.give_up(terminal.shown_losses(said, names))
+        if "those on all hosts" in said:
+            later = [history for host in site.hosts for history in host.contents.histories if history[: len(result)] == result]
+            ledger.give_up({write for history in later for write in history})
         for name, source in sources.items():
             ledger.check_no_silent_loss(name, source)
             terminal.check_damage_shown(site, source, said, names)
