@@ -14,6 +14,9 @@ pub struct Side {
     pub answers: bool,
     pub has_leader: bool,
     pub is_recovered: bool,
+    /// True if no restore has recorded a common past with the member's own cluster. Neither can then be kept.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_stranger: bool,
     /// The names and client URLs of the members that answer.
     pub names: Vec<String>,
     pub client_urls: Vec<String>,

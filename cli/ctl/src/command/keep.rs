@@ -107,7 +107,11 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
             Some(count) => format!("  Revisions that only it has: {count}"),
             None => "  It may have writes that the other lacks.".to_owned(),
         });
+        let is_stranger = side.is_stranger || sides[1..].iter().all(|rival| rival.is_stranger);
         lines.push(match side.has_leader {
+            _ if is_stranger => "  No restore has recorded a common past. To keep it, stop each member of the other cluster, and run\n  \
+                                 `quorate restore --join` there, which compares the keys (docs/restore.md)."
+                .to_owned(),
             true => {
                 let endpoints: Vec<&str> = side.client_urls.iter().map(String::as_str).collect();
                 format!(

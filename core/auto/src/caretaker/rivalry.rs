@@ -6,7 +6,8 @@
 //! records that decision in its [`Lineage`], and each loser obeys when it next asks one of the winner's members.
 //!
 //! A restore from a snapshot, or by another tool, may know nothing of the old cluster. So a member without a leader also
-//! disputes with any cluster that serves on its hosts, with its token.
+//! disputes with any cluster that serves on its hosts, with its token. Such a *stranger* is never defeated, since
+//! nothing shows whose data it is. `quorate restore --join` compares the keys instead.
 
 #[cfg(test)]
 mod tests;
@@ -18,7 +19,10 @@ use crate::{
     quorum,
     round::{Answer, Round},
 };
-use member::{Member, restart::recover::RecoveryPoint};
+use member::{
+    Member,
+    restart::recover::{Fate, RecoveryPoint},
+};
 use messages::{log::EntryId, rivals::Side};
 use notation::hex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,13 +57,14 @@ enum Claim {
     Certain,
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Sighting {
     first_ms: u64,
     last_ms: u64,
     /// Since when this cluster has had a leader in every round that saw the rival.
     led_since_ms: Option<u64>,
     is_dispute: bool,
+    is_stranger: bool,
     /// The rival's members that answered last, by the URLs at which they did.
     reports: BTreeMap<Urls, MemberReport>,
 }
@@ -197,15 +202,12 @@ impl Rivalry {
             may_yield |= is_ancestor && claim == Claim::None;
             // Only the recovered side repeats the other's report. Otherwise a doubt could never end.
             let is_reported = is_disputed && !is_ancestor;
-            let fresh = || Sighting {
-                first_ms: now_ms,
-                last_ms: now_ms,
-                led_since_ms: None,
-                is_dispute: false,
-                reports: BTreeMap::new(),
-            };
-            let sighting = self.sightings.entry(id).or_insert_with(fresh);
+            let sighting = self
+                .sightings
+                .entry(id)
+                .or_insert_with(|| Sighting { first_ms: now_ms, ..Sighting::default() });
             (sighting.last_ms, sighting.reports) = (now_ms, reports);
+            sighting.is_stranger = !is_related;
             sighting.led_since_ms = (claim == Claim::Leader).then(|| sighting.led_since_ms.unwrap_or(now_ms));
             let has_lasted = |since_ms: u64| now_ms >= since_ms + DOUBT_TIMEOUTS * election_ms;
             if claim == Claim::Certain || sighting.led_since_ms.is_some_and(has_lasted) {
@@ -260,16 +262,18 @@ impl Rivalry {
         let disputes = self.disputes();
         let first = disputes.first().map(|id| (*id, lineage_of(seen(*id))));
         let local = side(own.cluster_id, vec![own], first.as_ref().map(|(id, lineage)| (*id, lineage)));
-        let rivals =
-            disputes.iter().map(|id| side(*id, seen(*id).collect(), Some((own.cluster_id, &self.lineage))));
+        let rivals = disputes.iter().map(|id| Side {
+            is_stranger: self.sightings.get(id).is_some_and(|sighting| sighting.is_stranger),
+            ..side(*id, seen(*id).collect(), Some((own.cluster_id, &self.lineage)))
+        });
         [local].into_iter().chain(rivals).collect()
     }
 
     /// Decides for the local cluster, against all known rivals and ancestors. Returns their IDs, or why it refuses.
     pub fn keep(&mut self, own: &MemberReport) -> Result<Vec<u64>, KeepRefusal> {
         let Lineage { ancestors, rivals, .. } = &self.lineage;
-        let losers: BTreeSet<u64> =
-            ancestors.keys().chain(rivals).chain(self.sightings.keys()).copied().collect();
+        let seen = self.sightings.iter().filter(|(_, sighting)| !sighting.is_stranger).map(|(id, _)| id);
+        let losers: BTreeSet<u64> = ancestors.keys().chain(rivals).chain(seen).copied().collect();
         if losers.is_empty() {
             return Err(KeepRefusal::NoRival(own.cluster_id));
         }
@@ -350,7 +354,7 @@ fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &L
     reports.dedup_by_key(|report| report.member_id);
     let lineage = lineage_of(reports.iter().copied());
     let common_revision = other.and_then(|(other_id, other)| match other.ancestors.get(&cluster_id) {
-        Some(point) => Some(point.as_ref()?.old_revision),
+        Some(point) => Some(point.as_ref().filter(|point| point.fate == Fate::Kept)?.old_revision),
         None => Some(lineage.ancestors.get(&other_id)?.as_ref()?.revision),
     });
     let revision = reports.iter().filter_map(|report| Some(report.position?.revision)).max();
@@ -363,6 +367,11 @@ fn side(cluster_id: u64, mut reports: Vec<&MemberReport>, other: Option<(u64, &L
         is_recovered: !lineage.ancestors.is_empty(),
         names: members().map(|member| member.name.clone()).collect(),
         client_urls: members().flat_map(|member| member.client_urls.clone()).collect(),
-        own_revisions: revision.zip(common_revision).map(|(now, common)| now.saturating_sub(common).max(0)),
+        is_stranger: false,
+        // Unapplied entries and the writes of another past raise no revision, so 0 would prove nothing.
+        own_revisions: revision
+            .zip(common_revision)
+            .map(|(now, common)| now.saturating_sub(common))
+            .filter(|count| *count > 0),
     }
 }

@@ -82,6 +82,7 @@ fn a_member_yields_only_if_no_acknowledged_write_can_be_lost() {
         if !yields {
             assert_eq!(meet(&mut rivalry, &own, &others, LATER_MS), None, "{case}");
             assert_eq!(rivalry.disputes(), [NEW], "{case}");
+            assert_ne!(rivalry.sides(&own)[0].own_revisions, Some(0), "{case}");
         }
     }
 }
@@ -175,8 +176,7 @@ fn a_stranded_member_disputes_with_a_cluster_that_knows_nothing_of_it() {
         }
         assert_eq!([stranded.disputes() == [NEW], serving.disputes() == [OLD]], [disputes; 2]);
 
-        assert_eq!(serving.keep(&restored).is_ok(), disputes);
-        let outcome = meet(&mut stranded, &own, &[&with_record(&restored, &serving)], 2 * LATER_MS);
-        assert_eq!(outcome, disputes.then_some(Rejoin::Defeated));
+        assert_eq!(serving.sides(&restored).iter().any(|side| side.is_stranger), disputes);
+        assert_eq!(serving.keep(&restored), Err(KeepRefusal::NoRival(NEW)));
     }
 }
