@@ -50,8 +50,8 @@ run_case() {
         -- python3 tests/backup/drill.py "${1%-*}" "$server" "$oracle/etcdutl" "$dir")
     if [ "$1" = disasters ]; then
         command=(python3 tests/backup/disasters.py "$bin/etcd" "$oracle/etcdutl" "$dir" "${QUORATE_SEEDS:-}")
-        # No limit fits every number of seeds, and each wait within a seed has its own.
-        [ -z "${QUORATE_SEEDS:-}" ] || seconds_max=0
+        # This is enough for a thousand seeds.
+        [ -z "${QUORATE_SEEDS:-}" ] || seconds_max=14400
     fi
     rm -rf "$dir" && mkdir -p "$dir"
     # faketime names its files in /dev/shm by its process ID, which repeats in each namespace.

@@ -104,4 +104,9 @@ class Exact:
         """Returns when the program has exited."""
         with contextlib.closing(self.process.stdout):
             self.process.send_signal(signal.SIGINT)
-            self.process.wait()
+            try:
+                self.process.wait(5)
+            except subprocess.TimeoutExpired:
+                # In a shell's background job, the kit ignores this signal until it has set its handler.
+                self.process.send_signal(signal.SIGINT)
+                self.process.wait()
