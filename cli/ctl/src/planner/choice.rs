@@ -10,6 +10,9 @@ use messages::log::EntryId;
 
 use super::source::{Data, Kind, Source, usable};
 
+/// Marks the point with which a restore to an earlier moment lists all later entries.
+pub(super) const ANY_END: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
+
 /// Why the operator must name a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doubt {
@@ -142,7 +145,7 @@ pub fn is_listed(cluster: &Data, old: &Data) -> bool {
         Fate::Later => {
             is_of(&old.point, listed)
                 && listed.first_revision == old.point.first_revision
-                && listed.spans(old.revision())
+                && (listed.last == ANY_END || listed.spans(old.revision()))
                 && fork(cluster, old).is_none()
         }
         Fate::Other => false,

@@ -4,7 +4,6 @@ use std::hash::{BuildHasher as _, RandomState};
 
 use cobra::exit::Failure;
 use member::restart::recover::{self, Fate, Founder, Origin, Recovered, RecoveryPoint};
-use messages::log::EntryId;
 
 use super::{
     Host,
@@ -53,7 +52,7 @@ impl Plan {
     }
 
     /// Records what [`super::report::plan`] has shown, and what the sources have inherited.
-    fn origin(&self, revision: i64) -> Origin {
+    fn origin(&self, highest: i64, revision: i64) -> Origin {
         let chosen = self.data();
         let earlier = chosen.unchanged_origin();
         let mut point = chosen.last_write().clone();
@@ -88,9 +87,10 @@ impl Plan {
             }
         }
         if self.is_earlier {
+            // The old cluster may go on if this restore is abandoned. So no member yields by itself beyond `highest`.
             points.push(RecoveryPoint {
-                last: EntryId { term: u64::MAX, index: u64::MAX },
-                old_revision: i64::MAX,
+                last: choice::ANY_END,
+                old_revision: highest,
                 digest: None,
                 fate: Fate::Later,
                 ..chosen.point.clone()
@@ -115,8 +115,8 @@ impl Plan {
     pub fn write(mut self, host: &Host, margin: i64) -> Result<Recovered, Failure> {
         let shipped = self.sources.iter().flat_map(|source| &source.shipped).map(|it| it.revision_max);
         let stored = self.sources.iter().flat_map(|source| &source.data).map(Data::revision);
-        let revision = shipped.chain(stored).max().and_then(|highest| highest.checked_add(margin));
-        let revision = revision.ok_or_else(|| refused("the revision is too large"))?;
+        let highest = shipped.chain(stored).max().unwrap_or(0);
+        let revision = highest.checked_add(margin).ok_or_else(|| refused("the revision is too large"))?;
 
         let of_history = self.others().filter(|(.., loss)| *loss != Loss::Other).map(|(source, ..)| source);
         let backup = [self.chosen()].into_iter().chain(of_history).find_map(|it| it.shipped.as_ref());
@@ -126,7 +126,7 @@ impl Plan {
             // The standard library seeds its hash keys from the operating system.
             random: RandomState::new().hash_one(()),
             revision,
-            origin: self.origin(revision),
+            origin: self.origin(highest, revision),
             label: if self.is_copy { Some(Vec::new()) } else { backup.map(|it| it.label.clone()) },
         };
 

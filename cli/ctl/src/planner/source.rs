@@ -79,6 +79,7 @@ impl Data {
         })
     }
 
+    #[allow(clippy::misnamed_getters, reason = "a point names its revisions as a restored cluster sees them")]
     pub fn revision(&self) -> i64 {
         self.point.old_revision
     }
