@@ -5,8 +5,8 @@
 //! it reaches has a leader. Otherwise both clusters go on and report a *dispute*, until an operator keeps one. The winner
 //! records that decision in its [`Lineage`], and each loser obeys when it next asks one of the winner's members.
 //!
-//! A restore from a snapshot, or by another tool, may know nothing of the old cluster. So a member without a leader also
-//! disputes with any cluster that serves on its hosts, with its token. Such a *stranger* is never defeated, since
+//! A restore from a snapshot, or by another tool, may know nothing of the old cluster. So a member without a leader, or without peers,
+//! also disputes with any cluster that serves on its hosts, with its token. Such a *stranger* is never defeated, since
 //! nothing shows whose data it is. `quorate restore --join` compares the keys instead.
 
 #[cfg(test)]
@@ -174,7 +174,9 @@ impl Rivalry {
             let is_related = self.is_related(own.cluster_id, id, &theirs);
             let is_displaced = is_displaced(own, round, id);
             let is_disputed = reports.values().any(|report| report.disputes.contains(&own.cluster_id));
-            if !(is_related || is_displaced || is_disputed && own.leader != 0 && !is_led(round, id)) {
+            let displaces =
+                is_disputed && own.leader != 0 && reports.values().any(|it| is_stranded(it, round));
+            if !(is_related || is_displaced || displaces) {
                 continue;
             }
 
@@ -303,17 +305,18 @@ fn lineage_of<'a>(reports: impl IntoIterator<Item = &'a MemberReport>) -> Lineag
     lineage
 }
 
-fn is_led(round: &Round, cluster_id: u64) -> bool {
-    round.members().any(|report| report.cluster_id == cluster_id && report.leader != 0)
+/// True if no peer keeps this member's data current. A founder without any data ends its founding instead.
+fn is_stranded(member: &MemberReport, round: &Round) -> bool {
+    let is_led =
+        round.members().chain([member]).any(|it| it.cluster_id == member.cluster_id && it.leader != 0);
+    !member.is_unused && (!is_led || member.members.len() == 1)
 }
 
 /// True if a newcomer with the local member's settings would join that other cluster.
 fn is_displaced(own: &MemberReport, round: &Round, other_id: u64) -> bool {
-    // A founder without any data ends its founding instead.
-    let is_stranded = !own.is_unused && own.leader == 0 && !is_led(round, own.cluster_id);
     let serves =
         |report: &MemberReport| report.cluster_id == other_id && report.leader != 0 && report.has_token;
-    is_stranded && round.members().any(serves)
+    is_stranded(own, round) && round.members().any(serves)
 }
 
 /// Weighs what the local member and its peers have, against a cluster that was recovered at `point`.

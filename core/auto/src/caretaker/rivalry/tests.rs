@@ -166,9 +166,12 @@ fn a_doubt_that_both_sides_report_ends_when_the_silent_voter_answers() {
 
 #[test]
 fn a_stranded_member_disputes_with_a_cluster_that_knows_nothing_of_it() {
-    for (has_token, leader, disputes) in [(true, 0, true), (false, 0, false), (true, 3, false)] {
+    for (has_token, leader, size, disputes) in
+        [(true, 0, 3, true), (false, 0, 3, false), (true, 3, 3, false), (true, 2, 1, true)]
+    {
         let restored = MemberReport { lineage: Lineage::default(), has_token, ..recovered() };
-        let own = MemberReport { leader, ..old(2, 8, 8) };
+        let mut own = MemberReport { leader, ..old(2, 8, 8) };
+        own.members.truncate(size);
         let [mut stranded, mut serving] = [(); 2].map(|()| Rivalry::default());
         for now_ms in [0, LATER_MS, 2 * LATER_MS] {
             assert_eq!(meet(&mut stranded, &own, &[&restored], now_ms), None);
