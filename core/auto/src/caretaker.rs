@@ -2,6 +2,7 @@
 //!
 //! Every member reports what it sees, whether or not it was started with `auto`. Only the [`leader`] acts on the reports.
 //! It keeps no durable state of its own, so the next leader continues from the membership as it finds it.
+//! `tests/models/founding.pml` checks when a founder counts as unused.
 
 mod census;
 mod failing;

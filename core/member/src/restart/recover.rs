@@ -7,7 +7,6 @@
 //!
 //! The caller decides whether recovery is safe. This module only refuses data that is in use or damaged.
 
-mod keys;
 mod origin;
 mod remains;
 mod survivor;
@@ -15,9 +14,8 @@ mod switch;
 #[cfg(test)]
 mod tests;
 
-pub use keys::Likeness;
 pub use origin::{Fate, Origin, RecoveryPoint};
-pub use remains::{Remains, read_file, read_member};
+pub use remains::{Likeness, Remains, read_file, read_member};
 pub use survivor::describe_running;
 pub use switch::{RECOVERED_AT, RECOVERED_FROM, REPLACED, finish, is_unfinished};
 

@@ -1,5 +1,9 @@
 //! Reads what is left of a cluster: a stopped member's files, or a database alone. Nothing is changed.
 
+mod keys;
+
+pub use keys::Likeness;
+
 use super::{Error, ORIGIN_KEY, Origin, RecoveryPoint, is_unfinished, survivor};
 use crate::restart::{self, Layout, choose_snapshot, consistent_index, implied_commit, restored};
 use backend::{Bucket, ReadTx, View};
@@ -22,7 +26,7 @@ pub struct Remains {
     /// A database alone does not tell the IDs of its cluster and its member, which are 0 then.
     pub survivor: Survivor,
     pub state: State,
-    pub(super) view: View,
+    view: View,
     /// The highest term that the member has seen.
     pub(super) term: u64,
     /// The file on which `state` is based: the backend, or a received database that was not yet installed.
