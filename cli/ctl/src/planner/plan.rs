@@ -79,7 +79,8 @@ impl Plan {
                 Loss::Later => Fate::Later,
                 Loss::Unproven(_) | Loss::Overruled | Loss::Other => Fate::Other,
             };
-            for inherited in other.points() {
+            // An earlier moment that is not chosen again has been corrected, and gives up nothing.
+            for inherited in other.points().filter(|it| it.last != choice::ANY_END) {
                 let listed = RecoveryPoint { fate: fate.max(inherited.fate), ..inherited.clone() };
                 if !points.contains(&listed) && !points.contains(inherited) {
                     points.push(listed);
