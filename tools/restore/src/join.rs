@@ -172,6 +172,16 @@ impl Cluster<'_> {
 
         let (cluster, _copy) = self.snapshot()?;
         for (name, data) in stored() {
+            // Users have no history, so only a restore's record of this member's cluster vouches for them.
+            let is_recorded = cluster
+                .origin
+                .iter()
+                .flat_map(recover::Origin::points)
+                .any(|it| it.knows(&data.point.member_ids));
+            if !is_recorded && data.remains.as_ref().is_some_and(|it| it.state.auth().was_changed()) {
+                write_line(&format!("{} may have users and roles that the cluster lacks.", argument(name)))?;
+            }
+
             let loss = choice::loss(&cluster, data);
             let Some(text) = report::given_up(&cluster, name, data, loss) else { continue };
             write_line(&text)?;
