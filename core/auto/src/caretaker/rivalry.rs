@@ -182,7 +182,8 @@ impl Rivalry {
 
             let won = self.lineage.decision_against(id);
             let lost = theirs.decision_against(own.cluster_id);
-            if lost > won {
+            // A winner without a leader may be long dead, and `etcdutl` may have given its rival's ID to a new cluster.
+            if lost > won && reports.values().any(|report| report.leader != 0) {
                 return Some(Rejoin::Defeated);
             }
             let claim = match theirs.ancestors.get(&own.cluster_id) {

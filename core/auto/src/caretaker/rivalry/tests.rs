@@ -127,6 +127,7 @@ fn if_both_sides_were_kept_a_third_command_decides() {
     assert_eq!(first.disputes(), [NEW]);
     first.keep(&ours).unwrap();
     assert_eq!(meet(&mut first, &ours, &[&with_record(&theirs, &second)], LATER_MS), None);
+    assert_eq!(meet(&mut second, &theirs, &[&with_record(&old(2, 12, 12), &first)], LATER_MS), None);
     assert_eq!(meet(&mut second, &theirs, &[&with_record(&ours, &first)], LATER_MS), Some(Rejoin::Defeated));
 }
 
