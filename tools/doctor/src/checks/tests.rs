@@ -429,7 +429,7 @@ fn no_alarm_is_disarmed_before_all_odd_members_are_stopped() {
         &survey,
         &[("hash-mismatch", Critical), ("alarm-corrupt", Critical), ("alarm-nospace", Critical)],
     );
-    assert_eq!(text.matches("alarm disarm").count(), 3, "one for each side: {text}");
+    assert_eq!(text.matches("alarm disarm").count(), 1, "a restore prints its own: {text}");
     assert!(
         !text.contains("$ etcdctl alarm disarm") && text.find("alarm disarm") > text.rfind("Stop m"),
         "{text}"
