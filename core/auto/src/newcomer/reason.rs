@@ -67,8 +67,8 @@ pub(super) enum Wait {
     /// `endpoints` are the client URLs of the voters that answer.
     #[error(
         "cluster {cluster_id:x} has data but no quorum (voters that answer: {answering} of {voters}, needed: {}), so this \
-         host founds nothing; bring the missing members back, or if they are gone for good, begin with `quorate cluster \
-         recover {} --dry-run` (docs/restore.md)",
+         host founds nothing; bring the missing members back, or if they are gone for good, begin with `quorate restore \
+         {} --dry-run` (docs/restore.md)",
         quorum(*.voters),
         survivors_flag(.endpoints)
     )]
@@ -143,6 +143,6 @@ fn list_absent(hosts: &[(Urls, Absence)]) -> String {
 fn survivors_flag(endpoints: &[String]) -> String {
     match endpoints.is_empty() {
         true => "--data-dir=SURVIVOR_DIR".to_owned(),
-        false => format!("--endpoints={}", endpoints.join(",")),
+        false => format!("--data-dir=DIR --endpoints={}", endpoints.join(",")),
     }
 }
