@@ -145,8 +145,7 @@ pub fn is_listed(cluster: &Data, old: &Data) -> bool {
         Fate::Later => {
             is_of(&old.point, listed)
                 && listed.first_revision == old.point.first_revision
-                && (listed.last == ANY_END || listed.spans(old.revision()))
-                && fork(cluster, old).is_none()
+                && (listed.last == ANY_END || listed.spans(old.revision()) && fork(cluster, old).is_none())
         }
         Fate::Other => false,
     })

@@ -52,7 +52,7 @@ impl Plan {
     }
 
     /// Records what [`super::report::plan`] has shown, and what the sources have inherited.
-    fn origin(&self, highest: i64, revision: i64) -> Origin {
+    fn origin(&self, revision: i64) -> Origin {
         let chosen = self.data();
         let earlier = chosen.unchanged_origin();
         let mut point = chosen.last_write().clone();
@@ -88,7 +88,10 @@ impl Plan {
             }
         }
         if self.is_earlier {
-            // The old cluster may go on if this restore is abandoned. So no member yields by itself beyond `highest`.
+            // The old cluster may go on if this restore is abandoned. So no member yields by itself with unseen writes.
+            let seen =
+                self.others().map(|(_, other, _)| other.last_write()).filter(|it| choice::is_of(it, &point));
+            let highest = seen.map(|it| it.old_revision).fold(chosen.revision(), i64::max);
             points.push(RecoveryPoint {
                 last: choice::ANY_END,
                 old_revision: highest,
@@ -127,7 +130,7 @@ impl Plan {
             // The standard library seeds its hash keys from the operating system.
             random: RandomState::new().hash_one(()),
             revision,
-            origin: self.origin(highest, revision),
+            origin: self.origin(revision),
             label: if self.is_copy { Some(Vec::new()) } else { backup.map(|it| it.label.clone()) },
         };
 
