@@ -147,14 +147,12 @@ impl Rivalry {
             || other.ancestors.keys().any(|id| self.lineage.ancestors.contains_key(id))
     }
 
-    /// Evaluates a complete round. `own` is the local member's current report. Returns a reason to give up the data.
-    pub fn evaluate(
+    /// Adopts the records of the peers, and returns the other reports by their cluster.
+    fn sort_reports(
         &mut self,
         own: &MemberReport,
         round: &Round,
-        now_ms: u64,
-        election_ms: u64,
-    ) -> Option<Rejoin> {
+    ) -> BTreeMap<u64, BTreeMap<Urls, MemberReport>> {
         let mut others: BTreeMap<u64, BTreeMap<Urls, MemberReport>> = BTreeMap::new();
         for (urls, answer) in &round.answers {
             match answer {
@@ -167,6 +165,18 @@ impl Rivalry {
                 _ => {}
             }
         }
+        others
+    }
+
+    /// Evaluates a complete round. `own` is the local member's current report. Returns a reason to give up the data.
+    pub fn evaluate(
+        &mut self,
+        own: &MemberReport,
+        round: &Round,
+        now_ms: u64,
+        election_ms: u64,
+    ) -> Option<Rejoin> {
+        let others = self.sort_reports(own, round);
         self.sightings.retain(|_, sighting| now_ms < sighting.last_ms + SIGHT_TIMEOUTS * election_ms);
         let mut may_yield = false;
         for (id, reports) in others {
