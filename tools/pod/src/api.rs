@@ -12,7 +12,7 @@ use std::{
 
 use notation::os_error;
 use reqwest::{Client, RequestBuilder, header::CONTENT_TYPE};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 /// The kubelet mounts the token, the CA and the namespace's name here.
@@ -57,6 +57,16 @@ impl Api {
 
     pub fn patch_config_map(&self, name: &str, patch: &Value) -> Result<(), String> {
         let url = format!("{}/api/v1/namespaces/{}/configmaps/{name}", self.origin, self.namespace);
+        self.patch(&url, patch)
+    }
+
+    pub fn scale_to_zero(&self, deployment: &str) -> Result<(), String> {
+        let Api { origin, namespace, .. } = self;
+        let url = format!("{origin}/apis/apps/v1/namespaces/{namespace}/deployments/{deployment}/scale");
+        self.patch(&url, &json!({ "spec": { "replicas": 0 } }))
+    }
+
+    fn patch(&self, url: &str, patch: &Value) -> Result<(), String> {
         let request = self.client.patch(url).header(CONTENT_TYPE, "application/merge-patch+json");
         send(request.body(patch.to_string())).map(drop)
     }

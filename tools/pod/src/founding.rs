@@ -13,27 +13,36 @@ use crate::api::Api;
 
 /// The pause between two requests. For this long after its first run, a cluster could be founded again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const STILL_ALLOWED: &str = "Founding is still allowed";
 
 pub fn end(flags: &Flags) -> Outcome {
     let api = Api::of_pod().map_err(exit::with(exit::ERROR))?;
-    retry(|| {
+    retry(STILL_ALLOWED, || {
         let set = api.stateful_set(flags.string("stateful-set"))?;
         match set["status"]["readyReplicas"].as_u64().unwrap_or(0) {
             ready if ready >= flags.uint("ready") => Ok(()),
             ready => Err(format!("{ready} pods are ready")),
         }
     });
+
     let patch = json!({ "data": { "ETCD_QUORATE_FOUNDING": "false" } });
-    retry(|| api.patch_config_map(flags.string("config-map"), &patch));
-    write_line("The cluster runs. Empty pods no longer found another.")
+    retry(STILL_ALLOWED, || api.patch_config_map(flags.string("config-map"), &patch));
+    write_line("The cluster runs. Empty pods no longer found another.")?;
+
+    // This step comes last, because it deletes this pod, and tells a waiting Helm that the record exists.
+    let deployment = flags.string("deployment");
+    if !deployment.is_empty() {
+        retry("The Deployment still runs", || api.scale_to_zero(deployment));
+    }
+    Ok(())
 }
 
 /// Repeats the step until it succeeds, and prints each new reason. Even a refusal may pass, since roles take effect late.
-fn retry(step: impl Fn() -> Result<(), String>) {
+fn retry(consequence: &str, step: impl Fn() -> Result<(), String>) {
     let mut reported = String::new();
     while let Err(reason) = step() {
         if reason != reported {
-            complain!("Founding is still allowed: {}", terminal::line(&reason));
+            complain!("{consequence}: {}", terminal::line(&reason));
             reported = reason;
         }
         thread::sleep(RETRY_INTERVAL);
