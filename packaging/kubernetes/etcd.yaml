@@ -11,32 +11,33 @@ metadata:
     app.kubernetes.io/instance: etcd
     app.kubernetes.io/name: etcd
 spec:
+  ingress:
+  - from:
+    - podSelector: {}
+    ports:
+    - port: 2379
+      protocol: TCP
+  - ports:
+    - port: 2381
+      protocol: TCP
+    - port: 2382
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/name: etcd
+    ports:
+    - port: 2379
+      protocol: TCP
+    - port: 2380
+      protocol: TCP
+    - port: 2381
+      protocol: TCP
   podSelector:
     matchLabels:
       app.kubernetes.io/name: etcd
-  policyTypes: [Ingress]
-  ingress:
-    - from:
-      - podSelector: {}
-      ports:
-      - port: 2379
-        protocol: TCP
-    - ports:
-      - port: 2381
-        protocol: TCP
-      - port: 2382
-        protocol: TCP
-    - from:
-      - podSelector:
-          matchLabels:
-            app.kubernetes.io/name: etcd
-      ports:
-      - port: 2379
-        protocol: TCP
-      - port: 2380
-        protocol: TCP
-      - port: 2381
-        protocol: TCP
+  policyTypes:
+  - Ingress
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -82,6 +83,8 @@ spec:
   ports:
     - {name: client, port: 2379, targetPort: client}
     - {name: peer, port: 2380, targetPort: peer}
+    # Pods ask each other here before a restore, and a strict mesh passes only the listed ports.
+    - {name: metrics, port: 2381}
 ---
 apiVersion: v1
 kind: Service
@@ -129,6 +132,7 @@ spec:
       # A Service named etcd would add variables such as ETCD_PORT, which look like settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
+      serviceAccountName: default
       securityContext:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
@@ -210,7 +214,9 @@ spec:
               - configMap: {name: etcd-settings, items: [{key: size, path: size}]}
         - {name: scratch, emptyDir: {}}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
       spec:
         accessModes: ["ReadWriteOnce"]

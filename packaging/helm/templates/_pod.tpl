@@ -7,7 +7,8 @@ enableServiceLinks: false
 automountServiceAccountToken: {{ not (empty .account) }}
 {{- if .account }}
 serviceAccountName: {{ .account }}
-{{- else if or .v.serviceAccount.create .v.serviceAccount.name .s.pod }}
+{{- else }}
+{{- /* Without a name, Kubernetes would keep the installed account, which the upgrade may delete. */}}
 serviceAccountName: {{ .v.serviceAccount.name | default (.v.serviceAccount.create | ternary .s.name "default") }}
 {{- end }}
 {{- with .s.podSecurityContext }}
@@ -67,16 +68,10 @@ securityContext: {{- toYaml . | nindent 2 }}
     defaultMode: 0440
     sources:
       - configMap: {name: {{ .s.name }}-settings, items: [{key: size, path: size}]}
-      {{- if .s.hasPassword }}
-      - secret: {name: {{ quote .s.password.name }}, items: [{key: {{ quote .s.password.key }}, path: password}]}
+      {{- range $file := list "password" "secret" "jwt.pem" }}
+      {{- with get $.s.keys $file }}
+      - secret: {name: {{ quote .name }}, items: [{key: {{ quote .key }}, path: {{ $file }}}]}
       {{- end }}
-      {{- if .s.hasSecret }}
-      - secret: {name: {{ .v.auth.secret.existingSecret | default .s.name | quote }}, items: [{key: quorate-secret, path: secret}]}
-      {{- end }}
-      {{- if .s.hasJwt }}
-      - secret:
-          name: {{ .v.auth.token.privateKey.existingSecret | default (print .s.name "-jwt-token") | quote }}
-          items: [{key: {{ quote .v.auth.token.privateKey.filename }}, path: jwt.pem}]
       {{- end }}
       {{- if .v.auth.client.existingSecret }}
       - secret:

@@ -42,6 +42,7 @@ spec:
           image: {{ list (($v.global).imageRegistry | default $image.registry) $image.repository | compact | join "/" }}:{{ $image.tag }}
           command: [chown, -R, "{{ $v.containerSecurityContext.runAsUser | default $v.podSecurityContext.runAsUser | int }}:{{ int $v.podSecurityContext.fsGroup }}", {{ $mount }}]
           securityContext: {runAsUser: 0, runAsNonRoot: false}
+          resources: {{ $v.volumePermissions.resources | default $v.resources | toJson }}
           volumeMounts: [{name: data, mountPath: {{ $mount }}}]
         {{- end }}
         {{- if $restores }}{{ include "quorate.restore" $restoring | nindent 8 }}{{ end }}
@@ -126,7 +127,9 @@ spec:
         - {name: data, emptyDir: {}}
   {{- else }}
   volumeClaimTemplates:
-    - metadata:
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         {{- range $key, $value := pick $v.persistence "annotations" "labels" }}
         {{- if $value }}

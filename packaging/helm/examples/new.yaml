@@ -1,0 +1,25 @@
+# Complete values for a new cluster. docs/kubernetes.md shows how to make the Secret.
+# `founding` is unset, so empty pods may found a cluster only until it has first run.
+complete: true
+
+image:
+  repository: registry.example.com/quorate
+replicaCount: 3
+clusterVersion: latest
+
+auth:
+  rbac: {create: true, existingSecret: my-etcd-credentials}
+  secret: {existingSecret: my-etcd-credentials}
+  peer: {secureTransport: true}
+  token: {type: simple}
+
+networkPolicy:
+  enabled: true
+  # Give your clients this label. The pod of `helm test` has it, if the release is named `my`.
+  clientsFrom:
+    - podSelector: {matchLabels: {my-etcd-client: "true"}}
+  # The backup needs its store, and the record of the founding needs the API server.
+  egress: [{}]
+
+persistence:
+  size: 8Gi

@@ -1,0 +1,66 @@
+{{/* Refuses to generate a key that exists elsewhere, and to mount one that is missing or may be deleted. */}}
+{{- define "quorate.checkCredentials" }}
+{{- $s := .s }}
+{{- $v := .top.Values }}
+{{- $live := .live }}
+{{- $rbac := $v.auth.rbac }}
+{{- $password := $s.keys.password | default dict }}
+{{- $jwt := get $s.keys "jwt.pem" | default dict }}
+{{- $stored := and $password (dig $password.name "data" $password.key "" $live.secrets | b64dec) }}
+{{- $isEmpty := and (eq (dig "status" "phase" "" $live.claim) "Pending") (not $live.claim.spec.dataSource) (not $live.claim.spec.volumeName) }}
+{{- $hasLoneData := and $live.claim (not $isEmpty) (not $live.pod) }}
+
+{{- $_ := merge .rules (dict
+  "the installed cluster has no password: to use the given one, set auth.rbac.create=true"
+    (and (not $s.hasPassword) (not $s.statesPassword) (or $rbac.rootPassword $rbac.existingSecret))
+  "auth.rbac.rootPassword cannot change the password: run `etcdctl user passwd root` and update the Secret first"
+    (and (or $live.pod $live.claim) $rbac.rootPassword $stored (ne $stored $rbac.rootPassword))
+  "the data has its own password: set auth.rbac.existingSecret or auth.rbac.rootPassword, or auth.rbac.create=false if it has none"
+    (and $password.isGenerated $live.isConnected (or $live.hasPassword $v.restore.enabled $hasLoneData))
+  "the members have their own secret: set auth.secret.existingSecret as before"
+    (and ($s.keys.secret).isGenerated $live.env.ETCD_QUORATE_SECRET_FILE)
+  "the members have their own key for tokens: set auth.token.privateKey.existingSecret as before"
+    (and $jwt.isGenerated (get $live.keys "jwt.pem"))
+  "auth.token.privateKey.existingSecret is needed for an auth.token.signMethod without RSA"
+    (and $jwt (not $v.auth.token.privateKey.existingSecret) (not (regexMatch "^[RP]S" $v.auth.token.signMethod)))
+) }}
+
+{{- $isRendered := and (not $live.isConnected) (not (include "quorate.isPreview" .)) }}
+{{- range $file, $ref := $s.keys }}
+  {{- $isNamed := not (hasKey $ref "isGenerated") }}
+  {{- /* A capped cluster version is the sign of a migration, whose first sync prunes Bitnami's Secrets. */}}
+  {{- $mayBePruned := or $v.complete (and $isRendered $isNamed (ne (toString $s.version) "latest")) }}
+  {{- $_ = merge $.rules (dict
+    (printf "without a cluster, the key %s cannot be generated and kept: set %s, or use --dry-run=server" $ref.key $ref.value)
+      (and $isRendered $ref.isGenerated)
+    (printf "a chart may delete the Secret %s: copy its key %s to %s, and set %s to that" $ref.name $ref.key $s.operatorSecret $ref.value)
+      (and $mayBePruned (has $ref.name (values $s.ownSecrets)))
+  ) }}
+
+  {{- if and $v.complete $live.pod $ref.name }}
+    {{- $old := get $live.keys $file | default (dict "name" "" "key" "") }}
+    {{- $before := dig $old.name "data" $old.key "" $live.secrets }}
+    {{- $after := dig $ref.name "data" $ref.key "" $live.secrets }}
+    {{- $_ = merge $.rules (dict
+      (printf "%s: there is no Secret %s with the key %s" $ref.value $ref.name $ref.key)
+        (and (not $after) (ne (print $old.name "/" $old.key) (print $ref.name "/" $ref.key)))
+      (printf "%s: the key %s of %s must be a copy of that in %s, which the pods use" $ref.value $ref.key $ref.name $old.name)
+        (and $before $after (has $old.name (values $s.ownSecrets)) (ne (b64dec $before | trim) (b64dec $after | trim)))
+    ) }}
+  {{- end }}
+{{- end }}
+
+{{- /* Complete values render no Secret, so Helm would delete the release's own while the old pods still need them to restart. */}}
+{{- range $old := and $v.complete $live.keys | default dict }}
+  {{- $annotations := dig $old.name "metadata" "annotations" dict $live.secrets }}
+  {{- $isOwn := and (has $old.name (values $s.ownSecrets)) (eq (get $annotations "meta.helm.sh/release-name") $.top.Release.Name) }}
+  {{- $command := printf "kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" $s.namespace $old.name }}
+  {{- $_ = set $.rules (printf "the pods mount a Secret that this upgrade would delete: first run `%s`" $command)
+    (and $isOwn (ne (get $annotations "helm.sh/resource-policy") "keep")) }}
+{{- end }}
+{{- end }}
+
+{{/* Prints something under `helm upgrade --dry-run`, which knows the cluster's kinds, but allows no lookup. Argo CD never claims an upgrade. */}}
+{{- define "quorate.isPreview" }}
+{{- if and (not .live.isConnected) .top.Release.IsUpgrade (.top.Capabilities.APIVersions.Has "apps/v1/StatefulSet") }}true{{ end }}
+{{- end }}
