@@ -86,7 +86,7 @@ programs() {
 # manual DIRECTORY: copies the manual, which messages cite, and the other pages to which it links.
 manual() {
     mkdir -p "$1"
-    git ls-files -z docs '*.md' packaging/helm/{values.yaml,alerts} | xargs -0 cp --parents --no-preserve=mode -t "$1"
+    git ls-files -z docs '*.md' packaging/helm/{values.yaml,alerts,examples} | xargs -0 cp --parents --no-preserve=mode -t "$1"
 }
 
 # Builds a tarball in the layout of etcd's. Each program is a whole file, because tools unpack or copy single ones.
@@ -155,7 +155,7 @@ image_and_chart() {
         echo "build: packaging/helm/Chart.yaml must have the version $version and the appVersion $tag" >&2
         exit 1
     fi
-    archive packaging --transform s/^helm/quorate/ helm | gzip -9n >"$out/quorate-$version.tgz"
+    "$here/chart.sh" "$out"
 }
 
 for architecture in "${architectures[@]}"; do
@@ -167,6 +167,6 @@ for architecture in "${architectures[@]}"; do
 done
 image_and_chart
 rm -rf "$out/tree"
-(cd "$out" && sha256sum bin*/quorate quorate* etcd-v* >SHA256SUMS)
+(cd "$out" && sha256sum bin*/quorate quorate* etcd-* >SHA256SUMS)
 ls -l "$out"/*
 [ -z "$notice" ] || echo "$notice" >&2

@@ -41,6 +41,6 @@ if [ -n "${REGISTRY:-}" ]; then
     skopeo login --username "${GH_REPO%/*}" --password-stdin "$REGISTRY" <<<"$GH_TOKEN"
     skopeo copy --all "oci-archive:quorate-$version-image.tar" "docker://$name:$image_tag"
     helm registry login --username "${GH_REPO%/*}" --password-stdin "$REGISTRY" <<<"$GH_TOKEN"
-    helm push "quorate-$version.tgz" "oci://$name/charts"
+    for chart in quorate etcd; do helm push "$chart-$version.tgz" "oci://$name/charts"; done
 fi
-gh release create "$tag" --verify-tag --title "Quorate $version" --notes "$notes" SHA256SUMS quorate[-_]* etcd-v*.tar.gz
+gh release create "$tag" --verify-tag --title "Quorate $version" --notes "$notes" SHA256SUMS quorate[-_]* etcd-v*.tar.gz "etcd-$version.tgz"
