@@ -1,19 +1,28 @@
-"""Runs the drills on the nodes, each in its own namespace: drills.py AT_ONCE [DRILL...]"""
+"""Runs the drills on the nodes, each in its own namespace: drills.py AT_ONCE [DRILL...]
 
+`seed-N` is a drill for any number N.
+"""
+
+import re
 import sys
 import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 
+import complete
 import days
+import flux
 import founding
 import manifests
 import migrations
 import outages
 import policies
+import sequences
 import values
 from release import Release, run
 
+SEEDS = range(9)
 DRILLS = {
     "resize": days.resize,
     "bitnami-12": migrations.chart_12,
@@ -36,6 +45,14 @@ DRILLS = {
     "inherited": policies.inherited,
     "failed": founding.failed_installation,
     "ephemeral": founding.without_persistence,
+    "flux": flux.drill,
+    "example-new": complete.new,
+    "example-8": partial(complete.migrated, 8),
+    "example-12": partial(complete.migrated, 12),
+    "governed-3": partial(complete.governed, "helm3"),
+    "governed-4": partial(complete.governed, "helm"),
+    "foreign": complete.foreign_objects,
+    "released": complete.released_rollback,
     "values": values.check,
     # This one stops the node's own store, so it runs alone.
     "kubeadm": manifests.kubeadm,
@@ -57,7 +74,8 @@ def passes(name: str) -> bool:
 
 
 def main(at_once: str, *chosen: str) -> None:
-    names = chosen or tuple(DRILLS)
+    names = chosen or (*(f"seed-{seed}" for seed in SEEDS), *DRILLS)
+    DRILLS.update({name: partial(sequences.drill, int(found[1])) for name in names if (found := re.fullmatch(r"seed-(\d+)", name))})
     if not set(names) <= set(DRILLS):
         sys.exit(f"kubernetes: the drills are {', '.join(DRILLS)}")
     shared = [name for name in names if name != "kubeadm"]

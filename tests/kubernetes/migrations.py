@@ -18,12 +18,22 @@ def their_chart(layout: int) -> str:
     return f"{layout}.tgz" if Path(f"{layout}.tgz").exists() else "tests/kubernetes/bitnami"
 
 
+def their_values(layout: int) -> list[str]:
+    return [f"layout={layout}", "image.registry=localhost", "image.repository=go", f"image.tag={VERSIONS[layout]}", "replicaCount=3",
+            "global.security.allowInsecureImages=true", "readinessProbe.initialDelaySeconds=1", "resourcesPreset=none"]
+
+
 def install(r: Release, layout: int, *values: str) -> None:
     r.enforce("baseline")
-    r.helm("install", their_chart(layout), *flags(
-        f"layout={layout}", "image.registry=localhost", "image.repository=go", f"image.tag={VERSIONS[layout]}", "replicaCount=3",
-        "global.security.allowInsecureImages=true", "readinessProbe.initialDelaySeconds=1", "resourcesPreset=none", *values))
+    r.helm("install", their_chart(layout), *flags(*their_values(layout), *values))
     r.await_rollout()
+
+
+def enable_password(r: Release) -> None:
+    """The scripts of Bitnami's image would do this."""
+    r.ctl("user", "add", "root:theirs")
+    r.ctl("auth", "enable")
+    r.login = ["--user=root:theirs"]
 
 
 def migrate(r: Release, *values: str) -> None:
@@ -64,9 +74,7 @@ def chart_8(r: Release) -> None:
 
 def chart_12(r: Release) -> None:
     install(r, 12, PASSWORD)
-    r.ctl("user", "add", "root:theirs")
-    r.ctl("auth", "enable")
-    r.login = ["--user=root:theirs"]
+    enable_password(r)
     for value, part in [("replicaCount=5", "keep replicaCount=3"), ("auth.peer.secureTransport=true", "from false to prepare")]:
         expect(part, r.helm("upgrade", CHART, *flags(value, *OUR_IMAGE), check=False))
     with r.never_open():

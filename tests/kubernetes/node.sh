@@ -6,7 +6,7 @@
 set -euo pipefail
 grep -qzx container=quorate /proc/1/environ || { echo "node: this is not the machine of run.sh" >&2; exit 2; }
 tag=$1 work=/var/lib/containers address=10.88.0.1 pods=10.88.0.0/16 services=10.96.0.0/24 pki=/etc/kubernetes/pki
-VOLUMES=150
+VOLUMES=250
 mkdir -p $work/{logs,pod-logs} /var/log/pods /run/node/cni
 
 start() { setsid "$@" >"$work/logs/$1.log" 2>&1 </dev/null & }

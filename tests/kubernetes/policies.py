@@ -47,7 +47,7 @@ def fenced(r: Release) -> None:
 
 
 def inherited(r: Release) -> None:
-    """Chart 12 admits only labelled clients, by a value that ours lacks."""
+    """Chart 12 admits only labelled clients, by a value that the operator forgets."""
     start_clients(r)
     r.kubectl("label", "pod/application", "my-etcd-client=true")
     values = [migrations.APISIX, "replicaCount=1", "networkPolicy.enabled=true"]

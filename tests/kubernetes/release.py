@@ -15,6 +15,7 @@ from pathlib import Path
 from kit import Failure, until
 
 CHART = "packaging/helm"
+RELEASED_CHART = "released/packaging/helm"
 IMAGE = "image.repository=localhost/quorate"
 WORK = Path("/var/lib/containers")
 PATIENCE = 300
@@ -59,6 +60,7 @@ def with_image(manifest: str) -> str:
 class Release:
     def __init__(self, namespace: str) -> None:
         self.namespace, self.name = namespace, "my-etcd"
+        self.helm_program = "helm"
         # The flags that etcdctl and the load need.
         self.login: list[str] = []
         self.tls: Path | None = None
@@ -77,13 +79,13 @@ class Release:
         return run("kubectl", "--namespace", self.namespace, *words, text=text, check=check)
 
     def helm(self, verb: str, *words: str, check: bool = True) -> str:
-        return run("helm", verb, "my", "--namespace", self.namespace, *words, check=check)
+        return run(self.helm_program, verb, "my", "--namespace", self.namespace, *words, check=check)
 
     def get(self, path: str, group: str = "api/v1") -> dict:
         return json.loads(fetch(f"http://127.0.0.1:8001/{group}/namespaces/{self.namespace}/{path}") or "{}")
 
-    def secret(self, key: str) -> str:
-        return base64.b64decode(self.get(f"secrets/{self.name}")["data"][key]).decode()
+    def secret(self, key: str, name: str = "") -> str:
+        return base64.b64decode(self.get(f"secrets/{name or self.name}")["data"][key]).decode()
 
     def install(self, *values: str) -> str:
         notes = self.helm("install", CHART, *flags(IMAGE, *values))
@@ -167,6 +169,15 @@ class Release:
 
     def pod_ids(self, *pods: int) -> list[str]:
         return [self.get(f"pods/{self.name}-{n}").get("metadata", {}).get("uid", "") for n in pods]
+
+    def restart(self, pod: int) -> None:
+        self.kubectl("delete", "pod", f"{self.name}-{pod}")
+        until("the new pod", lambda: any(one["ready"] for one in self.container_states(pod)), PATIENCE)
+        self.await_rollout()
+
+    def container_states(self, pod: int) -> list[dict]:
+        found = self.get(f"pods/{self.name}-{pod}")
+        return found["status"].get("containerStatuses", []) if "spec" in found else []
 
     def lose_volumes(self, *pods: int) -> None:
         """Deletes the claims and kills the pods, so that no member can wait or say goodbye."""

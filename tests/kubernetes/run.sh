@@ -19,6 +19,8 @@ shared=$dir/containers
 HANDWRITTEN=10e377d3
 # A chart with a policy by default, and with hooks for the founding.
 EARLIER_CHART=b2ec7fa8
+# The chart of 0.2.0, which infers its values and has no `complete`.
+RELEASED_CHART=6ed41831
 
 inside() {
     tests/packaging/machine.sh run "$dir" env -i --chdir /var/lib/containers/source HOME=/run PYTHONDONTWRITEBYTECODE=1 \
@@ -59,6 +61,7 @@ copy_source() {
     cp -r --parents -t "$shared/source" packaging tests/kubernetes tests/kit/python
     git show "$HANDWRITTEN:packaging/kubernetes/etcd.yaml" >"$shared/source/installed.yaml"
     git archive --prefix=earlier/ $EARLIER_CHART packaging/helm | tar -x -C "$shared/source"
+    git archive --prefix=released/ $RELEASED_CHART packaging/helm | tar -x -C "$shared/source"
     rm -f "$shared"/source/*.tgz
     [ -z "${QUORATE_PACKAGES:-}" ] || cp "$QUORATE_PACKAGES"/quorate-*.tgz "$shared/source/quorate.tgz"
     [ -z "${QUORATE_BITNAMI:-}" ] || cp "$QUORATE_BITNAMI"/{8,12}.tgz "$shared/source"
@@ -75,12 +78,17 @@ up() {
     tests/packaging/require.sh runc containerd containernetworking-plugins nftables iptables systemd dbus iproute2 curl busybox python3-yaml
     [ -x "$programs/bin/helm" ] || timeout 900 micromamba create -q -y -p "$programs" -c conda-forge \
         kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2 coredns || skip "micromamba and conda-forge"
+    [ -x "$target/kubernetes-helm3/bin/helm" ] ||
+        timeout 900 micromamba create -q -y -p "$target/kubernetes-helm3" -c conda-forge kubernetes-helm=3.19 || skip "Helm 3 from conda-forge"
     tests/conformance/oracles.sh >/dev/null || skip "Go etcd"
+    tests/kubernetes/flux.sh "$target/flux"
     if [ -n "${QUORATE_PACKAGES:-}" ]; then bin=$QUORATE_PACKAGES/bin; else bin=$(tests/programs.sh); fi
     tag=$(packaging/image/tag.sh "$bin/etcd")
     rm -rf "$dir"
     mkdir -p "$shared/images"
     cp -rl "$programs/bin" "$shared"
+    cp -l "$target/kubernetes-helm3/bin/helm" "$shared/bin/helm3"
+    cp -l "$target"/flux/* "$shared/bin"
     install --strip "$bin/quorate" "$shared/bin"
     for name in etcd etcdctl etcdutl; do ln -s quorate "$shared/bin/$name"; done
     CGO_ENABLED=0 go -C tests/conformance build -mod=mod -o "$shared/bin/drill" ./drill
@@ -112,6 +120,6 @@ case ${1:-} in
             trap 'down; rm -rf "$shared"/{volumes,containerd,node?/containerd,images,bin}' EXIT
             up
         fi
-        inside PYTHONPATH=tests/kit/python timeout 3000 python3 -u tests/kubernetes/drills.py "${QUORATE_AT_ONCE:-4}" "$@"
+        inside PYTHONPATH=tests/kit/python timeout 4500 python3 -u tests/kubernetes/drills.py "${QUORATE_AT_ONCE:-4}" "$@"
         ;;
 esac

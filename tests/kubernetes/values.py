@@ -19,6 +19,7 @@ WRONG = [
     "image.tag=3.5.21-debian-12-r5", "recover.pod=my-etcd-0,recover.lost={my-etcd-0}", "recover.pod=my-etcd-3",
     "terminationGracePeriodSeconds=0", "restore.enabled=true,restore.url=/elsewhere/a.db", "extraVolumes[0].name=data",
     "global.compatibility.openshift.adaptSecurityContext=always", "networkPolicy.egress[0].ports[0].port=1,networkPolicy.enabled=false",
+    "service.loadBalancerSourceRanges={192.0.2.0/24}", "networkPolicy.enabled=true,networkPolicy.extraEgress[0].ports[0].port=1,networkPolicy.allowExternalEgress=null",
 ]
 
 
@@ -40,7 +41,7 @@ def check_conventions() -> None:
     for metadata in (found["metadata"] for found in yaml.safe_load_all(render(*everything)) if found):
         assert (metadata["namespace"], metadata["labels"]["common"], metadata["annotations"]["common"]) == ("elsewhere", "a", "a"), metadata
     found = objects(*everything) | objects(*everything, "recover.pod=my-etcd-0")
-    member, record, verify = (one["spec"]["template"] for one in [found["StatefulSet"], found["Job"], found["CronJob"]["spec"]["jobTemplate"]])
+    member, record, verify = (one["spec"]["template"] for one in [found["StatefulSet"], found["Deployment"], found["CronJob"]["spec"]["jobTemplate"]])
     selector = found["StatefulSet"]["spec"]["selector"]["matchLabels"]
     for pod in [member, record, verify]:
         labels = pod["metadata"]["labels"]
@@ -70,6 +71,31 @@ def check_policy() -> None:
     egress = objects("networkPolicy.egress[0].ports[0].port=443")["NetworkPolicy"]["spec"]["egress"]
     assert {port["port"] for rule in egress for port in rule["ports"]} == {53, 443, 2379, 2380, 2381}
 
+    theirs = {"enabled": True, "allowExternal": False, "ingressNSMatchLabels": {"team": "a"}, "ingressNSPodMatchLabels": {"app": "b"},
+              "extraIngress": [{"ports": [{"port": 1}]}], "allowExternalEgress": False, "extraEgress": [{"ports": [{"port": 2}]}]}
+    spec = objects(argo, f"--set-json=networkPolicy={json.dumps(theirs)}")["NetworkPolicy"]["spec"]
+    clients, extra, _members = spec["ingress"]
+    assert clients["from"] == [{"podSelector": {"matchLabels": {"my-etcd-client": "true"}}},
+                               {"namespaceSelector": {"matchLabels": {"team": "a"}}, "podSelector": {"matchLabels": {"app": "b"}}}]
+    assert [extra] == theirs["extraIngress"]
+    assert {port["port"] for rule in spec["egress"] for port in rule["ports"]} == {53, 2, 2379, 2380, 2381}
+    expect("set networkPolicy.enabled", render("networkPolicy.allowExternal=false", check=False))
+
+
+def check_complete(r: Release) -> None:
+    error = render("complete=true", check=False)
+    for value in ["auth.rbac.create", "auth.peer.secureTransport", "auth.token.type", "clusterVersion", "networkPolicy.enabled"]:
+        expect(f"complete values need {value}", error)
+    pruned = ["auth.token.type=jwt", "auth.token.privateKey.existingSecret=my-etcd-jwt-token", "--set-string=clusterVersion=3.6"]
+    expect("a chart may delete the Secret my-etcd-jwt-token", render(*pruned, check=False))
+
+    run("packaging/chart.sh", r.dir)
+    for path in Path(CHART, "examples").iterdir():
+        texts = [run("helm", "template", "my", next(r.dir.glob(f"{name}-*.tgz")), f"--values={path}") for name in ["etcd", "quorate"]]
+        expect("# Source: etcd/", texts[0])
+        assert texts[0].replace("# Source: etcd/", "# Source: quorate/") == texts[1]
+        assert 'ETCD_QUORATE_FOUNDING: "false"' in texts[0] or "end-founding" in texts[0]
+
 
 def check_sibling(r: Release) -> None:
     """Our `common.names.fullname` must not replace that of a library in the same parent."""
@@ -86,6 +112,7 @@ def check_sibling(r: Release) -> None:
 def check(r: Release) -> None:
     check_conventions()
     check_policy()
+    check_complete(r)
     check_sibling(r)
     run("helm", "lint", "--strict", CHART, *flags(IMAGE, *SECRETS))
     assert run("packaging/kubernetes/render.sh") == Path("packaging/kubernetes/etcd.yaml").read_text(), "run render.sh"
