@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(crate) const FILE: &str = "lineage.json";
 /// Maximum number of clusters of each kind that a member adopts from its peers. Each takes a recovery by an operator.
 const CLUSTERS_MAX: usize = 64;
+/// Maximum number of member IDs that it adopts for one ancestor, so that a full record fits a query of 64 KiB.
+/// A shortened list can only keep an old member from yielding.
+const MEMBERS_MAX: usize = 24;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -39,8 +42,11 @@ impl Lineage {
         for (id, point) in &other.ancestors {
             if self.ancestors.len() < CLUSTERS_MAX {
                 let own = self.ancestors.entry(*id).or_default();
-                if own.is_none() {
-                    own.clone_from(point);
+                if own.is_none()
+                    && let Some(point) = point
+                {
+                    let member_ids = point.member_ids.iter().copied().take(MEMBERS_MAX).collect();
+                    *own = Some(RecoveryPoint { member_ids, ..point.clone() });
                 }
             }
         }
@@ -54,5 +60,28 @@ impl Lineage {
                 self.defeated.insert(*id, self.decision_against(*id).max(*number));
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_adopted_record_fits_a_query() {
+        let ids = || u64::MAX - 200..u64::MAX;
+        let point = RecoveryPoint { member_ids: ids().collect(), ..RecoveryPoint::default() };
+        let long = Lineage {
+            ancestors: ids().map(|id| (id, Some(point.clone()))).collect(),
+            rivals: ids().collect(),
+            defeated: ids().zip(ids()).collect(),
+        };
+
+        let mut own = Lineage::default();
+        own.merge(&long);
+
+        // The other eight numbers of each point can have 20 digits too.
+        let bytes = serde_json::to_vec(&own).unwrap().len() + CLUSTERS_MAX * 8 * 20;
+        assert!(bytes < 64 << 10, "{bytes}");
     }
 }
