@@ -124,6 +124,7 @@ fn after_a_recovery_by_mistake_root_keeps_either_side() {
             site.until(&format!("cluster keep {ROOT} @{n}"), 0, "Revisions that only it has");
         }
         let comparison = site.until(&format!("cluster keep {ROOT} @{winner}"), 0, "(original)");
+        assert!(comparison.contains("a later cluster with the same ID"), "{comparison}");
         let id = comparison.split("Cluster ").nth(1).and_then(|rest| rest.split(' ').next()).expect("an ID");
         site.until(&format!("cluster keep {id} {ROOT} @{}", losers[0]), 1, "belongs to cluster");
         site.until(&format!("cluster keep {id} --user guest:secret @{winner}"), 1, "needs the role root");

@@ -89,6 +89,7 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
     let mut lines = vec![
         "These clusters continue the same data. Only the writes of the one that you keep stay.".to_owned(),
         "Members of the others that are down now may have further writes, and give those up too.".to_owned(),
+        "So does a later cluster with the same ID. Give each later `etcdutl snapshot restore` a new --initial-cluster-token.".to_owned(),
     ];
     for side in sides {
         let id = hex(side.cluster_id);

@@ -193,6 +193,7 @@ impl Rivalry {
             let won = self.lineage.decision_against(id);
             let lost = theirs.decision_against(own.cluster_id);
             // A winner without a leader may be long dead, and `etcdutl` may have given its rival's ID to a new cluster.
+            // No report tells that cluster from a loser that returns: it can repeat the members, the log's end and the revision.
             if lost > won && reports.values().any(|report| report.leader != 0) {
                 return Some(Rejoin::Defeated);
             }
