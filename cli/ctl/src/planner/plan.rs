@@ -139,3 +139,56 @@ impl Plan {
         host.replace_data(|disk, layout| recover::prepare_from(disk, layout, remains, founder))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::planner::report;
+    use messages::log::{EntryId, Peer, Survivor};
+
+    fn source(cluster_id: u64, revision: i64) -> Source {
+        let members =
+            vec![Peer { id: cluster_id, name: String::new(), peer_urls: Vec::new(), is_voter: true }];
+        let last = EntryId { term: 2, index: revision.unsigned_abs() };
+        Source::running(
+            "source",
+            Survivor { cluster_id, last, commit: last.index, revision, members, ..Survivor::default() },
+        )
+    }
+
+    /// Takes cluster 1 back to revision 5.
+    fn earlier(others: impl IntoIterator<Item = Source>) -> Plan {
+        Plan { is_earlier: true, ..Plan::new([source(1, 5)].into_iter().chain(others).collect(), 0) }
+    }
+
+    /// The data that `plan` would write, as cluster 2.
+    fn result(plan: &Plan) -> Source {
+        let mut result = source(2, 1000);
+        result.data.as_mut().unwrap().origin = Some(plan.origin(1000));
+        result
+    }
+
+    /// The revisions up to which old members yield with any log.
+    fn bounds(plan: &Plan) -> Vec<i64> {
+        plan.origin(2000).points().filter(|it| it.last == choice::ANY_END).map(|it| it.old_revision).collect()
+    }
+
+    #[test]
+    fn an_earlier_moment_gives_up_only_the_revisions_that_were_seen_in_its_cluster() {
+        assert_eq!(bounds(&earlier([])), [5]);
+        assert_eq!(bounds(&earlier([source(1, 9), source(3, 70), result(&earlier([]))])), [9]);
+    }
+
+    #[test]
+    fn a_corrected_moment_gives_up_nothing() {
+        let sources = || vec![result(&earlier([source(1, 9)])), source(1, 9)];
+        assert_eq!(bounds(&Plan::new(sources(), 0)), [9]);
+        assert!(bounds(&Plan::new(sources(), 1)).is_empty());
+    }
+
+    #[test]
+    fn the_loss_that_no_revision_bounds_is_printed_except_for_a_copy() {
+        assert!(report::losses(&earlier([])).concat().contains("users, roles and leases, and its unapplied"));
+        assert!(report::losses(&Plan { is_copy: true, ..earlier([]) }).is_empty());
+    }
+}

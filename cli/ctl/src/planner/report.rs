@@ -146,9 +146,12 @@ fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
 pub fn losses(plan: &Plan) -> Vec<String> {
     let chosen = argument(&plan.chosen().name);
     let mut lines = Vec::new();
-    if plan.is_earlier {
+    if plan.is_earlier && !plan.is_copy {
+        // An old member under `auto` is judged by its revision, which these changes do not raise.
         lines.push(format!(
-            "You give up the later writes in {chosen}, and those on all hosts of that cluster."
+            "You give up the later writes in {chosen}, and those on all hosts of that cluster.\n\
+             You give up that cluster's later changes of users, roles and leases, and its unapplied writes, even future ones.\n\
+             So if you go back to that cluster, move this result aside. Under auto, its members may otherwise yield to it."
         ));
     }
     lines.extend(
