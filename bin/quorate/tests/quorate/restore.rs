@@ -271,3 +271,17 @@ fn an_earlier_version_of_a_key_proves_another_past() {
 
     restore(&site, "--data-dir survivor --from file --yes", 1, "It differs from revision 3 on");
 }
+
+#[test]
+fn a_source_that_is_corrected_to_an_older_one_is_not_passed_over() {
+    let mut site = Site::new(1, "");
+    site.prepare(&["put key 1", "snapshot save old", "put key 2", "snapshot save new"]);
+    keep_as(&mut site, "lost");
+    let line = "--data-dir m1 --name m1 --yes --from";
+
+    for _ in 0..3 {
+        restore(&site, &format!("{line} new"), 0, "Restored revision 3 ");
+        restore(&site, &format!("{line} old"), 1, "--use old\n      You give up");
+    }
+    restore(&site, &format!("{line} old --use old"), 0, "Restored revision 2 ");
+}

@@ -18,6 +18,8 @@ pub(super) const ANY_END: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
 pub enum Doubt {
     NothingIntact,
     Unrelated,
+    /// The unused result of an earlier command is newer than all that this one names.
+    Corrected,
     /// A source may have wrong keys, and then so may one that contains it.
     Suspect,
     /// A damaged source may have more than the newest intact one, which has this position among the sources.
@@ -66,6 +68,14 @@ pub fn newest(sources: &[Source], among: Among) -> Result<usize, Doubt> {
     all.sort_by_key(|(_, source, data)| Reverse((data.point.last, source.damage.is_none(), source.kind)));
     let best = all.iter().find(|(.., data)| all.iter().all(|(.., other)| supersedes(data, other)));
     let &(at, _, data) = best.ok_or(Doubt::Unrelated)?;
+
+    // The operator may have corrected `--from`. But that result may also be the last copy of its source.
+    let mut originals =
+        all.iter().filter(|(_, it, data)| it.kind < Kind::Replaced || !data.is_just_restored());
+    let has_given = all.iter().any(|(_, it, _)| it.kind.is_given());
+    if has_given && data.is_just_restored() && !originals.any(|(.., it)| contains(it, data).is_some()) {
+        return Err(Doubt::Corrected);
+    }
 
     let is_short = among != Among::Backups && sources.iter().any(|other| may_have_had_more(other, data));
     if is_short { Err(Doubt::Damaged(at)) } else { Ok(at) }

@@ -104,6 +104,7 @@ pub fn doubt(doubt: Doubt, sources: &[Source], flag: impl Fn(&str) -> String) ->
             );
         }
         Doubt::Suspect => "a source was outvoted by its cluster's majority, or is under the alarm CORRUPT",
+        Doubt::Corrected => "an earlier command has restored newer data than this one names",
         Doubt::Unrelated => {
             "the data may be of different clusters, have different pasts, or be taken back on purpose"
         }
@@ -190,8 +191,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     lines.extend(losses(plan));
 
     for (source, data, loss) in plan.others() {
-        let is_given = matches!(source.kind, Kind::File | Kind::Directory | Kind::Backup);
-        if is_given && loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
+        if source.kind.is_given() && loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
             let name = argument(&source.name);
             lines.push(format!("{name} is older, and is not used. To go back to it, add --use {name}."));
         }

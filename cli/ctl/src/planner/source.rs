@@ -26,6 +26,13 @@ pub enum Kind {
     Own,
 }
 
+impl Kind {
+    /// True for a source in `--from`.
+    pub(super) fn is_given(self) -> bool {
+        matches!(self, Kind::File | Kind::Directory | Kind::Backup)
+    }
+}
+
 pub struct Source {
     pub name: String,
     pub kind: Kind,
