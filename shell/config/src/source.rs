@@ -100,6 +100,8 @@ pub struct Whereabouts {
     pub peer_urls: String,
     pub client_urls: String,
     pub secret_file: String,
+    /// The peer URLs in `--initial-cluster`.
+    pub listed_urls: Vec<String>,
 }
 
 /// Reads them as a member would: from the file at `path` or `ETCD_CONFIG_FILE` alone, or else from the variables. The other
@@ -122,6 +124,8 @@ pub fn whereabouts(path: &str, variables: &environment::Variables) -> Result<Whe
             flags.urls(name).iter().map(|url| url.as_str()).collect::<Vec<_>>().join(",")
         })
     };
+    let listed = initial_cluster::InitialMembers::parse(&text("initial-cluster"));
+
     Ok(Whereabouts {
         name: text("name"),
         data_dir: text("data-dir"),
@@ -132,6 +136,7 @@ pub fn whereabouts(path: &str, variables: &environment::Variables) -> Result<Whe
         secret_file: Some(text("quorate-secret-file"))
             .filter(|path| !path.is_empty())
             .unwrap_or_else(|| variable("quorate-secret-file")),
+        listed_urls: listed.iter().flat_map(|it| it.0.values().flatten()).map(ToString::to_string).collect(),
     })
 }
 

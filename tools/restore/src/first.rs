@@ -26,9 +26,9 @@ use crate::{
 pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
     let runtime = Handle::current();
     let is_copy = flags.bool("copy");
-    let find_running = |sources: &mut Vec<Source>| match is_copy {
+    let find_running = |sources: &mut Vec<Source>, host: &Host| match is_copy {
         true => Ok(()),
-        false => runtime.block_on(running::find(sources, flags.bool("force"), session)),
+        false => runtime.block_on(running::find(sources, &host.listed_urls, flags.bool("force"), session)),
     };
 
     // The quick refusals come before any download. The default endpoint may belong to another cluster.
@@ -40,7 +40,7 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interru
         }
     }
     sources.extend(stored::read_all(&host, flags, interrupt)?);
-    find_running(&mut sources)?;
+    find_running(&mut sources, &host)?;
 
     let mut plan = choose(&host, sources, flags, |name| format!("--use {}", argument(name)))?;
     plan.is_copy = is_copy;
@@ -58,7 +58,7 @@ pub fn run(mut host: Host, flags: &Flags, session: &Session, interrupt: &Interru
     // Members may have come back while the question was open.
     if !flags.bool("yes") {
         let count = plan.sources.len();
-        find_running(&mut plan.sources)?;
+        find_running(&mut plan.sources, &host)?;
         if plan.sources.len() > count {
             return Err(refused("a member has come back. Run this command again."));
         }

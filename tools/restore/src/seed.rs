@@ -66,6 +66,7 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         name: name.to_owned(),
         peer_urls: vec![peer_url.to_string()],
         client_urls: Vec::new(),
+        listed_urls: Vec::new(),
     };
     write_line(&(report::table(&plan.sources, Some(0)) + &report::losses(&plan).join("\n")))?;
     let new = plan.write(&host, REVISION_MARGIN)?;

@@ -33,6 +33,7 @@ pub fn host(flags: &mut Flags) -> Result<Host, Failure> {
         name: flag_or("name", own.name),
         peer_urls: peer_urls(&flag_or("peer-urls", own.peer_urls))?,
         client_urls: urls(&own.client_urls)?,
+        listed_urls: own.listed_urls,
     })
 }
 

@@ -285,3 +285,42 @@ fn a_source_that_is_corrected_to_an_older_one_is_not_passed_over() {
     }
     restore(&site, &format!("{line} old --use old"), 0, "Restored revision 2 ");
 }
+
+/// Saves the snapshot `early` of a single member, and then adds `m2` with these flags.
+fn grown(flags: &str) -> Site {
+    let mut site = Site::electing(1, "--strict-reconfig-check=false");
+    site.prepare(&["put key 1", "snapshot save early"]);
+    site.expect(&format!("member add m2 --peer-urls unix://localhost:22 {flags} @1"), 0, "added");
+
+    site.member(2).initial_cluster.push("m2=unix://localhost:22".into());
+    site.start(2, "--initial-cluster-state=existing");
+    site.until("get key --consistency s @2", 0, "key");
+    site
+}
+
+#[test]
+fn a_quorum_that_the_snapshot_does_not_know_is_found_by_the_settings() {
+    let mut site = grown("");
+    site.kill(&[1, 2]);
+    site.start(2, "--force-new-cluster");
+    site.until("put key 2 @2", 0, "OK");
+    fs::write(site.dir().join("settings"), "initial-cluster: m1=unix://localhost:21,m2=unix://localhost:22")
+        .unwrap();
+
+    let line = "--data-dir new --name m1 --from early --config-file settings --yes";
+    restore(&site, line, 1, "quorate restore --copy");
+    restore(&site, &format!("{line} --endpoints unix://localhost:12"), 1, "still has a quorum");
+    restore(&site, &format!("{line} --force --dry-run"), 0, "nothing was changed");
+    site.kill(&[2]);
+    restore(&site, line, 0, "as the new cluster");
+}
+
+#[test]
+fn a_member_that_the_snapshot_does_not_know_is_found_by_a_survivor() {
+    let site = grown("--learner");
+    site.expect("member add absent --peer-urls unix://localhost:23 @1", 0, "added");
+    site.until("cluster recover --dry-run @1", 1, "m2 is not lost");
+
+    let line = "--data-dir new --peer-urls unix://localhost:24 --from early --use early --yes";
+    restore(&site, line, 1, "a member runs at unix://localhost:22");
+}

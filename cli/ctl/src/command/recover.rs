@@ -53,6 +53,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         name: own.name,
         peer_urls: own.peer_urls,
         client_urls: Vec::new(),
+        listed_urls: Vec::new(),
     };
     let next_steps = report::next_steps(&host, &plan, flags);
     let new = plan.write(&host, flags.int("bump-revision"))?;

@@ -33,6 +33,8 @@ pub struct Host {
     /// Sorted.
     pub peer_urls: Vec<String>,
     pub client_urls: Vec<String>,
+    /// The peer URLs of all hosts that the member's settings list.
+    pub listed_urls: Vec<String>,
 }
 
 impl Host {

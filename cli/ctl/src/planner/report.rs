@@ -201,7 +201,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     }
     if !plan.is_copy && !usable(&plan.sources).any(|(.., data)| data.is_member()) {
         lines.push(
-            "Members that were added after these sources were not looked for. Name any in --endpoints."
+            "Members that were added after these sources may still have a quorum. Name any in --endpoints."
                 .into(),
         );
     }

@@ -158,8 +158,40 @@ pub(super) fn client_urls(peer_url: &String, sources: &[Source]) -> Vec<String> 
 }
 
 /// Looks at the peer URLs of all known members, and asks those that run. Fails unless each process there is accounted for.
-pub async fn find(sources: &mut Vec<Source>, is_forced: bool, session: &Session) -> Outcome {
-    let mut found = listeners(session, &known_members(sources)).await;
+///
+/// The cluster may have grown since the sources were made. So this also looks at `listed_urls`, and at the peers of running members.
+pub async fn find(
+    sources: &mut Vec<Source>,
+    listed_urls: &[String],
+    is_forced: bool,
+    session: &Session,
+) -> Outcome {
+    let mut members: Vec<Peer> = Vec::new();
+    while members.len() < known_members(sources).len() {
+        members = known_members(sources);
+        ask_members(&members, sources, is_forced, session).await?;
+    }
+
+    let mut peer_urls = listed_urls.to_vec();
+    peer_urls.retain(|url| !is_forced && members.iter().all(|peer| !peer.peer_urls.contains(url)));
+    match listeners(session, &[Peer { id: 0, name: String::new(), peer_urls, is_voter: false }]).await.first()
+    {
+        Some(Listener { url, .. }) => Err(refused(format!(
+            "a member that no source knows may run at {}, so the cluster may still have a quorum.\n\
+             Name its client URL in --endpoints. If it has nothing to do with this cluster, add --force.\n{COPY}",
+            name(url)
+        ))),
+        None => Ok(()),
+    }
+}
+
+async fn ask_members(
+    members: &[Peer],
+    sources: &mut Vec<Source>,
+    is_forced: bool,
+    session: &Session,
+) -> Outcome {
+    let mut found = listeners(session, members).await;
     // Members of several clusters may have had one address. The one that runs there gives the best refusal.
     found.sort_by_key(|it| it.occupant != Occupant::Member);
 
