@@ -385,7 +385,6 @@ impl Caretaker {
             token_differs,
             applied_index: member.applied_index(),
             auto_members: Some(census::auto_members(members)),
-
             silent_ms: members.iter().map(|peer| (peer.id, self.seen.silent_ms(peer.id))).collect(),
             unsteady_ms: members.iter().map(|peer| (peer.id, self.seen.losses(peer.id).span_ms())).collect(),
             uptime_ms: Some(now_ms - self.started_ms),
