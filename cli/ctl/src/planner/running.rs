@@ -56,6 +56,12 @@ pub async fn listeners(session: &Session, members: &[Peer]) -> Vec<Listener> {
     found
 }
 
+/// Like [`listeners`], for URLs of unknown members. Returns the first.
+pub async fn find_occupied(session: &Session, peer_urls: Vec<String>) -> Option<String> {
+    let unknown = Peer { id: 0, name: String::new(), peer_urls, is_voter: false };
+    listeners(session, &[unknown]).await.into_iter().next().map(|it| it.url)
+}
+
 async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
     // A zero timeout would make every member look dead.
     let timeout = session.config.dial_timeout.max(std::time::Duration::from_secs(1));
@@ -174,9 +180,8 @@ pub async fn find(
 
     let mut peer_urls = listed_urls.to_vec();
     peer_urls.retain(|url| !is_forced && members.iter().all(|peer| !peer.peer_urls.contains(url)));
-    match listeners(session, &[Peer { id: 0, name: String::new(), peer_urls, is_voter: false }]).await.first()
-    {
-        Some(Listener { url, .. }) => Err(refused(format!(
+    match find_occupied(session, peer_urls).await {
+        Some(url) => Err(refused(format!(
             "a member that no source knows may run at {}, so the cluster may still have a quorum.\n\
              Name its client URL in --endpoints. If it has nothing to do with this cluster, add --force.\n{COPY}",
             name(url)

@@ -117,8 +117,7 @@ impl<'a> Census<'a> {
     async fn check_down(&self, host: &ListedHost<'_>) -> Result<(), String> {
         let address = config::bracketed(host.metrics_url.host());
         let url = self.peer_url.with_host(&address, self.peer_url.port()).to_string();
-        let peer = Peer { id: 0, name: host.name.to_owned(), peer_urls: vec![url], is_voter: false };
-        if !running::listeners(self.session, &[peer]).await.is_empty() {
+        if running::find_occupied(self.session, vec![url]).await.is_some() {
             Err(format!("its peer port is open, but {} does not answer", host.metrics_url))
         } else if self.started.elapsed() < SILENCE_MIN {
             Err(format!("it is silent, and counts as down after {} s", SILENCE_MIN.as_secs()))
