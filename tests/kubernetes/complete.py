@@ -55,8 +55,8 @@ def migrated(layout: int, r: Release) -> None:
     expect("must be a copy", refusal(r, *values, "auth.rbac.existingSecret=other"))
     # The refusal of a wider policy prints values that pass.
     wider = "--set-json=networkPolicy.enabled=true,networkPolicy.allowExternal=true"
-    exact = re.search("--set-json '(.*)'", refusal(r, values[0], ONE, *OUR_IMAGE, wider))[1]
-    check_equal(r, values[0], ONE, *OUR_IMAGE, wider, f"--set-json={exact}")
+    exact = re.search("networkPolicy: (.*)", refusal(r, values[0], ONE, *OUR_IMAGE, wider))[1]
+    check_equal(r, values[0], ONE, *OUR_IMAGE, wider, f"--set-json=networkPolicy={exact}")
 
     check_equal(r, *values)
     migrations.migrate(r, *values)
@@ -83,7 +83,11 @@ def governed(program: str, r: Release) -> None:
     expect("could not see the release", r.apply("--dry-run"))
     r.refuses("keep persistence.size=1536Mi", "persistence.size=1.5G")
     values = deployers.follow_notes(r, r.apply(), "complete.yaml")
-    r.upgrade(values)
+    r.helm("upgrade", CHART, values)
+    r.await_rollout()
+    assert r.get("pods/my-etcd-0")["spec"]["containers"][0]["resources"]["limits"] == size
+    r.kubectl("patch", "secret", "my-etcd", '--patch={"stringData":{"etcd-root-password":"outdated"}}')
+    expect("must be a copy", refusal(r, IMAGE))
     r.kubectl("delete", "secret", "my-etcd")
     r.helm("test")
 
@@ -105,7 +109,9 @@ def foreign_objects(r: Release) -> None:
 
     r.helm("uninstall")
     stated = ["auth.rbac.create=true", "auth.peer.secureTransport=false", "--set-string=clusterVersion=3.5"]
-    expect("the data has its own password", refusal(r, IMAGE, *stated))
+    error = refusal(r, IMAGE, *stated)
+    expect("the data has its own password", error)
+    expect("set networkPolicy.enabled", error)
 
 
 def released_rollback(r: Release) -> None:

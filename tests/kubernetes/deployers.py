@@ -4,7 +4,7 @@ import json
 import re
 
 import yaml
-from release import CHART, Release, expect, flags, run
+from release import CHART, Release, flags, run
 
 CREDENTIALS = "my-etcd-credentials"
 NO_PRUNING = "argocd.argoproj.io/sync-options"
@@ -61,11 +61,15 @@ class Helm:
         return int(re.search(r"REVISION: (\d+)", output)[1])
 
     def roll_back(self, revision: int) -> None:
-        output = self.r.helm("rollback", str(revision), "--history-max=0", check=False)
-        if "no Secret with the name" in output:
-            self.r.say("Helm 3 needs the rollback twice")
-            output = self.r.helm("rollback", str(revision), "--history-max=0")
-        expect("success", output)
+        if self.r.helm_program == "helm3":
+            # The manual has this step, because Helm 3 cannot take a kept Secret back into the release.
+            for name in self.secrets(f"--revision={revision}") - self.secrets():
+                self.r.kubectl("delete", name, "--ignore-not-found")
+        self.r.helm("rollback", str(revision), "--history-max=0")
+
+    def secrets(self, *revision: str) -> set[str]:
+        manifest = run("helm3", "get", "manifest", "my", "--namespace", self.r.namespace, *revision)
+        return {name for name in parse(manifest) if name.startswith("Secret/")}
 
     def uninstall(self) -> None:
         self.r.helm("uninstall")

@@ -95,6 +95,9 @@ def check_complete(r: Release) -> None:
         expect("# Source: etcd/", texts[0])
         assert texts[0].replace("# Source: etcd/", "# Source: quorate/") == texts[1]
         assert 'ETCD_QUORATE_FOUNDING: "false"' in texts[0] or "end-founding" in texts[0]
+        expect("ETCD_QUORATE_ROOT_PASSWORD_FILE", texts[0])
+    unused = [f"--values={CHART}/examples/new.yaml", "networkPolicy.enabled=false"]
+    expect("networkPolicy.clientsFrom and networkPolicy.ingress have no effect", render(*unused, check=False))
 
 
 def check_sibling(r: Release) -> None:

@@ -12,7 +12,8 @@ clusterVersion: "3.5"
 founding: false
 
 auth:
-  rbac: {create: true, keepOpenCluster: true, existingSecret: my-etcd-credentials}
+  # If `etcdctl auth status` says false although the release has a password, add keepOpenCluster: true. Otherwise, clients need that password.
+  rbac: {create: true, existingSecret: my-etcd-credentials}
   peer: {secureTransport: false}
   token:
     type: jwt

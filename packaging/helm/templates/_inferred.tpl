@@ -141,38 +141,36 @@ a hook, which no revision holds. A Secret that a manifest has made never gains a
 {{- end }}
 {{- end }}
 
-{{/* Prints the values that, on top of the given ones, make this file needless. The keys move to the Secret `s.operatorSecret`. */}}
+{{/* Prints the release's values with all that was inferred, and without credentials. The keys move to the Secret `s.operatorSecret`. */}}
 {{- define "quorate.completeValues" }}
-{{- $v := .v }}
 {{- $s := .s }}
-{{- $names := dict }}
-{{- range $file, $ref := $s.keys }}
-  {{- $_ := set $names $file (has $ref.name (values $s.ownSecrets) | ternary $s.operatorSecret $ref.name) }}
+{{- $v := deepCopy .v }}
+{{- $_ := set $v "complete" true }}
+{{- $_ = set $v "selectorLabels" $s.selector }}
+{{- $_ = set $v.auth.rbac "existingSecretPasswordKey" ($s.keys.password).key }}
+{{- $_ = set $v.auth.rbac "keepOpenCluster" (and $s.hasPassword $v.auth.rbac.keepOpenCluster) }}
+{{- if not $s.policy }}{{ $_ = set $v "networkPolicy" (dict "enabled" false) }}{{ end }}
+{{- range $file, $section := dict "password" $v.auth.rbac "secret" $v.auth.secret "jwt.pem" $v.auth.token.privateKey }}
+  {{- with get $s.keys $file }}{{ $_ = set $section "existingSecret" (has .name (values $s.ownSecrets) | ternary $s.operatorSecret .name) }}{{ end }}
 {{- end }}
 
-{{- $auth := dict "rbac" (pick $v.auth.rbac "create") "peer" (pick $v.auth.peer "secureTransport") "token" (pick $v.auth.token "type") }}
-{{- with $names.password }}
-  {{- $_ := set $auth "rbac" (dict "create" true "keepOpenCluster" $v.auth.rbac.keepOpenCluster "rootPassword" ""
-    "existingSecret" . "existingSecretPasswordKey" $s.keys.password.key) }}
+{{- /* Notes end up in logs. A parent's globals may hold its passwords, and the schema refuses a variable until its value is put back. */}}
+{{- $_ = unset $v.auth.rbac "rootPassword" }}
+{{- $_ = set $v "global" (pick ($v.global | default dict) "imageRegistry" "imagePullSecrets" "storageClass" "defaultStorageClass") }}
+{{- with $s.adaptation }}{{ $_ = set $v.global "compatibility" (dict "openshift" (dict "adaptSecurityContext" .)) }}{{ end }}
+{{- range $v.extraEnvVars }}
+  {{- if and .value (regexMatch "(PASSWORD|SECRET|KEY|_USER|SESSION_TOKEN)$" .name) }}{{ $_ = set . "value" (list "put it back") }}{{ end }}
 {{- end }}
-{{- with $names.secret }}{{ $_ := set $auth "secret" (dict "existingSecret" .) }}{{ end }}
-{{- with get $names "jwt.pem" }}{{ $_ := set $auth.token "privateKey" (dict "existingSecret" .) }}{{ end }}
 
-{{- $policy := dict "enabled" $v.networkPolicy.enabled }}
-{{- range $key, $value := $v.networkPolicy }}
-  {{- if and $policy.enabled (or $value (has $key (list "clientsFrom" "ingress" "egress")) (kindIs "bool" $value)) (not (kindIs "invalid" $value)) }}
-    {{- $_ := set $policy $key $value }}
+{{- /* An empty value is left out, except where it differs from an unset one. */}}
+{{- $meaningful := list "clientsFrom" "ingress" "egress" "loadBalancerSourceRanges" "podAntiAffinityPreset" "clusterDomain" }}
+{{- $sections := pick $v "image" "auth" "backup" "restore" "recover" "persistence" "service" "networkPolicy" "serviceAccount" | values }}
+{{- range $section := concat (values $v.auth) $sections (list $v) }}
+  {{- range $key, $value := $section }}
+    {{- if or (kindIs "invalid" $value) (not (or $value (kindIs "bool" $value) (has $key $meaningful))) }}{{ $_ = unset $section $key }}{{ end }}
   {{- end }}
 {{- end }}
-
-{{- $all := dict "complete" true "auth" $auth "networkPolicy" $policy "clusterVersion" $v.clusterVersion "selectorLabels" $s.selector }}
-{{- range $key, $value := pick $v "podLabels" "initialClusterToken" "replicaCount" }}
-  {{- if $value }}{{ $_ := set $all $key $value }}{{ end }}
+{{- range $key, $value := $v }}
+{{ $key }}: {{ toJson $value }}
 {{- end }}
-{{- $_ := set $all "image" (pick $v.image "registry" "repository") }}
-{{- if eq $s.founding "false" }}{{ $_ = set $all "founding" false }}{{ end }}
-{{- with $s.adaptation }}
-  {{- $_ = set $all "global" (dict "compatibility" (dict "openshift" (dict "adaptSecurityContext" .))) }}
-{{- end }}
-{{- toYaml $all }}
 {{- end }}

@@ -31,9 +31,7 @@ read the result.
 {{- $_ = include "quorate.readPod" $live }}
 
 {{- $secrets := values .s.ownSecrets }}
-{{- if $v.complete }}
-  {{- range concat (values $live.keys) (values .s.keys) }}{{ $secrets = append $secrets .name }}{{ end }}
-{{- end }}
+{{- range concat (values $live.keys) (values (.s.keys | default dict)) }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- range $secrets | compact | uniq }}{{ $_ = set $live.secrets . (lookup "v1" "Secret" $namespace .) }}{{ end }}
 
 {{- /* Some deployers may not read policies, so the chart asks only where it could replace or delete one unnoticed. */}}

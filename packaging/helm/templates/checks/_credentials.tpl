@@ -37,15 +37,18 @@
       (and $mayBePruned (has $ref.name (values $s.ownSecrets)))
   ) }}
 
-  {{- if and $v.complete $live.pod $ref.name }}
+  {{- if and $ref.name (or $live.pod $hasLoneData) }}
+    {{- /* Without a pod, only a kept Secret tells the data's password. */}}
     {{- $old := get $live.keys $file | default (dict "name" "" "key" "") }}
-    {{- $before := dig $old.name "data" $old.key "" $live.secrets }}
-    {{- $after := dig $ref.name "data" $ref.key "" $live.secrets }}
+    {{- if and $hasLoneData (eq $file "password") }}{{ $old = dict "name" $s.name "key" "etcd-root-password" }}{{ end }}
+    {{- $before := dig $old.name "data" $old.key "" $live.secrets | b64dec | trim }}
+    {{- $after := dig $ref.name "data" $ref.key "" $live.secrets | b64dec | trim }}
+    {{- $changesOwner := has (empty $v.complete | ternary $ref.name $old.name) (values $s.ownSecrets) }}
     {{- $_ = merge $.rules (dict
       (printf "%s: there is no Secret %s with the key %s" $ref.value $ref.name $ref.key)
-        (and (not $after) (ne (print $old.name "/" $old.key) (print $ref.name "/" $ref.key)))
-      (printf "%s: the key %s of %s must be a copy of that in %s, which the pods use" $ref.value $ref.key $ref.name $old.name)
-        (and $before $after (has $old.name (values $s.ownSecrets)) (ne (b64dec $before | trim) (b64dec $after | trim)))
+        (and $v.complete $live.pod (not $after) (ne (print $old.name "/" $old.key) (print $ref.name "/" $ref.key)))
+      (printf "%s: the key %s of %s must be a copy of that in %s; if the latter is outdated, correct it" $ref.value $ref.key $ref.name $old.name)
+        (and $changesOwner $before $after (ne $before $after))
     ) }}
   {{- end }}
 {{- end }}
@@ -53,8 +56,8 @@
 {{- /* Complete values render no Secret, so Helm would delete the release's own while the old pods still need them to restart. */}}
 {{- range $old := and $v.complete $live.keys | default dict }}
   {{- $annotations := dig $old.name "metadata" "annotations" dict $live.secrets }}
-  {{- $isOwn := and (has $old.name (values $s.ownSecrets)) (eq (get $annotations "meta.helm.sh/release-name") $.top.Release.Name) }}
-  {{- $command := printf "kubectl -n %s annotate secret %s helm.sh/resource-policy=keep" $s.namespace $old.name }}
+  {{- $isOwn := and (has $old.name (values $s.ownSecrets)) (include "quorate.isOfRelease" (list (get $live.secrets $old.name) $.top)) }}
+  {{- $command := printf "kubectl -n %s annotate secret %s helm.sh/resource-policy=keep argocd.argoproj.io/sync-options=Prune=false" $s.namespace $old.name }}
   {{- $_ = set $.rules (printf "the pods mount a Secret that this upgrade would delete: first run `%s`" $command)
     (and $isOwn (ne (get $annotations "helm.sh/resource-policy") "keep")) }}
 {{- end }}
@@ -63,4 +66,10 @@
 {{/* Prints something under `helm upgrade --dry-run`, which knows the cluster's kinds, but allows no lookup. Argo CD never claims an upgrade. */}}
 {{- define "quorate.isPreview" }}
 {{- if and (not .live.isConnected) .top.Release.IsUpgrade (.top.Capabilities.APIVersions.Has "apps/v1/StatefulSet") }}true{{ end }}
+{{- end }}
+
+{{/* Takes a list of an object and the root context. Prints something if the release has made the object. Only Helm writes the annotation. */}}
+{{- define "quorate.isOfRelease" }}
+{{- $owner := dig "metadata" "labels" "app.kubernetes.io/instance" "" (first .) }}
+{{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" $owner (first .)) (last .).Release.Name }}true{{ end }}
 {{- end }}

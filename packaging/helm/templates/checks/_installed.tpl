@@ -12,7 +12,7 @@
 {{- $_ := merge .rules (dict
   "fullnameOverride must shorten the name to 45 characters"
     (and (gt (len $s.name) 45) (not $live.isMigration) (or $v.backup.url (and (not $live.pod) (ne $s.founding "false"))))
-  "claims exist without their StatefulSet: set auth.rbac.create, auth.peer.secureTransport, clusterVersion and networkPolicy as they were"
+  "claims exist without their StatefulSet: set auth.rbac.create, auth.peer.secureTransport and clusterVersion as their data needs"
     (and $hasData (not $live.pod) (not (and (get $stored "etcd-root-password") (get $stored "quorate-secret")))
       (or (not $s.statesPassword) (kindIs "invalid" $v.auth.peer.secureTransport) (not $v.clusterVersion)))
   "restore.url needs restore.enabled=true at the installation"

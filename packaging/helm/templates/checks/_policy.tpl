@@ -23,7 +23,7 @@
 {{- $before := include "quorate.grants" (dict "spec" $installed "selector" $s.selector) }}
 {{- $after := include "quorate.grants" (dict "spec" $s.policy "selector" $s.selector) }}
 {{- $mustEqual := or
-  (and $live.isMigration (or $v.complete (and $hasBitnamiValues $s.policy)) (or $isOwn $s.policy))
+  (and $live.isMigration (or $v.complete (and $hasBitnamiValues $s.policy)) (or $s.policy (include "quorate.isOfRelease" (list $live.policy .top))))
   (and $installed $s.policy (not $isOwn) (not (and $s.statesIngress $s.statesEgress))) }}
 
 {{- $_ := merge .rules (dict
@@ -31,6 +31,12 @@
     (and $isUndecided (or $mayPrune $hasBitnamiValues))
   "networkPolicy.egress has no effect while networkPolicy.enabled is false"
     (and $policy.egress (not $s.policy))
+  "networkPolicy.clientsFrom and networkPolicy.ingress have no effect while networkPolicy.enabled is false"
+    (and (not $s.policy) (or $policy.ingress (and $v.complete $policy.clientsFrom)))
+  "networkPolicy.extraIngress needs networkPolicy.allowExternal or networkPolicy.clientsFrom"
+    (and $s.policy $policy.extraIngress (not $s.statesIngress))
+  "the claims' earlier release may have had a NetworkPolicy, and its peers are not authenticated: set networkPolicy.enabled and its rules"
+    (and $isUndecided $live.claim (not $live.pod) (not $live.service) (ne $s.peers "true"))
   "networkPolicy takes only one of clientsFrom, ingress and allowExternal: set the others to null"
     (gt (len (compact $ways)) 1)
   "networkPolicy takes only one of egress and allowExternalEgress: set the other to null"
@@ -39,7 +45,7 @@
     (and $s.policy $policy.extraEgress (kindIs "invalid" $policy.allowExternalEgress))
   "networkPolicy.ingressNSMatchLabels and networkPolicy.ingressNSPodMatchLabels need networkPolicy.allowExternal"
     (and $s.policy (or $policy.ingressNSMatchLabels $policy.ingressNSPodMatchLabels) (kindIs "invalid" $policy.allowExternal))
-  (printf "these values would change what the NetworkPolicy allows; keep it for this step with --set-json 'networkPolicy=%s'" (toJson $exact))
+  (printf "these values would change what the NetworkPolicy allows; to keep it, add to this chart's values networkPolicy: %s" (toJson $exact))
     (and $mustEqual (ne $before $after))
   (printf "the load balancer admits only some sources: set service.loadBalancerSourceRanges to %s" (toJson $live.service.loadBalancerSourceRanges))
     (and $live.isMigration $live.service.loadBalancerSourceRanges (eq $v.service.type "LoadBalancer") (kindIs "invalid" $v.service.loadBalancerSourceRanges))
