@@ -178,8 +178,14 @@ pub async fn find(
         ask_members(&members, sources, is_forced, session).await?;
     }
 
+    // A list that has other names for the survivors would show them as unknown members. They have told their peers anyway.
+    let is_listed = |peer: &Peer| peer.peer_urls.iter().any(|url| listed_urls.contains(url));
+    if is_forced || !running_members(sources).all(is_listed) {
+        return Ok(());
+    }
+
     let mut peer_urls = listed_urls.to_vec();
-    peer_urls.retain(|url| !is_forced && members.iter().all(|peer| !peer.peer_urls.contains(url)));
+    peer_urls.retain(|url| members.iter().all(|peer| !peer.peer_urls.contains(url)));
     match find_occupied(session, peer_urls).await {
         Some(url) => Err(refused(format!(
             "a member that no source knows may run at {}, so the cluster may still have a quorum.\n\
