@@ -180,6 +180,16 @@ mod tests {
     }
 
     #[test]
+    fn the_limit_of_judging_other_hosts_is_printed() {
+        let mut plan = Plan::new(vec![source(1, 5)], 0);
+        assert!(report::losses(&plan).is_empty());
+
+        let members = &mut plan.sources[0].data.as_mut().unwrap().facts.members;
+        members.push(Peer { id: 2, ..members[0].clone() });
+        assert!(report::losses(&plan).concat().contains("volume snapshot"));
+    }
+
+    #[test]
     fn a_corrected_moment_gives_up_nothing() {
         let sources = || vec![result(&earlier([source(1, 9)])), source(1, 9)];
         assert_eq!(bounds(&Plan::new(sources(), 0)), [9]);

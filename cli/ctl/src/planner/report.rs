@@ -168,6 +168,14 @@ pub fn losses(plan: &Plan) -> Vec<String> {
             lines.push(format!("You give up any other history in {name}. `quorate backup list` shows them."));
         }
     }
+    if !plan.is_copy && plan.data().facts.members.len() > 1 {
+        // Such a past has the same IDs, and a shorter log looks like a part of the longer one.
+        lines.push(
+            "Members on other hosts are judged by the end of their log. If any has run from a volume snapshot or an etcdutl restore,\n\
+             its writes since then may be lost. Stop such a member, also under auto, and use --join, which compares the keys."
+                .into(),
+        );
+    }
     if plan.data().facts.members.is_empty() {
         lines.push(format!(
             "{chosen} lists no members. If it was salvaged, it also lacks what the salvage reported as lost."
@@ -199,7 +207,8 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
     }
-    if !plan.is_copy && !usable(&plan.sources).any(|(.., data)| data.is_member()) {
+    if !plan.is_copy && !usable(&plan.sources).any(|(.., data)| data.is_member() && !data.is_just_restored())
+    {
         lines.push(
             "Members that were added after these sources may still have a quorum. Name any in --endpoints."
                 .into(),
