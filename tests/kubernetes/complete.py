@@ -61,6 +61,7 @@ def migrated(layout: int, r: Release) -> None:
     check_equal(r, *values)
     migrations.migrate(r, *values)
     check_equal(r, *values)
+    r.refuses("no member starts below", "--set-string=clusterVersion=3.4")
     r.kubectl("delete", "secret", "my-etcd", "my-etcd-jwt-token")
     r.restart(0)
     r.helm("test")

@@ -58,6 +58,7 @@ def inherited(r: Release) -> None:
         check_fence(r)
         specs.append(r.get("networkpolicies/my-etcd", "apis/networking.k8s.io/v1")["spec"])
     assert specs[0] == specs[1]
+    r.refuses("would change what the NetworkPolicy allows", "--values=packaging/helm/examples/bitnami-12.yaml")
 
 
 def earlier_chart(r: Release) -> None:

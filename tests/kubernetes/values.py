@@ -95,7 +95,9 @@ def check_complete(r: Release) -> None:
         expect("# Source: etcd/", texts[0])
         assert texts[0].replace("# Source: etcd/", "# Source: quorate/") == texts[1]
         assert 'ETCD_QUORATE_FOUNDING: "false"' in texts[0] or "end-founding" in texts[0]
-        expect("ETCD_QUORATE_ROOT_PASSWORD_FILE", texts[0])
+    error = render(f"--values={CHART}/examples/bitnami-8.yaml", "auth.rbac.create=false", "networkPolicy.enabled=true", "backup.url=s3://a", check=False)
+    expect("keepOpenCluster", error)
+    expect("keeps the pods from the backup's store", error)
     unused = [f"--values={CHART}/examples/new.yaml", "networkPolicy.enabled=false"]
     expect("networkPolicy.clientsFrom and networkPolicy.ingress have no effect", render(*unused, check=False))
 

@@ -1,4 +1,4 @@
-# Complete values for a release that Bitnami's chart 8 has installed. They state that chart's defaults, so give your own values AFTER this
+# Complete values for a release that still runs Bitnami's chart 8. They state that chart's defaults, so give your own values AFTER this
 # file. docs/kubernetes.md shows how to copy Bitnami's Secrets.
 complete: true
 
@@ -12,8 +12,8 @@ clusterVersion: "3.5"
 founding: false
 
 auth:
-  # If `etcdctl auth status` says false although the release has a password, add keepOpenCluster: true. Otherwise, clients need that password.
-  rbac: {create: true, existingSecret: my-etcd-credentials}
+  # Bitnami's image can leave a cluster open in spite of its password. If `etcdctl auth status` says false, keepOpenCluster: false closes it.
+  rbac: {create: true, keepOpenCluster: true, existingSecret: my-etcd-credentials}
   peer: {secureTransport: false}
   token:
     type: jwt

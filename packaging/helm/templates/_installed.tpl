@@ -34,10 +34,14 @@ read the result.
 {{- range concat (values $live.keys) (values (.s.keys | default dict)) }}{{ $secrets = append $secrets .name }}{{ end }}
 {{- range $secrets | compact | uniq }}{{ $_ = set $live.secrets . (lookup "v1" "Secret" $namespace .) }}{{ end }}
 
+{{- /* Until a migrated release has had complete values, Bitnami's rules may exist only in the installed policy. */}}
+{{- $wasInferred := and $live.set (not (dig "metadata" "annotations" "quorate/values" "" $live.set)) (ne (toString $live.peers) "true") }}
+{{- $_ = set $live "endsInheritance" (and $v.complete (or $live.isMigration $wasInferred)) }}
+
 {{- /* Some deployers may not read policies, so the chart asks only where it could replace or delete one unnoticed. */}}
 {{- $enabled := $v.networkPolicy.enabled }}
 {{- $isOpen := and (kindIs "invalid" $enabled) (or $live.service $live.pod (kindIs "slice" $v.networkPolicy.clientsFrom) (values $v.networkPolicy | compact)) }}
-{{- if or $enabled $isOpen (and $v.complete $live.isMigration) }}
+{{- if or $enabled $isOpen $live.endsInheritance }}
   {{- $_ = set $live "policy" (lookup "networking.k8s.io/v1" "NetworkPolicy" $namespace $name) }}
 {{- end }}
 

@@ -7,7 +7,8 @@
 {{- $mount := $v.persistence.mountPath }}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "quorate.metadata" (dict "s" $s) | nindent 2 }}
+{{- /* The checks are stricter in the upgrade that first has complete values. */}}
+metadata: {{- include "quorate.metadata" (dict "s" $s "annotations" (and $v.complete (dict "quorate/values" "complete"))) | nindent 2 }}
 spec:
   # Keep this equal to the ConfigMap's size. A spare pod never becomes ready, and would block rolling updates.
   replicas: {{ $v.replicaCount }}

@@ -25,6 +25,10 @@
     (and (ne . $s.token) (not $isReplaced) (not $live.isMigration) (not (include "quorate.mayChangeToken" $))) }}
 {{- end }}
 
+{{- $isLowered := and $s.version $live.pod (not $live.isMigration) (lt $s.version (replace "latest" "3.7" $live.version)) }}
+{{- $downgrade := "for a downgrade, give ETCD_QUORATE_CLUSTER_VERSION_MAX in extraEnvVars" }}
+{{- $_ := set .rules (printf "no member starts below the cluster's version: keep clusterVersion=%s; %s" $live.version $downgrade) $isLowered }}
+
 {{- /* The examples have Bitnami's defaults. One that does not fit this release must not change it. */}}
 {{- if $live.isMigration }}
   {{- $label := "app.kubernetes.io/managed-by" }}

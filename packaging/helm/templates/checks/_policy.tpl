@@ -23,7 +23,7 @@
 {{- $before := include "quorate.grants" (dict "spec" $installed "selector" $s.selector) }}
 {{- $after := include "quorate.grants" (dict "spec" $s.policy "selector" $s.selector) }}
 {{- $mustEqual := or
-  (and $live.isMigration (or $v.complete (and $hasBitnamiValues $s.policy)) (or $s.policy (include "quorate.isOfRelease" (list $live.policy .top))))
+  (and (or $live.endsInheritance (and $live.isMigration $hasBitnamiValues $s.policy)) (or $s.policy (include "quorate.isOfRelease" (list $live.policy .top))))
   (and $installed $s.policy (not $isOwn) (not (and $s.statesIngress $s.statesEgress))) }}
 
 {{- $_ := merge .rules (dict
@@ -33,6 +33,8 @@
     (and $policy.egress (not $s.policy))
   "networkPolicy.clientsFrom and networkPolicy.ingress have no effect while networkPolicy.enabled is false"
     (and (not $s.policy) (or $policy.ingress (and $v.complete $policy.clientsFrom)))
+  "networkPolicy.allowExternalEgress=false keeps the pods from the backup's store: set it to true, or add networkPolicy.extraEgress"
+    (and $s.policy (contains "://" (print $v.backup.url $v.restore.url)) (eq (toString $policy.allowExternalEgress) "false") (not $policy.extraEgress))
   "networkPolicy.extraIngress needs networkPolicy.allowExternal or networkPolicy.clientsFrom"
     (and $s.policy $policy.extraIngress (not $s.statesIngress))
   "the claims' earlier release may have had a NetworkPolicy, and its peers are not authenticated: set networkPolicy.enabled and its rules"

@@ -18,6 +18,8 @@
     (has $v.recover.pod $v.recover.lost)
   "auth.rbac.rootPassword and auth.rbac.existingSecret exclude each other"
     (and $rbac.rootPassword $rbac.existingSecret)
+  "auth.rbac.keepOpenCluster would keep a later password from closing the cluster: set it to false while auth.rbac.create is"
+    (and $rbac.keepOpenCluster (not $s.hasPassword))
   "auth.rbac.allowNoneAuthentication=false needs auth.rbac.create=true"
     (and (not $s.hasPassword) (not (dig "allowNoneAuthentication" true $rbac)))
   "auth.client.existingSecret and auth.client.enableAuthentication need auth.client.secureTransport=true"
