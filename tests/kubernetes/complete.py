@@ -52,7 +52,7 @@ def migrated(layout: int, r: Release) -> None:
         expect(part, error)
     deployers.copy_credentials(r)
     r.kubectl("create", "secret", "generic", "other", "--from-literal=etcd-root-password=other")
-    expect("must be a copy", refusal(r, *values, "auth.rbac.existingSecret=other"))
+    expect("differs between", refusal(r, *values, "auth.rbac.existingSecret=other"))
     # The refusal of a wider policy prints values that pass.
     wider = "--set-json=networkPolicy.enabled=true,networkPolicy.allowExternal=true"
     exact = re.search("networkPolicy: (.*)", refusal(r, values[0], ONE, *OUR_IMAGE, wider))[1]
@@ -88,7 +88,7 @@ def governed(program: str, r: Release) -> None:
     r.await_rollout()
     assert r.get("pods/my-etcd-0")["spec"]["containers"][0]["resources"]["limits"] == size
     r.kubectl("patch", "secret", "my-etcd", '--patch={"stringData":{"etcd-root-password":"outdated"}}')
-    expect("must be a copy", refusal(r, IMAGE))
+    expect("differs between", refusal(r, IMAGE))
     r.kubectl("delete", "secret", "my-etcd")
     r.helm("test")
 

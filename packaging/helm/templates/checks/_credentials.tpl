@@ -47,7 +47,7 @@
     {{- $_ = merge $.rules (dict
       (printf "%s: there is no Secret %s with the key %s" $ref.value $ref.name $ref.key)
         (and $v.complete $live.pod (not $after) (ne (print $old.name "/" $old.key) (print $ref.name "/" $ref.key)))
-      (printf "%s: the key %s of %s must be a copy of that in %s; if the latter is outdated, correct it" $ref.value $ref.key $ref.name $old.name)
+      (printf "%s: the key %s differs between %s and %s; correct the one that the cluster does not have, or delete a left-over Secret" $ref.value $ref.key $ref.name $old.name)
         (and $changesOwner $before $after (ne $before $after))
     ) }}
   {{- end }}
