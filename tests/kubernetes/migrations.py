@@ -103,6 +103,8 @@ def enlarge_volumes(r: Release) -> None:
         r.kubectl("patch", "pvc", *[f"data-my-etcd-{n}" for n in range(3)], '--patch={"spec":{"resources":{"requests":{"storage":"9Gi"}}}}')
         r.kubectl("delete", "statefulset", "my-etcd", "--cascade=orphan")
         r.upgrade("persistence.size=9Gi")
+        expect("Forbidden", r.helm("rollback", check=False))
+        r.roll_back()
     assert state() == before
 
 

@@ -115,7 +115,7 @@ class Sequence:
         before = r.pod_ids(2)
         r.say(f"to revision {target.number}")
         self.tool.roll_back(target.number)
-        if (now.is_raised and not target.is_raised) or (now.peers == "true" and target.peers != "true"):
+        if (now.is_raised and not target.is_raised) or {now.peers, target.peers} == {"false", "true"}:
             r.say("the manual lists this rollback, so its way out follows")
             until("the end of the last pod", lambda: r.pod_ids(2) not in [before, [""]], PATIENCE)
             until("its start", lambda: r.get("pods/my-etcd-2")["status"]["phase"] == "Running", PATIENCE)

@@ -5,6 +5,9 @@ complete: true
 image:
   registry: registry.example.com
   repository: quorate
+  # A parent chart may have set these for the old image.
+  tag: ""
+  digest: ""
 # The number of pods that run now. Bitnami's default is 1.
 replicaCount: 3
 # The release of etcd that runs now. While this stays, Go etcd can take its data back.

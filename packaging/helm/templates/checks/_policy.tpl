@@ -12,6 +12,12 @@
 {{- $hasBitnamiValues := or (kindIs "bool" $policy.allowExternal) (kindIs "bool" $policy.allowExternalEgress) $policy.extraIngress $policy.extraEgress }}
 {{- $ways := list (kindIs "slice" $policy.clientsFrom) (kindIs "slice" $policy.ingress) (kindIs "bool" $policy.allowExternal) }}
 
+{{- /* No store listens on the ports of DNS or of the members. */}}
+{{- $mayReachStore := not $s.policy.egress }}
+{{- range $s.policy.egress }}
+  {{- range .ports | default (list dict) }}{{ $mayReachStore = or $mayReachStore (not (has (toString .port) (list "53" "2379" "2380" "2381"))) }}{{ end }}
+{{- end }}
+
 {{- $installed := $live.policy.spec | default dict }}
 {{- $exact := dict "enabled" false }}
 {{- with $installed }}
@@ -33,8 +39,8 @@
     (and $policy.egress (not $s.policy))
   "networkPolicy.clientsFrom and networkPolicy.ingress have no effect while networkPolicy.enabled is false"
     (and (not $s.policy) (or $policy.ingress (and $v.complete $policy.clientsFrom)))
-  "networkPolicy.allowExternalEgress=false keeps the pods from the backup's store: set it to true, or add networkPolicy.extraEgress"
-    (and $s.policy (contains "://" (print $v.backup.url $v.restore.url)) (eq (toString $policy.allowExternalEgress) "false") (not $policy.extraEgress))
+  "the policy keeps the pods from the backup's store: add a rule to networkPolicy.egress, or to networkPolicy.extraEgress beside Bitnami's values"
+    (and (or $v.complete $hasBitnamiValues) (contains "://" (print $v.backup.url $v.restore.url)) (not $mayReachStore))
   "networkPolicy.extraIngress needs networkPolicy.allowExternal or networkPolicy.clientsFrom"
     (and $s.policy $policy.extraIngress (not $s.statesIngress))
   "the claims' earlier release may have had a NetworkPolicy, and its peers are not authenticated: set networkPolicy.enabled and its rules"
