@@ -86,6 +86,12 @@ impl DataDir {
         disk::ancestors::sync(&*self.disk, &self.path, 1)
     }
 
+    /// The members that a database without a log lists. A missing or unreadable database lists none.
+    pub(crate) fn members_of_remains(&self) -> Vec<u64> {
+        let remains = recover::read_file(&*self.disk, &self.layout.backend());
+        remains.iter().flat_map(|remains| &remains.survivor.members).map(|peer| peer.id).collect()
+    }
+
     /// Sets aside a database whose log is lost, and makes room, before a new member starts in the directory.
     pub(crate) fn clear_remains(&self) -> io::Result<()> {
         if self.disk.exists(&self.layout.backend())? {

@@ -62,6 +62,8 @@ pub struct Newcomer {
     rng: Rng,
     /// Every change is durable before a request or report shows it.
     ticket: Ticket,
+    /// The IDs in a database whose log is lost.
+    old_members: Vec<u64>,
     lookup: Lookup,
     requests: Requests,
     /// The round in flight, with the source's answer at its start.
@@ -91,6 +93,7 @@ impl Newcomer {
     pub fn open(dir: DataDir, auto: Auto, seed: u64) -> io::Result<Newcomer> {
         let mut newcomer = Newcomer {
             ticket: dir.read_ticket()?.unwrap_or_default(),
+            old_members: dir.members_of_remains(),
             auto,
             may_found: true,
             dir,
@@ -269,6 +272,13 @@ impl Newcomer {
             round.members().flat_map(|report| &report.members).map(|m| m.peer_urls.clone()).collect();
         let report = joining::choose_cluster(round, self.auto.release)?;
         let cluster_id = report.cluster_id;
+
+        // A restore gives all members new IDs, and has taken this host for empty. So its database may have the only copy of some writes.
+        let is_related = report.members.iter().any(|member| self.old_members.contains(&member.id));
+        if !self.old_members.is_empty() && !is_related {
+            return Err(Wait::OldDatabase(cluster_id));
+        }
+
         self.target = cluster_id;
         if round.members().any(|report| report.sender_is_removed) {
             self.renew_identity();

@@ -324,3 +324,18 @@ fn a_member_that_the_snapshot_does_not_know_is_found_by_a_survivor() {
     let line = "--data-dir new --peer-urls unix://localhost:24 --from early --use early --yes";
     restore(&site, line, 1, "a member runs at unix://localhost:22");
 }
+
+#[test]
+fn a_database_without_a_log_stays_out_of_a_restored_cluster() {
+    let auto = "--initial-cluster-state auto";
+    let mut site = Site::new(3, auto);
+    site.prepare(&["put key precious", "defrag @2"]);
+    site.kill(&[1, 2, 3]);
+    fs::remove_dir_all(site.dir().join("m2/member/wal")).unwrap();
+
+    restore(&site, "--data-dir m1 --yes", 0, "becomes the only member");
+    site.start(1, auto);
+    site.start(2, auto);
+    site.member(2).wait_for_log("has a database without a log").unwrap();
+    assert!(!site.dir().join("m2/aside").exists());
+}

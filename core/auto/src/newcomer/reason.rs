@@ -62,6 +62,11 @@ pub(super) enum Wait {
     TwoClusters { low: u64, high: u64, is_disputed: bool },
     #[error("the cluster has version {version}, which release {release} cannot join")]
     ClusterNewer { version: Version, release: Version },
+    #[error(
+        "this host has a database without a log, which cluster {0:x} may lack; stop this host, and run `quorate restore --join`, \
+         which compares the keys (docs/restore.md)"
+    )]
+    OldDatabase(u64),
     #[error("cluster {0:x} is electing a leader")]
     Election(u64),
     /// `endpoints` are the client URLs of the voters that answer.
