@@ -165,6 +165,8 @@ impl Cluster<'_> {
                 ))?;
             }
         }
+        own.iter().filter_map(report::disputed).try_for_each(|text| write_line(&text))?;
+
         let stored = || own.iter().filter_map(|source| Some((&source.name, source.data.as_ref()?)));
         if stored().all(|(_, data)| data.is_blank()) {
             return Ok(());

@@ -143,6 +143,18 @@ fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
     others
 }
 
+/// Names the requests whose fate depends on the release of Go etcd that has logged them.
+pub fn disputed(source: &Source) -> Option<String> {
+    let count = source.data.as_ref()?.remains.as_ref()?.disputed;
+    (count > 0).then(|| {
+        format!(
+            "You give up {count} requests in {}. etcd 3.7 forbids them, but an older Go etcd may have accepted them.\n\
+             To keep those that this member knows to be committed, first run that Go etcd on this data for ten seconds.",
+            argument(&source.name)
+        )
+    })
+}
+
 /// The losses of the sources, and the reasons why the operator may want another choice.
 pub fn losses(plan: &Plan) -> Vec<String> {
     let chosen = argument(&plan.chosen().name);
@@ -164,6 +176,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         if source.damage.is_some() {
             lines.push(format!("{name} is damaged, and may have had later writes."));
         }
+        lines.extend(disputed(source));
         if source.shipped.as_ref().is_some_and(|shipped| shipped.has_other_history) {
             lines.push(format!("You give up any other history in {name}. `quorate backup list` shows them."));
         }
@@ -172,7 +185,8 @@ pub fn losses(plan: &Plan) -> Vec<String> {
         // Such a past has the same IDs, and a shorter log looks like a part of the longer one.
         lines.push(
             "Members on other hosts are judged by the end of their log. If any has run from a volume snapshot or an etcdutl restore,\n\
-             its writes since then may be lost. Stop such a member, also under auto, and use --join, which compares the keys."
+             its writes since then may be lost. Stop such a member, also under auto, and use --join, which compares the keys.\n\
+             Its changes of users, roles and leases may be lost in any case, also on this host."
                 .into(),
         );
     }
@@ -207,7 +221,9 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
     }
-    if !plan.is_copy && !usable(&plan.sources).any(|(.., data)| data.is_member() && !data.is_just_restored())
+    if !plan.is_copy
+        && !usable(&plan.sources)
+            .any(|(_, it, data)| !it.kind.is_given() && data.is_member() && !data.is_just_restored())
     {
         lines.push(
             "Members that were added after these sources may still have a quorum. Name any in --endpoints."

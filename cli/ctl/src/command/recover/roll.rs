@@ -187,6 +187,9 @@ impl<'a> Roll<'a> {
         let data = self.plan.data();
         let loss = if matches!(self.best().status, Status::Claimed(_)) {
             "A dry run on its host says what may be lost.".to_owned()
+        } else if data.remains.as_ref().is_some_and(|remains| remains.disputed > 0) {
+            "May be lost: requests that only an older Go etcd accepts, and writes that reached no survivor."
+                .to_owned()
         } else if 2 * self.surviving_voters().len() >= data.voters().count() && !data.facts.has_pending_change
         {
             "No acknowledged write is lost, because every majority included a survivor, unless its data is an older copy.".to_owned()

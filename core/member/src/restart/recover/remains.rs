@@ -10,7 +10,7 @@ use backend::{Bucket, ReadTx, View};
 use disk::Disk;
 use messages::log::{EntryId, Survivor};
 use proto::raftpb;
-use state::State;
+use state::{State, Stop};
 use std::{
     path::{Path, PathBuf},
     sync::Arc,
@@ -26,6 +26,8 @@ pub struct Remains {
     /// A database alone does not tell the IDs of its cluster and its member, which are 0 then.
     pub survivor: Survivor,
     pub state: State,
+    /// The number of refused entries that an older Go etcd would have applied. A Go member does not record its release.
+    pub disputed: u64,
     view: View,
     /// The highest term that the member has seen.
     pub(super) term: u64,
@@ -77,7 +79,15 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<Remains, Error> {
     let survivor = Survivor { last, commit: last.index, ..survivor::from_state(&state, std::iter::empty()) };
     // etcd 3.4 stores no term.
     let term = last.term.max(EntryId::FIRST.term);
-    Ok(Remains { survivor, view: state.view(), state, term, database: path.to_owned(), _lock: read_tx })
+    Ok(Remains {
+        survivor,
+        view: state.view(),
+        state,
+        disputed: 0,
+        term,
+        database: path.to_owned(),
+        _lock: read_tx,
+    })
 }
 
 pub(super) fn read_database(disk: &dyn Disk, path: &Path) -> Result<ReadTx, Error> {
@@ -136,9 +146,8 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
 
     let commit = hard_state.commit().max(applied.index).max(implied_commit(&entries));
     let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.index() <= commit));
-    let apply_checks = restart::checks_note::read(&**disk, layout).unwrap_or_default().checks;
-    let context = state::Context { apply_checks, ..Default::default() };
-    apply(&mut state, committed, &context)?;
+    let context = apply_context(&**disk, layout);
+    let mut disputed = apply(&mut state, committed, &context)?;
     let survivor = Survivor {
         cluster_id: metadata.cluster_id(),
         member_id: metadata.node_id(),
@@ -146,12 +155,13 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
         commit,
         ..survivor::from_state(&state, rest.iter().cloned())
     };
-    apply(&mut state, rest, &context)?;
+    disputed += apply(&mut state, rest, &context)?;
 
     let remains = Remains {
         survivor,
         view: state.view(),
         state,
+        disputed,
         term: hard_state.term().max(last.term),
         database,
         _lock: backend,
@@ -166,11 +176,31 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     Ok(remains)
 }
 
-fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<(), Error> {
+fn apply_context(disk: &dyn Disk, layout: &Layout) -> state::Context {
+    let note = restart::checks_note::read(disk, layout);
+    state::Context {
+        are_checks_in_doubt: note.is_none(),
+        apply_checks: note.unwrap_or_default().checks,
+        ..Default::default()
+    }
+}
+
+/// Returns the number of disputed entries.
+fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context) -> Result<u64, Error> {
+    let mut disputed = 0;
     for entry in entries {
-        if let Ok(state::Reply::Deferred(ranges)) = state.apply(entry, context)?.result {
+        let applied = match state.try_apply(entry, context, usize::MAX) {
+            Ok(applied) => applied,
+            Err(Stop::Fault(fault)) => return Err(fault.into()),
+            Err(stop) => {
+                disputed += u64::from(matches!(stop, Stop::Disputed));
+                state.apply(entry, context)?
+            }
+        };
+
+        if let Ok(state::Reply::Deferred(ranges)) = applied.result {
             state.discard_deferred(&ranges);
         }
     }
-    Ok(())
+    Ok(disputed)
 }

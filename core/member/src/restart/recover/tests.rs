@@ -199,3 +199,38 @@ fn a_bad_sector_in_the_old_log_does_not_block_a_restore() {
     assert_eq!(open(&disk, &to, None).unwrap().state.revision(), 99);
     assert!(wal::find_metadata(&*disk, &new.aside.join("member/wal")).is_some());
 }
+
+#[test]
+fn a_request_that_only_an_older_go_accepts_is_counted() {
+    let (_, disk, layout) = survivor("member/wal");
+    let mut requests: [pb::InternalRaftRequest; 5] = Default::default();
+    requests[0].auth_user_add = Some(pb::AuthUserAddRequest {
+        name: "root".into(),
+        options: Some(proto::authpb::UserAddOptions { no_password: true }),
+        ..Default::default()
+    });
+    requests[1].auth_role_add = Some(pb::AuthRoleAddRequest { name: "root".into() });
+    requests[2].auth_user_grant_role =
+        Some(pb::AuthUserGrantRoleRequest { user: "root".into(), role: "root".into() });
+    requests[3].auth_enable = Some(pb::AuthEnableRequest {});
+
+    // Older releases check no permissions inside a nested transaction.
+    let wrap = |request| pb::TxnRequest {
+        success: vec![pb::RequestOp { request: Some(request) }],
+        ..Default::default()
+    };
+    let put = pb::request_op::Request::RequestPut(pb::PutRequest { key: "key".into(), ..Default::default() });
+    requests[4].txn = Some(wrap(pb::request_op::Request::RequestTxn(wrap(put))));
+
+    let mut wal = open(&disk, &layout, None).unwrap().wal;
+    for (index, request) in (10..).zip(requests) {
+        let data = pb::InternalRaftRequest { id: index, ..request }.encode_to_vec();
+        wal.append_entry(&raftpb::Entry::new(raftpb::EntryType::EntryNormal, 2, index, data.into()));
+    }
+    wal.sync().unwrap();
+    drop(wal);
+    assert_eq!(read_member(&disk, &layout).unwrap().disputed, 1);
+
+    restart::checks_note::write(&*disk, &layout, Default::default()).unwrap();
+    assert_eq!(read_member(&disk, &layout).unwrap().disputed, 0);
+}
