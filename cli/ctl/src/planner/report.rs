@@ -149,7 +149,8 @@ pub fn disputed(source: &Source) -> Option<String> {
     (count > 0).then(|| {
         format!(
             "You give up {count} requests in {}. etcd 3.7 forbids them, but an older Go etcd may have accepted them.\n\
-             To keep those that this member knows to be committed, first run that Go etcd on this data for ten seconds.",
+             To keep those that this member knows to be committed, first run that Go etcd on this data for ten seconds.\n\
+             Do that on each host, also before its --join.",
             argument(&source.name)
         )
     })
