@@ -86,7 +86,11 @@ impl DataDir {
         disk::ancestors::sync(&*self.disk, &self.path, 1)
     }
 
-    /// The members that a database without a log lists. A missing or unreadable database lists none.
+    pub(crate) fn has_database(&self) -> io::Result<bool> {
+        self.disk.exists(&self.layout.backend())
+    }
+
+    /// The members that a database without a log lists. An unreadable database lists none.
     pub(crate) fn members_of_remains(&self) -> Vec<u64> {
         let remains = recover::read_file(&*self.disk, &self.layout.backend());
         remains.iter().flat_map(|remains| &remains.survivor.members).map(|peer| peer.id).collect()
@@ -94,7 +98,7 @@ impl DataDir {
 
     /// Sets aside a database whose log is lost, and makes room, before a new member starts in the directory.
     pub(crate) fn clear_remains(&self) -> io::Result<()> {
-        if self.disk.exists(&self.layout.backend())? {
+        if self.has_database()? {
             let path = self.move_aside()?;
             log::warn!(path:% = path.display(); "moved aside a database that has no log");
         }
@@ -133,7 +137,7 @@ pub fn has_data(dir: &DataDir) -> Result<bool, Error> {
     }
     if has_log {
         dir.move_aside()?;
-    } else if !has_ticket && dir.disk.exists(&dir.layout.backend())? {
+    } else if !has_ticket && dir.has_database()? {
         log::warn!("wal-dir":% = dir.layout.wal_dir.display(); "found a database but no log; if the log is elsewhere, correct --wal-dir");
         dir.write_ticket(&Ticket { joins_only: true, ..Ticket::default() })?;
     }

@@ -62,8 +62,8 @@ pub struct Newcomer {
     rng: Rng,
     /// Every change is durable before a request or report shows it.
     ticket: Ticket,
-    /// The IDs in a database whose log is lost.
-    old_members: Vec<u64>,
+    /// The IDs in a database whose log is lost, if the host had one at its start.
+    old_members: Option<Vec<u64>>,
     lookup: Lookup,
     requests: Requests,
     /// The round in flight, with the source's answer at its start.
@@ -93,7 +93,7 @@ impl Newcomer {
     pub fn open(dir: DataDir, auto: Auto, seed: u64) -> io::Result<Newcomer> {
         let mut newcomer = Newcomer {
             ticket: dir.read_ticket()?.unwrap_or_default(),
-            old_members: dir.members_of_remains(),
+            old_members: dir.has_database()?.then(|| dir.members_of_remains()),
             auto,
             may_found: true,
             dir,
@@ -169,6 +169,13 @@ impl Newcomer {
             round.identify_foreign(&mut self.requests, election_ms);
         }
         if let Some((mut round, addresses)) = self.round.take_if(|(round, _)| round.is_complete()) {
+            // A volume that is mounted late must not be set aside unread.
+            if self.old_members.is_none() && self.dir.has_database()? {
+                return Err(io::Error::other(
+                    "a database has appeared while this host waited; it stays. Start the host again",
+                ));
+            }
+
             joining::ignore_defeated_clusters(&mut round);
             joining::ignore_unlisted_clusters(&mut round, &addresses);
             let before = self.ticket.clone();
@@ -273,10 +280,15 @@ impl Newcomer {
         let report = joining::choose_cluster(round, self.auto.release)?;
         let cluster_id = report.cluster_id;
 
-        // A restore gives all members new IDs, and has taken this host for empty. So its database may have the only copy of some writes.
-        let is_related = report.members.iter().any(|member| self.old_members.contains(&member.id));
-        if !self.old_members.is_empty() && !is_related {
-            return Err(Wait::OldDatabase(cluster_id));
+        if let Some(old_members) = &self.old_members {
+            // A restore gives all members new IDs, and has taken this host for empty. So its database may have the only copy of some writes.
+            let known = report.members.iter().filter(|member| old_members.contains(&member.id)).count();
+            if known == 0 && !old_members.is_empty() {
+                return Err(Wait::OldDatabase(cluster_id));
+            }
+
+            // One common member proves nothing, because `--force-new-cluster` keeps its ID. Neither does an unreadable database.
+            self.ticket.keeps_moved = known < 2;
         }
 
         self.target = cluster_id;

@@ -338,4 +338,11 @@ fn a_database_without_a_log_stays_out_of_a_restored_cluster() {
     site.start(2, auto);
     site.member(2).wait_for_log("has a database without a log").unwrap();
     assert!(!site.dir().join("m2/aside").exists());
+
+    // Damage blocks nothing, but a salvage may still want the file.
+    site.kill(&[2]);
+    fs::write(site.dir().join("m2/member/snap/db"), [1; 9000]).unwrap();
+    site.start(2, auto);
+    site.member(2).wait_for_log("moved aside a database").unwrap();
+    assert!(!site.dir().join("m2/aside/1/expendable").exists());
 }

@@ -4,7 +4,7 @@
 //! their own directory. The ticket records `N` during the move, so that the next start completes it after a crash.
 //!
 //! A copy is marked as *expendable* if the cluster has all its writes. Only the newest of those stays, so a host that
-//! joins again and again cannot fill its disk. It goes too if the next member needs its room. The other copies come from an operator's command, and are never deleted.
+//! joins again and again cannot fill its disk. It goes too if the next member needs its room. The other copies are never deleted.
 
 use super::{DataDir, Ticket};
 use crate::lineage;

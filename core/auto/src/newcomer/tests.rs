@@ -107,3 +107,15 @@ fn a_founding_follows_the_latest_size() {
     trial.newcomer.set_size(1);
     assert_eq!(trial.run(&[OWN], (404, "")), None);
 }
+
+#[test]
+fn a_database_that_arrives_late_ends_the_wait() {
+    let mut trial = Trial::new();
+    trial.newcomer.on_addresses(Ok(Vec::new()));
+    let DataDir { disk, layout, .. } = &trial.newcomer.dir;
+    disk.create_dir_all(&layout.snap_dir).unwrap();
+    disk.open(&layout.backend(), disk::OpenMode::Create).unwrap();
+
+    let error = (0..10).find_map(|second| trial.newcomer.turn(second * 1000).err()).unwrap();
+    assert!(error.to_string().contains("a database has appeared"), "{error}");
+}
