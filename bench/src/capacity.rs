@@ -62,7 +62,8 @@ impl Plan {
             *results = results::read(file)
                 .map_err(|error| io::Error::other(format!("--results {}: {error}", file.display())))?;
         }
-        let (name, first) = (&server.name, server.first_rate.unwrap_or(1.0));
+        let name = &server.name;
+        let first = server.first_rate.unwrap_or(1.0);
         let length = self.confirmation.unwrap_or(self.step);
         let mut cluster = Cluster::fill(setup, &self.model.for_confirmation(first), length, false)?;
         let mut held =
@@ -154,8 +155,9 @@ fn run(cluster: &mut Cluster, name: &str, model: &Model, length: Duration) -> io
     let outcome = cluster.run(model, length)?;
     let [writes, gets] = outcome.p99_ms;
     let holds = outcome.is_correct && outcome.has_compacted && writes.max(gets) < LIMIT_MS;
-    let (verdict, rate, calls) =
-        (if holds { "holds" } else { "FAILS" }, model.rate, model.calls_per_second());
+    let verdict = if holds { "holds" } else { "FAILS" };
+    let rate = model.rate;
+    let calls = model.calls_per_second();
     let [members, generator] = outcome.cores;
     eprintln!(
         "{name} {verdict} rate {rate} ({calls:.0} calls/s) for {length:?}: 99 % of writes in {writes:.1} ms, \
@@ -170,7 +172,8 @@ fn search(
     mut stride: u32,
     mut holds: impl FnMut(u32) -> io::Result<bool>,
 ) -> io::Result<Option<u32>> {
-    let (mut held, mut failed) = (None, None);
+    let mut held = None;
+    let mut failed = None;
     loop {
         *if holds(rung)? { &mut held } else { &mut failed } = Some(rung);
         rung = match (held, failed) {

@@ -16,12 +16,17 @@ const THREADS: usize = 32;
 /// Opens `rate` connections per second. Latency is measured from each connection's scheduled time.
 pub fn run(server: &Subject, rate: u32, length: Duration) -> io::Result<Measurement> {
     let mut meter = Meter::new(server, length);
-    let (target, stop, next, first) =
-        (server.target(), AtomicBool::new(false), AtomicU64::new(0), Instant::now());
+    let target = server.target();
+    let stop = AtomicBool::new(false);
+    let next = AtomicU64::new(0);
+    let first = Instant::now();
     thread::scope(|scope| {
         let (sender, made) = mpsc::channel();
         for _ in 0..THREADS {
-            let (sender, target, stop, next) = (sender.clone(), target.clone(), &stop, &next);
+            let sender = sender.clone();
+            let target = target.clone();
+            let stop = &stop;
+            let next = &next;
             scope.spawn(move || {
                 while !stop.load(Relaxed) {
                     let number = next.fetch_add(1, Relaxed);

@@ -25,7 +25,9 @@ pub fn measure_syncs(directory: &Path) -> io::Result<String> {
     (0..PAGES).try_for_each(write)?;
     file.sync_all()?;
 
-    let (start, mut latency, mut syncs) = (Instant::now(), Histogram::default(), 0);
+    let start = Instant::now();
+    let mut latency = Histogram::default();
+    let mut syncs = 0;
     while start.elapsed() < LENGTH {
         let begun = Instant::now();
         write(syncs)?;

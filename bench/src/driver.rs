@@ -251,7 +251,9 @@ pub fn fill(server: &Subject, mut numbers: Range<u64>, value_bytes: usize) -> io
 
 /// Makes a linearizable read on a new connection, and returns its revision.
 pub fn read_revision(target: &Target) -> io::Result<u64> {
-    let (mut driver, mut body, mut revision) = (Driver::connect(target, 1)?, Vec::new(), None);
+    let mut driver = Driver::connect(target, 1)?;
+    let mut body = Vec::new();
+    let mut revision = None;
     request::get(0, false, &mut body);
     driver.connections[0].call_with_response(path::RANGE, &body, 0);
 
@@ -266,7 +268,9 @@ pub fn wait_for_read(member: &mut Member, target: &Target, limit: Duration) -> i
     let start = Instant::now();
     while let Err(error) = read_revision(target) {
         if !member.is_running() || start.elapsed() > limit {
-            let (name, waited, log) = (&member.name, start.elapsed(), member.log.display());
+            let name = &member.name;
+            let waited = start.elapsed();
+            let log = member.log.display();
             return Err(io::Error::other(format!(
                 "{name} does not serve after {waited:.0?}: {error}; see {log}"
             )));
@@ -313,7 +317,8 @@ pub fn closed_loop(
 /// Makes `count` calls, with up to `clients` in flight. Returns an error as soon as a call fails.
 pub fn complete(driver: &mut Driver, clients: usize, count: u64, next: Next) -> io::Result<()> {
     let mut body = Vec::new();
-    let (mut started, mut ended) = (0, 0);
+    let mut started = 0;
+    let mut ended = 0;
     while started < count.min(clients as u64) {
         let connection = started as usize % driver.connections.len();
         start(driver, connection, started as usize, &mut body, next);

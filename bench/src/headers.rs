@@ -152,7 +152,8 @@ mod tests {
     #[test]
     fn small_table_means_literals() {
         let mut headers = Headers::new("h".into(), None, &["/a"], 0);
-        let (mut first, mut second) = (Vec::new(), Vec::new());
+        let mut first = Vec::new();
+        let mut second = Vec::new();
         headers.encode(0, &mut first);
         headers.encode(0, &mut second);
         assert_eq!(first[0], 0x20);

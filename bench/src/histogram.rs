@@ -61,7 +61,8 @@ fn bucket(nanos: u64) -> usize {
 
 /// Lowest value of a bucket.
 fn value(bucket: usize) -> u64 {
-    let (block, step) = (bucket as u64 / STEPS, bucket as u64 % STEPS);
+    let block = bucket as u64 / STEPS;
+    let step = bucket as u64 % STEPS;
     if block == 0 { step } else { (STEPS + step) << (block - 1) }
 }
 

@@ -125,7 +125,8 @@ fn run(plan: &Plan) -> io::Result<()> {
     if plan.stages.iter().flatten().any(|(scenario, _)| WITH_AGED_DATA.contains(&scenario.name)) {
         side_by_side(servers.iter_mut(), Server::age).into_iter().collect::<io::Result<()>>()?;
     }
-    let (mut table, mut failures) = (Table::default(), Vec::new());
+    let mut table = Table::default();
+    let mut failures = Vec::new();
     for scenarios in &plan.stages {
         let mut names: Vec<_> = scenarios.iter().map(|(scenario, _)| scenario.name).collect();
         names.dedup();

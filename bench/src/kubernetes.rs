@@ -89,7 +89,9 @@ impl Cluster {
         let leader = subject.cluster.leader()?;
         let members = &subject.cluster.members;
         let pids = members.iter().map(Member::pid).collect::<Result<Vec<u32>, _>>()?;
-        let (server, rate, leader) = (setup.binary.display(), model.rate, pids[leader]);
+        let server = setup.binary.display();
+        let rate = model.rate;
+        let leader = pids[leader];
         eprintln!("  measuring {server} at rate {rate} for {length:?}: processes {pids:?}, leader {leader}");
 
         let finished_before = subject.finished_compactions();
@@ -117,7 +119,8 @@ impl Cluster {
             better: Better::Neither,
         });
         figures.extend(monitor.figures(tally.answered()));
-        let (faults, compactions) = (tally.watch_faults, tally.compactions);
+        let faults = tally.watch_faults;
+        let compactions = tally.compactions;
         eprintln!("  {tally}, {faults} event faults; {finished} of {compactions} compactions finished");
         let is_correct = ended.is_ok() && tally.is_correct();
         Ok(Outcome {
@@ -158,7 +161,8 @@ impl Cluster {
 /// Describes the disk space that a run needs, or fails if there is less.
 fn check_space(setup: &Setup, model: &Model, length: Duration, free_bytes: u64) -> io::Result<String> {
     let each = model.disk_bytes(length) / 1e9;
-    let (needed, free) = (each * f64::from(setup.members), free_bytes as f64 / 1e9);
+    let needed = each * f64::from(setup.members);
+    let free = free_bytes as f64 / 1e9;
     let text = format!(
         "{model}: needs {needed:.1} GB of disk ({each:.1} GB for each member); {free:.1} GB are free"
     );

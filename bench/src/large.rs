@@ -44,7 +44,8 @@ type Job<'a> = &'a (dyn Fn() -> io::Result<()> + Sync);
 /// `length` is the time for which the calls run alone.
 pub fn run(setup: &Setup, mut server: Subject, gigabytes: u32, length: Duration) -> io::Result<Figures> {
     let bytes = u64::from(gigabytes) * 1_000_000_000;
-    let (keys, needed) = (bytes / KEY_FILE_BYTES, bytes * 8 / 5 * u64::from(setup.members));
+    let keys = bytes / KEY_FILE_BYTES;
+    let needed = bytes * 8 / 5 * u64::from(setup.members);
     if process::free_bytes(setup)? < needed {
         return Err(io::Error::other(format!(
             "needs {:.1} GB of disk: choose a smaller size, or another --dir",
@@ -104,7 +105,8 @@ fn fill_and_restart(server: &mut Subject, keys: u64) -> io::Result<Figures> {
     server.cluster.stop_all()?;
     let start = Instant::now();
     server.start_again()?;
-    let (restart, file) = (start.elapsed(), fs::metadata(server.leader().data.join("member/snap/db"))?);
+    let restart = start.elapsed();
+    let file = fs::metadata(server.leader().data.join("member/snap/db"))?;
     eprintln!("  filled in {filling:.0?}, and restarted as process {} in {restart:.1?}", server.pid()?);
     let figures = [
         ("database GB", file.len() as f64 / 1e9),
@@ -135,12 +137,16 @@ fn put(number: u64, body: &mut Vec<u8>) -> Request {
 
 /// Returns the values for `labels!`.
 fn measure(server: &Subject, keys: u64, job: Job) -> io::Result<[f64; 5]> {
-    let (pid, stop) = (server.pid()?, AtomicBool::new(false));
-    let (before, read) = (kit::usage::resident_anonymous(pid)?, kit::usage::bytes_read(pid)?);
+    let pid = server.pid()?;
+    let stop = AtomicBool::new(false);
+    let before = kit::usage::resident_anonymous(pid)?;
+    let read = kit::usage::bytes_read(pid)?;
     thread::scope(|scope| {
         let calls = scope.spawn(|| make_calls(server, keys, &stop));
         thread::sleep(2 * WARM_UP);
-        let (start, worker, mut peak) = (Instant::now(), scope.spawn(job), before);
+        let start = Instant::now();
+        let worker = scope.spawn(job);
+        let mut peak = before;
         while !worker.is_finished() {
             peak = peak.max(kit::usage::resident_anonymous(pid).unwrap_or_default());
             thread::sleep(SAMPLE_INTERVAL);

@@ -150,7 +150,8 @@ impl FromStr for Load {
             }
             [name, connections, clients] => {
                 let (_, kind) = NAMES.into_iter().find(|(known, _)| *known == name).ok_or_else(wrong)?;
-                let (connections, clients) = (number(connections)? as usize, number(clients)? as usize);
+                let connections = number(connections)? as usize;
+                let clients = number(clients)? as usize;
                 if clients < connections {
                     return Err(format!("{text:?}: fewer clients than connections"));
                 }

@@ -49,7 +49,8 @@ pub fn storm(target: &Target, users: u32, stop: &AtomicBool) -> io::Result<f64> 
     for (connection, (request, tag)) in driver.connections.iter_mut().zip(requests.iter().zip(0..)) {
         connection.call(path::AUTHENTICATE, request, tag);
     }
-    let (start_time, mut logins) = (Instant::now(), 0);
+    let start_time = Instant::now();
+    let mut logins = 0;
     while !stop.load(Relaxed) {
         driver.turn(TURN, &mut |_, _| {})?;
         for (connection, done) in std::mem::take(&mut driver.done) {

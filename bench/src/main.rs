@@ -201,7 +201,8 @@ fn run_task(arguments: &Arguments) -> bool {
         let measured = measure(arguments, name, pairs, run);
         measured.map(|text| println!("{text}")).inspect_err(|text| eprintln!("{name}: {text}")).is_ok()
     };
-    let (length, is_ours) = (arguments.length, |setup: &Setup| setup.binary == arguments.ours);
+    let length = arguments.length;
+    let is_ours = |setup: &Setup| setup.binary == arguments.ours;
 
     match &arguments.task {
         Task::Loads(loads) => {
@@ -254,7 +255,8 @@ type Run<'a> = &'a mut dyn FnMut(&Setup) -> io::Result<Figures>;
 fn measure(arguments: &Arguments, name: &str, pairs: usize, run: Run) -> Result<String, String> {
     let mut run =
         |binary: &PathBuf| run(&arguments.setup(binary)).map_err(|e| format!("{}: {e}", binary.display()));
-    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let mut ours = Vec::new();
+    let mut theirs = Vec::new();
     for pair in 0..pairs {
         match &arguments.go {
             None => ours.push(run(&arguments.ours)?),
@@ -299,10 +301,13 @@ fn parse(words: impl Iterator<Item = String>) -> Result<Option<Arguments>, Strin
         return Ok(None);
     }
 
-    let (pairs, length) = (given.value_or("pairs", pairs)?, duration(&given, "seconds", seconds)?);
-    let (members, port) = (given.value_or("members", members)?, given.value_or("port", 21_300)?);
+    let pairs = given.value_or("pairs", pairs)?;
+    let length = duration(&given, "seconds", seconds)?;
+    let members = given.value_or("members", members)?;
+    let port = given.value_or("port", 21_300)?;
     let directory = given.value_or("dir", PathBuf::from("target/bench"))?;
-    let (flags, tls) = (given.values("flag")?, given.has("tls") || is_capacity);
+    let flags = given.values("flag")?;
+    let tls = given.has("tls") || is_capacity;
     if ![1, 3].contains(&members) {
         return Err(format!("--members {members}: want 1 or 3"));
     }

@@ -86,7 +86,8 @@ fn phase(
     revision: u64,
     length: Duration,
 ) -> io::Result<[f64; 2]> {
-    let (target, stop) = (server.target(), AtomicBool::new(false));
+    let target = server.target();
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let worker = scope.spawn(|| run_background(&target, background, keys, revision, &stop));
         let gets = scope.spawn(|| worst(server, length, keys, false));

@@ -33,7 +33,8 @@ const COMPACTION_TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Fills the members, and runs and prints each row. Returns true if all rows hold.
 pub fn run(setup: &Setup, plan: &Plan) -> io::Result<bool> {
-    let (needed, free) = (plan.disk_bytes() / 1e9, process::free_bytes(setup)? as f64 / 1e9);
+    let needed = plan.disk_bytes() / 1e9;
+    let free = process::free_bytes(setup)? as f64 / 1e9;
     if needed > free {
         return Err(io::Error::other(format!(
             "needs {needed:.1} GB of disk, and {free:.1} GB are free: lower --keys, or choose another --dir"
@@ -60,10 +61,12 @@ pub fn run(setup: &Setup, plan: &Plan) -> io::Result<bool> {
 }
 
 fn run_row(subject: &mut Subject, plan: &Plan, row: &Row) -> io::Result<bool> {
-    let (tally, (moves, requested_moves)) = (Mutex::new(Tally::default()), mpsc::channel());
+    let tally = Mutex::new(Tally::default());
+    let (moves, requested_moves) = mpsc::channel();
     let monitor = Monitor::start(subject)?;
     let generator = Generator::connect(subject.targets(), plan, row.keys, &tally)?;
-    let (start, own_cpu) = (Instant::now(), process::cpu_time(std::process::id())?);
+    let start = Instant::now();
+    let own_cpu = process::cpu_time(std::process::id())?;
 
     let mut returns = Vec::new();
     let (generated, restarted) = thread::scope(|scope| {

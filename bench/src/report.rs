@@ -33,7 +33,8 @@ pub fn compare(load: &str, ours: &[Figures], theirs: &[Figures]) -> String {
     let _ = writeln!(text, "  {:<36}{:>12}{:>12}{:>14}   {}", head[0], head[1], head[2], head[3], head[4]);
     for (index, figure) in ours[0].iter().enumerate() {
         let column = |runs: &[Figures]| runs.iter().map(|run| run[index].value).collect::<Vec<_>>();
-        let (first, second) = (column(ours), column(theirs));
+        let first = column(ours);
+        let second = column(theirs);
         let ratios: Vec<f64> = first
             .iter()
             .zip(&second)

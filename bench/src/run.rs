@@ -199,7 +199,8 @@ fn storm(
 
 /// Loads keys, measures idle memory, restarts, and then measures puts and gets. `data` is (keys, bytes per value).
 fn memory(mut server: Subject, data: (u64, usize), length: Duration) -> io::Result<Figures> {
-    let (keys, written_before) = (data.0, server.written_per_member());
+    let keys = data.0;
+    let written_before = server.written_per_member();
     let start_time = Instant::now();
     driver::fill(&server, 0..keys, data.1)?;
     let rate = keys as f64 / start_time.elapsed().as_secs_f64();

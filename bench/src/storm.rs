@@ -47,7 +47,8 @@ pub fn run(
 /// are timed, not the TCP connects.
 pub fn connections(target: &Target, count: u32, stop: &AtomicBool) -> io::Result<f64> {
     let handshakes = Handshakes::start("storm", 1, count as usize)?;
-    let (mut made, mut spent) = (0, Duration::ZERO);
+    let mut made = 0;
+    let mut spent = Duration::ZERO;
     while !stop.load(Relaxed) {
         let streams: Vec<Stream> = (0..count)
             .map(|_| Ok(TcpStream::from_std(nonblocking(target)?).into()))

@@ -90,7 +90,8 @@ pub fn watch(
             driver.connections[connections].call(path::PUT, &put, u32::try_from(tag).expect("few puts"));
         }
         let started = Instant::now();
-        let (mut puts, mut delivered) = (0, 0);
+        let mut puts = 0;
+        let mut delivered = 0;
         while puts < PUTS_PER_ROUND || delivered < PUTS_PER_ROUND * watchers as u64 {
             let mut events = 0;
             let now = driver.turn(TURN, &mut |_, body| events += request::watch_response(body).1)?;

@@ -34,9 +34,11 @@ pub fn draw(servers: &Results, calls: f64) -> String {
     let rates =
         || servers.values().flat_map(|server| server.steps.iter().map(|step| step.0).chain(server.confirmed));
     let rates = rates().fold(1.0, f64::min) / 1.3..rates().fold(1.0, f64::max) * 1.3;
-    let (x, y) = (|rate| place(rate, &rates, &ACROSS), |ms| place(ms, &LATENCIES_MS, &UP));
+    let x = |rate| place(rate, &rates, &ACROSS);
+    let y = |ms| place(ms, &LATENCIES_MS, &UP);
     let rule = |path: String, style: &str| format!("<path d='{path}' fill='none' {style}/>\n");
-    let (grid, grey) = ("stroke='#e2e5ec'", "#566175");
+    let grid = "stroke='#e2e5ec'";
+    let grey = "#566175";
     let mut svg = "<svg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 760 390' font-family='sans-serif' font-size='13'>\n\
                    <rect width='760' height='390' rx='10' fill='#fff'/>\n"
         .to_owned();

@@ -36,7 +36,8 @@ pub fn run(setup: &Setup, tool: &Path, calls: u64) -> io::Result<Figures> {
     let mut figures = Vec::new();
     for (name, arguments, clients) in LOADS {
         let calls = if clients == 1 { calls / LONE_DIVISOR } else { calls };
-        let (leader, connections) = (subject.target().address, clients.div_ceil(10));
+        let leader = subject.target().address;
+        let connections = clients.div_ceil(10);
         let sizes = format!("--conns={connections} --clients={clients} --total={calls}");
 
         let before = cpu()?;

@@ -27,7 +27,8 @@ pub fn run(setup: &Setup, length: Duration) -> io::Result<Figures> {
     })?;
 
     // A thousand calls at once would leave buffers behind that a small member never has.
-    let (mut driver, mut keys) = (Driver::connect(&subject.target(), 1)?, 0..KEYS);
+    let mut driver = Driver::connect(&subject.target(), 1)?;
+    let mut keys = 0..KEYS;
     driver::complete(&mut driver, 10, KEYS, &mut |body| {
         Request::for_key(keys.next().expect("one call for each key"), VALUE_BYTES, true, body)
     })?;
@@ -38,7 +39,8 @@ pub fn run(setup: &Setup, length: Duration) -> io::Result<Figures> {
 }
 
 fn make_calls(driver: &mut Driver, meter: Meter) -> io::Result<()> {
-    let (mut numbers, mut turns) = (Xorshift::default(), (0..CALLS_PER_PUT).cycle());
+    let mut numbers = Xorshift::default();
+    let mut turns = (0..CALLS_PER_PUT).cycle();
     let measured = driver::open_loop(driver, RATE as usize, RATE, meter, &mut |body| {
         Request::for_key(numbers.below(KEYS), VALUE_BYTES, turns.next() == Some(0), body)
     })?;

@@ -32,7 +32,8 @@ pub fn run(setup: &Setup, keys: u64) -> io::Result<Figures> {
     member.start()?;
     driver::wait_for_read(member, &target, READY_TIMEOUT)?;
 
-    let (time, usage) = (start.elapsed(), process::usage(member.pid()?)?);
+    let time = start.elapsed();
+    let usage = process::usage(member.pid()?)?;
     let figures = [
         ("until it serves, s", time.as_secs_f64()),
         ("CPU s", usage.cpu.as_secs_f64()),

@@ -53,8 +53,10 @@ pub fn open_loop(
     is_over: impl Fn(Duration) -> bool,
     call: impl Fn(u64) -> Call,
 ) -> io::Result<Vec<f64>> {
-    let (mut driver, mut rng) = (connect(member)?, Rng::new(1));
-    let (mut scheduled, mut latencies) = (Vec::new(), Vec::new());
+    let mut driver = connect(member)?;
+    let mut rng = Rng::new(1);
+    let mut scheduled = Vec::new();
+    let mut latencies = Vec::new();
     let begun = Instant::now();
     let mut next = Some(begun);
     while next.is_some() || latencies.len() < scheduled.len() {

@@ -55,7 +55,8 @@ pub fn lost_leases(site: &Site) -> io::Result<Vec<Figure>> {
         let grant = pb::LeaseGrantRequest { ttl: TTL_SECONDS.cast_signed(), id: number.cast_signed() + 1 };
         (path::LEASE_GRANT, grant.encode_to_vec())
     })?;
-    let (mut driver, begun) = (calls::connect(follower)?, Instant::now());
+    let mut driver = calls::connect(follower)?;
+    let begun = Instant::now();
     let stream = driver.connections[0].open(path::LEASE_KEEP_ALIVE, 0);
     let mut due: VecDeque<_> = (1..=LEASES).map(|id| (begun, id)).collect();
     while begun.elapsed() < RENEWING {

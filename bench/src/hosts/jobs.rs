@@ -30,8 +30,8 @@ pub fn during_jobs(site: &Site) -> io::Result<Vec<Figure>> {
     site.wait_for_others();
     let history = &site.server.history;
     let compact = |run: u64| {
-        let (step, mut body) =
-            ((history.end - history.start + 1) / WINDOW.div_duration_f64(PAUSE) as u64, Vec::new());
+        let step = (history.end - history.start + 1) / WINDOW.div_duration_f64(PAUSE) as u64;
+        let mut body = Vec::new();
         request::compact(history.start + step * run, &mut body);
         (path::COMPACT, body)
     };

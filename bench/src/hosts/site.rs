@@ -102,7 +102,8 @@ impl Server {
     fn cluster(&self, name: &str, size: usize) -> io::Result<Cluster> {
         let mut cluster = Cluster::new(&Setup::new(&self.program, size, &self.logs.join(name)))?;
         for member in &mut cluster.members {
-            (member.timing, member.layout) = (Timing::Etcd, Layout::OfMachine);
+            member.timing = Timing::Etcd;
+            member.layout = Layout::OfMachine;
             member.data = self.memory.join(name).join(&member.name);
         }
         Ok(cluster)
@@ -164,7 +165,8 @@ impl<'a> Site<'a> {
 
     /// Describes three members with their data in memory, at the host's distance.
     pub fn cluster(&self, flags: &[&str]) -> io::Result<(Vec<Link>, Cluster)> {
-        let (mut links, mut cluster) = (Vec::new(), self.server.cluster(&self.name, 3)?);
+        let mut links = Vec::new();
+        let mut cluster = self.server.cluster(&self.name, 3)?;
         for member in &mut cluster.members {
             member.flags.extend(flags.iter().copied().map(String::from));
             links.extend(self.host.delay.map(|delay| Link::before(member, delay)).transpose()?);

@@ -91,7 +91,8 @@ impl fmt::Display for Table {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
         writeln!(f, "| host | figure | Quorate | Go etcd | ratio | verdict |\n|---|---|--:|--:|--:|---|")?;
         for row in &self.rows {
-            let ([go, ours], verdict) = (row.medians(), row.verdict().unwrap_or("**missed**"));
+            let [go, ours] = row.medians();
+            let verdict = row.verdict().unwrap_or("**missed**");
             let ratio = if (ours / go).is_finite() { format!("{:.2}", ours / go) } else { String::new() };
             let [go, ours] = row.runs.each_ref().map(|runs| cell(runs));
             writeln!(f, "| {} | {} | {ours} | {go} | {ratio} | {verdict} |", row.host, row.name)?;

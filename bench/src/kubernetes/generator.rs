@@ -181,7 +181,8 @@ impl Generator {
                 None => self.watchers[tag as usize].on_list(message),
             })?;
             for &(index, done) in &self.driver.done {
-                let (watcher, resource) = (&self.watchers[index], &self.resources[index % RESOURCES]);
+                let watcher = &self.watchers[index];
+                let resource = &self.resources[index % RESOURCES];
                 let is_complete =
                     (0..resource.initial_objects).all(|object| watcher.cached(object).version > 0);
                 if done.tag >= WATCH_TAG || watcher.revision == 0 || !is_complete {
@@ -280,7 +281,8 @@ impl Generator {
 
     /// Ends the gets that a connection's cache can serve, and requests progress for the others.
     fn serve_gets(&mut self, index: usize, now: Duration) {
-        let (gets, revision) = (&mut self.gets[index], self.watchers[index].revision);
+        let gets = &mut self.gets[index];
+        let revision = self.watchers[index].revision;
         while let Some(get) = gets.pop(revision, now) {
             self.tally.record_get(&get, now, get.revision <= revision);
         }
@@ -293,11 +295,13 @@ impl Generator {
     /// Sends a schedule's next call through a random API server. Returns false if the call has to wait.
     fn send(&mut self, index: usize, now: Duration) -> bool {
         let schedule = &mut self.schedules[index];
-        let (flow, due) = (schedule.flow, schedule.due());
+        let flow = schedule.flow;
+        let due = schedule.due();
         if due > now || schedule.in_flight as f64 > flow.rate * IN_FLIGHT_SECONDS {
             return false;
         }
-        let (resource, objects) = (&self.resources[flow.resource], &mut self.objects[flow.resource]);
+        let resource = &self.resources[flow.resource];
+        let objects = &mut self.objects[flow.resource];
         let count = resource.initial_objects;
         let object = match flow.kind {
             Kind::Get => 0,
@@ -326,7 +330,8 @@ impl Generator {
         // A write that returned an error may still have been applied.
         let cached = self.watchers[member * RESOURCES + flow.resource].cached(object);
         if cached.revision > known.revision {
-            (known.revision, known.exists) = (cached.revision, cached.version > 0);
+            known.revision = cached.revision;
+            known.exists = cached.version > 0;
         }
         known.is_being_written = true;
         let revision = if known.exists { known.revision } else { 0 };
@@ -353,11 +358,13 @@ impl Generator {
             }
             return;
         }
-        let (object, is_put) = (&mut self.objects[resource][call.object], kind != Kind::PodDeletion);
+        let object = &mut self.objects[resource][call.object];
+        let is_put = kind != Kind::PodDeletion;
         object.is_being_written = false;
         // Deleting a pod whose creation has failed changes nothing.
         if let Some(revision) = revision.filter(|_| is_put || object.exists) {
-            (object.revision, object.exists) = (revision, is_put);
+            object.revision = revision;
+            object.exists = is_put;
             self.digests[resource].add(call.object, revision, is_put.then_some(call.due));
             self.revisions[resource] = self.revisions[resource].max(revision);
             self.revision = self.revision.max(revision);

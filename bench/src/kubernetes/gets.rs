@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn only_the_wait_for_the_first_progress_request_is_left_out() {
-        let (ms, mut gets) = (Duration::from_millis, WaitingGets::default());
+        let ms = Duration::from_millis;
+        let mut gets = WaitingGets::default();
         assert!(!gets.request_progress(ms(1)));
         gets.push(Get::new(5, ms(0)..ms(2)));
         assert!(gets.request_progress(ms(2)) && gets.pop(4, ms(3)).is_none());

@@ -135,7 +135,8 @@ impl Model {
         match name {
             "nodes" => {
                 let nodes = within(value, 1..=1_000_000)?;
-                (self.nodes, self.pods) = (nodes, self.pods.div_ceil(self.nodes) * nodes);
+                self.pods = self.pods.div_ceil(self.nodes) * nodes;
+                self.nodes = nodes;
             }
             "pods" => self.pods = within(value, 1..=30_000_000)?,
             "rate" => self.rate = within(value, 0.05..=100.0)?,

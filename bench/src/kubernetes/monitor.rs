@@ -73,7 +73,8 @@ impl<'a> Monitor<'a> {
     }
 
     pub fn sample(&mut self, elapsed: Duration) -> io::Result<()> {
-        (self.last, self.elapsed) = (read(self.subject)?, elapsed);
+        self.last = read(self.subject)?;
+        self.elapsed = elapsed;
         self.peak_sizes = std::array::from_fn(|n| self.peak_sizes[n].max(self.last.sizes[n]));
         if process::free_bytes(self.setup)? < FREE_BYTES_MIN {
             return Err(io::Error::other("the disk is almost full"));
@@ -93,7 +94,8 @@ impl<'a> Monitor<'a> {
 
     /// `calls` is the number of answered calls. It is lower for a server that falls behind.
     pub fn figures(&self, calls: u64) -> Figures {
-        let (cpu, [members, generator]) = (self.last.cpu - self.first.cpu, self.cores());
+        let cpu = self.last.cpu - self.first.cpu;
+        let [members, generator] = self.cores();
         let figure = |name, value, better| Figure { name, value, better };
         let size = |name, bytes| figure(name, self.mib_per_member(bytes), Better::Lower);
         vec![

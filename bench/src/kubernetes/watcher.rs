@@ -72,7 +72,8 @@ impl Watcher {
                 WATCH_CANCELED => self.faults += 1,
                 WATCH_EVENTS => {
                     let [kind, kv, prev_kv] = [1, 2, 3].map(|number| field(part.bytes, &[number]));
-                    let (kv, is_deletion) = (KeyValue::read(kv.bytes), kind.integer != 0);
+                    let kv = KeyValue::read(kv.bytes);
+                    let is_deletion = kind.integer != 0;
                     let follows = self.store(kv, is_deletion) && kv.mod_revision > self.revision;
                     self.faults += u64::from(!follows || !prev_kv.bytes.is_empty());
                     self.revision = kv.mod_revision;

@@ -126,7 +126,8 @@ impl<'a> Generator<'a> {
             None => self.revision = self.revision.max(response::revision(message)),
         })?;
 
-        let (now, mut tally) = (start.elapsed(), lock());
+        let now = start.elapsed();
+        let mut tally = lock();
         tally.elapsed = now;
         for &(connection, done) in &self.driver.done {
             match done.tag {

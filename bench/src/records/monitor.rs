@@ -193,7 +193,8 @@ impl Monitor {
     pub fn detach(&self, member: usize) -> io::Result<()> {
         let mut probe = self.probe(member);
         probe.sample(kit::wait::PATIENCE)?;
-        (probe.pid, probe.last) = (None, Sample::default());
+        probe.pid = None;
+        probe.last = Sample::default();
         Ok(())
     }
 
@@ -233,7 +234,9 @@ impl Monitor {
 
     /// The leader's CPU time for each write: in total, and by thread with the busiest first.
     fn leader_lines(&self) -> Vec<Line> {
-        let (mut writes, mut cpu, mut threads) = (0.0, Duration::ZERO, BTreeMap::<String, Duration>::new());
+        let mut writes = 0.0;
+        let mut cpu = Duration::ZERO;
+        let mut threads = BTreeMap::<String, Duration>::new();
         for probe in self.probes() {
             writes += probe.totals.leader_writes;
             cpu += probe.totals.leader_cpu;

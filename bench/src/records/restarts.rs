@@ -27,7 +27,8 @@ pub fn run(
     moves: Sender<Move>,
     returns: &mut Vec<Line>,
 ) -> io::Result<()> {
-    let (start, targets) = (Instant::now(), subject.targets().to_vec());
+    let start = Instant::now();
+    let targets = subject.targets().to_vec();
     let first_leader = subject.cluster.leader()?;
     let note = |text: String| eprintln!("  {:4} s: {text}", start.elapsed().as_secs());
 

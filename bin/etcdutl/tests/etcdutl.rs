@@ -61,7 +61,8 @@ fn defragmenting_keeps_the_owner_and_mode_and_names_the_file_that_fails() {
     use std::os::unix::fs::{MetadataExt, PermissionsExt, chown};
     let temporary = tempfile::tempdir().unwrap();
     let dir = temporary.path();
-    let (database, copy) = (dir.join("d/member/snap/db"), "d/member/snap/db.tmp.defrag");
+    let database = dir.join("d/member/snap/db");
+    let copy = "d/member/snap/db.tmp.defrag";
     fs::create_dir_all(dir.join(copy)).unwrap();
     fs::copy(DATABASE, &database).unwrap();
     fs::set_permissions(&database, fs::Permissions::from_mode(0o660)).unwrap();
@@ -133,7 +134,8 @@ fn status_reports_damage() {
     let plain = fs::read(DATABASE).unwrap();
     let saved = [&plain[..], &Sha256::digest(&plain)[..]].concat();
     assert_eq!(status(&saved), (status(&plain).0, String::new(), 0));
-    let (mut flipped, mut zeroed) = (saved.clone(), plain.clone());
+    let mut flipped = saved.clone();
+    let mut zeroed = plain.clone();
     // Flip an unused bit at the end of the first meta page. Only the snapshot's checksum can detect that.
     flipped[PAGE - 1] ^= 1;
     zeroed[2 * PAGE..].fill(0);

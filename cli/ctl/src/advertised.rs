@@ -12,8 +12,8 @@ use client::{
 /// # Errors
 /// The reason, for the user.
 pub fn check_advertised(config: &Config, url: &str) -> Result<(), &'static str> {
-    let (advertised, given) =
-        (Endpoint::parse(url), || config.endpoints.iter().map(|text| Endpoint::parse(text)));
+    let advertised = Endpoint::parse(url);
+    let given = || config.endpoints.iter().map(|text| Endpoint::parse(text));
     let has_tls = |endpoint: &Endpoint| match endpoint.security {
         Security::IfConfigured => config.tls.is_some(),
         security => security == Security::Required,

@@ -11,7 +11,8 @@ use cobra::flag::Flags;
 /// # Errors
 /// The lookup finds no SRV records.
 pub fn endpoints(flags: &Flags) -> Result<Vec<String>, Failure> {
-    let (domain, name) = (flags.string("discovery-srv"), flags.string("discovery-srv-name"));
+    let domain = flags.string("discovery-srv");
+    let name = flags.string("discovery-srv-name");
     if domain.is_empty() {
         return Ok(Vec::new());
     }

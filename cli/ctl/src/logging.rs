@@ -17,7 +17,8 @@ const ENABLED_TARGETS: [&str; 3] = [client::DEFAULT_LOGGER, CLIENT, TOOL];
 
 /// Writes a command's own log line, regardless of the log level.
 pub fn line(level: Level, logger: Option<&str>, caller: &str, message: &str, fields: &[(&str, &str)]) {
-    let (caller, message) = (caller.to_owned(), message.to_owned());
+    let caller = caller.to_owned();
+    let message = message.to_owned();
     write(&Line { level, logger, caller, message, fields: &fields, stack: None });
 }
 

@@ -235,7 +235,9 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
         let path = flags.string(&format!("{prefix}{name}"));
         (!path.is_empty()).then(|| PathBuf::from(path))
     };
-    let (certificate, key, authorities) = (file("cert"), file("key"), file("cacert"));
+    let certificate = file("cert");
+    let key = file("key");
+    let authorities = file("cacert");
     let given = certificate.is_some() || key.is_some() || authorities.is_some();
     let identity = if prefix.is_empty() { identity(flags)? } else { None };
     if given && identity.is_some() {
@@ -274,8 +276,9 @@ fn identity(flags: &Flags) -> Result<Option<Arc<Identity>>, Failure> {
 }
 
 fn login(flags: &Flags) -> Result<Login, Failure> {
-    let (user, password, token) =
-        (flags.string("user"), flags.string("password"), flags.string("auth-jwt-token"));
+    let user = flags.string("user");
+    let password = flags.string("password");
+    let token = flags.string("auth-jwt-token");
     if !token.is_empty() {
         return Ok(Login::Token(token.to_owned()));
     }

@@ -62,7 +62,8 @@ impl Shell {
     /// `words` begins with the program, and is already quoted. `options` are further connection flags.
     #[must_use]
     pub fn line(&self, words: &str, endpoints: &[&str], options: &[(&str, &str)]) -> String {
-        let (mut line, endpoints) = (words.to_owned(), endpoints.join(","));
+        let mut line = words.to_owned();
+        let endpoints = endpoints.join(",");
         for (flag, value) in options.iter().chain(&[("endpoints", endpoints.as_str())]) {
             line = match variable(flag) {
                 _ if value.is_empty() => line,

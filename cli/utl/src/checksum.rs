@@ -56,7 +56,8 @@ pub fn verify(
         hash.update(chunk);
         consume(chunk, offset)
     })?;
-    let (mut stored, computed) = ([0; BYTES as usize], hash.finalize().into());
+    let mut stored = [0; BYTES as usize];
+    let computed = hash.finalize().into();
     file.read_at(&mut stored, end)?;
     Ok(Some(Mismatch { stored, computed }).filter(|sums| sums.stored != sums.computed))
 }

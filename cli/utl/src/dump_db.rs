@@ -85,7 +85,8 @@ fn decode_row(
         }
         Bucket::Lease => {
             let lease = leasepb::Lease::decode(value.clone()).map_err(|error| malformed(&error))?;
-            let (ttl, remaining) = (lease.ttl, lease.remaining_ttl);
+            let ttl = lease.ttl;
+            let remaining = lease.remaining_ttl;
             format!("lease ID={:016x}, TTL={ttl}s, remaining TTL={remaining}s", lease.id)
         }
         Bucket::AuthRoles => {

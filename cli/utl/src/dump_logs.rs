@@ -51,7 +51,8 @@ pub fn run(run: &Invocation) -> Outcome {
 fn print_last_snapshot(wal_dir: &std::path::Path) -> Result<u64, Failure> {
     let snapshots = Wal::valid_snapshots(&RealDisk, wal_dir).map_err(exit::with(exit::ERROR))?;
     let last = snapshots.last().cloned().unwrap_or_default();
-    let (term, index) = (last.term(), last.index());
+    let term = last.term();
+    let index = last.index();
     let voters: Vec<String> = last.conf_state.unwrap_or_default().voters.into_iter().map(hex).collect();
     let text = match index {
         0 => "empty".to_owned(),
@@ -87,8 +88,11 @@ impl Log {
     }
 
     fn show(&self, run: &Invocation) -> Outcome {
-        let (id, cluster) = (hex(self.metadata.node_id()), hex(self.metadata.cluster_id()));
-        let (term, commit, vote) = (self.state.term(), self.state.commit(), hex(self.state.vote()));
+        let id = hex(self.metadata.node_id());
+        let cluster = hex(self.metadata.cluster_id());
+        let term = self.state.term();
+        let commit = self.state.commit();
+        let vote = hex(self.state.vote());
         write_line(&format!(
             "WAL metadata:\nnodeID={id} clusterID={cluster} term={term} commitIndex={commit} vote={vote}\nWAL entries: {}",
             self.entries.len()
@@ -226,7 +230,8 @@ fn raw(wal_dir: &std::path::Path, first: u64) -> Outcome {
     visit_records(&RealDisk, wal_dir, |record| match record {
         Record::Crc(crc) => line(format!("CRC: {crc}")),
         Record::Metadata(metadata) => {
-            let (id, cluster) = (metadata.node_id(), metadata.cluster_id());
+            let id = metadata.node_id();
+            let cluster = metadata.cluster_id();
             line(format!("Metadata: NodeID:{id} ClusterID:{cluster}"))
         }
         Record::Entry(entry) if entry.index() >= first => {
@@ -235,14 +240,17 @@ fn raw(wal_dir: &std::path::Path, first: u64) -> Outcome {
                 kind => format!(" Type:{}", kind.as_str_name()),
             };
             let data = entry.data.as_ref().map(|data| format!(" Data:\"{}\" ", escape(data)));
-            let (term, index) = (entry.term(), entry.index());
+            let term = entry.term();
+            let index = entry.index();
             line(format!("Entry: Term:{term} Index:{index}{kind}{}", data.unwrap_or_default()))
         }
         Record::Snapshot(snapshot) if snapshot.index() >= first => {
             line(format!("Snapshot: index:{} term:{}", snapshot.index(), snapshot.term()))
         }
         Record::State(state) if state.commit() >= first => {
-            let (term, vote, commit) = (state.term(), state.vote(), state.commit());
+            let term = state.term();
+            let vote = state.vote();
+            let commit = state.commit();
             line(format!("HardState: term:{term} vote:{vote} commit:{commit}"))
         }
         Record::Entry(_) | Record::Snapshot(_) | Record::State(_) => Ok(()),

@@ -38,7 +38,8 @@ pub fn run(run: &Invocation) -> Outcome {
     let problems = read_tx.check().map_err(unreadable)?;
     let wrong_checksum = check_trailer(&path).map_err(exit::with(exit::ERROR))?;
     if !problems.is_empty() {
-        let (count, list) = (problems.len(), problems.join("\n"));
+        let count = problems.len();
+        let list = problems.join("\n");
         let verdict = damaged(wrong_checksum.as_deref().unwrap_or("its pages are inconsistent"));
         let text = format!("snapshot file integrity check failed. {count} errors found.\n{list}\n{verdict}");
         return Err(Failure::new(exit::ERROR, text));

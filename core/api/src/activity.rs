@@ -142,7 +142,8 @@ impl Activity {
                 mem::replace(&mut self.windows[1], Window { since_ms: now_ms, ..Window::default() });
         }
         if now_ms >= self.slow_since_ms + SLOW_WINDOW_MS {
-            (self.slowest[0], self.slow_since_ms) = (mem::take(&mut self.slowest[1]), now_ms);
+            self.slowest[0] = mem::take(&mut self.slowest[1]);
+            self.slow_since_ms = now_ms;
         }
     }
 

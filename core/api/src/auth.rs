@@ -384,7 +384,8 @@ fn continue_after_job(
 
 fn refuse_login(login: &Login, refusal: Refusal) -> Status {
     if refusal != Refusal::NotEnabled {
-        let (user, error) = (login.request.name.as_str(), refusal.status().1);
+        let user = login.request.name.as_str();
+        let error = refusal.status().1;
         log::warn!(user, error; "invalid authentication was requested");
     }
     status::of_auth(refusal)

@@ -129,7 +129,8 @@ mod tests {
 
     #[test]
     fn a_queue_behaves_as_a_list() {
-        let (mut queue, mut model) = (CallQueue::default(), Vec::<(CallId, usize)>::new());
+        let mut queue = CallQueue::default();
+        let mut model = Vec::<(CallId, usize)>::new();
         let mut draw = seeded::Rng::new(1);
         for _ in 0..5000 {
             let id = CallId { connection: 1, stream: draw.below(30) as u32 };

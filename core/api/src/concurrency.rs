@@ -199,7 +199,8 @@ impl Concurrency {
             }
             Step::Abort(status) => {
                 let step = run.recipe.cleanup().map_or(Step::Fail(status.clone()), Step::Request);
-                (run.phase, run.credentials) = (Phase::CleaningUp(status), Credentials::default());
+                run.phase = Phase::CleaningUp(status);
+                run.credentials = Credentials::default();
                 return self.execute(run, step, keys, env);
             }
             Step::Reply(message) => env.outbox.reply(call, |out| out.put(message)),

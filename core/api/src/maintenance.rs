@@ -197,7 +197,8 @@ pub fn report_status(mut call: Call, env: &mut Env<'_>) -> Result<(), Status> {
 }
 
 fn status_response(env: &Env<'_>) -> pb::StatusResponse {
-    let (member, state) = (&*env.member, env.member.state());
+    let member = &*env.member;
+    let state = env.member.state();
     let standing = member.consensus().status();
     let mut errors = Vec::new();
     if standing.leader == 0 {

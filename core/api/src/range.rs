@@ -270,7 +270,8 @@ impl Ranges {
 
     /// Queues an unfinished scan, or fails it if its keys alone exceed the memory budget.
     fn queue_scan(&mut self, id: CallId, scan: Scan, env: &mut Env<'_>) {
-        let (bytes, bytes_max) = (scan.task.bytes(), env.budget.limit());
+        let bytes = scan.task.bytes();
+        let bytes_max = env.budget.limit();
         if bytes <= bytes_max {
             return self.scans.push(id, scan, env.member.state_mut(), env.budget);
         }
@@ -509,7 +510,8 @@ mod tests {
         let committer = backend::Committer::open(disk, Path::new("db"), bolt::Options::default());
         let read_tx = committer.expect("a new file").reader();
         let mut state = state::State::open(read_tx, state::Options::default()).expect("an empty state");
-        let (mut ranges, mut backlogs) = (Ranges::default(), Backlogs::new(1000, KeyedHash::default()));
+        let mut ranges = Ranges::default();
+        let mut backlogs = Backlogs::new(1000, KeyedHash::default());
         assert!(!ranges.has_long_responses());
         let id = CallId { connection: 1, stream: 1 };
         let stream = state.begin_stream(pb::RangeRequest::default(), 1024).expect("a stream");

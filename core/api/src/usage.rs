@@ -45,8 +45,8 @@ impl Walks {
         if self.walks.len() == WALKS_MAX {
             return None;
         }
-        let (tag, walk) =
-            (member.next_id(), Box::new(UsageWalk::new(member.state().revision(), tally, limit)));
+        let tag = member.next_id();
+        let walk = Box::new(UsageWalk::new(member.state().revision(), tally, limit));
         self.walks.insert(tag, (Progress::Reading { read_bytes: 0 }, now_ms));
         Some((tag, ReadJob::Usage { tag, view: member.state_mut().view(), walk }))
     }

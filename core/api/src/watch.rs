@@ -215,7 +215,8 @@ impl Watches {
         self.refused_count += 1;
         if env.now_ms >= self.next_refusal_log_ms {
             self.next_refusal_log_ms = env.now_ms + REFUSAL_LOG_MS;
-            let (watchers, bytes) = (env.member.hub().watcher_count(), env.member.hub().bytes());
+            let watchers = env.member.hub().watcher_count();
+            let bytes = env.member.hub().bytes();
             log::warn!(watchers, bytes; "refused a watcher for lack of memory; raise the member's memory or --quorate-client-memory-bytes");
         }
     }

@@ -129,12 +129,15 @@ impl Newcomer {
     /// Changes the number of voters that this host wants. As after a restart, it must then become ready again.
     pub fn set_size(&mut self, size: usize) {
         if size != self.auto.size {
-            (self.auto.size, self.listed, self.round) = (size, Vec::new(), None);
+            self.auto.size = size;
+            self.listed = Vec::new();
+            self.round = None;
         }
     }
 
     pub fn on_addresses(&mut self, addresses: Addresses) {
-        (self.lookup.latest, self.lookup.in_flight) = (Some(addresses), false);
+        self.lookup.latest = Some(addresses);
+        self.lookup.in_flight = false;
     }
 
     pub fn on_response(&mut self, token: u64, response: Response) {
@@ -200,7 +203,8 @@ impl Newcomer {
         if !self.lookup.in_flight
             && self.lookup.started_ms.is_none_or(|started_ms| now_ms >= started_ms + pause_ms)
         {
-            (self.lookup.in_flight, self.lookup.started_ms) = (true, Some(now_ms));
+            self.lookup.in_flight = true;
+            self.lookup.started_ms = Some(now_ms);
             actions.push(Action::LookUp);
         }
         if self.round.is_none() && now_ms >= self.next_round_ms {
@@ -241,7 +245,8 @@ impl Newcomer {
     /// Evaluates a complete round. Returns how to start, or the reason for waiting.
     fn decide(&mut self, round: &Round, addresses: Addresses) -> Result<Beginning, Wait> {
         let host = self.host().clone();
-        (self.listed, self.target) = (Vec::new(), 0);
+        self.listed = Vec::new();
+        self.target = 0;
         if let Some(plan) = founding::started_plan(&host, &self.ticket.plans, round) {
             return Ok(found(plan, &host, round));
         }

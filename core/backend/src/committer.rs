@@ -148,7 +148,8 @@ impl Committer {
 fn write(batch: &Batch, tx: &mut WriteTx<'_>, wanted: impl Fn(&[u8], &[u8]) -> bool) -> Result<()> {
     for row in batch.rows.iter().flat_map(|segment| segment.iter()) {
         let mut bytes = [0; TOMBSTONE_BYTES];
-        let (bucket, key) = (Bucket::Key.name(), row.at.encode(&mut bytes));
+        let bucket = Bucket::Key.name();
+        let key = row.at.encode(&mut bytes);
         if wanted(bucket, key) {
             // Row keys are revisions, which only ascend, so pass bolt's append hint to get fuller pages.
             tx.put(bucket, key, &row.value, true)?;

@@ -63,7 +63,8 @@ impl FileHash {
                     return Ok(None);
                 }
             }
-            (self.cursor, self.buckets_done) = (None, self.buckets_done + 1);
+            self.cursor = None;
+            self.buckets_done = self.buckets_done + 1;
         }
         Ok(Some(self.hash))
     }

@@ -63,7 +63,8 @@ impl RowCursor {
                 self.index += 1;
                 return Ok(Some((row.at, row.value.clone())));
             }
-            (self.segment, self.index) = (self.segment + 1, 0);
+            self.segment = self.segment + 1;
+            self.index = 0;
         }
         Ok(None)
     }

@@ -122,7 +122,8 @@ impl Edit {
                     return Ok(None);
                 }
                 let children = branch.children.split_off(branch.children.len() / 2);
-                let (at, key_len) = (children[0].at, children[0].key_len);
+                let at = children[0].at;
+                let key_len = children[0].key_len;
                 let node = Node::Branch(Box::new(Branch { children, shrunk: branch.shrunk }));
                 Ok(Some(Child { at, key_len, node }))
             }
@@ -152,7 +153,8 @@ impl Edit {
             }
             leaf.split_off(leaf.items.len() / 2)
         };
-        let (at, key_len) = (right.items[0].at, right.items[0].key_len);
+        let at = right.items[0].at;
+        let key_len = right.items[0].key_len;
         Ok(Some(Child { at, key_len, node: Node::Leaf(Box::new(right)) }))
     }
 
@@ -201,7 +203,8 @@ impl Edit {
 
     /// Removes a key. Returns false, and changes nothing, if the key is absent.
     pub fn delete(&mut self, root: &mut Node, key: &[u8]) -> Result<bool> {
-        let (mut node, mut was_found) = (root, false);
+        let mut node = root;
+        let mut was_found = false;
         loop {
             match node {
                 Node::Page(id) => {
@@ -211,7 +214,8 @@ impl Edit {
                     )? {
                         break;
                     }
-                    (*node, was_found) = (self.replace(*id, &page), true);
+                    *node = self.replace(*id, &page);
+                    was_found = true;
                 }
                 Node::Leaf(leaf) => {
                     let (index, found) = self.find_in_leaf(leaf, key);

@@ -61,7 +61,8 @@ impl FreePages {
             assert!(before + before_len <= start, "page {start} is freed twice");
             if before + before_len == start {
                 self.remove_extent(before, before_len);
-                (start, len) = (before, before_len + len);
+                start = before;
+                len = before_len + len;
             }
         }
         if let Some((&after, &after_len)) = self.extents.range(start..).next() {

@@ -246,7 +246,8 @@ impl Page {
 
     /// Returns the index of the first element whose key is `>= key`, and whether that key equals `key`.
     pub fn lower_bound(&self, key: &[u8]) -> (usize, bool) {
-        let (mut low, mut high) = (0, self.count());
+        let mut low = 0;
+        let mut high = self.count();
         while low < high {
             let middle = low + (high - low) / 2;
             match self.key(middle).cmp(key) {

@@ -56,7 +56,8 @@ impl Run {
     pub fn page(&self, file: &PagedFile, meta: &Meta, id: u64) -> Result<Page> {
         let header = Header::decode(self.head(id));
         file.check_span(id, header, meta.high_water)?;
-        let (start, len) = (self.offset(id), header.pages() as usize * self.page_size);
+        let start = self.offset(id);
+        let len = header.pages() as usize * self.page_size;
         let bytes = if start + len <= self.bytes.len() {
             self.bytes.slice(start..start + len)
         } else {
@@ -79,7 +80,8 @@ pub struct RunReader {
 
 impl RunReader {
     pub fn read(&mut self, file: &PagedFile, run: &[u64]) -> Result<Run> {
-        let (first, last) = (run[0], run[run.len() - 1]);
+        let first = run[0];
+        let last = run[run.len() - 1];
         let mut bytes = self.spare.pop().unwrap_or_default();
         bytes.resize((last - first + 1) as usize * file.page_size, 0);
         file.expect(first, bytes.len());

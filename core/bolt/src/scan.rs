@@ -176,7 +176,8 @@ impl Used {
     /// marked.
     pub fn mark(&mut self, start: u64, len: u64) -> Result<()> {
         for id in start..start + len {
-            let (word, bit) = ((id / 64) as usize, 1 << (id % 64));
+            let word = (id / 64) as usize;
+            let bit = 1 << (id % 64);
             if self.words[word] & bit != 0 {
                 return Err(corrupt(id, Flaw::ReferencedTwice));
             }

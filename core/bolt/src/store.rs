@@ -246,8 +246,11 @@ impl Store {
     /// Switches to the file of `other`, which has the same contents.
     fn replace(&mut self, other: Store) {
         let Store { commit, former, free, freelist, file_bytes, .. } = other;
-        (self.commit, self.former, self.free) = (commit, former, free);
-        (self.freelist, self.file_bytes) = (freelist, file_bytes);
+        self.commit = commit;
+        self.former = former;
+        self.free = free;
+        self.freelist = freelist;
+        self.file_bytes = file_bytes;
     }
 }
 

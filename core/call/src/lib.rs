@@ -78,7 +78,8 @@ impl Metadata {
     pub fn of_http(origin: &Origin, request: &HttpRequest) -> Metadata {
         let headers =
             request.headers.iter().map(|(name, value)| (name.to_ascii_lowercase().into(), value.clone()));
-        let (headers, common_name) = (headers.collect::<Vec<_>>().into(), origin.common_name.clone());
+        let headers = headers.collect::<Vec<_>>().into();
+        let common_name = origin.common_name.clone();
         Metadata { headers, timeout: None, peer: origin.peer, common_name }
     }
 }

@@ -36,7 +36,8 @@ mod tests {
         for (error, is_skipped) in
             [(PermissionDenied, true), (InvalidInput, true), (StorageFull, false), (Other, false)]
         {
-            let (disk, dir) = (SimDisk::new(), Path::new("a/b/c"));
+            let disk = SimDisk::new();
+            let dir = Path::new("a/b/c");
             disk.create_dir_all(dir).unwrap();
             disk.inject(Fault { on: FaultOn::Sync, after: 0, error, lasting: false });
             assert_eq!(sync(&disk, dir, 3).is_ok(), is_skipped, "{error}");

@@ -135,7 +135,9 @@ mod tests {
     #[test]
     fn wake_time_misses_no_sample() {
         for policy in [Policy::Periodic { retention_ms: HOUR_MS }, Policy::Revision { retention: 10 }] {
-            let (mut auto, mut now, mut looks) = (AutoCompaction::new(policy, 0), 0, 0);
+            let mut auto = AutoCompaction::new(policy, 0);
+            let mut now = 0;
+            let mut looks = 0;
             while now < HOUR_MS {
                 now = now.max(auto.wake_ms());
                 auto.poll(now, 1000, true);

@@ -149,7 +149,12 @@ mod tests {
         }
         totals.lease(&Event::Revoked { id: 1 });
         let mut buckets = [0; 25];
-        (buckets[0], buckets[1], buckets[2], buckets[3], buckets[23], buckets[24]) = (1, 1, 2, 1, 1, 2);
+        buckets[0] = 1;
+        buckets[1] = 1;
+        buckets[2] = 2;
+        buckets[3] = 1;
+        buckets[23] = 1;
+        buckets[24] = 2;
         assert_eq!(totals.lease_ttls, buckets);
         assert_eq!((totals.leases_granted, totals.leases_revoked), (8, 1));
         assert_eq!(totals.lease_seconds, 15 + 2 * (1 << 23) + 1 + i64::MAX as u64);

@@ -525,7 +525,8 @@ fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
 /// it would lead, but skip new entries until its log reached the old length.
 fn check_end(opened: &Opened, end: wal::Place, others: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
-    let (committed, applied) = (opened.log.hard_state.commit(), opened.state.consistent_index());
+    let committed = opened.log.hard_state.commit();
+    let applied = opened.state.consistent_index();
     let (needed, what) = if committed > last { (committed, "committed") } else { (applied, "applied") };
     if needed <= last || (others && committed <= last) {
         return Ok(());

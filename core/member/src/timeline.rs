@@ -111,7 +111,8 @@ mod tests {
 
     #[test]
     fn evicted_records_give_no_steps() {
-        let (mut timeline, records) = (Timeline::default(), RECORDS_MAX as u64);
+        let mut timeline = Timeline::default();
+        let records = RECORDS_MAX as u64;
         for turn in 0..6 * records {
             timeline.handed(turn, turn, turn / 3);
             timeline.durable(turn, turn / 3);

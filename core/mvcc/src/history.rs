@@ -16,7 +16,8 @@ const BYTES_MAX: usize = 256 << 10;
 pub fn history(view: &View, from: i64, to: i64, revisions_max: usize) -> Result<(Vec<Change>, i64), Error> {
     let mut rows = view.rows(from.max(0), 0)?;
     let mut changes: Vec<Change> = Vec::new();
-    let (mut revisions, mut bytes) = (0, 0);
+    let mut revisions = 0;
+    let mut bytes = 0;
     while let Some((at, kv)) = rows.next()? {
         if at.main >= to {
             break;

@@ -48,7 +48,8 @@ impl<T: Default> Lists<T> {
 
     /// Removes the list with this number. Panics if there is no such list.
     pub fn remove(&mut self, number: usize) -> T {
-        let (at, chunk) = (number / CHUNK, &mut self.chunks[number / CHUNK]);
+        let at = number / CHUNK;
+        let chunk = &mut self.chunks[number / CHUNK];
         if chunk.len() == CHUNK {
             self.open.push(at);
         }

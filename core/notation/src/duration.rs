@@ -49,7 +49,8 @@ impl fmt::Display for GoDuration {
             return f.write_str(suffix);
         }
         let seconds = nanos / NANOS_PER_SECOND;
-        let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
+        let hours = seconds / 3600;
+        let minutes = seconds / 60 % 60;
         if hours > 0 {
             write!(f, "{hours}h")?;
         }
@@ -153,10 +154,14 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationE
 /// Converts the `digits` after a decimal point to nanoseconds, rounded down. `unit` is the number of nanoseconds per
 /// unit. Trailing digits are ignored once the digits no longer fit in 63 bits.
 fn fraction_nanos(digits: &str, unit: u64) -> u64 {
-    let (mut value, mut scale) = (0u64, 1f64);
+    let mut value = 0u64;
+    let mut scale = 1f64;
     for digit in digits.bytes() {
         match value.checked_mul(10).and_then(|v| v.checked_add(u64::from(digit - b'0'))) {
-            Some(next) if next <= 1 << 63 => (value, scale) = (next, scale * 10.0),
+            Some(next) if next <= 1 << 63 => {
+                value = next;
+                scale = scale * 10.0;
+            }
             _ => break,
         }
     }

@@ -92,7 +92,8 @@ impl Url {
     }
     /// Returns a URL with this one's scheme and the given host and port.
     pub fn with_host(&self, host: &str, port: &str) -> Url {
-        let (scheme, host) = (self.parts.scheme.clone(), format!("{host}:{port}"));
+        let scheme = self.parts.scheme.clone();
+        let host = format!("{host}:{port}");
         let text = format!("{scheme}://{host}");
         Url { scheme: self.scheme, parts: UrlParts { scheme, host, path: String::new(), text } }
     }

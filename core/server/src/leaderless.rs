@@ -79,7 +79,8 @@ impl LeaderMonitor {
         let active = members.iter().filter(|member| connected.is_active(member.id));
         self.connected_at_unix_ms.extend(active.map(|member| (member.id, self.unix_origin_ms + now_ms)));
         if has_leader {
-            (self.had_leader, self.leaderless_since_ms) = (true, None);
+            self.had_leader = true;
+            self.leaderless_since_ms = None;
             return self.last_report.take().map(|_| LeaderNotice::Found);
         }
         let since_ms = *self.leaderless_since_ms.get_or_insert(now_ms);

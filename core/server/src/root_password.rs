@@ -134,14 +134,16 @@ impl RootSetup {
             }
             Step::Blocked { .. } => {}
         }
-        let (revision, until_ms) = (member.state().auth().revision(), now_ms + member.settings().election_ms);
+        let revision = member.state().auth().revision();
+        let until_ms = now_ms + member.settings().election_ms;
         self.phase = Phase::Resting { revision, until_ms };
         None
     }
 
     fn next_step(&self, member: &Member) -> Step {
         let blocked = |reason: &str| Step::Blocked { reason: reason.to_owned() };
-        let (state, auth) = (member.state(), member.state().auth());
+        let state = member.state();
+        let auth = member.state().auth();
         let Some(password) = self.password.text.clone() else {
             return blocked("the root password could not be read; correct it, and restart");
         };
@@ -159,7 +161,8 @@ impl RootSetup {
                 // etcd 3.4 ignores the hash, and would set the empty password.
                 let needs_text = state.members().version() == Some(V3_4) || member.settings().release == V3_4;
                 let password = if needs_text { password } else { String::new() };
-                let (name, hashed_password) = (ROOT.into(), hash.clone());
+                let name = ROOT.into();
+                let hashed_password = hash.clone();
                 Request::UserAdd(pb::AuthUserAddRequest { name, password, hashed_password, options: None })
             }
             SecretResult::Match(_) if !auth.has_role(ROOT) => {

@@ -42,7 +42,8 @@ impl Shutdown {
         let elapsed_ms = now_ms - self.since_ms;
         let timed_out = elapsed_ms >= member.settings().request_timeout_ms;
         let Some(transferee) = self.transferee else {
-            (self.since_ms, self.transferee) = (now_ms, start_transfer(member, peers));
+            self.since_ms = now_ms;
+            self.transferee = start_transfer(member, peers);
             return self.transferee.is_none();
         };
         let local = hex(member.settings().member_id);

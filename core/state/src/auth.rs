@@ -201,7 +201,8 @@ impl Auth {
             let granted = permissions().filter(|permission| kinds.contains(&permission.perm_type));
             Ranges::new(granted.map(|permission| (&permission.key, &permission.range_end)))
         };
-        let (reads, writes) = (merged(Type::Read), merged(Type::Write));
+        let reads = merged(Type::Read);
+        let writes = merged(Type::Write);
         Account { is_root: has_role(&row, ROOT), row, reads, writes }
     }
 }

@@ -376,7 +376,9 @@ mod tests {
     fn a_put_has_all_its_fields() {
         let mut put = pb::PutRequest { key: "k".into(), value: "v".into(), lease: -5, ..Default::default() };
         for field in 0..4 {
-            (put.prev_kv, put.ignore_value, put.ignore_lease) = (field == 1, field == 2, field == 3);
+            put.prev_kv = field == 1;
+            put.ignore_value = field == 2;
+            put.ignore_lease = field == 3;
             let mut bytes = put.encode_to_vec();
             assert_eq!(Put::read(&bytes).unwrap(), Put::from(&put));
             // Append the unknown field 9, which is skipped, and a second key, which replaces the first.

@@ -135,20 +135,23 @@ impl Space {
         if may_wait && self.may_refill(size - used, now_ms) {
             return false;
         }
-        (self.refill_from, self.is_defragmenting) = (None, true);
+        self.refill_from = None;
+        self.is_defragmenting = true;
         self.last_defragmentation = (now_ms, DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS));
         true
     }
 
     /// Records that a defragmentation has ended. `leftover_bytes` are free in the new file; 0 after a failure.
     pub fn end_defragmentation(&mut self, leftover_bytes: u64) {
-        (self.is_defragmenting, self.leftover_bytes) = (false, leftover_bytes);
+        self.is_defragmenting = false;
+        self.leftover_bytes = leftover_bytes;
         self.wants_copy = false;
     }
 
     /// True if the file is nearly full, and a defragmentation would make much room or let an alarm end.
     fn is_urgent(&self, FileState { size, used, has_alarm, .. }: FileState) -> bool {
-        let (free, quota) = ((size - used).saturating_sub(self.leftover_bytes), self.quota_bytes);
+        let free = (size - used).saturating_sub(self.leftover_bytes);
+        let quota = self.quota_bytes;
         reaches(size, NEARLY_FULL_PERCENT, quota)
             && free > self.free_bytes_min.min(NEARLY_FULL_FREE_BYTES_MIN)
             && (reaches(free, NEARLY_FULL_FREE_PERCENT, quota)
@@ -278,7 +281,8 @@ mod tests {
                 "{file:?}"
             );
         }
-        let (mut space, full) = (Space::new(Some(100 * MB), FREE_BYTES_MIN), file(100 * MB, 80 * MB));
+        let mut space = Space::new(Some(100 * MB), FREE_BYTES_MIN);
+        let full = file(100 * MB, 80 * MB);
         assert!(space.begin_defragmentation(full, 0));
         assert!(!space.begin_defragmentation(full, 60_000), "a slow copy is not started again");
         space.end_defragmentation(0);

@@ -99,7 +99,8 @@ impl fmt::Display for Version {
 
 /// The cluster version may rise within its major version, or fall by one minor version.
 pub fn cluster_version_may_change(from: Version, to: Version) -> bool {
-    let (from, to) = (from.minor_only(), to.minor_only());
+    let from = from.minor_only();
+    let to = to.minor_only();
     from.downgrade_target() == Some(to) || (from.major == to.major && from < to)
 }
 
@@ -118,7 +119,8 @@ pub(crate) fn storage_target(storage: Option<Version>, cluster: Option<Version>)
 /// Plans a schema migration, and returns the version after each step. `log` is the highest [`entry_version`] since the
 /// last snapshot.
 pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec<Version>, MigrationError> {
-    let (from, to) = (from.minor_only(), to.minor_only());
+    let from = from.minor_only();
+    let to = to.minor_only();
     if from.major != to.major {
         return Err(MigrationError::MajorChange);
     }

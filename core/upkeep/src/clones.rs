@@ -129,7 +129,8 @@ impl CloneCheck {
         let moved_from = own.map(|own| &own.peer_urls[..]).filter(|urls| has_moved(process, urls));
         let Some(urls) = self.registered_urls(process, cx.member).or(moved_from) else {
             // `--force-new-cluster` may have removed the other members since the check began.
-            (self.in_flight, self.sightings) = (None, 0);
+            self.in_flight = None;
+            self.sightings = 0;
             return;
         };
         if self.in_flight.is_none() && (cx.now_ms >= self.next_check_ms || urls != self.urls) {
@@ -150,7 +151,8 @@ impl CloneCheck {
         cx: &mut Context<'_>,
         out: &mut Outputs,
     ) {
-        let (was_suspect, was_clone) = (self.is_suspect(process, cx.member), self.is_clone());
+        let was_suspect = self.is_suspect(process, cx.member);
+        let was_clone = self.is_clone();
         self.by_peers.on_response(token, response, process, cx);
         self.on_own_response((token, response), process, cx, out);
         let member_id = cx.member.settings().member_id;

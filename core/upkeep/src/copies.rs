@@ -24,7 +24,8 @@ impl CopyCheck {
         if let Some(urls) = &self.original {
             return Err(Fault::Copy { original: urls.join(",") });
         }
-        let (members, settings) = (cx.member.state().members(), cx.member.settings());
+        let members = cx.member.state().members();
+        let settings = cx.member.settings();
         let has_moved =
             members.get(settings.member_id).is_some_and(|own| clones::has_moved(process, &own.peer_urls));
         if process.is_auto && has_moved && !cx.member.is_published() && self.pending.is_empty() {

@@ -86,7 +86,8 @@ impl GoChecks {
     }
 
     pub fn tick(&mut self, process: &Process, cx: &mut Context<'_>, out: &mut Outputs) {
-        let (state, rule) = (cx.member.state(), cx.member.apply_rule());
+        let state = cx.member.state();
+        let rule = cx.member.apply_rule();
         let is_mixed = state.may_have_older_go() && state.members().version() >= Some(state::version::V3_4);
         let is_due =
             self.last.is_none_or(|(asked_at, next_ms)| asked_at != rule.changes() || cx.now_ms >= next_ms);

@@ -97,7 +97,8 @@ impl Handover {
 
     pub fn tick(&mut self, member: &mut Member, is_disk_nearly_full: bool, is_outvoted: bool) {
         self.now += 1;
-        let (now, timeout) = (self.now, member.consensus().node().election_ticks() as u64);
+        let now = self.now;
+        let timeout = member.consensus().node().election_ticks() as u64;
         let of_disk = diagnose(member, timeout).or(is_disk_nearly_full.then_some(Reason::FullDisk));
         let reason = if is_outvoted { Some(Reason::Outvoted) } else { of_disk };
         self.remember(reason, timeout, member);
@@ -153,7 +154,8 @@ impl Handover {
     }
 
     fn remember(&mut self, reason: Option<Reason>, timeout: u64, member: &Member) {
-        let (now, id) = (self.now, member.settings().member_id);
+        let now = self.now;
+        let id = member.settings().member_id;
         if let Some(reason) = reason {
             if self.trouble.is_none() {
                 log::warn!("local-member-id":% = hex(id), reason:% = reason; "this member should not lead");

@@ -52,13 +52,14 @@ struct Round {
 impl Round {
     fn start(process: &Process, cx: &Context<'_>, out: &mut Outputs) -> Round {
         let own = status::describe(process, cx);
-        let (path, timeout_ms) = (messages::process::PATH, cx.member.settings().election_ms);
+        let path = messages::process::PATH;
+        let timeout_ms = cx.member.settings().election_ms;
         let peers = cx.member.state().members().iter().filter(|peer| peer.id != own.member_id);
         let pending = peers
             .map(|peer| (status::get(&peer.peer_urls, path, String::new(), timeout_ms, cx, out), peer.id))
             .collect();
-        let (statuses, snapshots_installed) =
-            ([(own.member_id, own.clone())].into(), cx.member.snapshots_installed());
+        let statuses = [(own.member_id, own.clone())].into();
+        let snapshots_installed = cx.member.snapshots_installed();
         Round {
             own,
             pending,

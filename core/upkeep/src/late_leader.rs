@@ -38,8 +38,8 @@ impl LateLeader {
         if !node.is_leader_late() {
             cx.member.node_mut().set_well_connected(false);
         } else if self.in_flight.is_empty() && cx.now_ms >= self.next_test_ms {
-            let (leader, member::Settings { member_id, election_ms, .. }) =
-                (node.status().leader, cx.member.settings());
+            let leader = node.status().leader;
+            let member::Settings { member_id, election_ms, .. } = cx.member.settings();
             let others = cx
                 .member
                 .state()
@@ -52,7 +52,8 @@ impl LateLeader {
                     status::get(&voter.peer_urls, "/version", String::new(), election_ms / 2, cx, out)
                 })
                 .collect();
-            (self.answered, self.next_test_ms) = (0, cx.now_ms + election_ms);
+            self.answered = 0;
+            self.next_test_ms = cx.now_ms + election_ms;
         }
     }
 
@@ -67,8 +68,10 @@ impl LateLeader {
     }
 
     fn lead(&mut self, cx: &mut Context<'_>) {
-        let (election_ms, node) = (cx.member.settings().election_ms, cx.member.node_mut());
-        let (delay, ticks) = (node.majority_delay(), node.election_ticks() as u64);
+        let election_ms = cx.member.settings().election_ms;
+        let node = cx.member.node_mut();
+        let delay = node.majority_delay();
+        let ticks = node.election_ticks() as u64;
         // A response can cross one tick however quick it is.
         let is_late = delay > 1 && 2 * delay >= ticks;
         node.set_late(is_late);
@@ -91,6 +94,7 @@ impl LateLeader {
         node.transfer_leader_at_once(successor);
         let recent = self.pause.filter(|(since_ms, _)| !has_lasted(*since_ms, 2 * PAUSE_TIMEOUTS.1));
         let timeouts = recent.map_or(PAUSE_TIMEOUTS.0, |(_, timeouts)| PAUSE_TIMEOUTS.1.min(2 * timeouts));
-        (self.pause, self.attempts) = (Some((cx.now_ms, timeouts)), self.attempts + 1);
+        self.pause = Some((cx.now_ms, timeouts));
+        self.attempts = self.attempts + 1;
     }
 }

@@ -297,7 +297,8 @@ impl Upkeep {
 
     /// Answers a request for [`messages::process::PATH`].
     pub fn describe_process(&self, cx: &Context<'_>) -> HttpResponse {
-        let (disarms, is_repairing) = (self.space.disarms(), self.repair.is_some());
+        let disarms = self.space.disarms();
+        let is_repairing = self.repair.is_some();
         http::json(&Status { disarms, is_repairing, ..status::describe(&self.process, cx) })
     }
 

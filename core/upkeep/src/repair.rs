@@ -187,7 +187,8 @@ impl Repair {
         cx: &mut Context<'_>,
         out: &mut Outputs,
     ) -> Result<Option<Progress>, Fault> {
-        let (step, election_ms) = (self.step(), cx.member.settings().election_ms);
+        let step = self.step();
+        let election_ms = cx.member.settings().election_ms;
         let took_ms = cx.now_ms - self.started_ms;
         if self.waits {
             return Ok((took_ms >= FIRST_READ_TIMEOUTS * election_ms)

@@ -132,7 +132,8 @@ impl Local {
     fn take_read(&mut self, jobs: &mut member::Outputs) {
         let take = |tokens: &mut Vec<u64>| tokens.extract_if(.., |token| *token == TOKEN).count() > 0;
         if take(&mut jobs.readable) {
-            (self.is_reading, self.read_confirmed) = (false, self.reads_begun);
+            self.is_reading = false;
+            self.read_confirmed = self.reads_begun;
         }
         self.is_reading &= !take(&mut jobs.cut_off);
     }
@@ -145,8 +146,8 @@ impl Local {
         caught_up: CaughtUp,
         cx: &mut Context<'_>,
     ) -> Option<Verdict> {
-        let (HashKv { hash, hash_revision: revision, compact_revision, .. }, mvcc) =
-            (answer.hash, cx.member.state().mvcc());
+        let HashKv { hash, hash_revision: revision, compact_revision, .. } = answer.hash;
+        let mvcc = cx.member.state().mvcc();
         // A snapshot from the leader can lower this member's revisions.
         if revision < caught_up.revision.min(mvcc.revision())
             || compact_revision < caught_up.compact_revision.min(mvcc.compact_revision())
@@ -250,12 +251,14 @@ impl RestoreCheck {
     pub fn on_response(&mut self, token: u64, response: &Response, cx: &Context<'_>) {
         self.seat.on_response(token, response, cx.member);
         if let Some(peer) = self.peers.values_mut().find(|peer| peer.status_token == Some(token)) {
-            (peer.status_token, peer.status) = (None, status::parse(response));
+            peer.status_token = None;
+            peer.status = status::parse(response);
         }
         let next_ask_ms = self.next_attempt_ms(cx);
         let reads_before = self.local.reads_begun;
         let Some(peer) = self.peers.values_mut().find(|peer| peer.token == Some(token)) else { return };
-        (peer.token, peer.next_ask_ms) = (None, next_ask_ms);
+        peer.token = None;
+        peer.next_ask_ms = next_ask_ms;
         peer.timeouts += u64::from(matches!(response, Err(RequestError::TimedOut)));
         peer.unjudged = survey::parse(response, 0).map(|hash| Answer { hash, reads_before });
     }
@@ -284,10 +287,9 @@ impl RestoreCheck {
                 && cx.now_ms >= peer.next_ask_ms
             {
                 let timeout_ms = survey::timeout_ms(cx.member) * (1 + peer.timeouts);
-                (peer.token, peer.asked_ms) = (
-                    Some(survey::ask(&voter.peer_urls, 0, survey::Patience::prompt(timeout_ms), cx, out)),
-                    cx.now_ms,
-                );
+                peer.token =
+                    Some(survey::ask(&voter.peer_urls, 0, survey::Patience::prompt(timeout_ms), cx, out));
+                peer.asked_ms = cx.now_ms;
                 peer.status_token = Some(status::get(
                     &voter.peer_urls,
                     messages::process::PATH,
@@ -313,7 +315,9 @@ impl RestoreCheck {
                 Verdict::Agrees => peer.judge_counts(self.local.counts),
                 other => other,
             };
-            (peer.unjudged, peer.agrees, has_judged) = (None, verdict == Verdict::Agrees, true);
+            peer.unjudged = None;
+            peer.agrees = verdict == Verdict::Agrees;
+            has_judged = true;
             peer.differences = match verdict {
                 Verdict::Agrees => 0,
                 Verdict::Differs => peer.differences + 1,

@@ -88,7 +88,9 @@ impl Scrub {
         self.add_checksums(cx.member);
         let from = match self.step {
             Step::Idle if cx.now_ms >= self.due_ms => {
-                (self.started_ms, self.has_read_cache, self.unchecked_pages) = (cx.now_ms, false, 0);
+                self.started_ms = cx.now_ms;
+                self.has_read_cache = false;
+                self.unchecked_pages = 0;
                 0
             }
             Step::Paused(page) if cx.now_ms >= self.due_ms => page,
@@ -96,7 +98,8 @@ impl Scrub {
         };
         let read_tx = cx.member.state().read_tx().clone();
         cx.jobs.reads.push(ReadJob::Scrub { read_tx, from, bytes: config.slice_bytes });
-        (self.step, self.due_ms) = (Step::Reading, cx.now_ms);
+        self.step = Step::Reading;
+        self.due_ms = cx.now_ms;
     }
 
     fn finish_slice(&mut self, slice: Slice, config: ScrubConfig, cx: &Context<'_>) {
@@ -108,7 +111,8 @@ impl Scrub {
             self.step = Step::Paused(page);
             return;
         }
-        (self.step, self.due_ms) = (Step::Idle, self.started_ms + config.interval_ms);
+        self.step = Step::Idle;
+        self.due_ms = self.started_ms + config.interval_ms;
         if self.has_read_cache {
             log::warn!(see = "docs/errors.md"; "could not read the database from the device; verified only the kernel's cache");
         } else {
@@ -121,7 +125,8 @@ impl Scrub {
     /// Go may leave a database that is ahead of its log, and a start accepts that only if Go made the last commit. A member
     /// that has published its attributes has a log that covers its database.
     fn add_checksums(&mut self, member: &mut Member) {
-        let (read_tx, quota) = (member.state().read_tx(), member.settings().quota_bytes);
+        let read_tx = member.state().read_tx();
+        let quota = member.settings().quota_bytes;
         if !member.is_published() || reaches(GROWTH_MAX * read_tx.size_in_use(), NEARLY_FULL_PERCENT, quota) {
             return;
         }

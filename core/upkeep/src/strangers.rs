@@ -93,7 +93,8 @@ impl Strangers {
     }
 
     pub fn tick(&mut self, process: &Process, cx: &Context<'_>, out: &mut Outputs) {
-        let (members, election_ms) = (cx.member.state().members(), cx.member.settings().election_ms);
+        let members = cx.member.state().members();
+        let election_ms = cx.member.settings().election_ms;
         self.callers.retain(|id, caller| {
             cx.now_ms - caller.last_ms < MEMORY_TIMEOUTS * election_ms
                 && members.get(*id).is_none()

@@ -137,7 +137,8 @@ impl<'a> Decoder<'a> {
                 return Ok(None);
             }
             self.early_end = (self.window.left() > 0).then(|| self.place_at(self.window.offset));
-            (self.segments, self.synced_offset) = (&self.segments[1..], 0);
+            self.segments = &self.segments[1..];
+            self.synced_offset = 0;
             self.window = Window::new(&*self.segments[0].file, std::mem::take(&mut self.window.bytes))?;
         }
     }
@@ -175,7 +176,8 @@ impl<'a> Decoder<'a> {
                 Err(Stop::Fault(Error::Corrupt("a frame has wrong padding".into()).at(self.place())))
             }
             Ok((record, crc)) => {
-                (self.crc, self.record_offset) = (crc, offset);
+                self.crc = crc;
+                self.record_offset = offset;
                 if record.kind == Kind::Crc as i64 && record.data[..] == offset.to_le_bytes() {
                     self.synced_offset = offset;
                 }

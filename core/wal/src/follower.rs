@@ -80,7 +80,10 @@ impl Follower {
             match (self.read_segment(disk, dir, &mut bytes_left, records), next) {
                 (Err(error), _) if is_missing(&error) => return Ok(Followed::Lost),
                 // The successor's first record repeats the running CRC, which proves that no record was left out.
-                (Ok(Followed::ToEnd), Some(next)) => (self.segment, self.last) = (*next, None),
+                (Ok(Followed::ToEnd), Some(next)) => {
+                    self.segment = *next;
+                    self.last = None;
+                }
                 (outcome, _) => return outcome,
             }
         }
@@ -101,7 +104,8 @@ impl Follower {
             Ok(Some(_)) if self.last.is_some() && decoder.crc() == self.crc => {}
             Ok(Some(record)) if self.last.is_none() => {
                 records.push(records::typed(record, decoder.crc())?);
-                (self.last, self.crc) = (Some(start), decoder.crc());
+                self.last = Some(start);
+                self.crc = decoder.crc();
             }
             Err(Stop::Fault(error @ Error::Io(_))) => return Err(error),
             _ => return Ok(Followed::Lost),
@@ -114,7 +118,8 @@ impl Follower {
                 Err(Stop::Fault(error)) => return Err(error),
             }
             *bytes_left = bytes_left.saturating_sub((decoder.offset() - bookmark.offset) as usize);
-            (self.last, self.crc) = (Some(bookmark), decoder.crc());
+            self.last = Some(bookmark);
+            self.crc = decoder.crc();
         }
         Ok(Followed::ToLimit)
     }

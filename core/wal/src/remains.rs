@@ -80,7 +80,8 @@ fn read_used(file: &dyn File, from: u64) -> Result<Vec<u8>> {
     let len = file.len()?;
     let zeroes = vec![0; CHUNK_BYTES.min(len.saturating_sub(from) as usize)];
     let mut chunk = zeroes.clone();
-    let (mut offset, mut used_end) = (from, from);
+    let mut offset = from;
+    let mut used_end = from;
     while let count @ 1.. = file.read_at(&mut chunk, offset)? {
         offset += count as u64;
         if chunk[..count] != zeroes[..count] {

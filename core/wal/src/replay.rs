@@ -90,7 +90,8 @@ impl<'a> Replayer<'a> {
         if end.offset == 0 && last.name.seq > 0 {
             return Err(Error::Corrupt("the segment has lost its first records".into()).at(end));
         }
-        (self.replay.remains, self.replay.end) = (remains::examine(&*last.file, &end)?, end);
+        self.replay.remains = remains::examine(&*last.file, &end)?;
+        self.replay.end = end;
         self.synced_offset = decoder.synced_offset();
         Ok(decoder.crc())
     }
@@ -255,7 +256,8 @@ fn all_segments(disk: &dyn Disk, dir: &Path) -> Result<Vec<Segment>> {
 /// The snapshot records of some segments, and the last hard state.
 fn markers(segments: &[Segment]) -> Result<(Vec<walpb::Snapshot>, Option<raftpb::HardState>)> {
     let mut decoder = Decoder::new(segments)?;
-    let (mut snapshots, mut state) = (Vec::new(), None);
+    let mut snapshots = Vec::new();
+    let mut state = None;
     loop {
         let record = match decoder.next() {
             Ok(Some(record)) => record,

@@ -113,7 +113,8 @@ fn decode(bytes: Vec<u8>) -> Result<raftpb::Snapshot, Broken> {
         return Err(Broken::Empty);
     }
     let guarded = snappb::Snapshot::decode(bytes::Bytes::from(bytes))?;
-    let (crc, data) = (guarded.crc(), guarded.data.unwrap_or_default());
+    let crc = guarded.crc();
+    let data = guarded.data.unwrap_or_default();
     if data.is_empty() || crc == 0 {
         return Err(Broken::Empty);
     }

@@ -99,7 +99,8 @@ impl Wal {
         let crc = replayer.read(&segments)?;
         replayer.check()?;
         accept(&replayer.replay)?;
-        let (last, offset) = (segments.last().expect("selection is never empty"), replayer.replay.end.offset);
+        let last = segments.last().expect("selection is never empty");
+        let offset = replayer.replay.end.offset;
         replayer.replay.repaired |= replayer.replay.remains == Remains::Records;
         if replayer.replay.repaired {
             tail::repair(&*disk, dir, last, offset, segment_bytes)?;

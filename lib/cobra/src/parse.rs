@@ -63,13 +63,18 @@ fn short<'a>(flags: &mut Flags, arg: &Arg, mut rest: &'a [Arg]) -> Result<&'a [A
         let after = &letters[letter.len_utf8()..];
         let value;
         if let Some(given) = after.strip_prefix('=').filter(|given| !given.is_empty()) {
-            (value, letters) = (given.to_owned(), "");
+            value = given.to_owned();
+            letters = "";
         } else if let Some(bare) = flag.bare_value() {
-            (value, letters) = (bare.to_owned(), after);
+            value = bare.to_owned();
+            letters = after;
         } else if !after.is_empty() {
-            (value, letters) = (after.to_owned(), "");
+            value = after.to_owned();
+            letters = "";
         } else if let Some((next, more)) = rest.split_first() {
-            (value, letters, rest) = (String::from_utf8_lossy(next).into_owned(), "", more);
+            value = String::from_utf8_lossy(next).into_owned();
+            letters = "";
+            rest = more;
         } else {
             return Err(format!("flag needs an argument: {} in -{letters}", quote_char(letter)));
         }
@@ -84,7 +89,8 @@ fn set(flags: &mut Flags, flag: &'static Flag, value: &str) -> Result<(), String
             Some(short) => format!("-{short}, --{}", flag.name),
             None => format!("--{}", flag.name),
         };
-        let (value, name) = (quote(value), quote(name));
+        let value = quote(value);
+        let name = quote(name);
         format!("invalid argument {value} for {name} flag: {cause}")
     })
 }

@@ -122,8 +122,9 @@ impl Writer {
 
     fn note_gap(&mut self) {
         if self.missing > 0 {
-            let (start, now, lines) =
-                (if self.is_failing { "\n" } else { "" }, Timestamp::now(), self.missing);
+            let start = if self.is_failing { "\n" } else { "" };
+            let now = Timestamp::now();
+            let lines = self.missing;
             if self.write(format!("{start}{{\"time\":\"{now:.3}\",\"dropped\":{lines}}}\n").as_bytes()) {
                 self.missing = 0;
             }
@@ -171,7 +172,8 @@ mod tests {
 
     #[test]
     fn only_a_file_is_rotated_and_a_bad_path_is_refused() {
-        let (dir, rotation) = (tempfile::tempdir().unwrap(), Rotation::parse("{}").unwrap());
+        let dir = tempfile::tempdir().unwrap();
+        let rotation = Rotation::parse("{}").unwrap();
         assert!(matches!(Target::open(Path::new("/dev/null"), &rotation), Ok(Target::Other(..))));
         assert!(Target::open(dir.path(), &rotation).is_err() && dir.path().is_dir());
         assert!(Target::open(Path::new("/dev/null/audit.log"), &rotation).is_err());

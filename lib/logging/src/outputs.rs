@@ -164,7 +164,8 @@ fn file_of_url(name: &str) -> Result<&str, String> {
             && scheme.chars().all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
     });
     let Some(end) = scheme_end else { return Ok(name) };
-    let (scheme, rest) = (&name[..end], &name[end + 1..]);
+    let scheme = &name[..end];
+    let rest = &name[end + 1..];
     if !scheme.eq_ignore_ascii_case("file") {
         return Err(format!("no sink found for scheme {}", quote(scheme.to_ascii_lowercase())));
     }

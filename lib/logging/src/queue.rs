@@ -133,7 +133,8 @@ impl Queue {
         let mut state = self.0.lock();
         let queued = state.queued;
         while state.written < queued {
-            let (before, left) = (state.written, deadline.saturating_duration_since(Instant::now()));
+            let before = state.written;
+            let left = deadline.saturating_duration_since(Instant::now());
             let is_unchanged = |state: &mut State| state.written == before;
             match self.0.has_written.wait_timeout_while(state, left.min(BLOCKED_AFTER), is_unchanged) {
                 Ok((next, wait)) if !wait.timed_out() => state = next,
@@ -161,7 +162,8 @@ mod tests {
 
     #[test]
     fn a_blocked_output_loses_only_the_lines_beyond_the_bound_and_says_how_many() {
-        let ((output, written), (unblock, blocked)) = (channel(), channel::<()>());
+        let (output, written) = channel();
+        let (unblock, blocked) = channel::<()>();
         let write = move |item| {
             let text = match item {
                 Item::Line(entry) => entry.caller,

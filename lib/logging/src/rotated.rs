@@ -37,7 +37,8 @@ impl RotatedFile {
     /// Starts the cleanup thread. The file is not opened yet.
     pub fn new(path: PathBuf, rotation: Rotation) -> io::Result<RotatedFile> {
         let (clean, requested) = sync_channel(1);
-        let (backups, rules) = (Backups::of(&path), rotation.clone());
+        let backups = Backups::of(&path);
+        let rules = rotation.clone();
         thread::Builder::new()
             .name("log-files".into())
             .spawn(move || {
@@ -50,7 +51,8 @@ impl RotatedFile {
     }
 
     pub fn write(&mut self, line: &[u8]) -> io::Result<()> {
-        let (length, max) = (line.len() as u64, self.rotation.bytes_max);
+        let length = line.len() as u64;
+        let max = self.rotation.bytes_max;
         if length > max {
             return Err(io::Error::other(format!("write length {length} exceeds maximum file size {max}")));
         }
@@ -59,7 +61,8 @@ impl RotatedFile {
 
     /// Lines that exceed the maximum size get a file of their own.
     pub fn write_any(&mut self, line: &[u8]) -> io::Result<()> {
-        let (length, max) = (line.len() as u64, self.rotation.bytes_max);
+        let length = line.len() as u64;
+        let max = self.rotation.bytes_max;
         let (mut file, size) = match self.current.take() {
             Some((file, size)) if size + length <= max => (file, size),
             Some(_) => (self.rotate()?, 0),
@@ -171,7 +174,8 @@ impl Backups {
         let mut files: Vec<_> =
             names.filter_map(|name| self.time_in(&name).map(|time| (time, name))).collect();
         files.sort_unstable();
-        let (mut kept, mut last) = (0, None);
+        let mut kept = 0;
+        let mut last = None;
         for (time, name) in files.into_iter().rev() {
             // If the process was killed during compression, a backup exists as both a plain and a `.gz` file. Count the
             // pair as one backup.

@@ -41,8 +41,10 @@ impl Rotation {
         let fields: Fields<'_> =
             fields.unwrap_or_default().into_iter().map(|(key, value)| (key.to_lowercase(), value)).collect();
         let megabytes = number(&fields, "maxsize")?;
-        let (days, files) = (number(&fields, "maxage")?, number(&fields, "maxbackups")?);
-        let (local_time, compress) = (switch(&fields, "localtime")?, switch(&fields, "compress")?);
+        let days = number(&fields, "maxage")?;
+        let files = number(&fields, "maxbackups")?;
+        let local_time = switch(&fields, "localtime")?;
+        let compress = switch(&fields, "compress")?;
         let positive =
             |number: i64| Some(number.clamp(0, i32::MAX.into()) as i32).filter(|number| *number > 0);
         Ok(Rotation {

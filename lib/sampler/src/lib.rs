@@ -64,7 +64,8 @@ fn lock() -> MutexGuard<'static, Option<Sampler>> {
 }
 
 fn count_stacks(duration: Duration) -> HashMap<Vec<usize>, u64> {
-    let (started, mut counts) = (Instant::now(), HashMap::new());
+    let started = Instant::now();
+    let mut counts = HashMap::new();
     while let Some(left) = duration.checked_sub(started.elapsed()) {
         thread::sleep(left.min(DRAIN_INTERVAL));
         for (frames, len) in lock().as_mut().expect("the caller has set it").pending.drain(..) {

@@ -26,7 +26,8 @@ impl<const N: usize> Columns<N> {
         let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
         let line = |row: &[String; N]| {
             let cells: [String; N] = std::array::from_fn(|column| {
-                let (cell, pad) = (&row[column], " ".repeat(widths[column] - row[column].width()));
+                let cell = &row[column];
+                let pad = " ".repeat(widths[column] - row[column].width());
                 if self.headings[column].1 == Align::Left { format!("{cell}{pad}") } else { pad + cell }
             });
             cells.join("  ").trim_end().to_owned()

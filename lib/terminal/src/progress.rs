@@ -46,10 +46,13 @@ impl Progress {
     }
 
     pub fn set(&mut self, done: u64, total: u64) {
-        (self.done, self.total) = (if total == 0 { done } else { done.min(total) }, total);
+        self.done = if total == 0 { done } else { done.min(total) };
+        self.total = total;
         if self.due.is_some_and(|due| Instant::now() >= due) {
-            (self.due, self.is_shown) = (Some(Instant::now() + INTERVAL), true);
-            let (label, done) = (self.label, (self.unit)(self.done));
+            self.due = Some(Instant::now() + INTERVAL);
+            self.is_shown = true;
+            let label = self.label;
+            let done = (self.unit)(self.done);
             let _unseen = match (self.done * 100).checked_div(total) {
                 Some(percent) => {
                     write!(stderr(), "{ERASE}{label}: {percent} % ({done} of {})", (self.unit)(total))

@@ -16,7 +16,8 @@ pub fn size() -> Option<(usize, usize)> {
 #[must_use]
 pub fn fit(text: &str, (rows, columns): (usize, usize)) -> String {
     let cut = |line: &str| {
-        let (mut width, mut is_colour) = (0, false);
+        let mut width = 0;
+        let mut is_colour = false;
         let fits = |c: &char| {
             let is_free = is_colour || *c == '\x1b';
             is_colour = is_free && *c != 'm';

@@ -50,7 +50,9 @@ mod tests {
             "2026-01-02T03:04:05.678901Z\tinfo\tsrc/lib.rs:63\tRunning: \t\
              {\"args\": [\"etcd\", \"--log-format=console\"]}\n"
         );
-        (line.level, line.logger, line.fields) = (Level::Error, Some("raft"), &[] as &[(&str, Value<'_>); 0]);
+        line.level = Level::Error;
+        line.logger = Some("raft");
+        line.fields = &[] as &[(&str, Value<'_>); 0];
         line.stack = Some("etcd\n\tsrc/lib.rs:63".to_string());
         assert_eq!(
             text(&line),

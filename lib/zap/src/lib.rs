@@ -102,7 +102,8 @@ pub struct Line<'a> {
 
 impl<'a> Line<'a> {
     pub fn new(level: Level, record: &'a log::Record<'a>) -> Line<'a> {
-        let (file, number) = (record.file().unwrap_or("undefined"), record.line().unwrap_or(0));
+        let file = record.file().unwrap_or("undefined");
+        let number = record.line().unwrap_or(0);
         let stack = (level >= Level::Error)
             .then(|| format!("{}\n\t{file}:{number}", record.module_path().unwrap_or("undefined")));
         Line {

@@ -40,7 +40,8 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Transport for T {}
 /// refuse the client's certificate. The error messages are grpc-go's.
 pub(crate) async fn connect(endpoint: &Endpoint, config: &Config) -> Result<Channel, String> {
     let builder = builder(endpoint, config)?;
-    let (address, tls) = (endpoint.address.clone(), config.tls.clone());
+    let address = endpoint.address.clone();
+    let tls = config.tls.clone();
     let host = endpoint.host().to_owned();
     let (first_read, preface) = oneshot::channel();
     let first_read = Arc::new(Mutex::new(Some(first_read)));
@@ -209,7 +210,8 @@ pub(crate) fn tls_text(error: &(dyn Error + 'static)) -> Option<String> {
 
 /// Returns the error followed by its chain of sources.
 fn causes<'a>(error: &'a (dyn Error + 'static)) -> Vec<&'a (dyn Error + 'static)> {
-    let (mut causes, mut last) = (vec![error], error);
+    let mut causes = vec![error];
+    let mut last = error;
     while let Some(deeper) = last.source() {
         causes.push(deeper);
         last = deeper;

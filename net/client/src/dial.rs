@@ -52,7 +52,9 @@ where
     T: Send + 'static,
     F: Future<Output = io::Result<T>> + Send + 'static,
 {
-    let (mut untried, mut attempts, mut failure) = (addresses.into_iter(), JoinSet::new(), None);
+    let mut untried = addresses.into_iter();
+    let mut attempts = JoinSet::new();
+    let mut failure = None;
     loop {
         if let Some(address) = untried.next() {
             attempts.spawn(connect(address));

@@ -143,7 +143,8 @@ mod tests {
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = HttpProxy::parse(&format!("u:p%40@{}", listener.local_addr().unwrap())).unwrap();
         let respond = async |text: &str| {
-            let (mut stream, mut request) = (listener.accept().await.unwrap().0, [0; REQUEST.len()]);
+            let mut stream = listener.accept().await.unwrap().0;
+            let mut request = [0; REQUEST.len()];
             stream.read_exact(&mut request).await.unwrap();
             assert_eq!(request, REQUEST.as_bytes());
             stream.write_all(text.as_bytes()).await.unwrap();

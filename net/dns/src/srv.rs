@@ -22,7 +22,8 @@ pub struct Target {
 /// Both the `https` and the `http` lookup failed. The text is etcd's.
 pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)>, String> {
     let suffix = if name.is_empty() { String::new() } else { format!("-{name}") };
-    let (mut endpoints, mut errors) = (Vec::new(), Vec::new());
+    let mut endpoints = Vec::new();
+    let mut errors = Vec::new();
     for (scheme, service) in [("https", "etcd-client-ssl"), ("http", "etcd-client")] {
         let url =
             |target: &Target| format!("{scheme}://{}:{}", target.host.trim_end_matches('.'), target.port);
@@ -43,7 +44,8 @@ pub fn client_endpoints(domain: &str, name: &str) -> Result<Vec<(String, Target)
 /// The name does not exist, or no name server responds. The text is that of Go's resolver.
 pub fn look_up(service: &str, domain: &str) -> Result<Vec<Target>, String> {
     let configuration = query::configuration();
-    let (name, servers) = (format!("_{service}._tcp.{domain}"), query::name_servers(&configuration));
+    let name = format!("_{service}._tcp.{domain}");
+    let servers = query::name_servers(&configuration);
     let mut failure = String::new();
     for candidate in candidates(&name, &configuration) {
         match query_targets(&candidate, &servers) {
@@ -62,7 +64,8 @@ fn candidates(name: &str, configuration: &str) -> Vec<String> {
     if let Some(absolute) = name.strip_suffix('.') {
         return vec![absolute.to_owned()];
     }
-    let (mut names, mut ndots) = (Vec::new(), 1);
+    let mut names = Vec::new();
+    let mut ndots = 1;
     for mut words in configuration.lines().map(str::split_whitespace) {
         match words.next() {
             Some("search" | "domain") => {

@@ -147,7 +147,8 @@ impl Gateway {
             && let Some(id) = self.waiting.pop_first()
         {
             if let Some(call) = self.calls.get_mut(&id) {
-                (call.admitted, self.admitted) = (true, self.admitted + 1);
+                call.admitted = true;
+                self.admitted = self.admitted + 1;
                 let client = call.client;
                 self.feed(client, b"", false);
             }
@@ -283,8 +284,8 @@ impl Gateway {
         if method != "POST" {
             return refuse(code::UNIMPLEMENTED, "Method Not Allowed");
         }
-        let (route, metadata) =
-            (route.clone(), Metadata { peer: origin.peer, ..headers::metadata(request)? });
+        let route = route.clone();
+        let metadata = Metadata { peer: origin.peer, ..headers::metadata(request)? };
         self.calls_created += 1;
         let id = CallId { connection: self.worker << CallId::WORKER_SHIFT | self.calls_created, stream: 1 };
         let call = Call {
@@ -407,7 +408,8 @@ impl Gateway {
 
     fn fail(&mut self, id: CallId, status: &Status) {
         let Some(call) = self.calls.get(&id) else { return };
-        let (client, opened) = (call.client, call.opened);
+        let client = call.client;
+        let opened = call.opened;
         // Once the call's deadline has passed, report DeadlineExceeded instead of Unavailable. Go does the same,
         // because its gateway is a gRPC client with its own deadline. The HTTP status is then 504; a 503 would invite
         // HTTP clients to try again.

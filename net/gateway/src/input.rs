@@ -67,7 +67,8 @@ impl Input {
         };
         let value = self.text.split_to(end).freeze();
         self.charge.set(self.text.len());
-        (self.scanner, self.scanned) = (Scanner::default(), 0);
+        self.scanner = Scanner::default();
+        self.scanned = 0;
         Next::Value(value.slice_ref(value.trim_ascii()))
     }
 }

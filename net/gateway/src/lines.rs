@@ -39,7 +39,8 @@ impl Lines {
 
     /// Prints up to `bytes_max` bytes of the next message. Returns the text, and the number of those bytes.
     pub(crate) fn print(&mut self, message: &MessageDescriptor, bytes_max: usize) -> (Vec<u8>, usize) {
-        let (mut text, mut consumed) = (Vec::new(), 0);
+        let mut text = Vec::new();
+        let mut consumed = 0;
         while consumed < bytes_max
             && let Some(part) = self.parts.front_mut()
         {

@@ -42,7 +42,8 @@ pub(crate) type Routes = FxHashMap<&'static str, Arc<Route>>;
 /// If the descriptors do not have a route's method.
 pub(crate) fn routes(served: &[Method]) -> Routes {
     let route = |rpc: Rpc| {
-        let (service, name) = (rpc.service(), rpc.name());
+        let service = rpc.service();
+        let name = rpc.name();
         let described = MethodDescriptor::find(service, name)?;
         Some(Arc::new(Route {
             method: find(served, service, name),

@@ -238,7 +238,8 @@ impl Schema {
             }
             _ => return None,
         };
-        let (name, json_name) = (field.name.clone(), field.json_name.clone());
+        let name = field.name.clone();
+        let json_name = field.json_name.clone();
         let is_list = field.label == REPEATED;
         Some(FieldDescriptor { name, json_name, number: field.number, kind, is_list, oneof: field.oneof })
     }
@@ -257,7 +258,8 @@ mod tests {
         let ours = |message: &prost_reflect::MessageDescriptor| {
             MessageDescriptor::find(&format!(".{}", message.full_name())).unwrap()
         };
-        let (mut messages, mut seen) = (Vec::new(), std::collections::BTreeSet::new());
+        let mut messages = Vec::new();
+        let mut seen = std::collections::BTreeSet::new();
         for service in pool.services().filter(|service| service.name() != "Health") {
             messages.extend(service.methods().flat_map(|method| [method.input(), method.output()]));
         }

@@ -82,7 +82,9 @@ mod tests {
 
     /// Parses `bytes` in chunks of the given size. Returns the heads and bodies in order, and the error, if any.
     fn read(bytes: &[u8], chunk: usize, requests: bool) -> (Vec<String>, Option<ParseError>) {
-        let (mut input, mut body, mut read) = (BytesMut::new(), None::<Body>, Vec::new());
+        let mut input = BytesMut::new();
+        let mut body = None::<Body>;
+        let mut read = Vec::new();
         let mut out = BytesMut::new();
         for bytes in bytes.chunks(chunk) {
             input.extend_from_slice(bytes);

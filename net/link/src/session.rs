@@ -40,7 +40,8 @@ impl<'a, S> Metered<'a, S> {
 impl<S: Read> Read for Metered<'_, S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.socket.read(buffer)?;
-        (self.bytes, self.is_drained) = (self.bytes + length, length < buffer.len());
+        self.bytes = self.bytes + length;
+        self.is_drained = length < buffer.len();
         Ok(length)
     }
 }
@@ -85,7 +86,8 @@ impl Session {
             return Err(ErrorKind::PermissionDenied.into());
         }
         self.more = false;
-        let (socket, mut filled) = (&mut Metered::new(socket), 0);
+        let socket = &mut Metered::new(socket);
+        let mut filled = 0;
         while filled < buffer.len() {
             match self.read_plaintext(&mut buffer[filled..]) {
                 Ok(0) => {

@@ -93,7 +93,8 @@ async fn export(endpoint: &Endpoint, resource: Resource, mut batches: Receiver<V
         });
         match outcome {
             Ok(ExportResponse { partial_success: Some(part) }) if part.rejected_spans > 0 => {
-                let (rejected, reason) = (part.rejected_spans, part.error_message);
+                let rejected = part.rejected_spans;
+                let reason = part.error_message;
                 log::warn!(rejected, reason; "traces export: the collector has rejected spans");
             }
             Ok(_) => {}

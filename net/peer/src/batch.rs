@@ -35,7 +35,8 @@ impl Batch {
 
     /// Adds a message. Returns false, and drops the message, if the backlog is full.
     pub(crate) fn push(&mut self, message: Message, bytes_max: usize) -> bool {
-        let (count, bytes) = (self.backlog.count(&message), message.entry_bytes());
+        let count = self.backlog.count(&message);
+        let bytes = message.entry_bytes();
         // Other threads only decrease the count, so the check and the increment need not be one atomic operation.
         if count.load(Relaxed) >= BACKLOG_MAX || bytes > 0 && self.backlog.bytes.load(Relaxed) >= bytes_max {
             return false;

@@ -76,7 +76,8 @@ pub(crate) fn read_response(
     deadline: Instant,
     body_bytes_max: usize,
 ) -> Result<ReceivedResponse, String> {
-    let (mut input, mut body_bytes) = (BytesMut::new(), BytesMut::new());
+    let mut input = BytesMut::new();
+    let mut body_bytes = BytesMut::new();
     let head = loop {
         match response_head(&mut input).map_err(|error| error.to_string())? {
             Some(head) => break head,

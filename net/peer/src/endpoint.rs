@@ -20,7 +20,8 @@ impl Endpoint {
     /// The text is not a valid peer URL.
     pub(crate) fn parse(text: &str) -> Result<Endpoint, String> {
         let url = Url::parse(text).map_err(|error| error.to_string())?;
-        let (host, secure) = (url.host().to_owned(), url.scheme().is_tls());
+        let host = url.host().to_owned();
+        let secure = url.scheme().is_tls();
         if url.scheme().is_unix() {
             return Ok(Endpoint { host, port: 0, secure, url });
         }

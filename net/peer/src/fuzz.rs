@@ -7,7 +7,9 @@ use std::fmt::Write;
 /// Decodes a stream that arrives in the given chunks. Returns the frames and the final error, if any, as text.
 pub fn stream<'a>(appends: bool, chunks: impl IntoIterator<Item = &'a [u8]>) -> String {
     let kind = if appends { StreamKind::Append } else { StreamKind::Message };
-    let (mut decoder, mut input, mut read) = (Decoder::new(kind, 2, 1), BytesMut::new(), String::new());
+    let mut decoder = Decoder::new(kind, 2, 1);
+    let mut input = BytesMut::new();
+    let mut read = String::new();
     for chunk in chunks {
         input.extend_from_slice(chunk);
         loop {

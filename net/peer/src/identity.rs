@@ -40,7 +40,9 @@ impl MajorMinor {
             let digits = !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
             digits.then(|| part.parse().ok()).flatten()
         });
-        let (major, minor, _patch) = (numbers.next()??, numbers.next()??, numbers.next()??);
+        let major = numbers.next()??;
+        let minor = numbers.next()??;
+        let _patch = numbers.next()??;
         numbers.next().is_none().then_some(MajorMinor { major, minor })
     }
 }
@@ -82,7 +84,8 @@ impl Identity {
         let major_minor = MajorMinor::parse(&config.server_version).expect("the announced version is X.Y.Z");
         let urls = config.peer_urls.join(",");
         assert!(urls.bytes().all(|byte| byte.is_ascii_graphic()), "our own URLs fit into a header");
-        let (version, cluster_id) = (config.server_version.clone(), hex(config.cluster_id));
+        let version = config.server_version.clone();
+        let cluster_id = hex(config.cluster_id);
         let mut headers = format!(
             "X-Server-From: {:x}\r\nX-Server-Version: {version}\r\nX-Min-Cluster-Version: {CLUSTER_VERSION_MIN}\r\n\
              X-Etcd-Cluster-ID: {cluster_id}\r\nX-PeerURLs: {urls}\r\n",
@@ -142,7 +145,8 @@ impl Identity {
 
     fn check_versions(&self, name: &str, version: &str, minimum: &str) -> Result<(), String> {
         let oldest = MajorMinor::parse(CLUSTER_VERSION_MIN);
-        let (server, cluster) = (MajorMinor::parse(version), MajorMinor::parse(minimum));
+        let server = MajorMinor::parse(version);
+        let cluster = MajorMinor::parse(minimum);
         // etcd's handler panics on an unparsable version. Here it counts as incompatible.
         if server.is_none() || server < oldest {
             return Err(format!(

@@ -55,7 +55,8 @@ impl Runner {
     pub(crate) fn run(&self) -> io::Result<Vec<Listener>> {
         loop {
             let mut guard = self.lock();
-            let ((node, readiness), inline) = (&mut *guard, self.is_inline());
+            let (node, readiness) = &mut *guard;
+            let inline = self.is_inline();
             node.iterate(readiness, if inline { Duration::ZERO } else { node.timeout() });
             if node.is_stopped() {
                 return node.close();

@@ -48,7 +48,8 @@ mod tests {
 
     #[test]
     fn a_message_is_logged_once_per_member_and_interval() {
-        let (throttle, now) = (Throttle::default(), Instant::now());
+        let throttle = Throttle::default();
+        let now = Instant::now();
         assert!(throttle.allows("a", 1, now) && throttle.allows("a", 2, now));
         assert!(!throttle.allows("a", 1, now + INTERVAL / 2));
         assert!(throttle.allows("a", 1, now + INTERVAL));
@@ -56,7 +57,8 @@ mod tests {
 
     #[test]
     fn invented_members_neither_flood_the_log_nor_hide_other_messages() {
-        let (throttle, now) = (Throttle::default(), Instant::now());
+        let throttle = Throttle::default();
+        let now = Instant::now();
         assert_eq!((0..1000).filter(|id| throttle.allows("a", *id, now)).count(), MEMBERS_MAX);
         assert!(throttle.allows("b", 1, now));
     }

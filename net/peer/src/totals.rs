@@ -95,7 +95,8 @@ impl Counts {
     }
 
     pub(crate) fn malformed_request(&self, remote: Option<SocketAddr>) {
-        let (remote, broken) = (remote_text(remote), &mut self.lock().malformed_requests);
+        let remote = remote_text(remote);
+        let broken = &mut self.lock().malformed_requests;
         if broken.len() < ADDRESSES_MAX || broken.contains_key(&remote) {
             *broken.entry(remote).or_default() += 1;
         }

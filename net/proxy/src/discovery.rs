@@ -31,7 +31,8 @@ impl Discovery {
     /// # Errors
     /// The SRV lookup failed.
     pub async fn endpoints(&self) -> Result<Vec<(String, Target)>, Failure> {
-        let (domain, name) = (self.domain.clone(), self.service_name.clone());
+        let domain = self.domain.clone();
+        let name = self.service_name.clone();
         if domain.is_empty() {
             return Ok(Vec::new());
         }
@@ -65,7 +66,8 @@ impl Discovery {
             Ok(connector) => connector,
             Err(error) => return (Vec::new(), vec![error]),
         };
-        let (mut valid, mut errors) = (Vec::new(), Vec::new());
+        let mut valid = Vec::new();
+        let mut errors = Vec::new();
         for (url, target) in found {
             if !url.starts_with("https://") {
                 errors.push(format!("{url:?} is insecure"));

@@ -89,7 +89,8 @@ pub async fn serve(listener: TcpListener, options: ConnectionOptions, handler: H
     let options = Arc::new(options);
     loop {
         let stream = accept(&listener).await;
-        let (options, handler) = (Arc::clone(&options), handler.clone());
+        let options = Arc::clone(&options);
+        let handler = handler.clone();
         task::spawn(async move {
             let _ = stream.set_nodelay(true);
             match &options.tls {

@@ -34,7 +34,8 @@ pub(crate) struct Admission {
 impl Admission {
     /// `waker` wakes the main loop.
     pub(crate) fn new(service: Arc<Service>, waker: Arc<Waker>) -> Admission {
-        let (secured, eviction_requested) = (Arc::new(Mailbox::new(waker)), Arc::default());
+        let secured = Arc::new(Mailbox::new(waker));
+        let eviction_requested = Arc::default();
         Admission { handshakes: None, secured, eviction_requested, service }
     }
 
@@ -61,8 +62,9 @@ impl Admission {
         };
         let handshakes = self.handshakes.as_ref().expect("prepared with the listener");
         let Accepted { stream, peer, protocols, listener_tag } = accepted;
-        let (secured, service, eviction_requested) =
-            (self.secured.clone(), self.service.clone(), self.eviction_requested.clone());
+        let secured = self.secured.clone();
+        let service = self.service.clone();
+        let eviction_requested = self.eviction_requested.clone();
         let done = move |result: Result<Stream, Failure>| {
             eviction_requested.store(false, Relaxed);
             match result {

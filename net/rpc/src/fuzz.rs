@@ -58,7 +58,9 @@ pub enum Service {
 /// # Panics
 /// If the events contradict each other.
 pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String, Vec<u8>) {
-    let (limits, methods, now) = (limits(), methods(), Instant::now());
+    let limits = limits();
+    let methods = methods();
+    let now = Instant::now();
     let counts = Arc::new(Counts::new(methods.len()));
     let mut out = BytesMut::new();
     let mut session = Session::new(&limits, counts.clone(), plain_http, now, &mut out);
@@ -156,7 +158,9 @@ fn echo(body: bytes::Bytes) -> HttpResponse {
 /// output.
 pub fn http1(chunks: &[&[u8]]) -> (String, Vec<u8>) {
     let mut exchange = Exchange::new(BODY_BYTES_MAX, &[]);
-    let (mut input, mut out, mut log) = (BytesMut::new(), BytesMut::new(), String::new());
+    let mut input = BytesMut::new();
+    let mut out = BytesMut::new();
+    let mut log = String::new();
     for chunk in chunks {
         input.extend_from_slice(chunk);
         loop {

@@ -206,7 +206,8 @@ impl Exchange {
         if let State::AwaitingResponse(manner) = self.state {
             let framing = if manner.is_http10 { Framing::UntilClose } else { Framing::Chunked };
             put_response_head(out, response.status, &response.headers, manner, framing);
-            (self.state, self.sent_bytes) = (State::Streaming(manner), SentBytes::default());
+            self.state = State::Streaming(manner);
+            self.sent_bytes = SentBytes::default();
             self.send(&response.body, out);
         }
     }
@@ -216,7 +217,8 @@ impl Exchange {
         if let State::AwaitingResponse(_) = self.state {
             let manner = ResponseMode::default();
             put_response_head(out, response.status, &response.headers, manner, Framing::UntilClose);
-            (self.state, self.sent_bytes) = (State::Tunnel, SentBytes::default());
+            self.state = State::Tunnel;
+            self.sent_bytes = SentBytes::default();
         }
     }
 

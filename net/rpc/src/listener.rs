@@ -117,7 +117,8 @@ impl Listener {
         for _ in 0..ACCEPT_ERRORS_MAX {
             let error = match self.socket.accept() {
                 Ok((stream, peer)) => {
-                    let (protocols, listener_tag) = (self.protocols, self.listener_tag);
+                    let protocols = self.protocols;
+                    let listener_tag = self.listener_tag;
                     return Some(Accepted { stream, peer, protocols, listener_tag });
                 }
                 Err(error) => error,

@@ -128,7 +128,8 @@ impl WorkerPool {
                     .map_err(notation::os_context("create an eventfd for clients"))?,
             );
             let commands = Arc::new(Mailbox::new(waker));
-            let (counts, drained) = (worker.counts.clone(), Arc::new(AtomicBool::new(false)));
+            let counts = worker.counts.clone();
+            let drained = Arc::new(AtomicBool::new(false));
             let work = WorkerThread {
                 worker,
                 event_queue: pool.event_queue.clone(),

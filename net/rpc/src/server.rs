@@ -59,7 +59,10 @@ impl Server {
         );
         let pool = WorkerPool::start(threads, &service, &waker)?;
         let admission = Admission::new(service.clone(), waker.clone());
-        let (counts, listeners, accepting, draining) = (Vec::new(), Vec::new(), false, false);
+        let counts = Vec::new();
+        let listeners = Vec::new();
+        let accepting = false;
+        let draining = false;
         Ok(Server {
             worker,
             pool,
@@ -161,7 +164,8 @@ impl Server {
     pub fn poll(&mut self, timeout: Option<Duration>, events: &mut Vec<Event>) -> io::Result<()> {
         let asleep = self.pool.sleep() & self.admission.sleep();
         let timeout = if asleep { self.timeout(timeout) } else { Some(Duration::ZERO) };
-        let (listeners, mut woken) = (&mut self.listeners, false);
+        let listeners = &mut self.listeners;
+        let mut woken = false;
         let now = self.worker.poll(timeout, true, |token| match token {
             WAKER => woken = true,
             EXTERNAL => self.external_ready = true,

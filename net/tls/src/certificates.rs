@@ -15,7 +15,8 @@ use std::{fs, mem::discriminant, path::Path};
 const NO_PEM: &str = "tls: failed to find any PEM data in certificate input";
 
 pub(crate) fn key_pair(pair: &KeyPairFiles, provider: &CryptoProvider) -> Result<CertifiedKey, String> {
-    let (certificate_file, key_file) = (pair.certificate.display(), pair.key.display());
+    let certificate_file = pair.certificate.display();
+    let key_file = pair.key.display();
     if pair.certificate.as_os_str().is_empty() || pair.key.as_os_str().is_empty() {
         return Err(format!(
             "KeyFile and CertFile must both be present[key: {key_file}, cert: {certificate_file}]"

@@ -27,7 +27,8 @@ impl ExpiringClients {
     /// Notes a handshake. The files of a secret are renewed by hand, whereas another CA's short certificates are usually
     /// renewed by a program.
     pub(crate) fn note(&self, user: &str, validity: Validity, is_of_secret: bool, unix_seconds: i64) {
-        let (mut users, left) = (self.lock(), validity.left(unix_seconds));
+        let mut users = self.lock();
+        let left = validity.left(unix_seconds);
         if left.is_short() && (is_of_secret || left.is_overdue()) {
             users.insert(user.to_owned(), Handshake { validity, unix_seconds });
         } else {

@@ -156,7 +156,8 @@ impl Content {
             Content::Certificate { common_name, validity } => {
                 let within_days =
                     WARNING_DAYS.into_iter().find(|days| validity.left(unix_seconds).days < *days)?;
-                let (common_name, not_after) = (common_name.clone(), Timestamp(validity.end).to_string());
+                let common_name = common_name.clone();
+                let not_after = Timestamp(validity.end).to_string();
                 Some(match within_days {
                     0 => Warning::Expired { common_name, not_after },
                     _ => Warning::Expiring { within_days, common_name, not_after },

@@ -32,7 +32,8 @@ impl<T> FileCache<T> {
         load: impl FnOnce() -> Result<T, String>,
     ) -> Result<FileCache<T>, String> {
         // Take the stamps before reading, so that the next call of `current` notices a concurrent change.
-        let (stamps, edition) = (stamps(&paths), identity.as_deref().map(Identity::edition));
+        let stamps = stamps(&paths);
+        let edition = identity.as_deref().map(Identity::edition);
         let state = Mutex::new(State { stamps, edition, value: Arc::new(load()?) });
         Ok(FileCache { paths, identity, state })
     }
@@ -42,10 +43,11 @@ impl<T> FileCache<T> {
     pub(crate) fn current(&self, load: impl FnOnce() -> Result<T, String>) -> Arc<T> {
         let stamps = stamps(&self.paths);
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let (has_new_files, edition) =
-            (state.stamps != stamps, self.identity.as_deref().map(Identity::edition));
+        let has_new_files = state.stamps != stamps;
+        let edition = self.identity.as_deref().map(Identity::edition);
         if has_new_files || state.edition != edition {
-            (state.stamps, state.edition) = (stamps, edition);
+            state.stamps = stamps;
+            state.edition = edition;
             match load() {
                 Ok(value) => {
                     state.value = Arc::new(value);
@@ -66,8 +68,8 @@ pub(crate) fn stamps(paths: &[PathBuf]) -> Vec<Stamp> {
     let nanos = |seconds: i64, nanos: i64| i128::from(seconds) * 1_000_000_000 + i128::from(nanos);
     let stamp = |path: &PathBuf| {
         let file = fs::metadata(path).ok()?;
-        let (modified, changed) =
-            (nanos(file.mtime(), file.mtime_nsec()), nanos(file.ctime(), file.ctime_nsec()));
+        let modified = nanos(file.mtime(), file.mtime_nsec());
+        let changed = nanos(file.ctime(), file.ctime_nsec());
         Some((file.ino(), file.len(), modified, changed))
     };
     paths.iter().map(stamp).collect()

@@ -19,7 +19,8 @@ pub(crate) struct Block {
 
 pub(crate) fn parse(file: &[u8]) -> Vec<Block> {
     let text = String::from_utf8_lossy(file);
-    let (mut blocks, mut open) = (Vec::new(), None);
+    let mut blocks = Vec::new();
+    let mut open = None;
     for line in text.lines().map(|line| line.trim_end_matches([' ', '\t'])) {
         if let Some(begin) = line.strip_prefix("-----BEGIN ") {
             open = Some((begin, Vec::new()));

@@ -66,7 +66,8 @@ fn generate(directory: &Path, pair: &KeyPairFiles, hosts: &[String], years: u64)
     // The URL of a Unix socket may have no host, and an empty name makes a certificate invalid.
     let hosts: Vec<String> = hosts.iter().filter(|host| !host.is_empty()).cloned().collect();
     let mut params = CertificateParams::new(hosts).map_err(refused)?;
-    (params.not_before, params.not_after) = (now, end);
+    params.not_before = now;
+    params.not_after = end;
     params.distinguished_name = DistinguishedName::new();
     params.distinguished_name.push(DnType::OrganizationName, "etcd");
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

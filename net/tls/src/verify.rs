@@ -228,7 +228,8 @@ impl ClientVerifier {
     /// Notes a certificate that is accepted, or would have been in its last second.
     fn note_dates(&self, leaf: &Certificate, others: &[Certificate], is_accepted: bool, now: UnixTime) {
         let Some(expiring) = &self.expiring else { return };
-        let (validity, is_of_secret) = (Validity::of(leaf), self.trust.identity.is_some());
+        let validity = Validity::of(leaf);
+        let is_of_secret = self.trust.identity.is_some();
         // A tool with the secret is `root` too, and must not pass for a renewal of that user's files.
         if is_of_secret && secret::is_of_tool(validity) {
             return;
@@ -364,7 +365,8 @@ mod tests {
     /// A verifier, and the self-signed certificate that it trusts.
     fn trusted() -> (ClientVerifier, CertificateDer<'static>) {
         let mut params = CertificateParams::new(["a".to_owned()]).unwrap();
-        (params.not_before, params.not_after) = (date_time_ymd(2020, 1, 1), date_time_ymd(2021, 1, 1));
+        params.not_before = date_time_ymd(2020, 1, 1);
+        params.not_after = date_time_ymd(2021, 1, 1);
         let leaf = params.self_signed(&KeyPair::generate().unwrap()).unwrap().der().clone();
         let trust = Trust {
             identity: None,
@@ -398,7 +400,8 @@ mod tests {
 
     #[test]
     fn only_a_trusted_certificate_is_noted_as_expired() {
-        let ((verifier, leaf), (_, forged)) = (trusted(), trusted());
+        let (verifier, leaf) = trusted();
+        let (_, forged) = trusted();
         for (leaf, noted) in [(forged, 0), (leaf, 1)] {
             assert!(refusal(&verifier, &leaf, VALID[1] + 1).is_some());
             assert_eq!(verifier.expiring.as_ref().unwrap().list(VALID[1] as i64 + 2).len(), noted);

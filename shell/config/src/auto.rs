@@ -191,7 +191,8 @@ fn source(flags: &Flags) -> Result<PeerSource, Invalid> {
             SOURCES.join(", --")
         ));
     };
-    let (text, suffix) = (flags.text(flag), flags.text("discovery-srv-name"));
+    let text = flags.text(flag);
+    let suffix = flags.text("discovery-srv-name");
     let source = match flag {
         "discovery-srv" => Ok(PeerSource::Records { domain: text.to_owned(), suffix: suffix.to_owned() }),
         _ if !suffix.is_empty() => return refuse("--discovery-srv-name needs --discovery-srv"),

@@ -43,7 +43,8 @@ pub struct Service {
 
 impl Discovery {
     pub(super) fn new(flags: &Flags) -> Discovery {
-        let (domain, endpoints) = (flags.text("discovery-srv"), flags.texts("discovery-endpoints"));
+        let domain = flags.text("discovery-srv");
+        let endpoints = flags.texts("discovery-endpoints");
         if !endpoints.is_empty() {
             return Discovery::Service(Box::new(Service::new(flags)));
         }
@@ -63,7 +64,8 @@ impl Discovery {
 impl Service {
     fn new(flags: &Flags) -> Service {
         let file = |flag: &str| Some(flags.text(flag)).filter(|text| !text.is_empty()).map(PathBuf::from);
-        let (certificate, key) = (file("discovery-cert"), file("discovery-key"));
+        let certificate = file("discovery-cert");
+        let key = file("discovery-key");
         let pair = (certificate.is_some() || key.is_some()).then(|| KeyPairFiles {
             certificate: certificate.unwrap_or_default(),
             key: key.unwrap_or_default(),

@@ -52,7 +52,8 @@ impl Misplaced {
         {
             return None;
         }
-        let (word, is_branded) = (letters(name), name.starts_with("ETCD_QUORATE_"));
+        let word = letters(name);
+        let is_branded = name.starts_with("ETCD_QUORATE_");
         let meant = misspelled(&word).or(guessed(&word).filter(|_| is_branded));
         let may_be_foreign = meant.is_none();
         let meant = meant.or(unbranded(&word).filter(|_| name.starts_with("ETCD_")));

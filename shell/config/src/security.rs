@@ -95,7 +95,8 @@ fn client_pair(flags: &Flags, server: [&str; 2], client: [&str; 2]) -> Option<Ke
 /// Returns the files named by two flags, or `None` if neither is set. If only one is set, the other path is empty, so
 /// that loading the pair reports the missing file.
 fn pair(flags: &Flags, certificate: &str, key: &str) -> Option<KeyPairFiles> {
-    let (certificate, key) = (path(flags, certificate), path(flags, key));
+    let certificate = path(flags, certificate);
+    let key = path(flags, key);
     let given = certificate.is_some() || key.is_some();
     given.then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() })
 }
@@ -103,7 +104,8 @@ fn pair(flags: &Flags, certificate: &str, key: &str) -> Option<KeyPairFiles> {
 /// Checks the TLS version flags, and their combination with `--cipher-suites`, as etcd does before it starts.
 pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
     let refuse = |text: String| Err(Invalid::Flag(text));
-    let (min, max) = (flags.text("tls-min-version"), flags.text("tls-max-version"));
+    let min = flags.text("tls-min-version");
+    let max = flags.text("tls-max-version");
     for version in [min, max] {
         if !["", "TLS1.2", "TLS1.3"].contains(&version) {
             return refuse(format!("unexpected TLS version {version:?} (must be one of: TLS1.2, TLS1.3)"));

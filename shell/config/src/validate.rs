@@ -169,7 +169,8 @@ fn check_bootstrap(flags: &Flags) -> Result<(), Invalid> {
 }
 
 fn check_timing(flags: &Flags) -> Result<(), Invalid> {
-    let (heartbeat, election) = (flags.uint("heartbeat-interval"), flags.uint("election-timeout"));
+    let heartbeat = flags.uint("heartbeat-interval");
+    let election = flags.uint("election-timeout");
     if heartbeat == 0 {
         return refuse("--heartbeat-interval must be >0 (set to 0ms)");
     }
@@ -212,7 +213,8 @@ fn check_tracing(flags: &Flags) -> Result<(), Invalid> {
 
 fn check_features(flags: &Flags) -> Result<(), Invalid> {
     let gates = flags.gates();
-    let (checkpoint, persist) = (gates.is_on("LeaseCheckpoint"), gates.is_on("LeaseCheckpointPersist"));
+    let checkpoint = gates.is_on("LeaseCheckpoint");
+    let persist = gates.is_on("LeaseCheckpointPersist");
     if checkpoint && !persist {
         log::warn!(
             "Detected that checkpointing is enabled without persistence. Consider enabling feature gate \

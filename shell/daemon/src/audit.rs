@@ -70,7 +70,8 @@ impl Audit {
     pub fn start(settings: &config::Audit, budget: &Budget) -> io::Result<Audit> {
         logging::audit::open(&settings.path, &settings.rotation)
             .map_err(notation::os_context(format!("open --quorate-audit-log {:?}", settings.path)))?;
-        let (has_reads, budget) = (settings.has_reads, budget.clone());
+        let has_reads = settings.has_reads;
+        let budget = budget.clone();
         Ok(Audit {
             calls: HashMap::new(),
             proposers: FxHashMap::default(),
@@ -113,8 +114,8 @@ impl Audit {
     pub fn on_http(&mut self, id: CallId, origin: &Origin, http: &HttpRequest, server: &Server) {
         let route = Route::find(crate::web::port(origin.listener_tag), &http.path);
         if let Some(route) = route.filter(|route| route.method == http.method) {
-            let (request, metadata) =
-                (Request::Route(route, http.query.clone()), Metadata::of_http(origin, http));
+            let request = Request::Route(route, http.query.clone());
+            let metadata = Metadata::of_http(origin, http);
             self.open(id, request, http.query.len(), &metadata, server);
         }
     }
@@ -179,8 +180,8 @@ impl Audit {
     }
 
     fn open(&mut self, id: CallId, request: Request, bytes: usize, metadata: &Metadata, server: &Server) {
-        let (identity, charge) =
-            (server.api().identity(metadata), self.budget.charge(size_of::<Open>() + bytes));
+        let identity = server.api().identity(metadata);
+        let charge = self.budget.charge(size_of::<Open>() + bytes);
         self.calls.insert(
             id,
             Open { identity, address: metadata.peer, request, charge, proposal: None, revision: None },

@@ -59,7 +59,8 @@ pub fn write_lineage(config: &Config, cluster_id: u64, lineage: Lineage) {
 }
 
 pub fn record_step(step: &Step, metrics: &Metrics) {
-    let ((label, message), id) = (step.kind.texts(), hex(step.member_id));
+    let (label, message) = step.kind.texts();
+    let id = hex(step.member_id);
     metrics.auto_steps.with([label]).increment();
     match step.successor {
         Some(successor) => log::info!(

@@ -33,7 +33,8 @@ pub fn set_stopping() {
 
 /// Ends this run of the member. After damage, the next one follows at once.
 pub fn stop(error: impl Into<Fault>) -> ! {
-    let (error, member) = (error.into(), lock());
+    let error = error.into();
+    let member = lock();
     let (Some(files), is_stopping) = &*member else { fault::die(&error) };
     let Some(damage) = files.damage(&error) else { fault::die(&error) };
     match files.record(damage.clone()) {

@@ -102,7 +102,8 @@ fn to_main_loop<T>(sink: mpsc::Sender<T>, waker: Arc<mio::Waker>) -> impl Fn(T) 
 
 fn database_check(config: &Config, member: &Member) -> peer::DatabaseCheck {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
-    let (bolt, options) = (settings::bolt_options(config), member.state().options().clone());
+    let bolt = settings::bolt_options(config);
+    let options = member.state().options().clone();
     Arc::new(move |path, message| {
         let checked = restart::check_received(&disk, path, bolt.clone(), &options, message);
         Ok(checked.map_err(|error| error.to_string())?)
@@ -123,12 +124,14 @@ impl Peers {
         let settings = member.settings();
         let (sink, inbox) = mpsc::channel();
         let transport_config = transport_config(config, settings.member_id, settings.cluster_id, dialer);
-        let (waker, polling) = (rpc.waker()?, Arc::new(AtomicBool::new(false)));
+        let waker = rpc.waker()?;
+        let polling = Arc::new(AtomicBool::new(false));
         let (finder, found) = mpsc::channel();
         let start_lookups =
             |auto: &Auto| Lookups::start(auto, &config.security, to_main_loop(finder, waker.clone()));
         let lookups = config.cluster.auto().map(start_lookups).transpose()?;
-        let (main_loop_polls, send_and_wake) = (polling.clone(), to_main_loop(sink.clone(), waker));
+        let main_loop_polls = polling.clone();
+        let send_and_wake = to_main_loop(sink.clone(), waker);
         let events = Box::new(move |events| match main_loop_polls.load(SeqCst) {
             true => drop(sink.send(events)),
             false => send_and_wake(events),

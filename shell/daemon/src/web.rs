@@ -116,7 +116,8 @@ fn with_member_status<R>(
     arguments: &[String],
     act: impl FnOnce(&MemberStatus<'_>) -> R,
 ) -> R {
-    let (state, standing) = (member.state(), member.consensus().status());
+    let state = member.state();
+    let standing = member.consensus().status();
     let progress = member.consensus().node().progress();
     act(&MemberStatus {
         versions: ::server::versions(member),

@@ -55,7 +55,8 @@ fn same_when_resolved(
         urls.sort();
         Ok(urls)
     };
-    let (ours, theirs) = (resolved(ours)?, resolved(theirs)?);
+    let ours = resolved(ours)?;
+    let theirs = resolved(theirs)?;
     match ours.iter().zip(&theirs).find(|(a, b)| !is_same(a, b)) {
         Some((a, b)) => Err(Mismatch::Address { ours: a.to_string(), theirs: b.to_string() }),
         None => Ok(()),
@@ -88,7 +89,8 @@ pub fn resolver() -> impl Fn(&Url) -> io::Result<Vec<SocketAddr>> {
 }
 
 fn resolve(url: &Url, until: Instant) -> io::Result<Vec<SocketAddr>> {
-    let (shown, host) = (url.as_str(), url.authority());
+    let shown = url.as_str();
+    let host = url.authority();
     let interval = GoDuration::from(RESOLVE_INTERVAL);
     let mut last = io::Error::other("context deadline exceeded");
     while Instant::now() < until {

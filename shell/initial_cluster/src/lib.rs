@@ -37,7 +37,8 @@ fn compare(
     let missing_in = |from: &[Url], to: &[Url]| {
         Vec::from_iter(from.iter().filter(|url| !to.contains(url)).cloned().collect::<BTreeSet<Url>>())
     };
-    let (name, advertised) = (name.to_owned(), advertised.to_vec());
+    let name = name.to_owned();
+    let advertised = advertised.to_vec();
     let missing = missing_in(initial, &advertised);
     if !missing.is_empty() {
         return Err(Error::NotAdvertised { name, missing, advertised, mismatch });

@@ -38,7 +38,8 @@ impl Ban {
 
     /// Explains why the member does not run, and what to do.
     pub fn reason(self, config: &Config) -> Error {
-        let (data_dir, marker) = (config.member.data_dir.clone(), self.marker(config));
+        let data_dir = config.member.data_dir.clone();
+        let marker = self.marker(config);
         match self {
             Ban::Cloned => Error::Cloned { data_dir, marker },
             Ban::Stray if self.lasts(config) => Error::Stray { data_dir },

@@ -52,7 +52,8 @@ pub fn refuse_unprotected(config: &Config) -> Result<(), Error> {
 
 /// Returns the hosts under which others may reach this member.
 fn hosts(config: &Config, further: &[String]) -> Vec<String> {
-    let (listen, advertise) = (&config.listen, &config.advertise);
+    let listen = &config.listen;
+    let advertise = &config.advertise;
     let urls = [
         &advertise.client_urls,
         &advertise.peer_urls,

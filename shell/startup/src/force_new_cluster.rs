@@ -56,7 +56,8 @@ pub fn check_marker(config: &mut Config, dialer: &Dialer, disk: &dyn Disk) -> io
 fn lost_partner(config: &Config, dialer: &Dialer, disk: &dyn Disk) -> Option<String> {
     let others = preview::other_voters(disk, &settings::layout(config)).ok()?;
     let [other] = &others[..] else { return None };
-    let (end, pause) = (Instant::now() + config.timing.request_timeout(), config.timing.election_timeout());
+    let end = Instant::now() + config.timing.request_timeout();
+    let pause = config.timing.election_timeout();
     while Instant::now() < end {
         if other.peer_urls.iter().any(|url| bootstrap::is_listening(url, dialer, pause)) {
             return None;

@@ -18,7 +18,8 @@ pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Durat
         error
     };
     let own = own_hash(opened).map_err(failed)?;
-    let (id, cluster) = (opened.member_id, opened.cluster_id);
+    let id = opened.member_id;
+    let cluster = opened.cluster_id;
     let mut differ = 0;
     for member in opened.state.members().iter().filter(|member| member.id != id) {
         let mut answers = member

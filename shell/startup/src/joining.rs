@@ -82,7 +82,8 @@ fn check_quota(config: &Config, others: &[&MatchedMember<'_>], dialer: &Dialer) 
 
 /// Logs the `--initial-cluster` that matches the running cluster, or the command that adds this member to it.
 fn advise_on_members(config: &Config, cluster: &Cluster) {
-    let (name, advertised) = (&config.member.name, &config.advertise.peer_urls);
+    let name = &config.member.name;
+    let advertised = &config.advertise.peer_urls;
     let resolve = resolver();
     let Some(own) = cluster.members.iter().find(|m| same(&m.peer_urls, advertised, &resolve).is_ok()) else {
         let endpoints: Vec<&str> =
@@ -188,7 +189,8 @@ fn allowed(release: Version, downgrade: bool) -> (Version, Version) {
 fn accepts(versions: &[(u64, Versions)], (lowest, highest): (Version, Version)) -> bool {
     let mut fits = false;
     for (id, versions) in versions {
-        let (id, shown) = (format!("{id:x}"), versions.cluster.as_str());
+        let id = format!("{id:x}");
+        let shown = versions.cluster.as_str();
         match Version::parse(shown) {
             Err(error) => log::warn!(
                 "remote-member-id":% = id, "remote-member-cluster-version" = shown, error:% = error;

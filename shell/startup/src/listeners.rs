@@ -56,7 +56,8 @@ pub fn peer_listeners(listen: &Listen) -> Result<Vec<Listener>, Error> {
 
 /// Returns the listeners for the client URLs. URLs with the same address share one listener.
 pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, Error> {
-    let (both, http) = (&listen.client_urls, &listen.client_http_urls);
+    let both = &listen.client_urls;
+    let http = &listen.client_http_urls;
     let protocols = if http.is_empty() { Protocols::Both } else { Protocols::Grpc };
     let mut listeners: Vec<Listener> = Vec::new();
     let urls = both.iter().map(|url| (url, protocols)).chain(http.iter().map(|url| (url, Protocols::Http)));

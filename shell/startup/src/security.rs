@@ -151,7 +151,8 @@ fn log_ignored<'a>(urls: impl Iterator<Item = &'a Url>, key: &str, message: &str
 fn info(settings: &Settings) -> String {
     let path =
         |path: Option<&std::path::PathBuf>| path.map(|path| path.display().to_string()).unwrap_or_default();
-    let (own, client) = (settings.certificate.as_ref(), settings.client_certificate.as_ref());
+    let own = settings.certificate.as_ref();
+    let client = settings.client_certificate.as_ref();
     format!(
         "cert = {}, key = {}, client-cert={}, client-key={}, trusted-ca = {}, client-cert-auth = {}, crl-file = {}",
         path(own.map(|pair| &pair.certificate)),

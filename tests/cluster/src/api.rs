@@ -84,7 +84,8 @@ impl Api {
         &mut self,
         start_revision: i64,
     ) -> Result<Duplex<pb::WatchRequest, pb::WatchResponse>, CallError> {
-        let (key, range_end) = (vec![0].into(), vec![0].into());
+        let key = vec![0].into();
+        let range_end = vec![0].into();
         let create = pb::WatchCreateRequest { key, range_end, start_revision, ..Default::default() };
         let union = pb::watch_request::RequestUnion::CreateRequest(create);
         self.open(&method::WATCH, pb::WatchRequest { request_union: Some(union) }).await

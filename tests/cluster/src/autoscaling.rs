@@ -83,12 +83,14 @@ impl Group {
         Network::new(addresses)?;
         install(directory, &arguments.file("server")?, &arguments.file("etcdctl")?)
             .map_err(|e| format!("{}: {e}", directory.display()))?;
-        let (root, seconds) = (directory.display(), REPLACE_AFTER.as_secs());
+        let root = directory.display();
+        let seconds = REPLACE_AFTER.as_secs();
         let settings = format!(
             "{SETTINGS}\nETCD_QUORATE_CLUSTER_SIZE={size}\nETCD_QUORATE_REPLACE_AFTER={seconds}s\n\
              MOCK_INSTANCES={root}/instances\nPATH={root}/bin:/usr/sbin:/usr/bin:/sbin:/bin"
         );
-        let (go, directory) = (arguments.file("go")?, directory.to_owned());
+        let go = arguments.file("go")?;
+        let directory = directory.to_owned();
         let mut group =
             Group { writes: Arc::default(), hosts: BTreeMap::new(), directory, go, settings, launched: 0 };
         for number in 1..=size {
@@ -183,7 +185,8 @@ impl Group {
         expected: &str,
         condition: impl AsyncFn() -> Option<T>,
     ) -> Result<T, Failure> {
-        let (deadline, logs) = (Instant::now() + WAIT_MAX, self.directory.display());
+        let deadline = Instant::now() + WAIT_MAX;
+        let logs = self.directory.display();
         while Instant::now() < deadline {
             if let Some(host) =
                 self.hosts.values().find(|host| host.member.as_ref().is_some_and(Unit::has_exited))
@@ -217,7 +220,8 @@ impl Group {
         self.check_member_list(numbers).await?;
         let count = self.writes.count();
         self.wait("a write succeeds", async || (self.writes.count() > count).then_some(())).await?;
-        let (mut common_revision, mut hashes) = (None, Vec::new());
+        let mut common_revision = None;
+        let mut hashes = Vec::new();
         for &number in numbers {
             let current = self.wait("a read succeeds", async || revision(number).await.ok()).await?;
             self.writes.check(number, count).await?;

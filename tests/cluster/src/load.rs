@@ -59,7 +59,8 @@ struct Clients {
 impl Load {
     /// Starts clients on each of `members`.
     pub fn start(members: &[usize], round: u64, clock: Clock, random: &mut XorshiftStar) -> Load {
-        let (stopped, succeeded) = (AtomicBool::new(false), AtomicU64::new(0));
+        let stopped = AtomicBool::new(false);
+        let succeeded = AtomicU64::new(0);
         let clients = Arc::new(Clients { round, clock, stopped, succeeded });
         let mut tasks = JoinSet::new();
         for member in members {
@@ -78,7 +79,8 @@ impl Load {
     /// That takes longer than [`WAIT_MAX`].
     pub async fn wait_for_operations(&self, count: u64) -> Result<(), Failure> {
         let succeeded = || self.clients.succeeded.load(Ordering::Relaxed);
-        let (enough, deadline) = (succeeded() + count, Instant::now() + WAIT_MAX);
+        let enough = succeeded() + count;
+        let deadline = Instant::now() + WAIT_MAX;
         while succeeded() < enough {
             if Instant::now() > deadline {
                 return Err("too few operations succeed although a quorum is serving".to_owned());

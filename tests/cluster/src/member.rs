@@ -291,7 +291,8 @@ impl Drop for Host {
 fn sealed(page: &[u8]) -> Option<Vec<u8>> {
     let elements = usize::from(u16::from_le_bytes([page[10], page[11]]));
     let at = 16 + elements * 16 + 8;
-    let (before, after) = (page.get(..at)?, page.get(at + 4..)?);
+    let before = page.get(..at)?;
+    let after = page.get(at + 4..)?;
     Some([before, &crc32c::crc32c_append(crc32c::crc32c(before), after).to_le_bytes(), after].concat())
 }
 

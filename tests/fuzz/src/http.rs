@@ -45,7 +45,9 @@ pub(crate) fn links(input: &[u8]) {
 
 /// Returns the parsed heads and bodies as text, followed by the error, if any.
 fn messages<'a>(requests: bool, chunks: impl IntoIterator<Item = &'a [u8]>) -> String {
-    let (mut input, mut out, mut read) = (BytesMut::new(), BytesMut::new(), String::new());
+    let mut input = BytesMut::new();
+    let mut out = BytesMut::new();
+    let mut read = String::new();
     let mut body: Option<Body> = None;
     for chunk in chunks {
         input.extend_from_slice(chunk);

@@ -45,7 +45,8 @@ pub(crate) fn calls(input: &[u8]) {
     for (number, part) in (1..).zip(parts(input)) {
         let (method, body) = split_mode(part);
         let id = CallId { connection: 1, stream: number };
-        let (body, metadata) = (Bytes::copy_from_slice(body), Metadata::default());
+        let body = Bytes::copy_from_slice(body);
+        let metadata = Metadata::default();
         match methods.get(method) {
             Some(known) if known.client_stream => {
                 harness.event(Event::Open { id, method, metadata });
@@ -90,8 +91,10 @@ impl Harness {
         let state = State::open(committer.reader(), state::Options::default())?;
         let mut config = Config::for_tests(1, 1);
         // With small limits, even a short input triggers snapshots and the code for entries that touch many keys.
-        (config.member.snapshot_entries, config.member.entry_keys_max) = (10, 2);
-        (config.member.catchup_entries, config.member.trim_entries) = (5, 5);
+        config.member.snapshot_entries = 10;
+        config.member.entry_keys_max = 2;
+        config.member.catchup_entries = 5;
+        config.member.trim_entries = 5;
         Ok(Harness { server: Server::new(config, log, state, 1)?, driver: InlineDriver::new(committer, 1) })
     }
 
@@ -101,7 +104,9 @@ impl Harness {
 
     fn send_request(&mut self, path: &str, body: Bytes) {
         let method = if path.starts_with("/leases") || path.contains("promote") { "POST" } else { "GET" };
-        let (method, path, query) = (method.to_owned(), path.to_owned(), String::new());
+        let method = method.to_owned();
+        let path = path.to_owned();
+        let query = String::new();
         let request = HttpRequest { method, path, query, headers: Vec::new(), body };
         self.driver.peer_events.push(PeerEvent::Request { id: RequestId(1), request });
     }

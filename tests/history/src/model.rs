@@ -19,7 +19,8 @@ impl Model {
                 self.keys.remove(&change.key);
                 continue;
             };
-            let (key, lease) = (change.key.clone(), change.lease);
+            let key = change.key.clone();
+            let lease = change.lease;
             let kv = self.keys.entry(key.clone()).or_insert_with(|| Kv {
                 key,
                 value: Bytes::new(),

@@ -58,7 +58,8 @@ impl Load {
             (self.run)(&mut client, count)?;
             client.disconnect()
         });
-        let (after, report) = (target.cpu_time(leader), probe.stop());
+        let after = target.cpu_time(leader);
+        let report = probe.stop();
         done.map_err(|error| format!("with {count} items: {error}"))?;
         Ok(Cost { cpu: after?.saturating_sub(before), stall: report.write?.slowest })
     }

@@ -101,7 +101,8 @@ fn run(options: &Options) -> Result<usize, String> {
             Err(error) => problems.push(error),
         }
         let ms = |latency: Option<Duration>| latency.map_or(f64::NAN, |d| d.as_secs_f64() * 1e3);
-        let (write, connect) = (report.write.ok(), report.connect.ok());
+        let write = report.write.ok();
+        let connect = report.connect.ok();
         let figures = format!(
             "write {:>4.1} ms, slowest {:>6.1} ms, connect {:>6.1} ms, memory {:>4} MiB",
             ms(write.map(|w| w.median)),

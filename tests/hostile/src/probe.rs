@@ -83,7 +83,8 @@ pub fn run(args: &[String]) -> Result<(), String> {
         return Err(format!("{SUBCOMMAND} needs two addresses and a directory"));
     };
     let address = |arg: &String| arg.parse::<SocketAddr>().map_err(|e| format!("{arg}: {e}"));
-    let (client, peer) = (address(client)?, address(peer)?);
+    let client = address(client)?;
+    let peer = address(peer)?;
     let connector = Identity::load(Path::new(directory)).connector(Versions::default())?;
     let mut writer = Connection::secure(client, &connector).map_err(|e| format!("cannot connect: {e}"))?;
     println!();

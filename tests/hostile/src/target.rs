@@ -49,7 +49,9 @@ impl Target {
         })?;
         let mut target = Target { identity: Identity::load(&setup.dir), setup, cluster };
         for n in 0..MEMBERS {
-            let (client, peer, secure_peer) = (target.client(n), target.peer(n), target.secure_peer(n));
+            let client = target.client(n);
+            let peer = target.peer(n);
+            let secure_peer = target.secure_peer(n);
             let member = &mut target.cluster.members[n];
             member.client_urls = vec![format!("http://{client}"), format!("https://{client}")];
             member.peer_urls = vec![format!("https://{secure_peer}"), format!("http://{peer}")];

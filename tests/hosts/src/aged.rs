@@ -24,7 +24,9 @@ pub fn write(member: &mut Member, keys: u64) -> io::Result<Range<u64>> {
     member.start()?;
     member.flags = flags;
     member.wait_healthy()?;
-    let (mut connection, mut rng, mut history) = (member.endpoint()?.connect()?, Rng::new(1), 0..0);
+    let mut connection = member.endpoint()?.connect()?;
+    let mut rng = Rng::new(1);
+    let mut history = 0..0;
     for first in (0..keys).step_by(BATCH as usize) {
         gateway::call(&mut connection, "kv/txn", &puts((first..keys.min(first + BATCH)).collect()))?;
     }

@@ -63,7 +63,8 @@ impl Volume {
             attached: None,
             _namespace: File::open("/proc/self/ns/mnt")?,
         };
-        let (channel, device) = (fuse::attach(&volume.image)?, volume.device.clone());
+        let channel = fuse::attach(&volume.image)?;
+        let device = volume.device.clone();
         thread::spawn(move || fuse::serve(channel, &device));
         file_system.format(&volume.image)?;
         volume.mount()?;

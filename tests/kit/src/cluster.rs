@@ -132,7 +132,8 @@ impl Cluster {
         let url = |has_tls, address| format!("{}://{address}", if has_tls { "https" } else { "http" });
         let mut members = Vec::new();
         for (n, (program, [client, peer])) in setup.programs.iter().zip(setup.listeners()?).enumerate() {
-            let (client, peer) = (url(setup.has_client_tls, client), url(setup.has_peer_tls, peer));
+            let client = url(setup.has_client_tls, client);
+            let peer = url(setup.has_peer_tls, peer);
             let name = format!("m{n}");
             let mut member = Member::new(program, &name, &setup.directory.join(&name), client, peer);
             member.timing = setup.timing;

@@ -18,7 +18,8 @@ const REPEAT_AFTER: Duration = Duration::from_millis(250);
 
 /// Makes the first of at least two running members campaign, and waits until it serves clients.
 pub(crate) fn start_first(members: &mut [Member]) -> Result<()> {
-    let (size, mut ids) = (members.len(), Vec::new());
+    let size = members.len();
+    let mut ids = Vec::new();
     // A vote request is lost if its receiver does not know the sender yet.
     for member in members.iter_mut() {
         ids.push(member.wait_for(|member| identify(member, size))?);

@@ -261,7 +261,8 @@ fn read_response(stream: &mut impl BufRead) -> io::Result<Response> {
         stream.read_exact(&mut body)?;
     } else if headers.get("Transfer-Encoding") == Some("chunked") {
         loop {
-            let (line, start) = (read_line(stream)?, body.len());
+            let line = read_line(stream)?;
+            let start = body.len();
             let length = usize::from_str_radix(&line, 16).map_err(|_| malformed(&line))?;
             body.resize(start + length, 0);
             stream.read_exact(&mut body[start..])?;

@@ -39,7 +39,8 @@ impl FromStr for Metrics {
     type Err = Error;
 
     fn from_str(page: &str) -> Result<Metrics, Error> {
-        let (mut metrics, mut name) = (Metrics::default(), "");
+        let mut metrics = Metrics::default();
+        let mut name = "";
         for line in page.lines() {
             let malformed = || Error(format!("no line of metrics: {line:?}"));
             if let Some(declaration) = line.strip_prefix("# TYPE ") {

@@ -66,7 +66,8 @@ impl Network {
         run("ip address add 10.77.0.254/24 dev br0")?;
         run("ip link set br0 up")?;
         for number in 1..=members {
-            let (m, address) = (namespace(number), address(number));
+            let m = namespace(number);
+            let address = address(number);
             run(&format!("ip netns add {m}"))?;
             run(&format!("ip link add h{number} type veth peer name eth0 netns {m}"))?;
             run(&format!("ip link set h{number} master br0 up"))?;

@@ -22,7 +22,8 @@ pub fn within<T, E: Display>(
     limit: Duration,
     mut attempt: impl FnMut() -> std::result::Result<T, E>,
 ) -> Result<T> {
-    let (begun, mut pause) = (Instant::now(), Duration::from_millis(1));
+    let begun = Instant::now();
+    let mut pause = Duration::from_millis(1);
     loop {
         match attempt() {
             Ok(value) => return Ok(value),

@@ -138,7 +138,8 @@ const EXTENSION_SECONDS: i64 = 1;
 /// Replaces a lease's remaining TTL with its granted TTL, if the remaining TTL is plausible.
 fn mask_ttl(message: &mut DynamicMessage) {
     let number = |name: &str| message.get_field_by_name(name).and_then(|value| value.as_i64()).unwrap_or(0);
-    let (left, granted) = (number("TTL"), number("grantedTTL"));
+    let left = number("TTL");
+    let granted = number("grantedTTL");
     if granted > 0 && (1..=granted + EXTENSION_SECONDS).contains(&left) {
         message.set_field_by_name("TTL", Value::I64(granted));
     }

@@ -420,7 +420,8 @@ impl<'a> Session<'a> {
     async fn events(&mut self, rest: &str) -> Result<String, Failure> {
         let (name, count) = rest.split_once(' ').ok_or("events NAME N")?;
         let count: usize = count.parse().map_err(|_| "events NAME N")?;
-        let (mut text, mut got) = (String::new(), 0);
+        let mut text = String::new();
+        let mut got = 0;
         while got < count {
             let body = self.next(name).await?.map_err(|status| status.to_string())?;
             let descriptor = self.streams[name].method.response.clone();
@@ -492,8 +493,8 @@ impl<'a> Session<'a> {
     async fn restore(&mut self) -> Result<String, Failure> {
         let etcdutl = self.setup.etcdutl.ok_or("restore needs --etcdutl")?;
         let call = self.call("Maintenance/Snapshot")?;
-        let (file, restored) =
-            (self.setup.data.with_extension("saved"), self.setup.data.with_extension("restored"));
+        let file = self.setup.data.with_extension("saved");
+        let restored = self.setup.data.with_extension("restored");
         let mut whole = Vec::new();
         for body in self.collect(&call).await?.0 {
             let message =

@@ -270,11 +270,14 @@ impl Simulation for AutoWorld {
 
     fn stopping(&mut self, slot: usize) {
         let host = &mut self.hosts[slot];
-        (host.newcomer, host.transport, host.stopped) = (None, Default::default(), self.env.now);
+        host.newcomer = None;
+        host.transport = Default::default();
+        host.stopped = self.env.now;
     }
 
     fn refuse(&mut self, slot: usize, peer: usize, delay: Micros) {
-        let (id, url) = (self.hosts[peer].identity.member, self.hosts[peer].url.clone());
+        let id = self.hosts[peer].identity.member;
+        let url = self.hosts[peer].url.clone();
         if let Some(peer) = self.hosts[slot].transport.peers.get_mut(&id).filter(|peer| peer.url == url) {
             peer.refused_at = Some(self.env.now + delay);
         }

@@ -38,7 +38,8 @@ pub fn read(messages: &[Bytes]) -> Result<(i64, Changes), Box<dyn Error>> {
 }
 
 pub fn read_database(file: &[u8]) -> Result<(i64, Changes), Box<dyn Error>> {
-    let (disk, path) = (Arc::new(SimDisk::new()), Path::new("db"));
+    let disk = Arc::new(SimDisk::new());
+    let path = Path::new("db");
     disk.open(path, OpenMode::Truncate)?.write_at(file, 0)?;
     let committer = Committer::open(disk, path, bolt::Options::default())?;
     let mut state = State::open(committer.reader(), state::Options::default())?;
@@ -56,12 +57,16 @@ pub fn copy_database(disk: &SimDisk) -> std::io::Result<Vec<u8>> {
 
 /// Writes a data directory onto an empty disk, as `etcdutl snapshot restore` does.
 pub fn restore(empty: &SimDisk, database: &[u8], cluster: &NewCluster) -> Result<(), Box<dyn Error>> {
-    let (disk, layout): (Arc<dyn Disk>, _) = (Arc::new(empty.clone()), boot::layout());
+    let disk: Arc<dyn Disk> = Arc::new(empty.clone());
+    let layout = boot::layout();
     disk.create_dir_all(&layout.snap_dir)?;
     disk.open(&layout.backend(), OpenMode::Create)?.write_at(database, 0)?;
-    let (members, first) = (cluster.members(), EntryId::FIRST);
+    let members = cluster.members();
+    let first = EntryId::FIRST;
     restored::write_database(&disk, &layout.backend(), &members, first, 0)?;
-    let (dir, snap_dir, segment_bytes) = (&layout.wal_dir, &layout.snap_dir, layout.segment_bytes);
+    let dir = &layout.wal_dir;
+    let snap_dir = &layout.snap_dir;
+    let segment_bytes = layout.segment_bytes;
     Log { dir, snap_dir, segment_bytes, first }.write(&disk, &members, cluster.local_id()?)?;
     empty.crash(Crash::KeepUnsynced);
     Ok(())

@@ -91,7 +91,8 @@ pub fn of_event(event: mvccpb::Event) -> (i64, Change) {
 /// Returns the store's uncompacted changes, starting at revision `from`.
 pub fn history(state: &mut State, from: i64) -> Result<Changes, mvcc::Error> {
     let view = state.view();
-    let (mut from, end) = (from.max(state.mvcc().compact_revision().max(1) + 1), state.revision() + 1);
+    let mut from = from.max(state.mvcc().compact_revision().max(1) + 1);
+    let end = state.revision() + 1;
     let mut all = Vec::new();
     while from < end {
         let (changes, next) = mvcc::history(&view, from, end, usize::MAX)?;

@@ -91,11 +91,14 @@ fn choose_file(disk: &SimDisk, draw: &mut Rng) -> Option<PathBuf> {
 fn used_len(disk: &SimDisk, path: &Path) -> io::Result<usize> {
     let file = disk.open(path, OpenMode::Read)?;
     // A database grows in steps of many megabytes. Its first large run of zeroes is its end.
-    let (mut chunk, mut offset, mut used) = (vec![0; 32 * PAGE_BYTES], 0, 0);
+    let mut chunk = vec![0; 32 * PAGE_BYTES];
+    let mut offset = 0;
+    let mut used = 0;
     while let count = file.read_at(&mut chunk, offset as u64)?
         && let Some(last) = chunk[..count].iter().rposition(|byte| *byte != 0)
     {
-        (used, offset) = (offset + last + 1, offset + count);
+        used = offset + last + 1;
+        offset = offset + count;
     }
     Ok(used)
 }
@@ -159,7 +162,8 @@ pub fn change_value(disk: &SimDisk, draw: &mut Rng) -> bolt::Result<bool> {
     }
     let mut store =
         bolt::Store::open(Arc::new(disk.clone()), &boot::layout().backend(), boot::bolt_options())?;
-    let (mut rows, mut values) = (store.reader().cursor(Bucket::Key.name())?, Vec::new());
+    let mut rows = store.reader().cursor(Bucket::Key.name())?;
+    let mut values = Vec::new();
     while let Some((row, bytes)) = rows.next()? {
         values.extend(KeyValue::decode(bytes).ok().filter(|kv| !kv.value.is_empty()).map(|kv| (row, kv)));
     }
@@ -178,7 +182,8 @@ pub fn harm_file(
     draw: &mut Rng,
 ) -> io::Result<Option<Harm>> {
     let Some(path) = choose_file(disk, draw) else { return Ok(None) };
-    let (used, is_database) = (used_len(disk, &path)?, path == boot::layout().backend());
+    let used = used_len(disk, &path)?;
+    let is_database = path == boot::layout().backend();
     if used == 0 {
         return Ok(None);
     }
@@ -189,7 +194,8 @@ pub fn harm_file(
     let last_write = last_segment.map(|segment| last_write(&segment));
     let before = is_database.then(|| database_content(disk)).flatten();
     let file = disk.open(&path, OpenMode::ReadWrite)?;
-    let (mut end, len) = (block.end, file.len()? as usize);
+    let mut end = block.end;
+    let len = file.len()? as usize;
     let write = |bytes: &[u8], at: usize| file.write_at(&bytes[..bytes.len().min(len - at)], at as u64);
     let old = read_range(earlier, &path, block.clone()).unwrap_or_else(|_| vec![0; unit]);
     match lie {
@@ -246,8 +252,9 @@ pub fn remove_checksums(disk: &SimDisk) -> io::Result<()> {
     let number = |bytes: &[u8]| bytes.iter().rev().fold(0, |sum, byte| sum << 8 | usize::from(*byte));
     for id in 2..bytes.len() / PAGE_BYTES {
         let page = &mut bytes[id * PAGE_BYTES..];
-        let (flags, count, len) =
-            (number(&page[8..10]), number(&page[10..12]), (number(&page[12..16]) + 1) * PAGE_BYTES);
+        let flags = number(&page[8..10]);
+        let count = number(&page[10..12]);
+        let len = (number(&page[12..16]) + 1) * PAGE_BYTES;
         // An element has 16 bytes, as has the header. A leaf's element has its offset in the second word.
         let offset_at = |element: usize| 16 + 16 * element + if flags == 2 { 4 } else { 0 };
         let is_node = number(&page[..8]) == id && (1..=2).contains(&flags) && count > 0 && len <= page.len();

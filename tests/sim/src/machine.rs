@@ -46,7 +46,8 @@ impl Machine {
     }
 
     pub fn end_program(&mut self) {
-        (self.process, self.paused_until) = (None, 0);
+        self.process = None;
+        self.paused_until = 0;
         self.incarnation += 1;
     }
 

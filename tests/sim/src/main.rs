@@ -87,7 +87,8 @@ fn simulate(Options { seeds, jobs, print, mode, bug }: Options) -> bool {
         print_panic(info);
     }));
     let count = seeds.end.saturating_sub(seeds.start);
-    let (seeds, totals) = (Mutex::new(seeds), Mutex::new((Report::default(), 0)));
+    let seeds = Mutex::new(seeds);
+    let totals = Mutex::new((Report::default(), 0));
     let next = || seeds.lock().expect("no panic while held").next();
     let work = || {
         while let Some(seed) = next() {

@@ -153,7 +153,8 @@ impl Operator {
             (PendingCall::Change, _) => self.unsure |= matches!(response, CallResult::Lost),
             (PendingCall::Hash, _) => {
                 let Some(hash) = response.message::<pb::HashKvResponse>() else { return };
-                let (revision, compacted) = (hash.hash_revision, hash.compact_revision);
+                let revision = hash.hash_revision;
+                let compacted = hash.compact_revision;
                 let evidence = &mut scene.evidence;
                 let noted =
                     evidence.hashes.record(&format!("m{slot}"), revision, compacted, hash.hash.into());

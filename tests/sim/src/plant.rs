@@ -206,7 +206,8 @@ impl Plant {
 
     fn hand_over_by_log_alone(&mut self, member: &mut Member, now_ms: u64) {
         member.node_mut().set_reluctance(member::raft::Reluctance::None);
-        let (node, settings) = (member.consensus().node(), member.settings());
+        let node = member.consensus().node();
+        let settings = member.settings();
         if node.log_wait_ticks() == 0 || node.persisted_index() != self.log_wait.0 {
             self.log_wait = (node.persisted_index(), now_ms);
         }

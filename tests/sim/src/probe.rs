@@ -126,7 +126,8 @@ impl Probe {
             scene.evidence.recorder.end(operation, outcome, scene.now);
         } else if let Some(pb::AuthenticateResponse { token, .. }) = response.message() {
             scene.acts.push(Act::LogIn { token, is_root: self.user() == users::ROOT });
-            (self.needs_token, self.logins) = (false, self.logins + 1);
+            self.needs_token = false;
+            self.logins = self.logins + 1;
         }
         match response {
             // A login that only replaces a refused token completes no step.
@@ -134,9 +135,11 @@ impl Probe {
                 self.complete_step(called, scene.now)
             }
             CallResult::Full => {
-                (self.refused_puts, self.is_full) = (self.refused_puts + 1, true);
+                self.refused_puts = self.refused_puts + 1;
+                self.is_full = true;
                 if self.accepts_full {
-                    (self.step, self.since) = (Step::Delete, scene.now);
+                    self.step = Step::Delete;
+                    self.since = scene.now;
                 }
             }
             CallResult::NotDone(why) => self.needs_token |= users::is_refused_token(why),

@@ -267,7 +267,8 @@ impl Process {
 
     /// Sets the duration of the jobs that start from now on.
     pub fn set_pace(&mut self, pace: DiskPace, cx: &mut Cx<'_>) {
-        (self.host.log.pace, self.host.commit.pace) = (pace.log, pace.database);
+        self.host.log.pace = pace.log;
+        self.host.commit.pace = pace.database;
         self.plan_turn(cx.now, cx);
     }
 
@@ -295,7 +296,8 @@ impl Process {
     }
 
     fn turn(&mut self, cx: &mut Cx<'_>) -> Result<(), Fault> {
-        (self.next_turn, self.host.busy_until) = (None, cx.now);
+        self.next_turn = None;
+        self.host.busy_until = cx.now;
         let exit = self.server.turn(&mut SimDriver { host: &mut self.host, cx })?;
         self.host.fault.take().or(cx.plant.fault(&self.server)).map_or(Ok(()), Err)?;
         if let Some(exit) = cx.plant.exit(exit) {

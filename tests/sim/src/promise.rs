@@ -23,7 +23,8 @@ impl Promise {
 
     /// Returns the promise while these jobs are being written, and the promise once they are durable.
     pub fn around(self, jobs: &[LogJob]) -> (Promise, Promise) {
-        let (mut during, mut after) = (self, self);
+        let mut during = self;
+        let mut after = self;
         for job in jobs {
             let LogJob::Persist(job) = job else { continue };
             if let Some(metadata) = job.snapshot.as_ref().and_then(|snapshot| snapshot.metadata.as_ref()) {
@@ -37,7 +38,8 @@ impl Promise {
                 after.last = EntryId { term: entry.term(), index: entry.index() };
             }
             if let Some(state) = job.hard_state {
-                (after.term, after.has_voted) = (state.term(), state.vote() != 0);
+                after.term = state.term();
+                after.has_voted = state.vote() != 0;
             }
         }
         (during, after)

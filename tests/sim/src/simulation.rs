@@ -263,7 +263,8 @@ pub(crate) trait Simulation: Sized {
         limit: Micros,
         mut done: impl FnMut(&mut Self) -> Result<(), String>,
     ) -> Result<(), String> {
-        let (end, copied) = (self.env().now + limit, self.env().copying);
+        let end = self.env().now + limit;
+        let copied = self.env().copying;
         while !self.env().is_over()
             && let Err(missing) = done(self)
         {
@@ -316,7 +317,8 @@ pub(crate) trait Simulation: Sized {
         if env.process(slot).is_none_or(|process| process.is_obsolete(&due)) {
             return Ok(false);
         }
-        let (name, is_turn) = (due.name(), matches!(due, Due::Turn(_)));
+        let name = due.name();
+        let is_turn = matches!(due, Due::Turn(_));
         let incarnation = env.machines[slot].incarnation;
         env.record(&[10, slot as u64, name.as_bytes()[0].into()], || format!("m{slot} {name}"));
         match self.with_process(slot, |process, cx| process.due(due, cx)) {

@@ -50,7 +50,8 @@ impl Transfer {
 
 /// Checks a received image as the transport does.
 pub fn is_accepted(message: &raftpb::Message, image: &[u8]) -> bool {
-    let (disk, path): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), Path::new("db"));
+    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+    let path = Path::new("db");
     small_file::replace(&*disk, path, image).is_ok()
         && restart::check_received(&disk, path, boot::bolt_options(), &boot::state_options(), message).is_ok()
 }

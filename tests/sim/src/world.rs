@@ -284,8 +284,8 @@ impl World {
     fn finish(mut self) -> Report {
         let Environment { evidence, report, .. } = &mut self.env;
         let operations = evidence.recorder.operations();
-        let (all, answered) =
-            (operations.len(), operations.iter().filter(|o| o.response().is_some()).count());
+        let all = operations.len();
+        let answered = operations.iter().filter(|o| o.response().is_some()).count();
         report.add(Count::Operation, all as u64);
         report.add(Count::Answer, answered as u64);
         let ended = evidence.leases.values().filter(|lease| lease.seen_gone.is_some());
@@ -406,7 +406,8 @@ impl Simulation for World {
         self.env.report.add(Count::RepeatedProposal, repeated);
         let host = &mut self.hosts[slot];
         host.last_promise = host.promise(&self.env.machines[slot]);
-        (host.removed_since, host.leaderless_since) = (None, None);
+        host.removed_since = None;
+        host.leaderless_since = None;
         self.break_calls(slot);
     }
 

@@ -104,7 +104,9 @@ fn end_of(text: &str, ends: &[char]) -> usize {
 
 /// Returns the numbers of the lines on which a shell command that launches a member begins.
 fn shell_launches(code: &str) -> Vec<usize> {
-    let (mut lines, mut joined, mut first) = (Vec::new(), String::new(), 1);
+    let mut lines = Vec::new();
+    let mut joined = String::new();
+    let mut first = 1;
     for (line, number) in code.lines().zip(1..) {
         joined += line.trim_end_matches('\\');
         if !line.ends_with('\\') {
@@ -112,7 +114,8 @@ fn shell_launches(code: &str) -> Vec<usize> {
             if commands.split([';', '|', '&']).any(is_launch) {
                 lines.push(first);
             }
-            (joined, first) = (String::new(), number + 1);
+            joined = String::new();
+            first = number + 1;
         }
     }
     lines

@@ -28,7 +28,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
 
 /// Returns the folders of the map. An indented line names one folder under the last line that is not indented.
 fn listed(map: &str) -> BTreeSet<String> {
-    let (mut top, mut folders) = ("", BTreeSet::new());
+    let mut top = "";
+    let mut folders = BTreeSet::new();
     for line in map.lines() {
         let name = line.split_whitespace().next().unwrap_or_default();
         match line.starts_with(' ') {

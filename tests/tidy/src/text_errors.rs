@@ -12,7 +12,8 @@ use syn::{
 };
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
-    let (mut files, mut findings) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut findings = Vec::new();
     for (path, text) in
         tree.rust_sources().filter(|(path, _)| path.starts_with("core/") && path.contains("/src/"))
     {

@@ -20,7 +20,8 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
         rows.filter_map(|row| row.split('|').nth(1)).flat_map(|cell| cell.split('`').skip(1).step_by(2));
     let listed: BTreeSet<&str> = names.map(stem).collect();
 
-    let (mut started, mut findings) = (BTreeSet::new(), Vec::new());
+    let mut started = BTreeSet::new();
+    let mut findings = Vec::new();
     for (path, text) in tree.rust_sources() {
         if !SOURCES.iter().any(|source| path.starts_with(source)) || !path.contains("/src/") {
             continue;

@@ -32,8 +32,8 @@ impl Candidate {
             "{count} different histories hold this target, and none is known to continue the others; choose one:"
         );
         for candidate in candidates {
-            let (last, keys) =
-                (candidate.tip.stretch(), candidate.keys.map(|keys| format!(", {}", counted(keys, "key"))));
+            let last = candidate.tip.stretch();
+            let keys = candidate.keys.map(|keys| format!(", {}", counted(keys, "key")));
             text += &format!(
                 "\n  --chain {}    cluster {:x}, revision {}{}, as of {} ({})",
                 candidate.selector(),

@@ -158,7 +158,8 @@ impl Chain {
 
     /// Returns the parts of the base, in order.
     pub fn base(&self) -> Result<Vec<Object>, Flaw> {
-        let (mut found, mut count) = (BTreeMap::new(), None);
+        let mut found = BTreeMap::new();
+        let mut count = None;
         for object in self.objects() {
             if let Kind::Base { part, parts } = object.kind {
                 found.insert(part, *object);

@@ -76,12 +76,14 @@ fn is_false_start(before: &Span, next: &Span) -> bool {
 }
 
 fn gaps(spans: &[Span]) -> Vec<Span> {
-    let (mut gaps, mut furthest) = (Vec::new(), None::<&Span>);
+    let mut gaps = Vec::new();
+    let mut furthest = None::<&Span>;
     for span in spans {
         if let Some(before) =
             furthest.filter(|before| before.until < span.from && !is_false_start(before, span))
         {
-            let (first_revision, last_revision) = (before.last_revision, span.first_revision);
+            let first_revision = before.last_revision;
+            let last_revision = span.first_revision;
             gaps.push(Span { from: before.until, until: span.from, first_revision, last_revision, ..*span });
         }
         furthest = furthest.filter(|before| before.until > span.until).or(Some(span));
@@ -107,8 +109,8 @@ fn summary(chain: &Chain, lines: &[Line], history: Option<usize>, is_last: bool)
         last_revision: last.revision,
         cluster_id,
     });
-    let (name, stored_bytes) =
-        (chain.name.to_string(), chain.objects().map(|object| object.stored_bytes).sum());
+    let name = chain.name.to_string();
+    let stored_bytes = chain.objects().map(|object| object.stored_bytes).sum();
     ChainSummary {
         name,
         cluster_id,

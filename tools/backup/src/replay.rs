@@ -54,7 +54,8 @@ impl Replay<'_> {
         };
         let mut comparisons = Comparisons::load(self.archive, self.hashes)?;
         let mut replica = self.base(scratch)?;
-        let (first_index, mut time) = (replica.index(), mark.map(Mark::time));
+        let first_index = replica.index();
+        let mut time = mark.map(Mark::time);
         let mut progress = Progress::bytes("replaying the log", stored_bytes(&self.line.logs));
         self.archive.read_each(&self.line.logs, |object, content| {
             self.interrupt.check()?;
@@ -95,7 +96,8 @@ impl Replay<'_> {
         if self.target != Target::Latest && !(is_reached(&replica) && is_exact) {
             return Err(damaged(&self.line.tip(), format!("it ends at revision {}", replica.revision())));
         }
-        let (time, entries) = (time.unwrap_or(self.line.last().until), replica.index() - first_index);
+        let time = time.unwrap_or(self.line.last().until);
+        let entries = replica.index() - first_index;
         Ok(Replayed {
             replica,
             chain: self.line.chain(),
@@ -142,7 +144,8 @@ impl Replay<'_> {
 
 /// Compares the replica with those of an object's marks that it has just reached, and removes them.
 fn check_revision(marks: &mut &[Mark], replica: &Replica, object: &Object) -> Result<(), Error> {
-    let (index, found) = (replica.index(), replica.revision());
+    let index = replica.index();
+    let found = replica.revision();
     while let Some((mark, rest)) = marks.split_first().filter(|(mark, _)| mark.index <= index) {
         if found < mark.revision || mark.exact && mark.index == index && found != mark.revision {
             return Err(Error::OtherRevision {
@@ -188,7 +191,8 @@ impl Comparisons {
                 .filter(|found| found.compact_revision == recorded.compact_revision)
             {
                 Some(found) if found != recorded && replica.is_hash_certain() => {
-                    let (object, revision) = (object.to_string(), recorded.revision);
+                    let object = object.to_string();
+                    let revision = recorded.revision;
                     return Err(Error::Different {
                         object,
                         revision,

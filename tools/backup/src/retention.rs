@@ -112,7 +112,8 @@ pub fn delete(archive: &Archive, chains: &mut Vec<Chain>, name: ChainName) -> Re
 
 /// The notes that restore each relation which only the doomed chain has proved, and the chains that get them.
 fn inheritance(chains: &[Chain], doomed: ChainName) -> Vec<(ChainName, Note)> {
-    let (before, after) = (eras(chains), eras(chains.iter().filter(|chain| chain.name != doomed)));
+    let before = eras(chains);
+    let after = eras(chains.iter().filter(|chain| chain.name != doomed));
     let split = before.iter().find(|era| era.holds(doomed)).expect("each chain has an era");
     // Only the doomed chain's era changes.
     let after: Vec<_> =
@@ -141,7 +142,8 @@ mod tests {
     }
 
     fn chain((random, letter): (u32, char)) -> Chain {
-        let (time, last) = (day(random), Position { index: random.into(), term: 1, request: 1 });
+        let time = day(random);
+        let last = Position { index: random.into(), term: 1, request: 1 };
         let mut chain = Chain::empty(ChainName { started: time, cluster_id: 1, key: None, random });
         let kinds = [
             Some(Kind::Base { part: 1, parts: 1 }).filter(|_| letter != 'x'),

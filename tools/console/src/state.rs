@@ -80,13 +80,15 @@ impl Console {
 
     /// Connects, unless an earlier request has. Without a leader, reads return what the member has.
     pub async fn cluster(&self) -> Result<Cluster, keys::Error> {
-        let (given, health) = (&self.settings.config, self.monitor.health());
+        let given = &self.settings.config;
+        let health = self.monitor.health();
         if let Health::Refused(error) = health {
             return Err(error.into());
         }
         let endpoints =
             self.monitor.record().stand_ins(&given.endpoints).unwrap_or_else(|| given.endpoints.clone());
-        let (config, timeout) = (Config { endpoints, ..given.clone() }, self.settings.timeout);
+        let config = Config { endpoints, ..given.clone() };
+        let timeout = self.settings.timeout;
         if health.lacks_leader() {
             let login = self.monitor.record().login.clone();
             return Ok(Cluster {

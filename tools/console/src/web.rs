@@ -62,7 +62,9 @@ pub async fn serve(listener: TcpListener, guard: Rc<Guard>, console: Rc<Console>
         strangers
             .drain(..strangers.len().saturating_sub(STRANGERS_MAX - 1))
             .for_each(|(task, _)| task.abort());
-        let (guard, console, is_admitted) = (guard.clone(), console.clone(), Rc::new(Cell::new(false)));
+        let guard = guard.clone();
+        let console = console.clone();
+        let is_admitted = Rc::new(Cell::new(false));
         let on_admission = is_admitted.clone();
         let task = spawn_local(async move {
             let service = service_fn(|request| async {

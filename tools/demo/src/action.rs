@@ -183,7 +183,8 @@ impl Play<'_> {
         let last_repair = async |hosts: &Hosts| hosts.connect(n).await.ok()?.last_repair().await;
         let before = self.hosts.wait_until("the member answers", last_repair).await?;
         self.hosts.damage(n)?;
-        let (name, begun) = (self.hosts.name(n), Instant::now());
+        let name = self.hosts.name(n);
+        let begun = Instant::now();
         self.tell(format!("Wrote garbage all over the database file of {name}, while it runs."));
         let repair = async |hosts: &Hosts| last_repair(hosts).await.filter(|time| *time > before);
         self.hosts.wait_until("the member has repaired itself", repair).await?;
@@ -199,7 +200,8 @@ impl Play<'_> {
         let n = self.hosts.follower().await?;
         let lost = self.hosts.name(n);
         self.hosts.destroy(n).await?;
-        let (new, begun) = (self.hosts.name(n), Instant::now());
+        let new = self.hosts.name(n);
+        let begun = Instant::now();
         self.tell(format!(
             "Killed {lost} and deleted its disk. The empty host {new} starts with the same settings."
         ));

@@ -74,7 +74,8 @@ async fn serve(port: Port) -> Outcome {
     traffic::write_samples(&cluster).await?;
     spawn_local(traffic::load(cluster));
     let board = Rc::new(Board::new(ACTIONS.iter().map(|action| action.label).collect()));
-    let (config, dir) = (remote::config(hosts.endpoints()), hosts.dir().to_string_lossy());
+    let config = remote::config(hosts.endpoints());
+    let dir = hosts.dir().to_string_lossy();
     let url = console::start_for_demo(port, config, &format!("{dir}/{BACKUP}"), &dir, board.clone())?;
     write_line(&format!(
         "\n  Console:  {url}\n  etcdctl:  export ETCDCTL_ENDPOINTS={}\n  Files:    {}\n\n\

@@ -79,8 +79,14 @@ async fn discover(
         (listing, advertised_visits) = follow(&own).await;
     }
     match listing {
-        Ok(listing) => (survey.cluster_id, survey.members) = (Some(listing.cluster_id), listing.members),
-        Err(reason) => (survey.list_error, survey.members) = (Some(reason), known.to_vec()),
+        Ok(listing) => {
+            survey.cluster_id = Some(listing.cluster_id);
+            survey.members = listing.members;
+        }
+        Err(reason) => {
+            survey.list_error = Some(reason);
+            survey.members = known.to_vec();
+        }
     }
     for member in &mut survey.members {
         let refusal = member.client_urls.iter().find_map(|url| ctl::check_advertised(config, url).err());
@@ -140,7 +146,10 @@ async fn log_in(config: &mut Config, survey: &mut Survey) -> Result<(), LoginRef
         let request = pb::AuthenticateRequest { name: name.clone(), password: password.clone() };
         match client.call(&method::AUTHENTICATE, CallOptions { require_leader: true, ..call }, request).await
         {
-            Ok(response) => (config.login, survey.needs_user) = (Login::Token(response.token), Some(true)),
+            Ok(response) => {
+                config.login = Login::Token(response.token);
+                survey.needs_user = Some(true);
+            }
             Err(error) if error.is(EtcdError::AuthNotEnabled) => survey.needs_user = Some(false),
             Err(error) if error.code() == Some(Code::InvalidArgument) => return Err(LoginRefused(error)),
             Err(error) => {
@@ -312,7 +321,8 @@ async fn complete(survey: &mut Survey, answered: &mut [(Probe, Instant)], config
         if let (Ok(reading), interval) = &readings[at]
             && reading.id() == Some(member.id)
         {
-            (answer.last, answer.interval) = (reading.clone(), *interval);
+            answer.last = reading.clone();
+            answer.interval = *interval;
             answered[at].1 += *interval;
         }
         if let Some(hash) = hashes.get(at) {

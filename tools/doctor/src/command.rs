@@ -139,8 +139,8 @@ fn take_endpoints(Invocation { flags, args, .. }: &mut Invocation<()>) -> Outcom
             "give the endpoints once: as arguments, in --endpoints or in ETCDCTL_ENDPOINTS",
         ));
     }
-    let (flag, list) =
-        (flags.lookup("endpoints").expect("a connection flag"), std::mem::take(args).join(&b','));
+    let flag = flags.lookup("endpoints").expect("a connection flag");
+    let list = std::mem::take(args).join(&b',');
     flags.set(flag, &String::from_utf8_lossy(&list)).map_err(exit::with(exit::BAD_ARGS))
 }
 

@@ -92,7 +92,8 @@ impl KeyComparison {
             }
             count => format!("{count} differ."),
         };
-        let (keys, read) = (counted(self.compared, "key"), read.collect::<Vec<_>>().join(" and "));
+        let keys = counted(self.compared, "key");
+        let read = read.collect::<Vec<_>>().join(" and ");
         let mut lines = vec![format!("Compared {keys} of {read}: {result}")];
         lines.extend(self.sample.iter().map(|key| self.describe(key)));
         lines.extend(self.stopped.iter().map(|reason| format!("The comparison stopped early: {reason}.")));
@@ -128,7 +129,8 @@ mod tests {
     use super::*;
 
     fn row(key: &str, value: &'static str, mod_revision: i64) -> KeyValue {
-        let (key, value) = (key.to_owned().into(), value.into());
+        let key = key.to_owned().into();
+        let value = value.into();
         KeyValue { key, value, create_revision: 2, mod_revision, version: 1, lease: 0 }
     }
 

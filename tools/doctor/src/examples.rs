@@ -43,9 +43,10 @@ pub fn cluster(size: u64) -> Survey {
         let last =
             Reading { status: Ok(status), metrics: Ok(metrics("")), variables: Ok(Variables::default()) };
         let hash = Ok(Hash { revision: 100, compact_revision: 0, value: 5 });
-        let (endpoint, interval) = (format!("localhost:{id}"), Duration::from_secs(1));
-        let (passage, position) =
-            (Some(Ok(Duration::from_millis(200))), Some(Position { revision: 100, indexes: 9000..=9000 }));
+        let endpoint = format!("localhost:{id}");
+        let interval = Duration::from_secs(1);
+        let passage = Some(Ok(Duration::from_millis(200)));
+        let position = Some(Position { revision: 100, indexes: 9000..=9000 });
         let answer = Some(Answer { interval, hash, passage, position, ..Answer::new(endpoint, last) });
         Member {
             id,
@@ -91,5 +92,6 @@ pub fn set_flags(survey: &mut Survey, ids: &[usize], line: &str) {
 /// Takes a member's answer away. Its peers stay connected to it.
 pub fn silence(survey: &mut Survey, id: usize) {
     let member = &mut survey.members[id - 1];
-    (member.answer, member.silence) = (None, Some(Silence { reason: "refused".into(), is_hanging: false }));
+    member.answer = None;
+    member.silence = Some(Silence { reason: "refused".into(), is_hanging: false });
 }

@@ -164,7 +164,9 @@ fn replace(
     remaining: usize,
     report: &mut Report,
 ) -> Migration {
-    let (name, release, total) = (member.label(), cluster_release(survey), survey.members.len());
+    let name = member.label();
+    let release = cluster_release(survey);
+    let total = survey.members.len();
     if is_last_at(survey, member, release) {
         let advice = Step::note(format!("To keep the way back open, give it {}.", cap(member, release)));
         report.add(
@@ -205,7 +207,8 @@ fn finish(survey: &Survey, shell: &Shell, report: &mut Report) -> Migration {
         ];
         return Migration { stage: Stage::Done, member: None, summary, next };
     };
-    let (name, release) = (member.label(), cluster_release(survey));
+    let name = member.label();
+    let release = cluster_release(survey);
     if is_last_at(survey, member, release) {
         let advice = Step::note(
             "Take the next step only if you no longer need the rollback. Afterwards, only a downgrade leads back.",

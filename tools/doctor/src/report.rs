@@ -278,7 +278,8 @@ impl Report {
 
     /// Records a check that lacked its facts. Members with the same reason share one entry.
     pub(crate) fn skip(&mut self, check: &'static str, member: Option<&Member>, reason: impl Into<String>) {
-        let (reason, members) = (reason.into(), labels(member));
+        let reason = reason.into();
+        let members = labels(member);
         match self.unchecked.iter_mut().find(|known| known.check == check && known.reason == reason) {
             Some(known) => known.members.extend(members),
             None => self.unchecked.push(Unchecked { check, members, reason }),

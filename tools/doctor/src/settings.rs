@@ -148,7 +148,8 @@ pub(crate) fn check_command_line(member: &Member, report: &mut Report) -> Vec<St
 /// Checks a member's flags, variables, configuration file, certificates and keys. It opens no connection.
 #[must_use]
 pub fn check_host(process: &Process, now: i64) -> Report {
-    let (mut report, mut next) = (Report::default(), Vec::new());
+    let mut report = Report::default();
+    let mut next = Vec::new();
     match process.inspect().and_then(|inspection| {
         next = former_notes(&inspection);
         inspection.config.map_err(|error| error.to_string())
@@ -232,7 +233,8 @@ fn shake_hands(
         connector.config(),
         connector.name_of(host)?,
     )?);
-    let (mut greeting, mut bytes) = (rustls::server::Acceptor::default(), Vec::new());
+    let mut greeting = rustls::server::Acceptor::default();
+    let mut bytes = Vec::new();
     sender.write_tls(&mut bytes)?;
     greeting.read_tls(&mut &bytes[..])?;
     let accepted = greeting.accept().map_err(|(error, _)| error)?.ok_or("the greeting is incomplete")?;

@@ -72,7 +72,9 @@ fn download(
     snapshot: &mut Scratch,
     mut keep_up: impl FnMut() -> Result<(), Error>,
 ) -> Result<(Timestamp, u64, [u8; 32]), Error> {
-    let (mut hash, mut bytes, mut progress) = (Sha256::new(), 0, None);
+    let mut hash = Sha256::new();
+    let mut bytes = 0;
+    let mut progress = None;
     // The last bytes received, which are the checksum if no more follow.
     let mut held = Vec::new();
     let time = member.snapshot(&mut |piece, remaining_bytes| {

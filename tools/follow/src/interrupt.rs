@@ -35,11 +35,13 @@ impl Interrupt {
 pub fn run_blocking(grace: Duration, work: impl FnOnce(Interrupt) -> Outcome + Send + 'static) -> Outcome {
     ctl::block_on(async {
         let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
-        let (mut first, mut second) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+        let mut first = listen(SignalKind::interrupt())?;
+        let mut second = listen(SignalKind::terminate())?;
         let mut signalled = async || tokio::select! { _ = first.recv() => (), _ = second.recv() => () };
         let interrupt = Interrupt::default();
         let runtime = event_loop().map_err(exit::with(exit::ERROR))?;
-        let (seen, (done, mut outcome)) = (interrupt.clone(), tokio::sync::oneshot::channel());
+        let seen = interrupt.clone();
+        let (done, mut outcome) = tokio::sync::oneshot::channel();
         let thread = std::thread::Builder::new().stack_size(state::STACK_BYTES).spawn(move || {
             let _entered = runtime.enter();
             let _abandoned = done.send(work(seen));

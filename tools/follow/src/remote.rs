@@ -215,7 +215,8 @@ impl Member for Remote {
 
     fn snapshot(&self, sink: &mut Sink<'_>) -> Result<Timestamp, Error> {
         self.runtime.block_on(async {
-            let (client, call) = (self.client().await?, CallOptions::default());
+            let client = self.client().await?;
+            let call = CallOptions::default();
             let mut stream =
                 in_time(ServerStream::open(&client, &method::SNAPSHOT, call, pb::SnapshotRequest {})).await?;
             let mut began = None;

@@ -52,7 +52,8 @@ impl Replica {
             return Err(unusable("it is cut short, compressed, or no snapshot".into()));
         }
         scratch.limit_space(bytes)?;
-        let (mut hash, mut buffer) = (Sha256::new(), vec![0; CHUNK_BYTES as usize]);
+        let mut hash = Sha256::new();
+        let mut buffer = vec![0; CHUNK_BYTES as usize];
         for offset in (0..bytes).step_by(CHUNK_BYTES as usize) {
             let chunk = &mut buffer[..(bytes - offset).min(CHUNK_BYTES) as usize];
             file.read_exact_at(chunk, offset).map_err(unreadable)?;
@@ -217,7 +218,8 @@ impl Replica {
 }
 
 fn load(scratch: &Scratch) -> Result<(Committer, State), state::Error> {
-    let (file, mut rows) = (bolt::Options { no_sync: true, ..bolt::Options::default() }, Indexer::new(None));
+    let file = bolt::Options { no_sync: true, ..bolt::Options::default() };
+    let mut rows = Indexer::new(None);
     let mut committer =
         Committer::open_reading(Arc::new(RealDisk), &scratch.path(), file, &mut |key, row| {
             rows.add(key, row)
@@ -258,7 +260,8 @@ fn compact(state: &mut State, committer: &mut Committer) -> Result<(), state::Er
 /// Cuts the file to the `bytes` of its database, and appends their checksum.
 fn append_checksum(scratch: &Scratch, bytes: u64) -> io::Result<()> {
     scratch.file.set_len(bytes)?;
-    let (mut hash, mut buffer) = (Sha256::new(), vec![0; CHUNK_BYTES as usize]);
+    let mut hash = Sha256::new();
+    let mut buffer = vec![0; CHUNK_BYTES as usize];
     let mut progress = Progress::bytes("computing the checksum", bytes);
     for offset in (0..bytes).step_by(CHUNK_BYTES as usize) {
         let chunk = &mut buffer[..(bytes - offset).min(CHUNK_BYTES) as usize];

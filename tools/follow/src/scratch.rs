@@ -113,12 +113,14 @@ mod tests {
     #[test]
     fn a_limited_copy_leaves_half_of_the_free_space() {
         let dir = std::env::temp_dir();
-        let (mut scratch, free_bytes) =
-            (Scratch::new(&dir).unwrap(), RealDisk.space(&dir).unwrap().free_bytes);
+        let mut scratch = Scratch::new(&dir).unwrap();
+        let free_bytes = RealDisk.space(&dir).unwrap().free_bytes;
         // The file is sparse, so it takes no space.
         scratch.file.set_len(free_bytes * 3 / 2).unwrap();
-        let (unlimited, small) = (scratch.check_growth(), scratch.limit_space(1));
-        let (grown, large) = (scratch.check_growth(), scratch.limit_space(free_bytes * 3 / 4));
+        let unlimited = scratch.check_growth();
+        let small = scratch.limit_space(1);
+        let grown = scratch.check_growth();
+        let large = scratch.limit_space(free_bytes * 3 / 4);
         scratch.file.set_len(0).unwrap();
         assert!(unlimited.is_ok() && small.is_ok() && scratch.check_growth().is_ok());
         assert!(matches!((grown, large), (Err(Error::NoSpace { .. }), Err(Error::NoSpace { .. }))));

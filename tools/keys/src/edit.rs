@@ -112,8 +112,8 @@ impl Edit {
             }
             None => Request::RequestDeleteRange(DeleteRangeRequest { key, ..DeleteRangeRequest::default() }),
         };
-        let (compare, success) =
-            (vec![guard(&self.key, self.mod_revision)], vec![RequestOp { request: Some(request) }]);
+        let compare = vec![guard(&self.key, self.mod_revision)];
+        let success = vec![RequestOp { request: Some(request) }];
         let response = cluster.txn(TxnRequest { compare, success, failure: Vec::new() }).await?;
         Ok(response.succeeded.then(|| response.header.unwrap_or_default().revision))
     }

@@ -98,7 +98,8 @@ impl Events<'_> {
             }
             let mut reached = 0;
             if response.created || !response.events.is_empty() {
-                (heard, is_created) = (Instant::now(), true);
+                heard = Instant::now();
+                is_created = true;
             } else {
                 reached = response.header.unwrap_or_default().revision;
             }

@@ -69,11 +69,13 @@ pub async fn find(
     let open = if search.values.is_some() { Pages::with_values } else { Pages::keys_only };
     let mut pages = open(cluster, Span::prefix(search.prefix), search.revision);
     search.after.iter().for_each(|key| pages.skip(&Span::key(key)));
-    let (mut found, mut bytes) = (Found::default(), 0);
+    let mut found = Found::default();
+    let mut bytes = 0;
     loop {
         let begun = Instant::now();
         let page = pages.next(PAGE_KEYS_MAX).await?;
-        let (took, total) = (begun.elapsed(), pages.total.unwrap_or(0));
+        let took = begun.elapsed();
+        let total = pages.total.unwrap_or(0);
         found.revision = pages.revision;
         for row in &page {
             found.searched_keys += 1;

@@ -95,7 +95,8 @@ pub async fn history(
     reveal: Reveal,
     on_progress: OnProgress<'_>,
 ) -> Result<History, Error> {
-    let (mut compact_revision, mut attempts) = (0, 0);
+    let mut compact_revision = 0;
+    let mut attempts = 0;
     loop {
         attempts += 1;
         match attempt(cluster, key, compact_revision, extent, on_progress).await {
@@ -106,8 +107,10 @@ pub async fn history(
             Err(error) if error.is_unknown_token() && attempts < ATTEMPTS_MAX => {}
             outcome => {
                 let (newest, revision, end) = outcome?;
-                let (omitted, may_be_incomplete) = (newest.omitted, end == End::UnorderedProgress);
-                let (revival, changes) = (newest.life.ended.clone(), newest.into_changes(reveal));
+                let omitted = newest.omitted;
+                let may_be_incomplete = end == End::UnorderedProgress;
+                let revival = newest.life.ended.clone();
+                let changes = newest.into_changes(reveal);
                 return Ok(History {
                     revision,
                     compact_revision,
@@ -133,13 +136,15 @@ pub async fn versions(
     reveal: Reveal,
 ) -> Result<History, Error> {
     let (mut next, revision) = cluster.get(key, extent.until_revision).await?;
-    let (mut newest, mut compact_revision) = (Newest::default(), 0);
+    let mut newest = Newest::default();
+    let mut compact_revision = 0;
     while let Some(row) = next.take() {
         newest.bytes += row.value.len();
         if newest.events.len() >= extent.changes_max
             || !newest.events.is_empty() && newest.bytes > extent.bytes_max
         {
-            (newest.omitted, newest.before) = (row.version.unsigned_abs(), Some(row));
+            newest.omitted = row.version.unsigned_abs();
+            newest.before = Some(row);
             break;
         }
         if row.version > 1 {
@@ -200,7 +205,8 @@ impl Newest {
     fn push(&mut self, mut event: Event, extent: Extent) {
         if let Some(row) = &mut event.kv {
             // A part of a response would keep the whole in memory.
-            (row.key, row.value) = (row.key.to_vec().into(), row.value.to_vec().into());
+            row.key = row.key.to_vec().into();
+            row.value = row.value.to_vec().into();
         }
         self.life.add(&event);
         self.bytes += value_bytes(&event);
@@ -209,7 +215,8 @@ impl Newest {
             || self.events.len() > 1 && self.bytes > extent.bytes_max)
             && let Some(oldest) = self.events.pop_front()
         {
-            (self.omitted, self.bytes) = (self.omitted + 1, self.bytes - value_bytes(&oldest));
+            self.omitted = self.omitted + 1;
+            self.bytes = self.bytes - value_bytes(&oldest);
             if oldest.r#type() == EventType::Put {
                 self.before = oldest.kv;
             }
@@ -221,7 +228,8 @@ impl Newest {
         let change = |event: Event| {
             let is_deletion = event.r#type() == EventType::Delete;
             let row = event.kv.unwrap_or_default();
-            let (revision, kind) = (row.mod_revision, ChangeKind::Deleted);
+            let revision = row.mod_revision;
+            let kind = ChangeKind::Deleted;
             if is_deletion {
                 return Change {
                     revision,

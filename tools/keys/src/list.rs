@@ -68,11 +68,14 @@ pub async fn list(
     if let Some(from) = &options.from {
         pages.skip(&Span { start: Vec::new(), end: Some(from.clone()) });
     }
-    let (limit, mut bytes_left) =
-        (options.limit.unwrap_or(usize::MAX), options.bytes_max.unwrap_or(usize::MAX));
-    let (mut entries, mut listed, mut page_keys) = (Vec::new(), 0, PAGE_KEYS_FIRST);
+    let limit = options.limit.unwrap_or(usize::MAX);
+    let mut bytes_left = options.bytes_max.unwrap_or(usize::MAX);
+    let mut entries = Vec::new();
+    let mut listed = 0;
+    let mut page_keys = PAGE_KEYS_FIRST;
     let mut page = pages.next(page_keys).await?;
-    let (revision, total) = (pages.revision, pages.total.unwrap_or(0));
+    let revision = pages.revision;
+    let total = pages.total.unwrap_or(0);
     while !page.is_empty() {
         let mut found = group(&page, &prefix);
         let is_dense = found.len() > 1 && page.len() < found.len() * KEYS_PER_ENTRY_MAX;

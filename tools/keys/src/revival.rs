@@ -56,6 +56,7 @@ impl Life {
             }
             _ => None,
         };
-        (self.living, self.ended) = (Some(Revival { revision: 0, has_lease, contents }), None);
+        self.living = Some(Revival { revision: 0, has_lease, contents });
+        self.ended = None;
     }
 }

@@ -27,7 +27,8 @@ pub struct Version {
 impl Version {
     pub(crate) fn new(row: &KeyValue, value: Value) -> Version {
         let KeyValue { create_revision, mod_revision, version, .. } = *row;
-        let (lease, bytes) = (lease_name(row.lease), row.value.len());
+        let lease = lease_name(row.lease);
+        let bytes = row.value.len();
         Version { create_revision, mod_revision, version, lease, bytes, value }
     }
 }

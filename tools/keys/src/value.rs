@@ -56,7 +56,8 @@ impl Value {
                 if let Some(revision) = resource_version {
                     object.set_resource_version(revision);
                 }
-                let (has_hidden_values, json) = (object.has_hidden_values(), object.json().clone());
+                let has_hidden_values = object.has_hidden_values();
+                let json = object.json().clone();
                 if !reveal.managed_fields {
                     object.remove_managed_fields();
                 }

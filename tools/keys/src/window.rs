@@ -110,7 +110,9 @@ impl Windows {
         } else if page.count < page.limit {
             self.bits = self.bits.saturating_sub(2);
         }
-        (self.empty_windows, self.bits_before_gap, self.last) = (0, self.bits, Some(last.to_vec()));
+        self.empty_windows = 0;
+        self.bits_before_gap = self.bits;
+        self.last = Some(last.to_vec());
         self.move_to(if page.has_more { Some(successor(last)) } else { window.end });
     }
 
@@ -145,9 +147,12 @@ mod tests {
     /// Returns the number of requests, and of the keys that they counted.
     fn walk(keys: &[Vec<u8>], limit: usize, skips: bool) -> (usize, usize) {
         let index = |key: &[u8]| keys.partition_point(|other| other.as_slice() < key);
-        let (mut windows, mut next, mut cost) = (Windows::new(Span::prefix(b"")), 0, (0, 0));
+        let mut windows = Windows::new(Span::prefix(b""));
+        let mut next = 0;
+        let mut cost = (0, 0);
         while let Some(window) = windows.current() {
-            let (start, end) = (index(&window.start), window.end.as_deref().map_or(keys.len(), index));
+            let start = index(&window.start);
+            let end = window.end.as_deref().map_or(keys.len(), index);
             assert_eq!(start, next, "{window:?}");
             next = end.min(start + limit);
             let page = (start < next).then(|| (&keys[start][..], &keys[next - 1][..]));

@@ -70,11 +70,13 @@ impl Write {
 
 impl Writes {
     fn add(&mut self, event: Event, question: &Question<'_>) {
-        let (is_deletion, row) = (event.r#type() == EventType::Delete, event.kv.unwrap_or_default());
+        let is_deletion = event.r#type() == EventType::Delete;
+        let row = event.kv.unwrap_or_default();
         if question.only_deletions && !is_deletion {
             return;
         }
-        let (created, changed) = ((row.version == 1).into(), (row.version > 1).into());
+        let created = (row.version == 1).into();
+        let changed = (row.version > 1).into();
         let write = Write {
             revision: row.mod_revision,
             created,
@@ -109,7 +111,8 @@ pub async fn writes(
     let span = Span::prefix(question.prefix);
     let last_revision = count(cluster, &span, 0).await?.current_revision.min(*question.revisions.end());
     let end = End::of_version(&cluster.status().await.unwrap_or_default().version);
-    let (mut compact_revision, mut attempts) = (0, 0);
+    let mut compact_revision = 0;
+    let mut attempts = 0;
     loop {
         attempts += 1;
         let mut found = Writes {

@@ -49,7 +49,8 @@ fn entry(rest: &mut &[u8], depth: usize) -> Option<(String, Value)> {
 /// Returns an item's major type, the other five bits of its first byte, and its argument.
 fn head(rest: &mut &[u8]) -> Option<(u8, u8, u64)> {
     let first = rest.split_off_first()?;
-    let (major, minor) = (first >> 5, first & 0x1f);
+    let major = first >> 5;
+    let minor = first & 0x1f;
     let argument = match minor {
         ..24 => minor.into(),
         24..28 => {
@@ -66,7 +67,8 @@ fn take<'a>(rest: &mut &'a [u8], length: u64) -> Option<&'a [u8]> {
 
 /// Returns `None` for the infinities and NaN, which JSON lacks.
 fn half_float(bits: u16) -> Option<f64> {
-    let (exponent, fraction) = ((bits >> 10) & 0x1f, f64::from(bits & 0x3ff));
+    let exponent = (bits >> 10) & 0x1f;
+    let fraction = f64::from(bits & 0x3ff);
     let scaled = match exponent {
         0 => fraction,
         31 => return None,

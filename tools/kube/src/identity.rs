@@ -48,8 +48,8 @@ impl Identity {
                 });
             }
         };
-        let (metadata, text) =
-            (&object["metadata"], |value: &Value| value.as_str().unwrap_or_default().to_owned());
+        let metadata = &object["metadata"];
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let name = text(&metadata["name"]);
         let kind = match (
             object["apiVersion"].as_str()?.split('/').next()?,

@@ -100,7 +100,8 @@ pub fn decode(value: &[u8], secrets: Secrets) -> Option<Stored> {
         None => cbor::decode(value).or_else(|| serde_json::from_slice(value).ok())?,
     };
     let fields = json.as_object_mut()?;
-    let (api_version, kind) = (fields.get("apiVersion")?.as_str()?, fields.get("kind")?.as_str()?);
+    let api_version = fields.get("apiVersion")?.as_str()?;
+    let kind = fields.get("kind")?.as_str()?;
     // Only the core group has no name before its version.
     let is_secret = kind == "Secret" && !api_version.contains('/');
     let has_hidden_values = is_secret && secrets == Secrets::Hide && secret::hide(fields);

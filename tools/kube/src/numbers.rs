@@ -3,7 +3,8 @@
 /// True if `text` looks like JSON, and has a number that would be printed with other digits after parsing.
 #[must_use]
 pub fn alters_numbers(text: &str) -> bool {
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     let is_apart = |c: char| {
         is_quoted ^= c == '"' && !is_escaped;
         is_escaped = c == '\\' && !is_escaped;

@@ -33,7 +33,8 @@ pub(crate) fn decode(envelope: &[u8]) -> Option<Value> {
     let envelope = wire::fields(envelope)?;
     let type_meta = wire::fields(wire::bytes_of(&envelope, 1)?)?;
     let text = |number| str::from_utf8(wire::bytes_of(&type_meta, number)?).ok();
-    let (api_version, kind) = (text(1)?, text(2)?);
+    let api_version = text(1)?;
+    let kind = text(2)?;
     let fields = table::message((api_version, kind)).map_or(&[METADATA][..], |message| &message.fields);
     let mut decoder = Decoder::default();
     let mut object = decoder.message(wire::bytes_of(&envelope, 2)?, fields)?;
@@ -57,7 +58,8 @@ impl Decoder {
         let stored = wire::fields(bytes)?;
         self.messages += 1;
         self.depth += 1;
-        let (mut object, mut unknown) = (Object::new(), BTreeMap::<u64, Vec<Value>>::new());
+        let mut object = Object::new();
+        let mut unknown = BTreeMap::<u64, Vec<Value>>::new();
         for (number, value) in stored {
             let field = fields.iter().find(|field| field.number == number);
             if field.and_then(|field| self.insert(&mut object, field, value)).is_none() {

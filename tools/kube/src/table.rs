@@ -74,7 +74,8 @@ pub(crate) fn message<'a>(name: Name<'a>) -> Option<&'a Message> {
 }
 
 fn parse(table: &'static str) -> HashMap<Name<'static>, Message> {
-    let (mut messages, mut section) = (HashMap::new(), "");
+    let mut messages = HashMap::new();
+    let mut section = "";
     for line in table.lines().filter(|line| !line.starts_with('#')) {
         if line.starts_with('[') {
             section = line.trim_matches(['[', ']']);
@@ -141,7 +142,8 @@ mod tests {
     fn every_message_is_defined_and_has_distinct_fields() {
         assert!(MESSAGES.len() > 500);
         for (owner, Message { fields, .. }) in MESSAGES.iter() {
-            let (mut numbers, mut names) = (HashSet::new(), HashSet::new());
+            let mut numbers = HashSet::new();
+            let mut names = HashSet::new();
             for field in fields {
                 assert!(numbers.insert(field.number), "{owner:?} {}", field.number);
                 assert!(field.name.is_empty() || names.insert(field.name), "{owner:?} {}", field.name);

@@ -137,7 +137,8 @@ fn other_values_are_not_objects() {
 
 #[test]
 fn damaged_and_deep_values_print_safely() {
-    let (pod, mut printed) = (pod(), 0);
+    let pod = pod();
+    let mut printed = 0;
     for (at, byte) in (0..pod.len()).flat_map(|at| [0, 0x1b, 0x7f, 0x80, 0xff].map(|byte| (at, byte))) {
         assert_eq!(decode(&pod[..at], Secrets::Hide), None);
         let damaged = [&pod[..at], &[byte], &pod[at + 1..]].concat();

@@ -13,7 +13,8 @@ pub(crate) enum Wire<'a> {
 
 /// Returns the fields with their numbers, or `None` if `bytes` is not a message.
 pub(crate) fn fields(mut bytes: &[u8]) -> Option<Vec<(u64, Wire<'_>)>> {
-    let (rest, mut fields) = (&mut bytes, Vec::new());
+    let rest = &mut bytes;
+    let mut fields = Vec::new();
     while !rest.is_empty() {
         let tag = varint(rest)?;
         let value = match tag & 7 {

@@ -222,7 +222,8 @@ impl Cluster<'_> {
 
     /// A cluster takes one learner at a time, so hosts that join together wait for each other.
     fn add_learner(&self, host: &Host) -> Result<u64, Failure> {
-        let (mut awaited, mut refusal) = (None, None);
+        let mut awaited = None;
+        let mut refusal = None;
         loop {
             let (_, members) = self.members()?;
             check_place(host, &members)?;
@@ -273,7 +274,8 @@ impl Cluster<'_> {
             .await
             .unwrap_or(Err(client::Error::DeadlineExceeded))
             .map_err(failed)?;
-        let (mut progress, mut done) = (Progress::bytes("reading the cluster's snapshot", 0), 0);
+        let mut progress = Progress::bytes("reading the cluster's snapshot", 0);
+        let mut done = 0;
         while let Some(piece) = timeout(PIECE_TIMEOUT, stream.next())
             .await
             .unwrap_or(Err(client::Error::DeadlineExceeded))

@@ -32,7 +32,8 @@ use crate::{dialogue::bad_args, first, stored};
 
 pub fn run(host: &Host, flags: &Flags, session: &Session, interrupt: &Interrupt) -> Outcome {
     let skip = |reason: &str| write_line(&format!("Nothing is restored here: {reason}."));
-    let (on, record) = (flags.string("on"), flags.string("once"));
+    let on = flags.string("on");
+    let record = flags.string("once");
     if [on, record, &host.name].contains(&"") || host.peer_urls.is_empty() {
         return Err(bad_args("--once needs a file, --on, --hosts, --name and --peer-urls"));
     }

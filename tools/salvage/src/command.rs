@@ -34,7 +34,8 @@ pub static COMMAND: Command<()> = Command {
 /// # Errors
 /// The file holds no key, or the snapshot cannot be written.
 pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
-    let (input, output) = (Path::new(OsStr::from_bytes(&run.args[0])), Path::new(run.flags.string("output")));
+    let input = Path::new(OsStr::from_bytes(&run.args[0]));
+    let output = Path::new(run.flags.string("output"));
     if output.file_name().is_none() || output.symlink_metadata().is_ok() {
         return Err(Failure::new(exit::BAD_ARGS, "--output must name a file that does not exist yet"));
     }
@@ -52,7 +53,8 @@ pub fn run(run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             format!("{} has no intact page with keys of etcd", input.display()),
         ));
     }
-    let (oldest, newest) = (rows.compacted.unwrap_or(0).max(1), rows.revision());
+    let oldest = rows.compacted.unwrap_or(0).max(1);
+    let newest = rows.revision();
     let revision = if run.flags.changed("revision") { run.flags.int("revision") } else { newest };
     if !(oldest..=newest).contains(&revision) {
         return Err(Failure::new(

@@ -124,7 +124,8 @@ impl Finds {
         let mut finds = Finds::default();
         let mut progress = Progress::count("reading pages", pages.ids().end);
         // The IDs that the last page spans, and whether its checksum covers them.
-        let (mut last, mut is_checked) = (0..0, false);
+        let mut last = 0..0;
+        let mut is_checked = false;
         for id in pages.ids() {
             progress.add(1);
             if is_checked && last.contains(&id) {
@@ -135,7 +136,8 @@ impl Finds {
                 // This page has overwritten a value of the last one.
                 finds.nodes.remove(&last.start);
             }
-            (last, is_checked) = (id..id + pages.span(&page), page.has_checksum());
+            last = id..id + pages.span(&page);
+            is_checked = page.has_checksum();
             finds.roots.extend(Root::of(id, &page, pages));
             let written = page.written_by();
             finds.nodes.extend(Node::of(&rows_in(page), written).map(|node| (id, node)));

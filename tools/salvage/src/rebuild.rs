@@ -90,7 +90,9 @@ fn copy_tables(
     };
     copy(Bucket::Meta)?;
     copy(Bucket::Cluster)?;
-    let (leases, users, roles) = (copy(Bucket::Lease)?, copy(Bucket::AuthUsers)?, copy(Bucket::AuthRoles)?);
+    let leases = copy(Bucket::Lease)?;
+    let users = copy(Bucket::AuthUsers)?;
+    let roles = copy(Bucket::AuthRoles)?;
     // Without root, nobody could administer the restored cluster.
     report.has_lost_root = users.condition == Condition::Incomplete && !users.rows.contains_key(&b"root"[..]);
     if !report.has_lost_root {

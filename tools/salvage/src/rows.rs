@@ -102,7 +102,8 @@ impl Rows {
 
     /// Returns the revisions that certainly lack rows, and those that may.
     pub fn gaps(&self) -> (Vec<RangeInclusive<i64>>, Vec<RangeInclusive<i64>>) {
-        let (mut lost, mut unknown) = (Vec::new(), Vec::new());
+        let mut lost = Vec::new();
+        let mut unknown = Vec::new();
         // The first write has the revision 2.
         let dense_from = self.compacted.map_or(END.main, |compacted| compacted.max(1).saturating_add(1));
         let end = RowKey { main: self.revision().saturating_add(1), ..FIRST };

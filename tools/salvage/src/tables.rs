@@ -82,7 +82,8 @@ impl Walk<'_> {
 
     fn leaf(&mut self, leaf: &Page) {
         for index in 0..leaf.count() {
-            let (key, row) = (leaf.key(index), value(leaf, index));
+            let key = leaf.key(index);
+            let row = value(leaf, index);
             let belongs = match self.bucket {
                 Bucket::Lease => {
                     leasepb::Lease::decode(&row[..]).is_ok_and(|lease| lease.id.to_be_bytes() == key)

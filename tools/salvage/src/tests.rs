@@ -109,7 +109,8 @@ impl Source {
             rebuild::write(&pages, &finds, &rows, revision.unwrap_or(rows.revision()), &mut target).unwrap();
         let mut found = BTreeMap::new();
         let keep = |row: &[u8], value: &[u8]| {
-            let (row, kv) = (RowKey::read(row).unwrap(), KeyValue::decode(value).unwrap());
+            let row = RowKey::read(row).unwrap();
+            let kv = KeyValue::decode(value).unwrap();
             assert_eq!(self.history[&row], kv);
             found.extend((!row.tombstone).then_some((kv.key, row)));
         };
@@ -152,7 +153,8 @@ fn an_intact_file_leaves_no_doubt() {
 fn a_torn_copy_loses_only_the_writes_around_its_time() {
     let mut gaps = 0;
     for mut source in sources() {
-        let (start, commits) = (source.revision, source.rng.between(1, 3));
+        let start = source.revision;
+        let commits = source.rng.between(1, 3);
         let copy = source.copy(commits);
         let (report, _) = source.salvage(&copy, None);
         // A copy without any root since the last compaction cannot tell its removals from losses.

@@ -25,11 +25,13 @@ pub fn run(flags: &Flags) -> Outcome {
     let days =
         days.ok_or_else(|| Failure::new(exit::BAD_ARGS, format!("--days must be from 1 to {DAYS_MAX}")))?;
     let keyring = Keyring::open(flags.string("secret-file").as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
-    let (secrets, directory) = (keyring.secrets(), Path::new(flags.string("output")));
+    let secrets = keyring.secrets();
+    let directory = Path::new(flags.string("output"));
     let unix_seconds = UNIX_EPOCH.elapsed().map_or(0, |since| since.as_secs() as i64);
 
     fs::create_dir_all(directory).map_err(unwritten(directory))?;
-    let (mut staged, mut last_day) = (Vec::new(), String::new());
+    let mut staged = Vec::new();
+    let mut last_day = String::new();
     for (port, names) in &FILES[..if matches!(usage, Usage::Member { .. }) { 2 } else { 1 }] {
         let [authorities, certificate, key] = names.map(|name| directory.join(name));
         refuse_foreign(&authorities, &authorities)?;
@@ -54,7 +56,8 @@ pub fn run(flags: &Flags) -> Outcome {
 }
 
 fn usage(flags: &Flags) -> Result<Usage, String> {
-    let (user, hosts) = (flags.string("user"), flags.strings("member").to_vec());
+    let user = flags.string("user");
+    let hosts = flags.strings("member").to_vec();
     match (flags.changed("user"), flags.changed("member")) {
         (true, true) => Err("a member acts as no user; give either --user or --member".into()),
         (true, false) if user.is_empty() => {

@@ -81,7 +81,8 @@ pub fn run(run: Invocation<Action>, _argv: &[Arg]) -> Outcome {
 }
 
 fn create(output: &str) -> Outcome {
-    let (path, shown) = (Path::new(output), argument(output));
+    let path = Path::new(output);
+    let shown = argument(output);
     if path.symlink_metadata().is_ok() {
         let text = format!("{shown} exists, and a cluster may depend on it; choose another --output");
         return Err(Failure::new(exit::BAD_ARGS, text));

@@ -47,15 +47,18 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         if !run.flags.bool("debug") {
             session.config.logger = ctl::SILENT_LOGGER;
         }
-        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let flags = &run.flags;
+        let wants_json = session.wants_json()?;
         let is_live = terminal::is_capable() && !wants_json;
         let count = if flags.changed("count") { flags.int("count") } else { i64::from(!is_live) };
-        let (interval, limit) = (flags.duration("interval").to_std(), flags.uint("limit") as usize);
+        let interval = flags.duration("interval").to_std();
+        let limit = flags.uint("limit") as usize;
         if count < 0 || interval < INTERVAL_MIN || limit == 0 {
             let rule = "--count must be at least 0, --limit at least 1, and --interval at least 100ms";
             return Err(Failure::new(exit::BAD_ARGS, rule));
         }
-        let (client, timeout) = (session.client().await?, flags.duration("command-timeout").to_std());
+        let client = session.client().await?;
+        let timeout = flags.duration("command-timeout").to_std();
         let fills_screen = is_live && count != 1;
         let rounds = async {
             for round in 1.. {
@@ -104,7 +107,8 @@ fn draw_fitting(mut load: Load, limit: usize) -> String {
 /// Waits for the key q or for a signal, which must not end the process before the terminal is restored.
 async fn quit() -> Outcome {
     let listen = |kind| signal(kind).map_err(exit::with(exit::ERROR));
-    let (mut interrupt, mut terminate) = (listen(SignalKind::interrupt())?, listen(SignalKind::terminate())?);
+    let mut interrupt = listen(SignalKind::interrupt())?;
+    let mut terminate = listen(SignalKind::terminate())?;
     let key = tokio::task::spawn_blocking(|| {
         std::io::stdin().lock().bytes().map_while(Result::ok).any(|key| key == b'q')
     });

@@ -10,8 +10,8 @@ use terminal::{
 use crate::load::{Load, Named, Rates, SlowCall};
 
 pub fn draw(load: &Load, palette: Palette) -> String {
-    let ([calls, bytes_in, bytes_out], members) =
-        (cells(load.total), load.members.iter().map(name).collect::<Vec<_>>());
+    let [calls, bytes_in, bytes_out] = cells(load.total);
+    let members = load.members.iter().map(name).collect::<Vec<_>>();
     let mut text = format!(
         "{calls} calls/s, {bytes_in}/s in, {bytes_out}/s out, in the last {:.0} s on {}\n\
          Watchers: {} on {} streams. Leases: {}.\n",

@@ -92,16 +92,21 @@ fn follow_member(
     if let Some(name) = ["duration", "compare-interval"].into_iter().find(|name| flags.duration(name).0 < 0) {
         return Err(Failure::new(exit::BAD_ARGS, format!("--{name} must not be negative")));
     }
-    let (length, interval) =
-        (flags.duration("duration").to_std(), flags.duration("compare-interval").to_std());
-    let (work_dir, started) = (follow::flags::work_dir(flags)?, Instant::now());
+    let length = flags.duration("duration").to_std();
+    let interval = flags.duration("compare-interval").to_std();
+    let work_dir = follow::flags::work_dir(flags)?;
+    let started = Instant::now();
     let mut verdict = Verdict::default();
     let mut trial =
         Some(Trial::begin(member, log, &work_dir, &mut verdict).map_err(exit::with(exit::ERROR))?);
     complain!("Following the member from revision {}. Ctrl-C prints the verdict.", verdict.first_revision);
-    let (mut due, mut complaint, mut ended) = (Instant::now(), String::new(), None);
+    let mut due = Instant::now();
+    let mut complaint = String::new();
+    let mut ended = None;
     loop {
-        let (now, compared, was_following) = (Instant::now(), verdict.hashes_compared, trial.is_some());
+        let now = Instant::now();
+        let compared = verdict.hashes_compared;
+        let was_following = trial.is_some();
         let is_last = interrupt.is_raised() || !length.is_zero() && started.elapsed() >= length;
         verdict.coverage.on_step(started.elapsed(), is_last);
         let outcome = match &mut trial {
@@ -111,7 +116,8 @@ fn follow_member(
             None => Trial::begin(member, log, &work_dir, &mut verdict).map(|begun| trial = Some(begun)),
         };
         if verdict.hashes_compared > compared {
-            (due, complaint) = (Instant::now() + interval.max(now.elapsed() * REST_FACTOR), String::new());
+            due = Instant::now() + interval.max(now.elapsed() * REST_FACTOR);
+            complaint = String::new();
             complain!("{}", verdict.progress());
         } else if now >= due && was_following {
             due = Instant::now() + interval.min(RESTART_PAUSE).max(now.elapsed() * REST_FACTOR);
@@ -120,7 +126,8 @@ fn follow_member(
             let is_copy_lost =
                 matches!(error, Error::Replay { .. } | Error::Scratch { .. } | Error::NoSpace { .. });
             if trial.is_none() || is_copy_lost || matches!(error, Error::Lost(_)) {
-                (trial, due) = (None, Instant::now() + RESTART_PAUSE);
+                trial = None;
+                due = Instant::now() + RESTART_PAUSE;
             }
             if std::mem::replace(&mut complaint, error.to_string()) != error.to_string() {
                 complain!("Will try again: {error}");

@@ -38,7 +38,8 @@ impl Coverage {
     pub fn on_step(&mut self, now: Duration, is_ending: bool) {
         // The last attempts do not prolong the time that the trial had to follow.
         if !self.position.is_ending {
-            (self.position.now, self.position.is_ending) = (now, is_ending);
+            self.position.now = now;
+            self.position.is_ending = is_ending;
         }
     }
 
@@ -47,13 +48,17 @@ impl Coverage {
             self.count_loss(revision, self.position.replayed);
         }
         let at = &mut self.position;
-        (at.reported, at.replayed, at.settled) = (revision, revision, revision);
-        (at.followed, at.has_break) = (at.now, !is_first);
+        at.reported = revision;
+        at.replayed = revision;
+        at.settled = revision;
+        at.followed = at.now;
+        at.has_break = !is_first;
     }
 
     pub fn on_probe(&mut self, revision: i64) {
         let at = &mut self.position;
-        (at.reported, at.last) = (revision, at.last.or(at.is_ending.then_some(revision)));
+        at.reported = revision;
+        at.last = at.last.or(at.is_ending.then_some(revision));
     }
 
     pub fn on_write(&mut self) {

@@ -48,7 +48,9 @@ impl Trial {
         verdict.coverage.on_probe(probe.revision);
         self.catch_up(&probe, verdict)?;
         verdict.coverage.on_read();
-        let (index, ours, theirs) = (self.replica.index(), self.replica.revision(), probe.revision);
+        let index = self.replica.index();
+        let ours = self.replica.revision();
+        let theirs = probe.revision;
         // The member may not have applied the newest committed entries yet, so only an idle one can be seen to lag.
         let is_ahead = ours > theirs && probe.applied.is_some_and(|(applied, _)| applied == index);
         let common = ours.min(theirs);
@@ -89,8 +91,8 @@ impl Trial {
                         self.history.record(entry.index(), kind, self.replica.revision());
                     }
                     Err(Error::Unapplied(source)) => {
-                        let (revision, what) =
-                            (self.replica.revision() + 1, format!("Quorate cannot apply it: {source}"));
+                        let revision = self.replica.revision() + 1;
+                        let what = format!("Quorate cannot apply it: {source}");
                         verdict.difference = Some(Difference {
                             what,
                             revision,
@@ -147,7 +149,8 @@ impl Trial {
         what: String,
         verdict: &mut Verdict,
     ) -> Difference {
-        let (mut equal, mut failures) = (None, 0);
+        let mut equal = None;
+        let mut failures = 0;
         while failures < FAILURES_MAX {
             // The hash of a compaction's own revision may be a stored one, so the search stays above it.
             let lowest = self.history.first_revision().max(self.replica.compact_revision() + 1);
@@ -164,8 +167,8 @@ impl Trial {
                 Ok(Comparison::Unknown) | Err(_) => failures += 1,
             }
         }
-        let (since_entry, maker) =
-            (equal.and_then(|equal| self.history.entry_after(equal)), self.history.maker(different));
+        let since_entry = equal.and_then(|equal| self.history.entry_after(equal));
+        let maker = self.history.maker(different);
         Difference {
             what,
             revision: different,

@@ -58,7 +58,8 @@ impl Verdict {
     }
 
     pub fn on_equal(&mut self, revision: i64) {
-        (self.equal_revision, self.hashes_compared) = (revision, self.hashes_compared + 1);
+        self.equal_revision = revision;
+        self.hashes_compared = self.hashes_compared + 1;
         self.writes_compared += self.coverage.on_equal(revision);
     }
 

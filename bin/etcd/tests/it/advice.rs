@@ -54,8 +54,10 @@ fn a_wrong_token_is_explained_once_and_only_its_member_is_told_to_move_its_data(
 
 #[test]
 fn a_joining_member_is_told_the_right_initial_cluster() {
-    let (first, ports) = (Node::start("listed", free_ports(), ""), free_ports());
-    let (first_url, own_url) = (url(first.ports[1]), url(ports[1]));
+    let first = Node::start("listed", free_ports(), "");
+    let ports = free_ports();
+    let first_url = url(first.ports[1]);
+    let own_url = url(ports[1]);
     let others = format!(",listed={first_url},extra={} --initial-cluster-state existing", url(ports[0]));
     let advice = |key: &str| {
         let ran = etcd(&flags("joiner", ports, &others)).run();
@@ -96,7 +98,8 @@ fn a_lost_quorum_names_the_silent_voters_until_there_is_a_leader() {
 #[test]
 fn certificate_files_have_a_metric_and_warnings() {
     let mut node = Node::start("expiring", free_ports(), "");
-    let (mut params, key) = (rcgen::CertificateParams::default(), rcgen::KeyPair::generate().expect("a key"));
+    let mut params = rcgen::CertificateParams::default();
+    let key = rcgen::KeyPair::generate().expect("a key");
     params.not_after = (SystemTime::now() + Duration::from_secs((5 * 24 + 12) * 3600)).into();
     let pem = params.self_signed(&key).expect("a certificate").pem() + &key.serialize_pem();
     fs::write(node.call.dir.join("peer.pem"), pem).expect("it can be written");
@@ -166,7 +169,8 @@ fn force_new_cluster_says_what_it_did_and_acts_again_only_after_a_start_without_
 
 #[test]
 fn a_static_member_at_a_new_address_says_that_its_registered_url_is_stale() {
-    let (ports, [other, moved]) = (free_ports(), free_ports());
+    let ports = free_ports();
+    let [other, moved] = free_ports();
     let mut node = Node::start("stale-url", ports, &format!(",other={}", url(other)));
     node.await_log("added member", 2);
     node.member.process.kill();

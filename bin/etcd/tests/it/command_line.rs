@@ -246,7 +246,8 @@ closed etcd server: name data-dir advertise-peer-urls advertise-client-urls
 /// serves, the signal would end it at once.
 fn log_until(call: &mut Invocation, message: &str) -> Vec<String> {
     let mut member = call.start();
-    let (mut lines, mut awaited) = (Vec::new(), vec![message, "ready to serve client requests"]);
+    let mut lines = Vec::new();
+    let mut awaited = vec![message, "ready to serve client requests"];
     while let Some(text) = member.log.next() {
         let text = text.expect("text");
         let (_, found, _) = line(&text);

@@ -9,7 +9,8 @@ use std::{fs, time::Duration};
 
 #[test]
 fn idle_connections_leave_descriptors_for_the_data() {
-    let (dir, client) = (tempfile::tempdir().unwrap(), kit::ports::free_range(2));
+    let dir = tempfile::tempdir().unwrap();
+    let client = kit::ports::free_range(2);
     let mut member = Member::on_loopback(ETCD.as_ref(), "a", &dir.path().join("d"), client);
     member.descriptors = Some(300);
     member.start().unwrap();
@@ -44,7 +45,8 @@ fn an_idle_member_closes_the_old_file_after_defragmentation() {
         // The limit only turns a hang into a failure.
         let within = || client::CallOptions::with_timeout(Duration::from_secs(300));
         for n in 0..100 {
-            let (key, value) = (format!("k{n}").into(), vec![7; 1 << 20].into());
+            let key = format!("k{n}").into();
+            let value = vec![7; 1 << 20].into();
             let put = PutRequest { key, value, ..PutRequest::default() };
             client.call(&method::PUT, within(), put).await.expect("put");
         }

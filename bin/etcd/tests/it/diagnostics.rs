@@ -54,7 +54,8 @@ fn profiles_name_who_uses_time_and_memory() {
         let config = Config { endpoints: vec![url(ports[0])], ..Config::default() };
         let client = Client::connect(config).await.expect("a client");
         for n in 0..10 {
-            let (key, value) = (format!("k{n}").into(), vec![7; 1 << 20].into());
+            let key = format!("k{n}").into();
+            let value = vec![7; 1 << 20].into();
             let put = PutRequest { key, value, ..PutRequest::default() };
             client
                 .call(&method::PUT, client::CallOptions::with_timeout(Duration::from_secs(60)), put)
@@ -111,7 +112,8 @@ pub fn collector(port: u16) -> Receiver<ExportRequest> {
     server.accept().expect("it listens");
     let (sender, spans) = mpsc::channel();
     thread::spawn(move || {
-        let (mut events, mut outbox) = (Vec::new(), Outbox::new(server.workers()));
+        let mut events = Vec::new();
+        let mut outbox = Outbox::new(server.workers());
         loop {
             server.poll(None, &mut events).expect("it goes on");
             for event in events.drain(..) {

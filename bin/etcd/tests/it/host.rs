@@ -30,7 +30,8 @@ fn receive_status(init: &UnixDatagram) -> String {
 
 #[test]
 fn the_init_system_is_told_when_there_is_a_quorum_and_when_it_ends() {
-    let (ports, other_ports) = (free_ports(), free_ports());
+    let ports = free_ports();
+    let other_ports = free_ports();
     let mut call = etcd(&flags("a", ports, &format!(",b={}", url(other_ports[1]))));
     let path = call.dir.join("notify");
     let init = UnixDatagram::bind(&path).expect("a new file");

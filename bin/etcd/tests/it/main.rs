@@ -69,7 +69,10 @@ fn line(text: &str) -> (String, String, Value) {
         Some(Value::String(text)) => text,
         other => panic!("{key} is {other:?} in {text}"),
     };
-    let (level, ts, caller, message) = (take("level"), take("ts"), take("caller"), take("msg"));
+    let level = take("level");
+    let ts = take("ts");
+    let caller = take("caller");
+    let message = take("msg");
     assert_eq!(ts.len(), "2026-01-02T03:04:05.678901Z".len(), "{ts}");
     assert!(caller.contains(".rs:"), "{caller}");
     (level, message, Value::Object(object))

@@ -72,7 +72,8 @@ async fn lock(port: u16) {
 
 #[test]
 fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
-    let (dir, port) = (tempfile::tempdir().unwrap(), kit::ports::free_range(4));
+    let dir = tempfile::tempdir().unwrap();
+    let port = kit::ports::free_range(4);
     let setup = Setup {
         addresses: Addresses::Ports(port),
         flags: vec!["--metrics=extensive".into()],
@@ -80,7 +81,8 @@ fn alerts_and_dashboards_find_what_they_use_and_it_moves() {
     };
     let mut cluster = Cluster::start(&setup).unwrap();
     // The second member follows, so its writes pass through the leader.
-    let (member, port) = (&mut cluster.members[1], port + 2);
+    let member = &mut cluster.members[1];
+    let port = port + 2;
 
     let before = await_version(&member.endpoint().unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");

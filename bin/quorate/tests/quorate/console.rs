@@ -66,7 +66,8 @@ fn keys_are_text_and_secrets_are_hidden() {
         "put /gone 1",
         "del /gone",
     ]);
-    let (console, key) = (Console::start(&site, ""), "key=%22/a/%3Ci%3E%5Cx1b%22");
+    let console = Console::start(&site, "");
+    let key = "key=%22/a/%3Ci%3E%5Cx1b%22";
     for (path, part) in [
         ("level.part?prefix=/a/", r"&lt;i&gt;\x1b"),
         (&format!("key.part?{key}"), "&lt;b&gt;new"),
@@ -95,8 +96,9 @@ fn keys_are_text_and_secrets_are_hidden() {
 fn a_write_needs_the_flag_the_origin_and_an_unchanged_key() {
     let site = Site::new(1, "");
     site.prepare(&["put k first"]);
-    let (reader, writer, form) =
-        (Console::start(&site, ""), Console::start(&site, "--write"), "key=k&base=2&value=second");
+    let reader = Console::start(&site, "");
+    let writer = Console::start(&site, "--write");
+    let form = "key=k&base=2&value=second";
     has(&reader.post("write", form), " 403 ");
     has(&reader.post("undo", "key=k&to=1&since=2"), " 403 ");
     has(&writer.send("POST", "write", ("Origin", "http://example.test"), form), " 403 ");
@@ -122,8 +124,10 @@ fn a_write_is_refused_on_another_cluster_than_its_review() {
         let rest = page.split_once(&format!("name=\"{name}\"")).unwrap().1;
         format!("{name}={}", rest.split(|c: char| !c.is_ascii_digit()).find(|it| !it.is_empty()).unwrap())
     };
-    let (edit, undo) = ("key=k&base=3&value=third", "key=k&to=2&since=3");
-    let (review, plan) = (console.post("review", edit), console.get(&format!("plan.part?{undo}")));
+    let edit = "key=k&base=3&value=third";
+    let undo = "key=k&to=2&since=3";
+    let review = console.post("review", edit);
+    let plan = console.get(&format!("plan.part?{undo}"));
     has(&review, "<title>staging · ");
     site.kill(&[1]);
     std::fs::remove_dir_all(site.dir().join("m1")).unwrap();

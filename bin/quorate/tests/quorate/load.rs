@@ -38,8 +38,9 @@ fn the_member_a_snapshot_and_a_listing_agree() {
         "del gone",
         "snapshot save db",
     ]);
-    let (member, file, listing) =
-        (parsed(&site, "usage"), parsed(&site, "usage --snapshot db"), parsed(&site, "usage --live-only"));
+    let member = parsed(&site, "usage");
+    let file = parsed(&site, "usage --snapshot db");
+    let listing = parsed(&site, "usage --live-only");
     assert_eq!(
         [&member, &file, &listing].map(|usage| usage["source"].clone()),
         ["member", "snapshot", "listing"]

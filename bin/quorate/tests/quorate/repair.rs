@@ -31,8 +31,8 @@ fn file(site: &Site, n: usize, name: &str) -> PathBuf {
 
 /// Changes the first byte of every copy of [`VALUE`] in the file.
 fn spoil(path: &Path) {
-    let (file, mut bytes) =
-        (fs::File::options().read(true).write(true).open(path).unwrap(), vec![0; 1 << 20]);
+    let file = fs::File::options().read(true).write(true).open(path).unwrap();
+    let mut bytes = vec![0; 1 << 20];
     file.read_at(&mut bytes, 0).unwrap();
     let places: Vec<usize> =
         (0..bytes.len()).filter(|at| bytes[*at..].starts_with(VALUE.as_bytes())).collect();

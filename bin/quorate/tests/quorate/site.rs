@@ -48,8 +48,8 @@ impl Site {
 
     /// Describes member `n`. Its data directory is `mN`, and its sockets are `localhost:1N` and `localhost:2N`.
     pub fn describe(&self, n: usize, flags: &str) -> Member {
-        let (name, [client, peer]) =
-            (format!("m{n}"), [1, 2].map(|side| format!("unix://localhost:{side}{n}")));
+        let name = format!("m{n}");
+        let [client, peer] = [1, 2].map(|side| format!("unix://localhost:{side}{n}"));
         let mut member = Member::new(&self.dir().join("etcd"), &name, &self.dir().join(&name), client, peer);
         // The member's messages name the directory as it is given.
         member.data = PathBuf::from(name);

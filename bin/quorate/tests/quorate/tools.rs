@@ -130,7 +130,8 @@ fn tools_and_flags_are_completed() {
 fn the_tools_recover_a_member_that_quorate_has_started() {
     let temporary = tempfile::tempdir().expect("a directory");
     let dir = temporary.path();
-    let (data, peer) = (dir.join("data"), "unix://localhost:2".to_owned());
+    let data = dir.join("data");
+    let peer = "unix://localhost:2".to_owned();
     let mut member = Member::new(Path::new(QUORATE), "member", &data, ENDPOINT.to_owned(), peer);
     member.working_directory = Some(dir.to_owned());
     member.start().and_then(|()| member.wait_healthy()).expect("it serves");

@@ -27,7 +27,8 @@ pub async fn request(flags: &Flags, args: &[Arg]) -> Result<pb::DeleteRangeReque
     if args.is_empty() || args.len() > 2 {
         return Err(bad_args("del command needs one argument as key and an optional argument as range_end"));
     }
-    let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
+    let prefix = flags.bool("prefix");
+    let from_key = flags.bool("from-key");
     if prefix && from_key {
         return Err(bad_args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }

@@ -62,7 +62,8 @@ pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::RangeRequest, Failure>
     let Some(key) = args.first() else {
         return Err(bad_args("get command needs one argument as key and an optional argument as range_end"));
     };
-    let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
+    let prefix = flags.bool("prefix");
+    let from_key = flags.bool("from-key");
     if prefix && from_key {
         return Err(bad_args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
@@ -128,7 +129,8 @@ fn sort(flags: &Flags) -> Result<(SortOrder, SortTarget), Failure> {
 
 /// Reads `--min-…-rev` and `--max-…-rev`. Zero or a negative value means no bound.
 fn bounds(flags: &Flags, flag: &str, word: &str) -> Result<(i64, i64), Failure> {
-    let (min, max) = (flags.int(&format!("min-{flag}-rev")), flags.int(&format!("max-{flag}-rev")));
+    let min = flags.int(&format!("min-{flag}-rev"));
+    let max = flags.int(&format!("max-{flag}-rev"));
     if max > 0 && min > max {
         let text = format!("getMin{word}Rev(={min}) > getMax{word}Rev(={max})");
         return Err(Failure::new(exit::BAD_FEATURE, text));

@@ -23,7 +23,8 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let Some((name, command)) = run.args.split_first() else {
         return Err(bad_args("lock takes a lock name argument and an optional command to execute"));
     };
-    let (name, command) = (name.clone(), command.to_vec());
+    let name = name.clone();
+    let command = command.to_vec();
     let ttl = run.flags.int("ttl");
     let session = Session::open(run)?;
     let client = session.client().await?;

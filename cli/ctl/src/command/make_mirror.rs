@@ -41,7 +41,8 @@ pub async fn run(run: &mut Invocation) -> Outcome {
 }
 
 fn login(flags: &Flags) -> Result<Login, Failure> {
-    let (user, password) = (flags.string("dest-user"), flags.string("dest-password"));
+    let user = flags.string("dest-user");
+    let password = flags.string("dest-password");
     if user.is_empty() {
         return Ok(Login::Anonymous);
     }
@@ -76,7 +77,8 @@ struct Mirror {
 
 impl Mirror {
     fn new(from: Client, to: Client, flags: &Flags) -> Result<Mirror, Failure> {
-        let (prefix, replacement) = (flags.string("prefix"), flags.string("dest-prefix"));
+        let prefix = flags.string("prefix");
+        let replacement = flags.string("dest-prefix");
         let root = flags.bool("no-dest-prefix");
         if root && !replacement.is_empty() {
             return Err(bad_args(

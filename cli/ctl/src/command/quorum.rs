@@ -30,7 +30,8 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
     let voters: Vec<pb::Member> = list.members.into_iter().filter(|member| !member.is_learner).collect();
     let mut probes = JoinSet::new();
     for member in &voters {
-        let (id, status) = (member.id, status_of(session, member));
+        let id = member.id;
+        let status = status_of(session, member);
         probes.spawn(async move { (id, status.await.is_some()) });
     }
     let mut alive = Vec::new();
@@ -48,7 +49,8 @@ pub fn status_of(
     session: &Session,
     member: &pb::Member,
 ) -> impl Future<Output = Option<pb::StatusResponse>> + use<> {
-    let (id, endpoints) = (member.id, member.client_ur_ls.clone());
+    let id = member.id;
+    let endpoints = member.client_ur_ls.clone();
     let config =
         Config { endpoints, dial_timeout: PROBE_TIMEOUT, logger: logging::SILENT, ..session.config.clone() };
     async move {
@@ -74,7 +76,8 @@ fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option
             ("removing this member", "")
         }
     };
-    let (needed, left) = (voters.len() / 2 + 1, alive_of(&voters));
+    let needed = voters.len() / 2 + 1;
+    let left = alive_of(&voters);
     (left < needed && voters.len() > 1).then(|| {
         format!(
             "Warning: {action} would lose the quorum{reason}: {} voting members need a quorum of {needed}, with {left} reachable",

@@ -48,7 +48,8 @@ pub async fn grant_permission(run: &mut Invocation) -> Outcome {
     if range.is_empty() {
         return Err(grant_usage_error());
     }
-    let (role, kind) = (text(role), text(kind));
+    let role = text(role);
+    let kind = text(kind);
     let perm_type = Type::from_str_name(&kind.to_uppercase())
         .ok_or_else(|| bad_args(format!("invalid permission type: {kind}")))?;
     let (key, range_end) = permission_range(&run.flags, range)?;
@@ -75,7 +76,8 @@ pub async fn revoke_permission(run: &mut Invocation) -> Outcome {
         range_end: end.clone().into(),
     };
     let (session, response) = super::call(run, &method::ROLE_REVOKE_PERMISSION, false, request).await?;
-    let (key, shown_end) = (text(&given), text(&end));
+    let key = text(&given);
+    let shown_end = text(&end);
     let text = match end.as_slice() {
         b"" => format!("Permission of key {key} is revoked from role {role}"),
         OPEN_END => format!("Permission of range [{key}, <open ended> is revoked from role {role}"),
@@ -93,7 +95,8 @@ fn one_argument(run: &Invocation, error: &str) -> Result<String, Failure> {
 
 /// Returns the key and range end of a permission. An empty key becomes `\0`, the smallest key.
 fn permission_range(flags: &Flags, args: &[Arg]) -> Result<(Vec<u8>, Vec<u8>), Failure> {
-    let (prefix, from_key) = (flags.bool("prefix"), flags.bool("from-key"));
+    let prefix = flags.bool("prefix");
+    let from_key = flags.bool("from-key");
     let exclusive = || bad_args("--from-key and --prefix flags are mutually exclusive");
     let key = &args[0];
     if key.is_empty() {

@@ -128,7 +128,8 @@ fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
     let target = String::from_utf8_lossy(&line[..open]);
     let scanned = scan(&line[open + 1..]);
     if !scanned.is_complete {
-        let (key, value) = (quote(&scanned.key), quote(&scanned.value));
+        let key = quote(&scanned.key);
+        let value = quote(&scanned.value);
         return Err(malformed(format!("; got {target}({key}) {} {value}", scanned.operator)));
     }
     let number = |radix| {

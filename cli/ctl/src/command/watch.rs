@@ -92,7 +92,8 @@ async fn consume(
     command: Vec<Arg>,
 ) -> Outcome {
     loop {
-        let (mut batch, command) = (Vec::new(), command.clone());
+        let mut batch = Vec::new();
+        let command = command.clone();
         if queue.recv_many(&mut batch, BATCH_MAX).await == 0 {
             return Ok(());
         }

@@ -151,7 +151,8 @@ impl Permissions {
 
 /// Appends a line such as `[a, z)`, `[q, <open ended>`, `[p/, p0) (prefix p/)` or `key`.
 fn push_range(out: &mut Vec<u8>, perm: &Permission) {
-    let (key, end) = (perm.key.as_ref(), perm.range_end.as_ref());
+    let key = perm.key.as_ref();
+    let end = perm.range_end.as_ref();
     let parts: &[&[u8]] = match end {
         b"" => &[b"\t", key],
         OPEN_END => &[b"\t[", key, b", <open ended>"],

@@ -198,7 +198,8 @@ fn only_an_etcd_database_is_restored() {
 fn a_restore_takes_new_volumes_and_keeps_other_files() {
     for wal_dir in ["data/wal", "log"] {
         let disk = disk_with_snapshot();
-        let (shared, restore): (Arc<dyn Disk>, _) = (Arc::new(disk.clone()), plan(wal_dir, 0));
+        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+        let restore = plan(wal_dir, 0);
         for dir in [Path::new("data/lost+found"), &restore.wal_dir.join("postgres")] {
             disk.create_dir_all(dir).unwrap();
         }
@@ -220,7 +221,8 @@ fn a_restore_takes_new_volumes_and_keeps_other_files() {
 
 #[test]
 fn a_restore_takes_the_directory_of_a_newcomer() {
-    let (disk, restore) = (disk_with_snapshot(), plan("data/member/wal", 0));
+    let disk = disk_with_snapshot();
+    let restore = plan("data/member/wal", 0);
     disk.create_dir_all(Path::new("data/fixtures")).unwrap();
     restore.check(&disk).unwrap_err();
     disk.open(Path::new("data/newcomer.json"), disk::OpenMode::Create).unwrap();

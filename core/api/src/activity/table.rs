@@ -62,7 +62,8 @@ mod tests {
 
     #[test]
     fn a_flood_of_names_leaves_the_heavy_row_and_the_sum() {
-        let (mut table, call) = (Table::default(), Counts { calls: 1, ..Counts::default() });
+        let mut table = Table::default();
+        let call = Counts { calls: 1, ..Counts::default() };
         for name in 1..=100_000 {
             table.add(&name, u32::clone, call);
             table.add(&0, u32::clone, call.times((name % 50 == 0).into()));

@@ -56,7 +56,8 @@ pub fn check_leased_keys(
     env: &mut Env<'_>,
 ) -> Result<(), Status> {
     let checked = check(credentials, env, |state, caller| {
-        let (auth, leases) = (state.auth(), state.leases());
+        let auth = state.auth();
+        let leases = state.leases();
         auth.check_authenticated(caller)?;
         match lease {
             Some(id) => auth.check_leased(caller, access, leases.get(id)),

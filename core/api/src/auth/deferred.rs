@@ -192,7 +192,8 @@ mod tests {
     #[test]
     fn a_call_waits_with_all_that_follows() {
         let message = |stream| Event::Message { id: id(stream), body: "x".into() };
-        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 30));
+        let mut deferred = DeferredCalls::default();
+        let budget = &Budget::new(1 << 30);
         defer(&mut deferred, 1, Awaited::Login(7), budget);
         defer(&mut deferred, 2, Awaited::Login(9), budget);
         assert!(matches!(deferred.intercept(message(1), budget), Intercepted::Queued));
@@ -214,7 +215,8 @@ mod tests {
 
     #[test]
     fn a_verification_releases_its_own_calls_in_slices() {
-        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 30));
+        let mut deferred = DeferredCalls::default();
+        let budget = &Budget::new(1 << 30);
         for stream in 0..3 * (EVENTS_PER_SLICE as u32 + 1) {
             defer(&mut deferred, stream, Awaited::Verification(u64::from(stream % 3)), budget);
         }
@@ -229,7 +231,8 @@ mod tests {
 
     #[test]
     fn queued_requests_are_charged_and_bounded() {
-        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 20));
+        let mut deferred = DeferredCalls::default();
+        let budget = &Budget::new(1 << 20);
         let body = bytes::Bytes::from(vec![0; 4 << 20]);
         let is_queued = [1, 2, 3].map(|stream| {
             let call =
@@ -245,9 +248,11 @@ mod tests {
 
     #[test]
     fn only_the_chosen_calls_expire() {
-        let (mut deferred, budget) = (DeferredCalls::default(), &Budget::new(1 << 30));
+        let mut deferred = DeferredCalls::default();
+        let budget = &Budget::new(1 << 30);
         for (stream, headers) in [(1, vec![("hasleader".into(), "true".into())]), (2, Vec::new())] {
-            let (id, metadata) = (id(stream), Metadata { headers: headers.into(), ..Metadata::default() });
+            let id = id(stream);
+            let metadata = Metadata { headers: headers.into(), ..Metadata::default() };
             deferred.defer(id, Awaited::Login(7), 100, Event::Open { id, method: 0, metadata }, budget);
         }
         deferred.expire_if(crate::metadata::requires_leader);

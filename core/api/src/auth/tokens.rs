@@ -103,7 +103,8 @@ impl Tokens {
     pub fn observe(&mut self, event: Event, now_ms: u64) {
         match (event, &self.kind) {
             (Event::LoggedIn { user, token }, Kind::Simple { ttl_ms }) => {
-                let (token, until_ms) = (Arc::<str>::from(token), now_ms + ttl_ms);
+                let token = Arc::<str>::from(token);
+                let until_ms = now_ms + ttl_ms;
                 let user = self
                     .users
                     .entry(user.into())

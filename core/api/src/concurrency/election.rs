@@ -242,7 +242,8 @@ impl Observe {
         }
         let mut messages = Vec::new();
         for event in response.events {
-            let (is_put, kv) = (event.r#type() == EventType::Put, event.kv.unwrap_or_default());
+            let is_put = event.r#type() == EventType::Put;
+            let kv = event.kv.unwrap_or_default();
             match self.stage {
                 ObserveStage::WatchingQueue => {
                     let revision = kv.mod_revision;

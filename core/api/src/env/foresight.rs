@@ -43,7 +43,8 @@ impl Env<'_> {
     }
 
     pub fn postpone(&mut self, call: &Call, payload: Payload<'_>) {
-        let ((field, body), credentials) = (payload.field(), call.credentials.clone());
+        let (field, body) = payload.field();
+        let credentials = call.credentials.clone();
         let _charge = self.budget.charge(body.len());
         let postponed = Postponed {
             field,

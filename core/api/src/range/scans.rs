@@ -70,7 +70,8 @@ fn fits(bytes: usize, others: usize, budget: &Budget) -> bool {
 impl Scans {
     /// Queues a scan for its next step.
     pub fn push(&mut self, id: CallId, mut scan: Scan, state: &mut State, budget: &Budget) {
-        let (bytes, charged) = (scan.task.bytes(), scan.charge.bytes());
+        let bytes = scan.task.bytes();
+        let charged = scan.charge.bytes();
         let must_wait = bytes > charged && !fits(bytes, budget.used_for(Purpose::Scans) - charged, budget);
         match &mut scan.task {
             Task::Unary(task) if must_wait && !task.is_walked() => task.rewind(),

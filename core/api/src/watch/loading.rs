@@ -50,7 +50,8 @@ impl Loading {
         self.holding.entry(stream).or_insert(env.now_ms);
 
         // Only the result of its job changes a stream's lane.
-        let (call, lane) = (sender.call, &mut self.lanes[usize::from(sender.is_next_job_short())]);
+        let call = sender.call;
+        let lane = &mut self.lanes[usize::from(sender.is_next_job_short())];
         let has_job = lane.ready.contains(call) || lane.jobs.iter().any(|(_, loaded)| *loaded == stream);
         if !has_job && env.backlogs.has_room(call) {
             lane.ready.push(call, stream);

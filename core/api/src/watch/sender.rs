@@ -114,7 +114,8 @@ impl Sender {
         env: &mut Env<'_>,
     ) {
         while !events.is_empty() {
-            let (mut count, mut bytes) = (0, 0);
+            let mut count = 0;
+            let mut bytes = 0;
             while count < events.len() && (count == 0 || bytes + events[count].encoded_len() < limit) {
                 bytes += events[count].encoded_len();
                 count += 1;

@@ -36,9 +36,11 @@ impl Census {
 
     /// Returns the step that repeats an attribute which only some members know. `commit` is the index at the round's start.
     pub fn next_step(&mut self, round: &Round, commit: u64, cx: &Context<'_>) -> Option<Step> {
-        let (members, settings) = (cx.member.state().members(), cx.member.settings());
+        let members = cx.member.state().members();
+        let settings = cx.member.settings();
         let own = auto_members(members);
-        let (mut reports, mut is_complete) = (Vec::<&MemberReport>::new(), true);
+        let mut reports = Vec::<&MemberReport>::new();
+        let mut is_complete = true;
         for peer in members.iter().filter(|peer| peer.id != settings.member_id) {
             match round.member(settings.cluster_id, peer.id) {
                 Some(report) if commit.saturating_sub(report.applied_index) <= LAG_ENTRIES_MAX => {

@@ -40,7 +40,8 @@ impl Losses {
     pub fn on_disconnected(&mut self, now_ms: u64) {
         if self.connected_ms.take().is_some() {
             self.first_ms = if self.count == 0 { now_ms } else { self.first_ms };
-            (self.count, self.last_ms) = (self.count.saturating_add(1), now_ms);
+            self.count = self.count.saturating_add(1);
+            self.last_ms = now_ms;
         }
     }
 
@@ -73,7 +74,8 @@ impl Disks {
         for (id, wait_ms) in waits_ms {
             let since_ms = self.fast_since_ms.entry(*id).or_insert(now_ms);
             if *wait_ms >= SLOW_TIMEOUTS * election_ms {
-                (*since_ms, self.has_slow) = (now_ms, true);
+                *since_ms = now_ms;
+                self.has_slow = true;
             }
         }
     }
@@ -89,7 +91,8 @@ mod tests {
 
     #[test]
     fn a_crash_loop_takes_three_losses_and_ends_with_a_steady_connection() {
-        let (mut losses, mut now_ms) = (Losses::default(), 0);
+        let mut losses = Losses::default();
+        let mut now_ms = 0;
         // Seconds for which the peer is up, and then down.
         let spans = [(900, 1), (5, 1), (5, 300), (59, 1), (60, 1)].map(|(up, down)| {
             losses.on_connected(now_ms);

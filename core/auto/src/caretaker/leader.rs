@@ -157,7 +157,8 @@ impl Leader {
     }
 
     fn watch_learner(&mut self, cx: &Context<'_>) {
-        let (members, consensus) = (cx.member.state().members(), cx.member.consensus());
+        let members = cx.member.state().members();
+        let consensus = cx.member.consensus();
         let learner = members.iter().find(|member| member.is_learner && member.attributes.is_auto);
         let progress = learner
             .and_then(|learner| consensus.node().progress().into_iter().find(|peer| peer.id == learner.id));
@@ -229,7 +230,9 @@ fn configuration(member: &peer::Member) -> (u64, bool, &[String]) {
 impl Inspection {
     /// Asks the applicants, and the peers that are not known to be down.
     fn start(cx: &mut Context<'_>) -> Inspection {
-        let (members, query, timeout_ms) = (list_members(cx.member), cx.query(), cx.election_ms());
+        let members = list_members(cx.member);
+        let query = cx.query();
+        let timeout_ms = cx.election_ms();
         let peers = members
             .iter()
             .filter(|peer| peer.id != query.member_id && cx.seen.silent_ms(peer.id) < timeout_ms);
@@ -239,7 +242,8 @@ impl Inspection {
     }
 
     fn findings<'a>(&self, is_settled: bool, disks: &Disks, cx: &'a Context<'_>) -> Findings<'a> {
-        let (state, settings) = (cx.member.state(), cx.member.settings());
+        let state = cx.member.state();
+        let settings = cx.member.settings();
         let finding = |member: &'a Member| Finding {
             member,
             is_current: self.is_current(member, cx),
@@ -336,7 +340,8 @@ impl Inspection {
     }
 
     fn explain_removal(&self, step: &Step, disks: &Disks, cx: &Context<'_>) {
-        let (id, name) = (step.member_id, step.name.as_str());
+        let id = step.member_id;
+        let name = step.name.as_str();
         let (reason, ms) = match (self.hung_ms(id, disks, cx), self.looping_ms(id, cx)) {
             (0, 0) => return,
             (0, ms) => ("it restarts again and again", ms),

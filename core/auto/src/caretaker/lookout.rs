@@ -66,7 +66,8 @@ pub(super) struct Lookout {
 impl Lookout {
     /// Call this before the member's first tick.
     pub fn postpone_elections(member: &mut Member) {
-        let (node, voters) = (member.consensus().node(), member.state().members().voters().count());
+        let node = member.consensus().node();
+        let voters = member.state().members().voters().count();
         // The database may lack a membership that the log has. A founder's entries have term 1, and a sole voter has nobody
         // to ask.
         if voters > 1 || voters == 0 && node.term_of(node.last_index()) > Some(1) {
@@ -94,7 +95,8 @@ impl Lookout {
         self.is_looking_up = false;
         if self.search == Search::Wanted {
             // A member that starts is waiting for this round.
-            (self.search, self.next_round_ms) = (Search::Listed, 0);
+            self.search = Search::Listed;
+            self.next_round_ms = 0;
         }
         match addresses {
             Ok(addresses) => self.addresses = addresses,
@@ -103,7 +105,8 @@ impl Lookout {
     }
 
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) -> Option<Rejoin> {
-        let (now_ms, election_ms) = (cx.now_ms, cx.election_ms());
+        let now_ms = cx.now_ms;
+        let election_ms = cx.election_ms();
         // A member that has moved may hear the leader, but get no snapshot until the leader learns its address.
         let is_published = cx.member.is_published();
         // It cannot answer a leader that has moved too and released its address, so it looks for that leader.
@@ -117,7 +120,8 @@ impl Lookout {
         let is_searching = !matches!(self.search, Search::Done { .. });
         if has_leader && !is_searching {
             // The addresses will be out of date at the next loss of the leader. An ordinary election needs no lookup.
-            (self.addresses, self.next_lookup_ms) = (Vec::new(), now_ms + election_ms);
+            self.addresses = Vec::new();
+            self.next_lookup_ms = now_ms + election_ms;
         }
         let misses_voter = cx.member.state().members().voters().any(|voter| cx.seen.silent_ms(voter.id) > 0);
         let is_calm = has_leader && !misses_voter && !is_searching && self.rivalry.urls().next().is_none();
@@ -125,7 +129,8 @@ impl Lookout {
             return None;
         }
         if !self.is_looking_up && now_ms >= self.next_lookup_ms {
-            (self.is_looking_up, self.next_lookup_ms) = (true, now_ms + LOOKUP_TIMEOUTS * election_ms);
+            self.is_looking_up = true;
+            self.next_lookup_ms = now_ms + LOOKUP_TIMEOUTS * election_ms;
             cx.out.events.push(Event::LookUp);
         }
         if self.round.is_none() {
@@ -177,7 +182,8 @@ impl Lookout {
     /// Lets the member take part in elections once it has asked the listed hosts. If all voters answer as the members
     /// that they were, none of them has been recovered, and it need not wait for the list.
     fn end_search(&mut self, round: &Round, cx: &mut Context<'_>) {
-        let (cluster_id, members) = (cx.member.settings().cluster_id, cx.member.state().members());
+        let cluster_id = cx.member.settings().cluster_id;
+        let members = cx.member.state().members();
         if self.search == Search::Asking
             || !members.is_empty()
                 && members.voters().all(|voter| round.member(cluster_id, voter.id).is_some())
@@ -191,8 +197,8 @@ impl Lookout {
 
     /// Returns a reason to give up the data for a rival. Has the driver record what the member has learned.
     fn face_rivals(&mut self, round: &Round, cx: &mut Context<'_>) -> Option<Rejoin> {
-        let (before, own) =
-            (self.rivalry.lineage().clone(), rivalry::report(&self.rivalry, cx.member, cx.seen));
+        let before = self.rivalry.lineage().clone();
+        let own = rivalry::report(&self.rivalry, cx.member, cx.seen);
         let reason = self.rivalry.evaluate(&own, round, cx.now_ms, cx.election_ms());
         if *self.rivalry.lineage() != before {
             cx.out
@@ -207,7 +213,8 @@ impl Lookout {
     /// Logs an error if this cluster lacks voters while listed hosts run others, as after a restore on each host. With the
     /// same flags, those even have this member's ID.
     fn report_split(&mut self, auto: &Auto, round: &Round, cx: &Context<'_>) {
-        let (settings, members) = (cx.member.settings(), cx.member.state().members());
+        let settings = cx.member.settings();
+        let members = cx.member.state().members();
         let is_own_address = |urls: &Urls| {
             *urls == auto.peer_urls
                 || members.get(settings.member_id).is_some_and(|own| own.peer_urls == *urls)
@@ -258,7 +265,8 @@ impl Lookout {
         if let Some(reason) = self.face_rivals(round, cx) {
             return Some(reason);
         }
-        let (settings, known) = (cx.member.settings(), cx.member.state().members());
+        let settings = cx.member.settings();
+        let known = cx.member.state().members();
         let peers = || round.members().filter(|report| report.cluster_id == settings.cluster_id);
         if peers().any(|report| report.sender_is_removed) {
             return Some(Rejoin::Removed);
@@ -283,7 +291,8 @@ impl Lookout {
 
 /// False if so many founders have lost their disk or turned to another plan that the rest is no quorum.
 fn may_elect(member: &Member, round: &Round) -> bool {
-    let (members, cluster_id) = (member.state().members(), member.settings().cluster_id);
+    let members = member.state().members();
+    let cluster_id = member.settings().cluster_id;
     let possible = members.voters().filter(|voter| match round.answers.get(&voter.peer_urls) {
         Some(Answer::Empty(report)) => report.plan.as_ref().map(Plan::cluster_id) == Some(cluster_id),
         Some(Answer::Member(report)) => report.cluster_id == cluster_id,

@@ -36,7 +36,8 @@ pub(super) struct Observations {
 
 impl Observations {
     pub fn tick(&mut self, member: &Member, connected: &Connected, now_ms: u64) {
-        let (settings, members) = (member.settings(), member.state().members());
+        let settings = member.settings();
+        let members = member.state().members();
         self.ticked_ms = now_ms;
         self.peers.retain(|id, _| members.get(*id).is_some());
         for listed in members.iter() {
@@ -65,7 +66,8 @@ impl Observations {
 
     pub fn on_heard(&mut self, id: u64, now_ms: u64) {
         if let Some(peer) = self.peers.get_mut(&id) {
-            (peer.contact_ms, peer.heard_ms) = (now_ms, now_ms);
+            peer.contact_ms = now_ms;
+            peer.heard_ms = now_ms;
         }
     }
 
@@ -106,7 +108,8 @@ impl Observations {
     /// Returns the leader, if it has been heard within an election timeout. Raft's own status is not enough: a learner
     /// never campaigns, so it keeps its last leader for ever.
     pub fn live_leader(&self, member: &Member) -> Option<u64> {
-        let (leader, election_ms) = (member.consensus().status().leader, member.settings().election_ms);
+        let leader = member.consensus().status().leader;
+        let election_ms = member.settings().election_ms;
         let is_heard =
             self.peers.get(&leader).is_some_and(|peer| self.ticked_ms < peer.heard_ms + election_ms);
         (is_heard || member.consensus().is_leader()).then_some(leader)

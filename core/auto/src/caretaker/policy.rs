@@ -203,8 +203,9 @@ impl Findings<'_> {
         for host in applicants {
             match self.members.iter().map(|found| found.member).find(|member| has_address(member, host)) {
                 None => {
-                    let (member_id, name, peer_urls) =
-                        (host.learner_id(), host.name.clone(), host.peer_urls.clone());
+                    let member_id = host.learner_id();
+                    let name = host.name.clone();
+                    let peer_urls = host.peer_urls.clone();
                     return Ok(Step { kind: StepKind::Admit, member_id, name, peer_urls, successor: None });
                 }
                 Some(owner) if dead().any(|dead| dead.id == owner.id) => {
@@ -226,7 +227,8 @@ impl Findings<'_> {
 
     /// Explains why a member that is in a newcomer's way is not replaced. Only an obstacle that will last needs an operator.
     fn why_kept(&self, member: &Member, auto: &Auto) -> Obstacle {
-        let (name, id) = (member.name_or_id(), member.id);
+        let name = member.name_or_id();
+        let id = member.id;
 
         let witnesses = self.voters().filter(|found| !found.is_foreign && found.member.id != id).count();
         if !member.is_started() && !member.attributes.is_auto {

@@ -70,7 +70,8 @@ impl Relocation {
     }
 
     pub fn tick(&mut self, auto: &Auto, cx: &mut Context<'_>) {
-        let (query, members) = (cx.query(), cx.member.state().members());
+        let query = cx.query();
+        let members = cx.member.state().members();
         let Some(own) = members.get(query.member_id).filter(|_| cx.member.is_published()) else { return };
         cx.out.events.extend(self.proposed.take_if(|step| step.has_taken_effect(members)).map(Event::Step));
         self.is_settled |= own.peer_urls == auto.peer_urls;

@@ -220,7 +220,8 @@ impl Rivalry {
                 .sightings
                 .entry(id)
                 .or_insert_with(|| Sighting { first_ms: now_ms, ..Sighting::default() });
-            (sighting.last_ms, sighting.reports) = (now_ms, reports);
+            sighting.last_ms = now_ms;
+            sighting.reports = reports;
             sighting.is_stranger = !is_related;
             sighting.led_since_ms = (claim == Claim::Leader).then(|| sighting.led_since_ms.unwrap_or(now_ms));
             let has_lasted = |since_ms: u64| now_ms >= since_ms + DOUBT_TIMEOUTS * election_ms;
@@ -299,9 +300,10 @@ impl Rivalry {
             self.lineage.defeated.insert(*id, number.max(self.lineage.decision_against(*id)));
         }
         // The losers get the time to give up before they count as a dispute again.
-        self.sightings
-            .values_mut()
-            .for_each(|sighting| (sighting.first_ms, sighting.is_dispute) = (sighting.last_ms, false));
+        self.sightings.values_mut().for_each(|sighting| {
+            sighting.first_ms = sighting.last_ms;
+            sighting.is_dispute = false;
+        });
         Ok(losers.into_iter().collect())
     }
 }

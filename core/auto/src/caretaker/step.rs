@@ -101,14 +101,16 @@ pub(super) fn may_have_attributes_after(leader: &Member, id: u64, index: u64) ->
 
 impl Step {
     pub(super) fn new(kind: StepKind, member: &membership::Member) -> Step {
-        let (name, peer_urls) = (member.name_or_id(), member.peer_urls.clone());
+        let name = member.name_or_id();
+        let peer_urls = member.peer_urls.clone();
         Step { kind, member_id: member.id, name, peer_urls, successor: None }
     }
 
     /// Returns `None` for the steps that change only attributes.
     pub(super) fn conf_change(&self) -> Option<ConfChange> {
         use ConfChangeType::*;
-        let (id, peer_urls) = (self.member_id, self.peer_urls.clone());
+        let id = self.member_id;
+        let peer_urls = self.peer_urls.clone();
         let (kind, context) = match self.kind {
             StepKind::Vacate => {
                 (ConfChangeUpdateNode, Some(membership::update_context(id, placeholder_urls(id))))
@@ -143,8 +145,8 @@ impl Step {
         if may_have_attributes_after(leader, self.member_id, leader.applied_index()) {
             return None;
         }
-        let (member, number) =
-            (leader.state().members().get(self.member_id)?.clone(), leader.applied_index());
+        let member = leader.state().members().get(self.member_id)?.clone();
+        let number = leader.applied_index();
         if self.kind == StepKind::Announce {
             return leader.append_attributes(member.id, Attributes { is_auto: true, ..member.attributes });
         }

@@ -76,7 +76,8 @@ impl StopGuard {
             log::warn!(reason = self.refusal, see = "docs/errors.md"; "stopping although that is not safe, because --quorate-stop-wait has passed");
             self.is_released = true;
         } else if self.round.is_none() && cx.now_ms >= self.next_round_ms {
-            let (query, timeout_ms) = (cx.query(), cx.election_ms());
+            let query = cx.query();
+            let timeout_ms = cx.election_ms();
             let hosts: Vec<_> = running_peers(cx).map(|voter| voter.peer_urls.clone()).collect();
             self.round = Some(cx.out.requests.start_round(hosts.iter().collect(), &query, timeout_ms));
             self.next_round_ms = cx.now_ms + timeout_ms;
@@ -122,7 +123,8 @@ fn all_stop(round: &Round, cx: &Context<'_>) -> bool {
 /// True if the leader makes no reports, and the other voters are a quorum, have all answered, and do not stop.
 fn all_stay_under_go(round: &Round, index: u64, cx: &Context<'_>) -> bool {
     let leader = cx.member.consensus().status().leader;
-    let (members, settings) = (cx.member.state().members(), cx.member.settings());
+    let members = cx.member.state().members();
+    let settings = cx.member.settings();
     let is_foreign = |voter: &Member| matches!(round.answers.get(&voter.peer_urls), Some(Answer::Foreign));
     let stays = |voter: &Member| {
         let report = round.member(settings.cluster_id, voter.id);

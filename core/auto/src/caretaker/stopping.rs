@@ -72,7 +72,10 @@ impl StopRequests {
                 return true;
             }
             match judge(findings, &request.name, request.action) {
-                Ok(next) => (step, request.is_pending) = (Some(next), true),
+                Ok(next) => {
+                    step = Some(next);
+                    request.is_pending = true;
+                }
                 Err(verdict) => answers.push((request.requester, verdict)),
             }
             request.is_pending

@@ -33,7 +33,8 @@ impl DataDir {
         self.delete_expendable(|older| older != number)?;
         self.write_ticket(&Ticket { moving_to: Some(number), ..ticket.clone() })?;
 
-        let (disk, wal_dir) = (&*self.disk, &self.layout.wal_dir);
+        let disk = &*self.disk;
+        let wal_dir = &self.layout.wal_dir;
         let target = self.target(number);
         disk.create_dir_all(&target.join("member"))?;
         disk::ancestors::sync(disk, &target.join("member"), 3)?;
@@ -91,7 +92,8 @@ impl DataDir {
 
     /// Deletes a member's files in a copy, and the directories that are then empty. The mark goes last.
     fn delete_if_expendable(&self, number: u32) -> wal::Result<()> {
-        let (disk, target) = (&*self.disk, self.target(number));
+        let disk = &*self.disk;
+        let target = self.target(number);
         if !disk.exists(&target.join(EXPENDABLE))? {
             return Ok(());
         }

@@ -65,7 +65,8 @@ mod tests {
 
     #[test]
     fn a_recovery_keeps_the_ancestors_and_decisions_but_an_unrelated_cluster_takes_nothing() {
-        let (disk, old) = (SimDisk::new(), 0xa);
+        let disk = SimDisk::new();
+        let old = 0xa;
         disk.create_dir_all(Path::new("d/member")).unwrap();
         let layout = Layout { wal_dir: "d/wal".into(), snap_dir: "d/snap".into(), segment_bytes: 4096 };
         let dir = DataDir { disk: Arc::new(disk.clone()), path: "d".into(), layout };

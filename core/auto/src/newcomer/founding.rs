@@ -47,7 +47,8 @@ pub(super) fn listed_reports<'a>(
     addresses: &[Urls],
     round: &'a Round,
 ) -> Result<Vec<&'a EmptyReport>, Wait> {
-    let (mut reports, mut absent) = (Vec::new(), Vec::new());
+    let mut reports = Vec::new();
+    let mut absent = Vec::new();
     for urls in addresses {
         match empty_report(auto, round.answers.get(urls)) {
             Ok(report) => reports.push(report),
@@ -96,8 +97,8 @@ fn empty_report<'a>(auto: &Auto, answer: Option<&'a Answer>) -> Result<&'a Empty
 
 /// Takes steps 2 and 3. `reports` come from [`listed_reports`].
 pub(super) fn advance(plans: &[Plan], reports: &[&EmptyReport], round: &Round) -> Result<Progress, Wait> {
-    let (hosts, size): (Vec<Host>, _) =
-        (reports.iter().map(|report| report.host.clone()).collect(), reports[0].size);
+    let hosts: Vec<Host> = reports.iter().map(|report| report.host.clone()).collect();
+    let size = reports[0].size;
     if let Some(last) = plans.last().filter(|last| last.hosts == hosts && last.size == size)
         && reports.iter().all(|report| report.plan.as_ref() == Some(last))
     {

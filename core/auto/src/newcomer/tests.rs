@@ -85,7 +85,8 @@ fn a_web_server_delays_the_founding_only_while_it_is_listed() {
 
 #[test]
 fn go_etcd_forbids_the_founding_for_good() {
-    let (mut trial, version) = (Trial::new(), (200, r#"{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}"#));
+    let mut trial = Trial::new();
+    let version = (200, r#"{"etcdserver":"3.5.21","etcdcluster":"3.5.0"}"#);
     assert!(trial.run(&[OWN, OTHER], version).unwrap().contains("is Go etcd"));
     assert!(trial.run(&[OWN], version).unwrap().contains("has seen a cluster"));
 }

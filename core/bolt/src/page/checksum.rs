@@ -69,7 +69,8 @@ impl Page {
     /// Tells a page that never had a checksum from one whose gap is hidden by damage.
     fn is_as_bbolt_writes(&self, txid: u64) -> bool {
         if self.count() == 0 {
-            let (pos, key_len) = (u32_at(&self.bytes, PAGE_HEADER + 4), u32_at(&self.bytes, PAGE_HEADER + 8));
+            let pos = u32_at(&self.bytes, PAGE_HEADER + 4);
+            let key_len = u32_at(&self.bytes, PAGE_HEADER + 8);
             return self.bytes[PAGE_HEADER..].iter().all(|byte| *byte == 0)
                 || key_len > 0 && self.is_shortened(PAGE_HEADER + pos as usize);
         }
@@ -84,7 +85,8 @@ impl Page {
 
     /// Whether data at `start` follows a longer table, of a page that had no correct checksum with that table.
     fn is_shortened(&self, start: usize) -> bool {
-        let (count, gap) = ((start - PAGE_HEADER) / ELEMENT, (start - PAGE_HEADER) % ELEMENT);
+        let count = (start - PAGE_HEADER) / ELEMENT;
+        let gap = (start - PAGE_HEADER) % ELEMENT;
         let Some(count) = u16::try_from(count).ok().filter(|count| *count > self.count) else { return false };
         let was_intact = || {
             let mut bytes = Vec::with_capacity(self.bytes.len());

@@ -19,7 +19,8 @@ impl ReadTx {
     /// Verifies about `bytes` of the file, starting at the first page in use from `from` on. Fails at a damaged page.
     pub fn scrub(&self, from: u64, bytes: u64) -> Result<Slice> {
         let commit @ Commit { file, meta, .. } = &*self.commit;
-        let (heads, page_size) = (stretch::heads(commit)?, meta.page_size as u64);
+        let heads = stretch::heads(commit)?;
+        let page_size = meta.page_size as u64;
         let Some(first) = (from..meta.high_water).find(|id| heads.contains(*id)) else {
             return Ok(Slice::default());
         };

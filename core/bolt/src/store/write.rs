@@ -172,7 +172,8 @@ fn write_out(
     }
     let unchanged = matches!(root, Node::Page(_));
     let root = edit.spill_root(root, false, &mut placement)?;
-    let (pages, high_water) = (placement.pages, placement.high_water);
+    let pages = placement.pages;
+    let high_water = placement.high_water;
     on_phase(Phase::Write);
     if unchanged {
         return Ok(());

@@ -11,7 +11,8 @@ use disk::{
 use std::path::Path;
 
 pub fn image(reader: &ReadTx) -> Result<Vec<u8>> {
-    let (mut image, mut bytes) = (reader.image(), Vec::new());
+    let mut image = reader.image();
+    let mut bytes = Vec::new();
     while image.remaining() > 0 {
         bytes.extend_from_slice(&image.read(1500)?);
     }
@@ -20,9 +21,11 @@ pub fn image(reader: &ReadTx) -> Result<Vec<u8>> {
 
 /// Runs a whole pass, and returns the number of its slices.
 pub fn scrub(store: &Store, slice_bytes: u64) -> Result<u64> {
-    let (mut next, mut slices) = (Some(0), 0);
+    let mut next = Some(0);
+    let mut slices = 0;
     while let Some(from) = next {
-        (next, slices) = (store.reader().scrub(from, slice_bytes)?.next, slices + 1);
+        next = store.reader().scrub(from, slice_bytes)?.next;
+        slices = slices + 1;
     }
     Ok(slices)
 }

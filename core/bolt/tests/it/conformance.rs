@@ -50,7 +50,8 @@ fn go_writes(binary: &Path, file: &Path, model: &mut Model, round: usize) {
             rows.remove(&key);
         }
         for number in 0..40usize {
-            let (key, value) = (vec![number as u8, round as u8], vec![number as u8; 1 + number * round % 90]);
+            let key = vec![number as u8, round as u8];
+            let value = vec![number as u8; 1 + number * round % 90];
             script += &format!("put {} {} {}\n", hex(bucket), hex(&key), hex(&value));
             rows.insert(key, value);
         }
@@ -62,7 +63,8 @@ fn go_writes(binary: &Path, file: &Path, model: &mut Model, round: usize) {
 #[ignore = "needs Go"]
 fn go_accepts_our_files_and_we_accept_its_changes() {
     let dir = tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
-    let (binary, path) = (build_oracle(dir.path()), dir.path().join("db"));
+    let binary = build_oracle(dir.path());
+    let path = dir.path().join("db");
     let mut runner = TestRunner::new(Config { cases: 100, failure_persistence: None, ..Config::default() });
     let page_sizes = prop::sample::select(vec![4096usize, 1024, 16384]);
     let outcome = runner.run(&(histories(1..12), page_sizes), |(history, page_size)| {

@@ -152,7 +152,8 @@ fn what_a_restart_finds_after_a_failed_sync_is_durable() {
         let change = Change::PutMany { bucket: 1, first, count: 60, len: 30, append: false };
         Step { changes: vec![change], commit: true, after: After::Nothing }
     };
-    let (mut failures, mut commits_found) = (0, 0);
+    let mut failures = 0;
+    let mut commits_found = 0;
     for after in 0..8 {
         let disk = SimDisk::new();
         disk.inject(Fault { on: FaultOn::Sync, after, error: io::ErrorKind::Other, lasting: false });

@@ -14,7 +14,8 @@ const CACHE_BYTES: usize = 64 << 10;
 /// Applies the difference between `before` and `after` to the keys that were already copied.
 fn mirror(tx: &mut WriteTx<'_>, copied: &Copied, before: &Model, after: &Model) -> Result<()> {
     for bucket in BUCKETS {
-        let (before, after) = (before.get(bucket), after.get(bucket));
+        let before = before.get(bucket);
+        let after = after.get(bucket);
         let keys = before.into_iter().chain(after).flat_map(|rows| rows.keys());
         for key in keys.filter(|key| copied.covers(bucket, key)) {
             match after.and_then(|rows| rows.get(key)) {

@@ -104,7 +104,8 @@ fn modifies_files_that_go_wrote() {
             tx.create_bucket_if_missing(b"key").unwrap();
             let rows = model.entry(b"key".to_vec()).or_default();
             for row in 0u8..200 {
-                let (key, value) = (vec![round, row], vec![row; 40]);
+                let key = vec![round, row];
+                let value = vec![row; 40];
                 tx.put(b"key", &key, &value, round % 2 == 0).unwrap();
                 rows.insert(key, value);
             }

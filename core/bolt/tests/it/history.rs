@@ -122,7 +122,8 @@ pub fn assert_consistent(reader: &ReadTx) {
 /// Applies one change to the transaction and the model alike. `salt` makes values differ between steps.
 pub fn apply(tx: &mut WriteTx<'_>, model: &mut Model, change: &Change, salt: usize) -> Result<()> {
     let mut put = |tx: &mut WriteTx<'_>, bucket: usize, number: u16, len: usize, append: bool| {
-        let (key, value) = (key(number), value(number, len, salt));
+        let key = key(number);
+        let value = value(number, len, salt);
         tx.put(BUCKETS[bucket], &key, &value, append)?;
         model.get_mut(BUCKETS[bucket]).unwrap().insert(key, value);
         Result::Ok(())

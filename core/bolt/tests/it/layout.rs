@@ -43,7 +43,8 @@ fn growing_keys_fill_pages_to_nine_tenths() {
         for first in (0..rows).step_by(batch as usize) {
             put(&mut store, first..first + batch.min(rows - first), true);
         }
-        let (used, wanted) = (pages_in_use(&store), leaves(rows, 9));
+        let used = pages_in_use(&store);
+        let wanted = leaves(rows, 9);
         // Besides the leaves, allow for a few branch pages, the two meta pages and the root page.
         assert!(
             (wanted..wanted + wanted / 40 + 8).contains(&used),
@@ -58,7 +59,8 @@ fn other_keys_fill_pages_at_least_by_half() {
     let rows = 10_000;
     // A stride that is coprime to the number of rows reaches all of them, out of order.
     put(&mut store, (0..rows).map(|n| n * 7919 % rows), false);
-    let (used, most) = (pages_in_use(&store), leaves(rows, 5));
+    let used = pages_in_use(&store);
+    let most = leaves(rows, 5);
     assert!((leaves(rows, 10)..most + most / 20 + 8).contains(&used), "{used}, at most {most} leaves");
 }
 
@@ -188,7 +190,8 @@ fn reading_a_small_value_does_not_load_its_large_neighbours() {
 
 #[test]
 fn a_walk_leaves_the_cache_to_other_reads() {
-    let (reader, mut rows) = (mixed_sizes(Arc::new(SimDisk::new()), Path::new("db")), 0);
+    let reader = mixed_sizes(Arc::new(SimDisk::new()), Path::new("db"));
+    let mut rows = 0;
     reader.for_each(b"key", |_, _| rows += 1).unwrap();
     assert_eq!((rows, (0..6).filter_map(|n| reader.get_in_memory(b"key", &key(n))).count()), (6, 0));
 }

@@ -171,9 +171,11 @@ mod tests {
     #[test]
     fn follows_a_plain_vector() {
         let mut rng = seeded::Rng::new(7);
-        let (mut content, mut plain) = (Content::default(), Vec::<u8>::new());
+        let mut content = Content::default();
+        let mut plain = Vec::<u8>::new();
         for _ in 0..2000 {
-            let (offset, len) = (rng.below(20_000), rng.below(9_000));
+            let offset = rng.below(20_000);
+            let len = rng.below(9_000);
             let change = match rng.below(5) {
                 0 => Change::SetLen(offset),
                 4 => Change::Reserve(offset),

@@ -65,7 +65,8 @@ impl Calls {
 
     pub(super) fn clear(&mut self) {
         self.faults.clear();
-        (self.halted, self.failing_reads) = (false, 0..0);
+        self.halted = false;
+        self.failing_reads = 0..0;
     }
 
     /// Counts a call of `read_at`, and returns true if it is one of `failing_reads`.

@@ -183,7 +183,8 @@ impl Tree {
 
     /// Bytes of blocks in all files that have a live name or an open handle.
     pub(super) fn bytes(&self) -> u64 {
-        let (mut named, mut todo) = (BTreeSet::new(), vec![ROOT]);
+        let mut named = BTreeSet::new();
+        let mut todo = vec![ROOT];
         while let Some(inode) = todo.pop() {
             named.insert(inode);
             if let Some(Node::Dir(dir)) = self.nodes.get(&inode) {
@@ -270,7 +271,8 @@ impl Tree {
 
     pub(super) fn release_handles(&mut self) {
         for file in self.files_mut() {
-            (file.handles, file.locks) = (0, Vec::new());
+            file.handles = 0;
+            file.locks = Vec::new();
         }
         self.sweep();
     }

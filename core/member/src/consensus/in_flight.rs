@@ -51,7 +51,8 @@ impl InFlight {
         if term != self.term || proposal.request_id <= self.newest_id {
             self.clear();
         }
-        (self.term, self.newest_id) = (term, proposal.request_id);
+        self.term = term;
+        self.newest_id = proposal.request_id;
         self.bytes += proposal.data.len() as u64;
         self.copies.push_back(proposal);
         while self.copies.len() > PROPOSALS_QUEUED_MAX || self.bytes > bytes_max && self.copies.len() > 1 {

@@ -34,7 +34,8 @@ impl Proposals {
 
     /// Passes the whole queue to raft.
     pub fn submit(&mut self, node: &mut Node, bytes_max: u64, turn: &mut Turn) {
-        let (status, is_tagged) = (node.status(), self.can_tag(node));
+        let status = node.status();
+        let is_tagged = self.can_tag(node);
         let led_term = (status.role == Role::Leader).then_some(status.term);
         // A sole voter's entries need no other member to be committed.
         let keeps_copies = is_tagged && !node.leads_alone();

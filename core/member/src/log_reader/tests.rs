@@ -22,7 +22,10 @@ fn write(draw: &mut Rng) -> Written {
     let disk = SimDisk::new();
     let metadata = Metadata { node_id: Some(1), cluster_id: Some(1) };
     let mut wal = Wal::create_sized(Arc::new(disk.clone()), "wal".as_ref(), &metadata, 1024).unwrap();
-    let (mut entries, mut term, mut commit, mut received) = (Vec::new(), 2, 0, 0);
+    let mut entries = Vec::new();
+    let mut term = 2;
+    let mut commit = 0;
+    let mut received = 0;
     wal.append_state(&HardState::new(term, 1, commit));
 
     for _ in 0..40 {
@@ -58,7 +61,8 @@ fn serves(log: &Written, start: u64, bytes_max: u64) -> bool {
     let files = LogFiles { disk: Arc::new(log.disk.clone()), dir: "wal".into() };
     let last = log.entries.last().unwrap();
     let mut reader = LogReader::new(files, start, 200, Some(bytes_max));
-    let (expected, mut found) = (&log.entries[start as usize..], Vec::new());
+    let expected = &log.entries[start as usize..];
+    let mut found = Vec::new();
 
     for _ in 0..1000 {
         let Ok(entries) = reader.advance(EntryId { term: last.term(), index: last.index() }) else {

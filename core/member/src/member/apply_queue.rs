@@ -49,7 +49,8 @@ impl ApplyQueue {
     }
 
     pub fn rows_loaded(&mut self) {
-        (self.rows, self.loading_ticks) = (Rows::Ready, 0);
+        self.rows = Rows::Ready;
+        self.loading_ticks = 0;
     }
 
     pub fn has_ready_entry(&self) -> bool {

@@ -94,7 +94,8 @@ impl Batches {
 impl Member {
     /// Records that the committer has finished the oldest batch. `read_tx` is a read transaction that sees the result.
     pub fn committed(&mut self, read_tx: ReadTx, out: &mut Outputs) {
-        let (node, batches) = (self.consensus.node(), &mut self.batches);
+        let node = self.consensus.node();
+        let batches = &mut self.batches;
         // A batch that is slow only because it shares a slow disk with the log does not count.
         let was_slow =
             batches.wait_ticks >= node.election_ticks() as u64 + SYNCS_PER_SLOW_BATCH * node.sync_ticks();
@@ -118,7 +119,8 @@ impl Member {
     }
 
     pub(super) fn seal(&mut self, out: &mut Outputs) {
-        (self.batches.last_seal_ms, self.batches.open_bytes) = (self.now_ms, 0);
+        self.batches.last_seal_ms = self.now_ms;
+        self.batches.open_bytes = 0;
         if self.snapshots.installing() {
             return;
         }

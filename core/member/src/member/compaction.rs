@@ -80,7 +80,8 @@ impl Compaction {
             self.written_rows = 0;
             self.removed_rows = 0;
         }
-        (self.active, self.wake_ms) = (true, now_ms);
+        self.active = true;
+        self.wake_ms = now_ms;
     }
 
     pub fn count_written(&mut self, rows: usize) {

@@ -70,7 +70,8 @@ impl Confirmations {
 
     fn observe_applied(&mut self, index: u64) {
         while self.applied < self.confirmed.number && self.applying.read_index <= index {
-            (self.applied, self.applying) = (self.applying.number, self.confirmed);
+            self.applied = self.applying.number;
+            self.applying = self.confirmed;
         }
     }
 
@@ -81,7 +82,8 @@ impl Confirmations {
         let read_index =
             turn.rounds.iter_mut().find_map(|round| take(&mut round.tokens).then_some(round.index));
         if let Some(read_index) = read_index {
-            (self.confirmed, self.token) = (Round { number: self.begun, read_index }, None);
+            self.confirmed = Round { number: self.begun, read_index };
+            self.token = None;
         } else if take(&mut turn.cut_off) {
             self.token = None;
         }
@@ -145,7 +147,9 @@ impl Member {
         let rounds = &mut self.expiry.confirmations;
         if rounds.is_due() {
             let token = self.proposer.ids.draw();
-            (rounds.begun, rounds.token, rounds.is_wanted) = (rounds.begun + 1, Some(token), false);
+            rounds.begun = rounds.begun + 1;
+            rounds.token = Some(token);
+            rounds.is_wanted = false;
             rounds.begun_ms = self.now_ms;
             self.consensus.read(token);
         }

@@ -21,8 +21,8 @@ impl Member {
         let data = match self.speaks_v2()? {
             true => RequestV2::attributes(self.next_id(), member_id, &attributes).encode_to_vec().into(),
             false => {
-                let (caller, request) =
-                    (self.state.auth().internal_caller(), attributes.into_request(member_id));
+                let caller = self.state.auth().internal_caller();
+                let request = attributes.into_request(member_id);
                 self.proposer.encode(&caller, Payload::MemberAttributes(&request)).1
             }
         };

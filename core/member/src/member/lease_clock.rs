@@ -53,7 +53,8 @@ impl LeaseClock {
             && unconfirmed_ms <= self.step_ms
             && (take(&mut self.has_applied_long_entry) || member_ms >= self.followers_busy_until_ms)
         {
-            (self.awaited_index, self.left_ms) = (commit, self.step_ms);
+            self.awaited_index = commit;
+            self.left_ms = self.step_ms;
         }
     }
 

@@ -110,9 +110,11 @@ impl Member {
             return None;
         }
         let entry = self.queue.entries.pop_front()?;
-        let (context, started_ms) = (self.context(), self.now_ms);
+        let context = self.context();
+        let started_ms = self.now_ms;
         let Member { state, hub, consensus, stats, queue, .. } = self;
-        let (timeline, deferred) = (&mut stats.timeline, &mut queue.deferred);
+        let timeline = &mut stats.timeline;
+        let deferred = &mut queue.deferred;
         Some((
             LongEntry { state, hub, entry, context, started_ms },
             RaftHalf { consensus, timeline, deferred },

@@ -64,7 +64,9 @@ impl Markers {
 
     /// Records that a received snapshot has been installed.
     pub fn installed(&mut self, index: u64, bytes: u64) {
-        (self.index, self.bytes, self.trimmed_at) = (index, bytes, index);
+        self.index = index;
+        self.bytes = bytes;
+        self.trimmed_at = index;
     }
 }
 
@@ -76,7 +78,8 @@ impl Member {
 
     /// Ends the hold, and takes a disk snapshot at once.
     pub fn release_disk_snapshots(&mut self) {
-        (self.markers.held_at, self.markers.forced) = (None, true);
+        self.markers.held_at = None;
+        self.markers.forced = true;
     }
 
     /// True while the member has restored data, and has logged nothing from a leader.
@@ -116,7 +119,8 @@ impl Member {
             return;
         }
         self.prevent_replay();
-        let (bytes, bytes_max) = (self.consensus.node().log_bytes(index), self.settings.log_bytes_max);
+        let bytes = self.consensus.node().log_bytes(index);
+        let bytes_max = self.settings.log_bytes_max;
         if self.kept_bytes() > bytes_max
             || index.saturating_sub(self.markers.trimmed_at) >= self.settings.trim_entries
         {
@@ -135,7 +139,8 @@ impl Member {
         self.markers.forced &= !forced;
         let snapshot = self.snapshot_at(index);
         let after_batch = self.force_commit(out);
-        (self.markers.index, self.markers.bytes) = (index, bytes);
+        self.markers.index = index;
+        self.markers.bytes = bytes;
         self.markers.pending = Some(Pending { after_batch, snapshot });
         self.write_marker(out);
     }

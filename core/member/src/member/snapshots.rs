@@ -187,7 +187,8 @@ impl Member {
     }
 
     pub(super) fn forget_transfers(&mut self) {
-        let (node, Snapshots { pauses, sending, .. }) = (self.consensus.node(), &mut self.snapshots);
+        let node = self.consensus.node();
+        let Snapshots { pauses, sending, .. } = &mut self.snapshots;
         let is_served = |peer| sending.contains_key(&peer) || node.returns().any(|it| it.peer == peer);
         pauses.expire(|peer| node.is_behind_memory(peer), is_served, self.now_ms, self.settings.election_ms);
     }
@@ -242,7 +243,8 @@ impl Member {
             out.logins.push(state::auth::Event::AllLoggedOut);
         }
         self.stats.totals.operations = self.operations();
-        (self.state, self.snapshots.lack) = (state, None);
+        self.state = state;
+        self.snapshots.lack = None;
         self.queue.applied_index = received.index;
         self.snapshots.installed += 1;
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));

@@ -146,7 +146,8 @@ impl Member {
     fn publish(&mut self, v2: bool) {
         self.versions.publish_again_ms = self.now_ms + self.settings.request_timeout_ms;
         let member_id = self.settings.member_id;
-        let (name, client_urls) = (self.settings.name.clone(), self.settings.client_urls.clone());
+        let name = self.settings.name.clone();
+        let client_urls = self.settings.client_urls.clone();
         let attributes =
             Attributes { name, client_urls, is_auto: self.versions.publishes_auto, stop_reservation: 0 };
         if v2 {

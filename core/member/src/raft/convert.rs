@@ -82,7 +82,8 @@ pub fn entry_out(entry: eraftpb::Entry) -> raftpb::Entry {
 /// Clones an entry without protobuf's cached size and unknown fields, which cost more to clone than the rest.
 pub fn clone_entry(entry: &eraftpb::Entry) -> eraftpb::Entry {
     let eraftpb::Entry { entry_type, term, index, .. } = *entry;
-    let (data, context) = (entry.data.clone(), entry.context.clone());
+    let data = entry.data.clone();
+    let context = entry.context.clone();
     eraftpb::Entry { entry_type, term, index, data, context, ..Default::default() }
 }
 

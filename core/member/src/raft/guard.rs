@@ -70,11 +70,13 @@ fn ensure(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
 /// Checks that indexes are consecutive and terms never decrease.
 fn examine_append(message: &Message) -> Result<(), &'static str> {
     ensure((message.index == 0) == (message.log_term == 0), "an index without its term")?;
-    let (mut index, mut term) = (message.index, message.log_term);
+    let mut index = message.index;
+    let mut term = message.log_term;
     for Entry { index: next, term: its, .. } in &message.entries {
         ensure(*next == index + 1, "entries with a gap")?;
         ensure(*its >= term && *its > 0, "entries whose terms fall")?;
-        (index, term) = (*next, *its);
+        index = *next;
+        term = *its;
     }
     ensure(term <= message.term, "entries of a later term")
 }
@@ -113,13 +115,18 @@ mod tests {
                 message.set_entries(vec![entry(0, 0)].into());
             }
             MessageType::MsgAppend => {
-                (message.index, message.log_term) = (20, 4);
+                message.index = 20;
+                message.log_term = 4;
                 message.set_entries(vec![entry(21, 4), entry(22, 5)].into());
             }
-            MessageType::MsgAppendResponse => (message.index, message.reject_hint) = (20, 20),
+            MessageType::MsgAppendResponse => {
+                message.index = 20;
+                message.reject_hint = 20;
+            }
             MessageType::MsgSnapshot => {
                 let metadata = message.mut_snapshot().mut_metadata();
-                (metadata.index, metadata.term) = (INDEX_MAX, 1);
+                metadata.index = INDEX_MAX;
+                metadata.term = 1;
                 metadata.mut_conf_state().set_voters(vec![3, 1]);
                 metadata.mut_conf_state().set_learners(vec![2]);
             }

@@ -144,7 +144,8 @@ impl Harness {
     fn message(&self, spec: &MessageSpec) -> raftpb::Message {
         let [term, log_term, index, commit, hint] = spec.numbers.map(|number| self.resolve(number));
         let forwarded = [2, 15].contains(&spec.kind);
-        let (mut at, mut in_term) = (index, log_term);
+        let mut at = index;
+        let mut in_term = log_term;
         let entries = spec.entries.iter().map(|(change, index_step, term_step)| {
             at = at.saturating_add(*index_step);
             in_term = in_term.saturating_add(*term_step);

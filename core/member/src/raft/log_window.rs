@@ -169,7 +169,8 @@ impl Storage for LogWindow {
         let range = self.entries.range((low - self.first) as usize..(high - self.first) as usize);
         let Some(max) = max_size.into() else { return Ok(range.map(convert::clone_entry).collect()) };
         // Estimate sizes, because computing an entry's encoded size costs more than cloning it.
-        let (mut size, mut count) = (0, 0);
+        let mut size = 0;
+        let mut count = 0;
         for entry in range.clone() {
             if size > max {
                 break;

@@ -391,7 +391,8 @@ impl Node {
         if !has_ready && !self.has_own_output() {
             return None;
         }
-        let (messages, reads) = (take(&mut self.released), take(&mut self.reads.results));
+        let messages = take(&mut self.released);
+        let reads = take(&mut self.reads.results);
         let mut output = Output { messages, reads, ..Output::default() };
         if has_ready {
             self.take_ready(&mut output);

@@ -33,7 +33,8 @@ pub(super) fn check(
     snapshot: &walpb::Snapshot,
     replay: &Replay,
 ) -> Result<(), Error> {
-    let (applied, term) = (consistent_index(read_tx)?, meta::number(read_tx, meta::TERM)?);
+    let applied = consistent_index(read_tx)?;
+    let term = meta::number(read_tx, meta::TERM)?;
     let last = snapshot.index() + replay.entries.len() as u64;
     let is_overruled = replay.entries.iter().any(|entry| entry.index() == applied && entry.term() < term);
     if applied <= last && !is_overruled {

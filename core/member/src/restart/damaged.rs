@@ -89,7 +89,8 @@ pub fn open_without_database(
             .ok_or(wal::Error::SnapshotNotFound)?,
     };
     let (wal, replay) = Wal::open_sized(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes)?;
-    let (last, needed) = (snapshot.index() + replay.entries.len() as u64, replay.hard_state.commit());
+    let last = snapshot.index() + replay.entries.len() as u64;
+    let needed = replay.hard_state.commit();
     if needed > last {
         return Err(Error::LogEndsEarly { last, needed, what: "committed", end: replay.end });
     }

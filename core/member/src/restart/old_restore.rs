@@ -67,7 +67,8 @@ mod tests {
 
     /// Writes what `etcdctl` 3.4 leaves of a backup of three members in term 7, restored as one member.
     fn restore(keeps_snap_file: bool) -> (Arc<dyn Disk>, u64) {
-        let (disk, layout): (Arc<dyn Disk>, _) = (Arc::new(SimDisk::new()), layout());
+        let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+        let layout = layout();
         disk.create_dir_all(&layout.snap_dir).unwrap();
         let mut committer =
             Committer::open(disk.clone(), &layout.backend(), bolt::Options::default()).unwrap();

@@ -32,8 +32,8 @@ pub fn other_voters(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Member>, Err
     let read_tx =
         peek(disk, layout)?.ok_or_else(|| Error::BackendMissing(layout.backend().display().to_string()))?;
     let mut members: Vec<Member> = Membership::restore(&read_tx, usize::MAX)?.iter().cloned().collect();
-    let (applied, snapshot) =
-        (consistent_index(&read_tx)?, Wal::newest_snapshot(disk, &layout.wal_dir)?.unwrap_or_default());
+    let applied = consistent_index(&read_tx)?;
+    let snapshot = Wal::newest_snapshot(disk, &layout.wal_dir)?.unwrap_or_default();
     if applied < snapshot.index() {
         return Err(Error::NoSnapshotDatabase);
     }

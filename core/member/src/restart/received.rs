@@ -55,7 +55,8 @@ pub fn check_received(
     {
         return wrong(format!("bucket {} is missing", missing.name().escape_ascii()));
     }
-    let (index, term) = (consistent_index(&read_tx)?, meta::number(&read_tx, meta::TERM)?);
+    let index = consistent_index(&read_tx)?;
+    let term = meta::number(&read_tx, meta::TERM)?;
     if expected == 0 || index < expected {
         return wrong(format!("its index is {index}, that of the snapshot {expected}"));
     }

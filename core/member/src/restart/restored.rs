@@ -160,7 +160,9 @@ pub(super) fn log_snapshot(
     (conf_state, v2_store): (raftpb::ConfState, Bytes),
     at: EntryId,
 ) -> wal::Result<()> {
-    let (index, term, conf_state) = (Some(at.index), Some(at.term), Some(conf_state));
+    let index = Some(at.index);
+    let term = Some(at.term);
+    let conf_state = Some(conf_state);
     let metadata = raftpb::SnapshotMetadata { conf_state: conf_state.clone(), index, term };
     snap::save(disk, snap_dir, &raftpb::Snapshot { data: Some(v2_store), metadata: Some(metadata) })?;
     log.append_snapshot(&walpb::Snapshot { index, term, conf_state });

@@ -27,7 +27,8 @@ mod tests {
 
     #[test]
     fn only_temporary_files_of_etcd_are_removed() {
-        let (disk, dir) = (SimDisk::new(), Path::new("snap"));
+        let disk = SimDisk::new();
+        let dir = Path::new("snap");
         disk.create_dir_all(&dir.join("tmp1")).unwrap();
         let strays = ["db.tmp", "db.tmp.123", "db.tmp.defrag", "tmp0000000000", "tmp42"];
         let others = ["db", "db.tmp.backup", "tmp", "tmp-notes"];

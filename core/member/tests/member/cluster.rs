@@ -73,9 +73,11 @@ impl Cluster {
         let quiet = messages.is_empty() && snapshots.is_empty();
         for mut message in messages {
             if self.answers_like_go && message.r#type() == raftpb::MessageType::MsgAppResp {
-                (message.commit, message.context) = (None, None);
+                message.commit = None;
+                message.context = None;
             }
-            let (from, to) = (self.place(message.from()), self.place(message.to()));
+            let from = self.place(message.from());
+            let to = self.place(message.to());
             if self.isolated != Some(from) && self.isolated != Some(to) {
                 self.worlds[to].member.step(&message)?;
             }
@@ -96,7 +98,8 @@ impl Cluster {
     }
 
     fn send(&mut self, job: SnapshotJob) -> Result<(), Fault> {
-        let (from, to) = (self.place(job.message.from()), self.place(job.message.to()));
+        let from = self.place(job.message.from());
+        let to = self.place(job.message.to());
         let index = job.message.snapshot.as_ref().unwrap().metadata.as_ref().unwrap().index();
         let path = layout().snap_dir.join(format!("{index:016x}.snap.db"));
         let file = self.worlds[to].disk.open(&path, OpenMode::Truncate)?;
@@ -194,7 +197,8 @@ fn a_lagging_follower_catches_up_from_a_snapshot() {
     let mut cluster = Cluster::start(|_, settings| settings.trim_entries = 30);
     let leader = cluster.leader();
     let behind = (leader + 1) % NAMES.len();
-    let (hub, revision) = (cluster.worlds[behind].member.hub_mut(), 1);
+    let hub = cluster.worlds[behind].member.hub_mut();
+    let revision = 1;
     hub.open(1);
     hub.create(1, from_the_first(revision), revision).unwrap();
     cluster.isolated = Some(behind);
@@ -225,7 +229,8 @@ fn a_member_publishes_again_at_once_after_a_snapshot() {
     let Settings { member_id, request_timeout_ms, .. } = *again.member.settings();
     cluster.worlds.insert(behind, again);
 
-    (cluster.isolated, cluster.snapshots_hang) = (None, true);
+    cluster.isolated = None;
+    cluster.snapshots_hang = true;
     let before = cluster.worlds[leader].member.applied_index();
     cluster.until(|c| c.worlds[leader].member.applied_index() > before);
     cluster.snapshots_hang = false;
@@ -249,7 +254,8 @@ fn leadership_survives_a_long_entry() {
 
     let mut others = mem::take(&mut cluster.worlds);
     let mut world = others.remove(leader);
-    let (standing, own) = (world.member.consensus().status(), world.member.settings().member_id);
+    let standing = world.member.consensus().status();
+    let own = world.member.settings().member_id;
     let (entry, mut meanwhile) = world.member.take_long_entry().unwrap();
     let mut out = Outputs::default();
     let mut heard = 0;
@@ -285,8 +291,10 @@ fn leadership_survives_a_long_entry() {
 /// The snapshot covers the pending long entry, so applying must not wait for that entry.
 #[test]
 fn a_snapshot_takes_the_place_of_an_entry_that_takes_long() {
-    let mut cluster =
-        Cluster::start(|_, settings| (settings.entry_keys_max, settings.trim_entries) = (5, 30));
+    let mut cluster = Cluster::start(|_, settings| {
+        settings.entry_keys_max = 5;
+        settings.trim_entries = 30;
+    });
     let leader = cluster.leader();
     let behind = (leader + 1) % NAMES.len();
     (0..10).for_each(|n| cluster.put(leader, &format!("k{n}")));
@@ -563,7 +571,8 @@ fn a_new_leader_compacts_by_the_samples_that_it_took_as_a_follower() {
 fn a_late_decision_does_not_lower_the_cluster_version() {
     let mut cluster = Cluster { versions_hang: true, ..Cluster::open(|_, _| {}) };
     cluster.until(|c| c.worlds.iter().any(|w| w.member.consensus().is_leader()));
-    let (leader, release) = (cluster.leader(), state::version::SERVER);
+    let leader = cluster.leader();
+    let release = state::version::SERVER;
     let member = &mut cluster.worlds[leader].member;
     // Simulate two version polls. All members answer the first poll and no member answers the second. Both polls end
     // before the version proposed after the first is applied.

@@ -101,7 +101,8 @@ fn it_waits_for_a_slow_committer() -> Result<(), Fault> {
     world.member.propose(Payload::Compaction(&pb::CompactionRequest { revision, physical: true }))?;
     world.held_reads = Some(Vec::new());
     world.until(|w| w.held_reads.as_ref().is_some_and(|reads| !reads.is_empty()));
-    let (mut out, mut reads) = (Outputs { reads: world.held_reads.take().unwrap(), ..Outputs::default() }, 0);
+    let mut out = Outputs { reads: world.held_reads.take().unwrap(), ..Outputs::default() };
+    let mut reads = 0;
     for _ in 0..20 {
         if let Some(read) = out.reads.pop() {
             world.member.read_done(reader::run(read)?, &mut out)?;

@@ -100,7 +100,8 @@ fn a_database_that_is_being_installed_is_not_deleted() {
 fn a_request_is_known_by_its_entry_for_a_while() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
     let put = pb::PutRequest { key: "known".into(), ..Default::default() }.encode_to_vec();
-    let (id, since_ms) = (world.member.propose(Payload::Put(&put)).unwrap(), world.now_ms);
+    let id = world.member.propose(Payload::Put(&put)).unwrap();
+    let since_ms = world.now_ms;
     world.until(|w| w.replies.iter().any(|(done, _)| *done == id));
     let (entry, steps) = world.member.trace_request(id, since_ms).unwrap();
     assert!(entry.data().windows(5).any(|part| part == b"known"));

@@ -225,11 +225,9 @@ impl World {
             if let Some(held) = &mut self.held_reads {
                 held.append(&mut out.reads);
             }
-            let (log, commit, reads) = (
-                std::mem::take(&mut out.log),
-                std::mem::take(&mut out.commit),
-                std::mem::take(&mut out.reads),
-            );
+            let log = std::mem::take(&mut out.log);
+            let commit = std::mem::take(&mut out.commit);
+            let reads = std::mem::take(&mut out.reads);
             if log.is_empty() && commit.is_empty() && reads.is_empty() {
                 break;
             }
@@ -401,7 +399,8 @@ fn answered_writes_survive_lost_power() {
         for n in 0..puts {
             world.put(&format!("k{n}"), 0);
         }
-        let (revision, now_ms) = (world.member.state().revision(), world.now_ms);
+        let revision = world.member.state().revision();
+        let now_ms = world.now_ms;
         assert_eq!(world.notices.iter().any(|n| matches!(n, Notice::SnapshotSaved { .. })), snapshot);
         drop(world);
         disk.crash(Crash::DropUnsynced);
@@ -449,7 +448,8 @@ fn damaged_databases_are_found_out() {
     for batch in &out.commit {
         world.committer.commit(batch).unwrap();
     }
-    let (bytes, index) = (image(&world), world.member.state().consistent_index());
+    let bytes = image(&world);
+    let index = world.member.state().consistent_index();
     let open = |bytes: &[u8]| {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         disk.open(Path::new("db"), OpenMode::Create).unwrap().write_at(bytes, 0).unwrap();
@@ -532,7 +532,8 @@ fn a_received_database_may_be_ahead_of_its_snapshot() {
 #[test]
 fn an_own_snapshot_is_not_logged_after_a_received_one() {
     let mut world = World::start(Arc::new(SimDisk::new()), 0);
-    let (mut out, mut batches) = (Outputs::default(), Vec::new());
+    let mut out = Outputs::default();
+    let mut batches = Vec::new();
     for n in 0..TURNS_MAX {
         if out.notices.iter().any(|notice| matches!(notice, Notice::SnapshotTriggered { .. })) {
             break;

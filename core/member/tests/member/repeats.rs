@@ -277,7 +277,8 @@ fn a_write_that_a_snapshot_may_contain_is_not_repeated() {
     cluster.write(WRITER, 1);
     cluster.elect(NEW);
     let node = cluster.stage(NEW).node_mut();
-    let (index, term) = (node.last_index(), node.status().term);
+    let index = node.last_index();
+    let term = node.status().term;
     let conf_state = Some(raftpb::ConfState::simple(ALL.into(), vec![]));
     let metadata = Some(raftpb::SnapshotMetadata { conf_state, index: Some(index), term: Some(term) });
     node.compact(index, &raftpb::Snapshot { data: None, metadata });
@@ -352,7 +353,8 @@ fn the_copies_are_bounded_in_bytes() {
 
 #[test]
 fn the_copies_are_bounded_in_number() {
-    let (mut cluster, limit) = (Cluster::start(), PROPOSALS_QUEUED_MAX as u64);
+    let mut cluster = Cluster::start();
+    let limit = PROPOSALS_QUEUED_MAX as u64;
     cluster.delays = isolates_old;
     cluster.write(WRITER, 1);
     (2..=limit + 1).for_each(|id| cluster.queue(WRITER, id));

@@ -22,8 +22,10 @@ fn committed(world: &World) -> u64 {
 
 #[test]
 fn changes_are_committed_after_as_long_or_as_many_as_the_settings_say() {
-    let mut many =
-        started(|settings| (settings.batch_interval_ms, settings.batch_changes_max) = (Some(HOUR_MS), 1));
+    let mut many = started(|settings| {
+        settings.batch_interval_ms = Some(HOUR_MS);
+        settings.batch_changes_max = 1;
+    });
     many.put("k", 0);
     assert_eq!(committed(&many), many.member.applied_index());
 
@@ -68,12 +70,14 @@ fn by_default_only_a_light_batch_waits_for_a_second() {
         [(light, None, true), (large, None, false), (light, Some(200 << 10), false)]
     {
         let mut world = started(|settings| {
-            (settings.batch_interval_ms, settings.quota_bytes) = (None, quota_bytes);
+            settings.batch_interval_ms = None;
+            settings.quota_bytes = quota_bytes;
             settings.request_bytes_max = 1 << 20;
         });
         world.idle(3000);
         world.put("first", 0);
-        let (before, since_ms) = (committed(&world), world.now_ms);
+        let before = committed(&world);
+        let since_ms = world.now_ms;
         assert_eq!(before, world.member.applied_index(), "a change after a pause does not wait");
         load(&mut world);
         world.until(|world| committed(world) > before);
@@ -109,7 +113,8 @@ fn the_backlog_may_be_as_large_as_what_was_applied_lately() {
 fn revokes_are_taken_longer_than_other_requests_if_they_go_first() {
     for (revokes_go_first, taken) in [(false, false), (true, true)] {
         let mut world = started(|settings| {
-            (settings.revokes_go_first, settings.batch_changes_max) = (revokes_go_first, 1);
+            settings.revokes_go_first = revokes_go_first;
+            settings.batch_changes_max = 1;
         });
         let put = pb::PutRequest { key: "k".into(), ..Default::default() }.encode_to_vec();
         let mut out = Outputs::default();
@@ -182,7 +187,8 @@ fn a_slow_disk_gets_fewer_batches_and_then_fewer_writes() {
 #[test]
 fn a_batch_is_full_with_16_mb_too() {
     let mut world = started(|settings| {
-        (settings.batch_interval_ms, settings.snapshot_entries) = (Some(HOUR_MS), u64::MAX);
+        settings.batch_interval_ms = Some(HOUR_MS);
+        settings.snapshot_entries = u64::MAX;
         settings.log_bytes_max = 1 << 30;
     });
     assert_eq!(batches_of_a_slow_disk(&mut world, 1 << 19).len(), 1);
@@ -192,14 +198,17 @@ fn a_batch_is_full_with_16_mb_too() {
 #[test]
 fn the_log_is_short_in_bytes_too() {
     let mut world = started(|settings| {
-        (settings.log_bytes_max, settings.queued_bytes_max) = (20_000, 20_000);
-        (settings.snapshot_entries, settings.catchup_entries) = (u64::MAX, u64::MAX);
+        settings.log_bytes_max = 20_000;
+        settings.queued_bytes_max = 20_000;
+        settings.snapshot_entries = u64::MAX;
+        settings.catchup_entries = u64::MAX;
     });
     let put = pb::PutRequest { key: "k".into(), value: vec![0; 1000].into(), ..Default::default() };
     let put = put.encode_to_vec();
     for _ in 0..100 {
         world.call(Payload::Put(&put)).unwrap();
-        let (node, last) = (world.member.consensus().node(), world.member.applied_index());
+        let node = world.member.consensus().node();
+        let last = world.member.applied_index();
         let kept: usize = (0..=last).filter_map(|index| node.entry(index)).map(|e| e.data().len()).sum();
         assert!(kept <= 20_000, "{kept} bytes");
     }

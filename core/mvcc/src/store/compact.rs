@@ -224,8 +224,8 @@ impl Mvcc {
         if !walk.has_ended || !walk.dropped.file(STEP_ROWS) {
             return (Phase::Index(walk), CompactionStep::Again);
         }
-        let (dropped, is_hashed) =
-            (walk.dropped, buffer.read_tx().size_in_use() <= self.compactor.hashed_bytes_max);
+        let dropped = walk.dropped;
+        let is_hashed = buffer.read_tx().size_in_use() <= self.compactor.hashed_bytes_max;
         let hasher = is_hashed.then(|| RowHasher::new(job.previous, job.revision, !dropped.has_survivor));
         buffer.read_tx().begin_pass();
         let walk = RowWalk { dropped, hasher, next: Revision::default(), removed: 0, removed_since_pause: 0 };
@@ -270,7 +270,8 @@ impl Mvcc {
         if ended {
             meta::put_compaction_mark(buffer, meta::FINISHED_COMPACT, job.revision);
             self.compactor.finished = Some(job.revision);
-            let (removed, hash) = (walk.removed, walk.hasher.as_ref().map(RowHasher::finish));
+            let removed = walk.removed;
+            let hash = walk.hasher.as_ref().map(RowHasher::finish);
             *phase = Phase::Committing { marked: buffer.ticket(), removed, hash };
             return CompactionStep::NeedsCommit;
         }

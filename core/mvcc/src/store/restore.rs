@@ -105,7 +105,8 @@ impl Default for Indexer {
 impl Indexer {
     /// With `spawn`, a large index is built on a second thread.
     pub fn new(spawn: Option<SpawnThread>) -> Indexer {
-        let (work, batch) = (Builder::Inline(Box::default()), Batch::default());
+        let work = Builder::Inline(Box::default());
+        let batch = Batch::default();
         Indexer { work, spawn, batch, rows: 0, last: None, fault: None }
     }
 
@@ -250,7 +251,8 @@ mod tests {
 
     /// Every ninth row is a tombstone. With `fault`, a malformed row follows at the end.
     fn indexer(spawn: Option<SpawnThread>, rows: usize, fault: bool) -> Indexer {
-        let (mut indexer, mut writer) = (Indexer::new(spawn), RowWriter::default());
+        let mut indexer = Indexer::new(spawn);
+        let mut writer = RowWriter::default();
         for n in 0..rows {
             let key = format!("{:06}", n * 7919 % 20_000);
             let main = n as i64 + 2;

@@ -220,7 +220,8 @@ impl Write<'_> {
 
     /// Adds the operations since the last call to the store's metrics, where they count as one transaction.
     pub fn count(&mut self) {
-        let (puts, deletes) = (std::mem::take(&mut self.puts), std::mem::take(&mut self.deletes));
+        let puts = std::mem::take(&mut self.puts);
+        let deletes = std::mem::take(&mut self.deletes);
         self.mvcc.operations.count(self.ranges.take(), puts, deletes);
     }
 

@@ -34,7 +34,8 @@ pub(crate) struct Dropped {
 
 impl Dropped {
     pub fn add(&mut self, row: RowKey) {
-        let (offset, sub) = (row.main % GROUP_REVISIONS, super::sub(row.into()));
+        let offset = row.main % GROUP_REVISIONS;
+        let sub = super::sub(row.into());
         let group = self.groups.entry(row.main - offset).or_default();
         self.count += 1;
         group.push(Row { offset: offset as u16, sub, tombstone: row.tombstone });

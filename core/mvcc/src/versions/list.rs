@@ -30,7 +30,8 @@ impl VersionList {
         match self {
             VersionList::Puts { created, first_version, revisions } => {
                 let mut state = KeyState::first(Revision { main: revisions[index], sub: 0 });
-                (state.created, state.version) = (*created, first_version + index as i64);
+                state.created = *created;
+                state.version = first_version + index as i64;
                 state
             }
             VersionList::Full(states) => states[index],
@@ -65,7 +66,8 @@ impl VersionList {
         match self {
             VersionList::Puts { created, first_version, revisions } => {
                 if revisions.is_empty() {
-                    (*created, *first_version) = (state.created, state.version);
+                    *created = state.created;
+                    *first_version = state.version;
                 }
                 let is_next = first_version.checked_add(revisions.len() as i64) == Some(state.version);
                 if is_next && state.created == *created && state.at().sub == 0 {

@@ -49,7 +49,8 @@ impl Intervals {
 
     pub fn insert(&mut self, interval: Interval, watcher: usize) {
         let Some(node) = &mut self.0 else {
-            let (max_end, watchers) = (interval.1.clone(), BTreeSet::from([watcher]));
+            let max_end = interval.1.clone();
+            let watchers = BTreeSet::from([watcher]);
             self.0 =
                 Some(Box::new(Node { interval, watchers, max_end, height: 1, children: Default::default() }));
             return;
@@ -71,7 +72,10 @@ impl Intervals {
                 node.watchers.remove(&watcher);
                 if node.watchers.is_empty() {
                     match node.children[RIGHT].pop_first() {
-                        Some(next) => (node.interval, node.watchers) = (next.interval, next.watchers),
+                        Some(next) => {
+                            node.interval = next.interval;
+                            node.watchers = next.watchers;
+                        }
                         None => self.0 = node.children[LEFT].0.take(),
                     }
                 }

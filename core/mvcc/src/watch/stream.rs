@@ -206,7 +206,8 @@ impl Behind {
     }
 
     fn change(&mut self, stream: &mut Stream, change: impl FnOnce(&mut Stream)) {
-        let (old_due, old_count) = (stream.due(), stream.behind.len());
+        let old_due = stream.due();
+        let old_count = stream.behind.len();
         change(stream);
         self.count = self.count - old_count + stream.behind.len();
 

@@ -10,7 +10,8 @@ use std::collections::BTreeMap;
 
 /// Each row is a key, whether it is a tombstone, and whether it starts a revision.
 fn stored(rows: &[(u8, bool, bool)], compacted: i64) -> World {
-    let (mut world, mut main) = (World::new(), 0);
+    let mut world = World::new();
+    let mut main = 0;
     for (sub, &(key, tombstone, is_next)) in (0..).zip(rows) {
         main += i64::from(is_next);
         let kv = KeyValue { key: vec![key].into(), mod_revision: main, version: 1, ..Default::default() };
@@ -24,7 +25,8 @@ fn stored(rows: &[(u8, bool, bool)], compacted: i64) -> World {
 
 /// Hashes with a table of all keys.
 fn plain_hash(world: &mut World, revision: i64) -> u32 {
-    let (mut cursor, compacted) = (world.buffer.view().rows(0, 0).unwrap(), world.mvcc.compact_revision());
+    let mut cursor = world.buffer.view().rows(0, 0).unwrap();
+    let compacted = world.mvcc.compact_revision();
     let rows: Vec<_> =
         std::iter::from_fn(|| cursor.next().unwrap()).filter(|(row, _)| row.main <= revision).collect();
     let keyed = || rows.iter().map(|(row, value)| (KeyValueRef::decode(value).unwrap().key, *row));

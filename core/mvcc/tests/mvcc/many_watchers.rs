@@ -65,7 +65,8 @@ fn a_canceled_watcher_no_longer_holds_back_progress() {
 /// The deletion has too many matches. They are not collected; each watcher reads its events from history.
 #[test]
 fn a_large_deletion_reaches_many_watchers_through_history() {
-    let (keys, watchers) = (1100, 300);
+    let keys = 1100;
+    let watchers = 300;
     let mut watched = Watched::new();
     (0..keys).for_each(|n| watched.put(&format!("a{n}"), ""));
     for _ in 0..watchers {

@@ -184,7 +184,8 @@ impl Pair {
     }
 
     fn compact(&mut self, revision: i64) {
-        let (compacted, finished) = (self.model.compacted, self.finished);
+        let compacted = self.model.compacted;
+        let finished = self.finished;
         let world = self.world();
         let result = world.mvcc.compact(&mut world.buffer, revision);
         if revision <= compacted {
@@ -341,7 +342,8 @@ impl Pair {
             .filter(|row| row.at.main > from || (row.at.main == from && self.model.compacted < from));
         let expected: Vec<_> = expected.map(|row| (row.at, row.encode().1)).collect();
         let view = self.world().buffer.view();
-        let (mut next, mut changes) = (from + i64::from(self.model.compacted == from), Vec::new());
+        let mut next = from + i64::from(self.model.compacted == from);
+        let mut changes = Vec::new();
         while next < to {
             let (some, after) = mvcc::history(&view, next, to, 2).unwrap();
             assert!(after > next);

@@ -102,7 +102,8 @@ impl Watched {
     /// Deliveries since the last call, as text.
     pub fn sent(&mut self) -> Vec<String> {
         let event = |event: mvccpb::Event| {
-            let (kv, kind) = (event.kv.unwrap(), if event.r#type == 0 { "put" } else { "del" });
+            let kv = event.kv.unwrap();
+            let kind = if event.r#type == 0 { "put" } else { "del" };
             let prev = event.prev_kv.map_or_else(String::new, |prev| format!(" was r{}", prev.mod_revision));
             format!(" {kind} {} r{}{prev}", kv.key.escape_ascii(), kv.mod_revision)
         };
@@ -129,7 +130,8 @@ impl Watched {
 fn the_memory_of_watchers_is_known() {
     let mut hub = Hub::default();
     (1..3).for_each(|stream| hub.open(stream));
-    let (short, long) = (create("a", "", 0), create(&"k".repeat(5000), &"l".repeat(3000), 0));
+    let short = create("a", "", 0);
+    let long = create(&"k".repeat(5000), &"l".repeat(3000), 0);
     assert!(long.bytes() > 8000 && short.bytes() < 1000);
     let all = short.bytes() + 2 * long.bytes();
     let id = hub.create(1, short, 5).unwrap();
@@ -283,7 +285,8 @@ fn events_beyond_the_total_limit_come_in_several_passes() {
         watched.end_pass(10);
         sent.push(watched.sent().len());
     }
-    let (live, passes) = (ALL_QUEUED_BYTES_MAX / QUEUED_BYTES_MAX, PASS_QUEUED_BYTES_MAX / QUEUED_BYTES_MAX);
+    let live = ALL_QUEUED_BYTES_MAX / QUEUED_BYTES_MAX;
+    let passes = PASS_QUEUED_BYTES_MAX / QUEUED_BYTES_MAX;
     assert_eq!((sent[0], sent[1]), (live, passes), "{sent:?}");
     assert_eq!(sent.iter().sum::<usize>(), streams);
     assert_eq!(watched.hub.slow_count(), 0);

@@ -54,7 +54,8 @@ fn parse_unfragmented(text: &str) -> Result<UrlParts, UrlSyntax> {
             return Err(UrlSyntax::ColonInPath);
         }
     }
-    let (mut host, mut raw_path) = (Vec::new(), rest);
+    let mut host = Vec::new();
+    let mut raw_path = rest;
     let absolute = !scheme.is_empty() || !rest.starts_with("///");
     if let Some(after) = rest.strip_prefix("//").filter(|_| absolute) {
         let (authority, path) = after.split_at(after.find('/').unwrap_or(after.len()));

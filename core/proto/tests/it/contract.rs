@@ -75,7 +75,8 @@ fn services() {
         for service in &file.service {
             let full = format!("{}.{}", file.package(), service.name());
             for method in &service.method {
-                let (input, output) = (method.input_type(), method.output_type());
+                let input = method.input_type();
+                let output = method.output_type();
                 ours.insert(format!(
                     "{name}\t{full}\t{rpc}\t/{full}/{rpc}\t{}\t{}\t{}\t{}",
                     input.trim_start_matches('.'),
@@ -151,7 +152,8 @@ fn enum_rows(
     rows: &mut BTreeSet<String>,
 ) {
     for value in &definition.value {
-        let (name, number) = (value.name(), value.number());
+        let name = value.name();
+        let number = value.number();
         let head = format!("{}\t{}", file.name(), file.package());
         rows.insert(format!("{head}\t{outer}{}\t{name}\t{number}", definition.name()));
     }

@@ -8,7 +8,8 @@ fn numbers_are_what_prost_writes() {
         u64::MAX,
     ]);
     for number in edges {
-        let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+        let mut ours = Vec::new();
+        let mut theirs = Vec::new();
         put_varint(number, &mut ours);
         prost::encoding::encode_varint(number, &mut theirs);
         assert_eq!(ours, theirs, "{number}");

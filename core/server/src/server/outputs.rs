@@ -19,7 +19,8 @@ impl Server {
         self.out.commit.drain(..).for_each(|batch| driver.execute(Output::Commit(batch)));
         self.out.reads.drain(..).for_each(|job| driver.execute(Output::Read(job)));
         self.api.take_secrets().into_iter().for_each(|job| driver.execute(Output::Secret(job)));
-        let (requested, automatic) = (take(&mut self.out.defragment), take(&mut self.out.return_space));
+        let requested = take(&mut self.out.defragment);
+        let automatic = take(&mut self.out.return_space);
         if requested || automatic && !self.api.is_defragmenting() {
             driver.execute(Output::Defragment { requested, read_tx: self.member.state().read_tx().clone() });
         }

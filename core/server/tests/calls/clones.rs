@@ -152,7 +152,8 @@ fn a_proxy_that_hides_unknown_paths_is_no_other_process() {
 fn another_member_at_the_registered_address_is_no_twin() {
     for is_go in [false, true] {
         let mut hosts = Hosts::found("abc", |_| {});
-        (hosts.all[ORIGINAL].url, hosts.all[2].url) = (url("c"), url("b"));
+        hosts.all[ORIGINAL].url = url("c");
+        hosts.all[2].url = url("b");
         if is_go {
             hosts.all[2].interceptor = like_go;
         }

@@ -107,7 +107,8 @@ impl Cluster {
 
     pub fn send_with(&mut self, to: usize, metadata: Metadata, name: &str, body: Vec<u8>) -> CallId {
         self.calls += 1;
-        let (id, body) = (CallId { connection: 1, stream: self.calls }, body.into());
+        let id = CallId { connection: 1, stream: self.calls };
+        let body = body.into();
         let methods = api::table();
         let method = methods.iter().position(|method| method.path.ends_with(&format!("/{name}"))).unwrap();
         let events = match methods[method].client_stream {
@@ -165,7 +166,9 @@ impl Cluster {
                 }
                 let id = RequestId(self.peer_requests.len() as u64);
                 self.peer_requests.push((from, request.token));
-                let (method, path, mut body) = (request.method.into(), request.path, request.body);
+                let method = request.method.into();
+                let path = request.path;
+                let mut body = request.body;
                 if self.renews_like_go && path == "/leases" {
                     body = LeaseKeepAliveRequest::decode(body).unwrap().encode_to_vec().into();
                 }

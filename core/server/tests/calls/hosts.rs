@@ -144,7 +144,8 @@ impl Hosts {
         configure: impl Fn(&mut Config),
     ) -> usize {
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
-        (config.upkeep.process.number, config.upkeep.process.peer_urls) = (self.all.len() as u64, peer_urls);
+        config.upkeep.process.number = self.all.len() as u64;
+        config.upkeep.process.peer_urls = peer_urls;
         configure(&mut config);
         self.all.push(Host {
             url: config.upkeep.process.peer_urls[0].clone(),
@@ -187,7 +188,8 @@ impl Hosts {
 
     pub fn call(&mut self, host: usize, name: &str, request: &impl Message) {
         self.calls += 1;
-        let (id, body) = (CallId { connection: 1, stream: self.calls }, request.encode_to_vec().into());
+        let id = CallId { connection: 1, stream: self.calls };
+        let body = request.encode_to_vec().into();
         let method =
             api::table().iter().position(|method| method.path.ends_with(&format!("/{name}"))).unwrap();
         self.all[host].driver.client_events.push(Event::Call {
@@ -215,7 +217,8 @@ impl Hosts {
 
     pub fn step(&mut self) {
         self.now_ms += HEARTBEAT_MS;
-        let (count, mut late) = (self.all.len(), Vec::new());
+        let count = self.all.len();
+        let mut late = Vec::new();
         for index in (0..TURNS).flat_map(|_| 0..count) {
             let Host { server, driver, end: end @ None, disk_snapshots, errors, .. } = &mut self.all[index]
             else {
@@ -251,7 +254,8 @@ impl Hosts {
             Output::Snapshot(_) => self.all[from].snapshots_sent += 1,
             Output::AcceptClients => {
                 let host = &mut self.all[from];
-                (host.accepts_clients, host.began_open) = (true, !host.member().state().auth().is_enabled());
+                host.accepts_clients = true;
+                host.began_open = !host.member().state().auth().is_enabled();
             }
             Output::Secret(SecretJob { ticket, secret }) => self.all[from]
                 .driver
@@ -295,7 +299,9 @@ impl Hosts {
         if let Some(response) = (host.interceptor)(&request, host.server.member()) {
             return self.respond(id, Some(response));
         }
-        let (method, path, body) = (request.method.into(), request.path, request.body);
+        let method = request.method.into();
+        let path = request.path;
+        let body = request.body;
         let request = HttpRequest { method, path, query: String::new(), headers: Vec::new(), body };
         host.driver.peer_events.push(PeerEvent::Request { id, request });
     }

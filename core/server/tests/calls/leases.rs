@@ -115,7 +115,8 @@ fn only_a_voter_in_the_same_term_confirms_a_leader_and_only_of_up_to_three() {
     for (names, is_majority) in [("abc", true), ("abcde", false)] {
         let hosts = Hosts::found(names, |_| {});
         let [leader, follower] = [0, 1].map(|host| hosts.all[host].member());
-        let (id, term) = (follower.settings().member_id, leader.consensus().status().term);
+        let id = follower.settings().member_id;
+        let term = leader.consensus().status().term;
         assert_eq!(leader.is_confirmed_by(id, term), is_majority);
         for (id, term) in [(id, term + 1), (id + 1, term), (leader.settings().member_id, term)] {
             assert!(!leader.is_confirmed_by(id, term) && !follower.is_confirmed_by(id, term));
@@ -153,7 +154,8 @@ fn remaining(cluster: &Cluster, lease: i64) -> i64 {
 
 #[test]
 fn a_permitted_renewal_extends_its_lease_on_arrival_and_with_its_response() {
-    let (queued, forbidden) = (8, 9);
+    let queued = 8;
+    let forbidden = 9;
     let mut cluster = crate::cluster_with_users();
     for (id, key) in [(queued, "own"), (forbidden, "secret")] {
         cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id, ttl: 100 });
@@ -195,7 +197,8 @@ fn a_long_wait_for_a_confirmation_takes_little_from_a_lease() {
 #[test]
 fn a_follower_gets_the_read_index_of_queued_renewals_while_it_forwards() {
     let mut cluster = crate::cluster_with_users();
-    (cluster.renews_like_go, cluster.held_responses) = (true, Some(Vec::new()));
+    cluster.renews_like_go = true;
+    cluster.held_responses = Some(Vec::new());
     let call = cluster.send(FOLLOWER, "alice", "LeaseKeepAlive", keep_alive());
     renew_at_once(&mut cluster, FOLLOWER, call, [LEASE; 2].into_iter());
 
@@ -222,7 +225,8 @@ fn a_renewal_that_names_no_term_skips_the_confirmation_only_if_a_voter_may_be_go
         cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
         pass(&mut cluster, 2000);
 
-        (cluster.renews_like_go, cluster.leader_is_cut_off) = (true, true);
+        cluster.renews_like_go = true;
+        cluster.leader_is_cut_off = true;
         let call = cluster.send(FOLLOWER, "root", "LeaseKeepAlive", keep_alive());
         assert_eq!(cluster.messages.contains_key(&call), is_go);
         assert_eq!(remaining(&cluster, LEASE), 100, "a forwarded renewal extends its lease on arrival");

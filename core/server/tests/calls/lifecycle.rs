@@ -12,7 +12,8 @@ fn put() -> Vec<u8> {
 /// Starts a member without its peers and sends a request to its peer port. Returns the response's status and body.
 fn request_peer_port(method: &str, path: &str) -> (u16, String) {
     let Process { mut server, mut driver, .. } = Process::start("a");
-    let (method, path) = (method.into(), path.into());
+    let method = method.into();
+    let path = path.into();
     let request = HttpRequest { method, path, query: String::new(), headers: Vec::new(), body: "".into() };
     driver.peer_events.push(PeerEvent::Request { id: RequestId(1), request });
     server.turn(&mut driver).unwrap();

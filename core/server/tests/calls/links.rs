@@ -119,7 +119,9 @@ impl Links {
 
     pub fn call(&mut self, connection: u64, rpc: Rpc, request: &impl Message) -> CallId {
         let id = CallId { connection, stream: self.outputs.len() as u32 };
-        let (method, metadata, body) = (rpc as usize, Metadata::default(), request.encode_to_vec().into());
+        let method = rpc as usize;
+        let metadata = Metadata::default();
+        let body = request.encode_to_vec().into();
         self.driver.client_events.extend(match rpc {
             Rpc::Watch | Rpc::LeaseKeepAlive => {
                 vec![Event::Open { id, method, metadata }, Event::Message { id, body }]

@@ -16,10 +16,13 @@ use server::{Port, Route, RouteReply, RouteRequest};
 
 /// Returns the status and the body of root's request.
 fn get(cluster: &mut Cluster, path: &str, query: &str) -> (u16, Value) {
-    let (method, path, query) = ("GET".into(), path.into(), query.into());
+    let method = "GET".into();
+    let path = path.into();
+    let query = query.into();
     let http = &HttpRequest { method, path, query, headers: Vec::new(), body: Default::default() };
     let origin = &Origin { common_name: Some("root".into()), ..Origin::default() };
-    let (route, port) = (Route::find(Port::Client, &http.path).unwrap(), Port::Client);
+    let route = Route::find(Port::Client, &http.path).unwrap();
+    let port = Port::Client;
     match cluster.processes[LEADER].server.serve_route(route, &RouteRequest { token: 1, port, origin, http })
     {
         RouteReply::Now(response) => {
@@ -84,7 +87,8 @@ fn a_walk_of_several_slices_sums_the_state_at_its_start() {
 
 #[test]
 fn walks_are_limited_and_end_without_their_client() {
-    let (mut cluster, query) = (Cluster::start(), "prefix=%22%22&depth=1&limit=1");
+    let mut cluster = Cluster::start();
+    let query = "prefix=%22%22&depth=1&limit=1";
     for bad in
         ["", "prefix=a&depth=1&limit=1", "prefix=%22%22&depth=0&limit=1", "prefix=%22%22&depth=1&limit=1001"]
     {
@@ -109,7 +113,8 @@ fn calls_and_events_count_for_their_client_prefix_and_method() {
     cluster.write("Put", &put("/a/b/c/d", 5000));
     cluster.send(LEADER, "alice", "Put", put("own", 1).encode_to_vec());
     let report = top(&mut cluster);
-    let (prefix, watched) = (counts(&report.prefixes, "\"/a/b/\""), counts(&report.methods, "Watch"));
+    let prefix = counts(&report.prefixes, "\"/a/b/\"");
+    let watched = counts(&report.methods, "Watch");
     assert!(
         prefix.calls == 1
             && (5000..5100).contains(&prefix.bytes_in)
@@ -145,7 +150,8 @@ fn a_busy_turn_is_estimated_and_a_list_in_it_is_counted() {
             serializable: true,
             ..Default::default()
         };
-        let (id, body) = (CallId { connection: 2, stream }, request.encode_to_vec().into());
+        let id = CallId { connection: 2, stream };
+        let body = request.encode_to_vec().into();
         cluster.processes[LEADER].driver.client_events.extend([Event::Call {
             id,
             method,

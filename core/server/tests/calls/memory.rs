@@ -85,7 +85,8 @@ fn slow_watchers_stop_neither_lists_nor_fast_watchers_and_lose_nothing() {
         let connection = links.connect(speed);
         watch(&mut links, connection, "watched")
     };
-    let (slow, fast) = ([SLOW; 50].map(&mut watcher), watcher(FAST));
+    let slow = [SLOW; 50].map(&mut watcher);
+    let fast = watcher(FAST);
     for version in 1..=30 {
         fill(&mut links, "watched", 1, 40_000);
         links.run(300);
@@ -128,7 +129,8 @@ fn one_huge_message_to_a_slow_watcher_stops_nobody_else() {
 
 #[test]
 fn slow_readers_of_long_lists_do_not_hold_up_a_fast_one() {
-    let (mut links, prefix) = (start(8 << 20), "k".repeat(1000));
+    let mut links = start(8 << 20);
+    let prefix = "k".repeat(1000);
     fill(&mut links, &prefix, 2000, 1);
     let names = pb::RangeRequest { keys_only: true, ..list(&prefix) };
     for _ in 0..3 {
@@ -143,7 +145,8 @@ fn slow_readers_of_long_lists_do_not_hold_up_a_fast_one() {
 #[test]
 fn unread_lists_give_up_their_keys_when_another_list_needs_the_memory() {
     for connections in [1, 7] {
-        let (mut links, prefix) = (start(8 << 20), "k".repeat(1000));
+        let mut links = start(8 << 20);
+        let prefix = "k".repeat(1000);
         fill(&mut links, &prefix, 2000, 1);
         let _shortage = links.budget.charge_for(Purpose::Events, 2 << 20);
 
@@ -276,7 +279,8 @@ fn a_list_beyond_the_budget_may_take_minutes_unless_its_client_stops() {
 /// Clients come, change their speed, stop and cancel at random. Once all read again, all work must end.
 #[test]
 fn no_mix_of_clients_leaves_work_waiting() {
-    let (seeds, mut seeds_with_waits) = (sample::size(3, 100), 0);
+    let seeds = sample::size(3, 100);
+    let mut seeds_with_waits = 0;
     for seed in 0..seeds {
         let mut draw = seeded::Rng::new(seed);
         let mut links = start(1 << (20 + draw.below(4)));
@@ -284,7 +288,8 @@ fn no_mix_of_clients_leaves_work_waiting() {
         // A stream sends these in one message, which must fit into the smallest budget.
         fill(&mut links, "large", 8, 120_000);
         let connections = [SLOW; 8].map(|speed| links.connect(speed));
-        let (mut calls, mut versions) = (Vec::<(Rpc, CallId, usize)>::new(), 0);
+        let mut calls = Vec::<(Rpc, CallId, usize)>::new();
+        let mut versions = 0;
         for _ in 0..100 {
             let connection = connections[draw.below(8) as usize];
             let rpc = [Rpc::Range, Rpc::RangeStream][draw.below(2) as usize];

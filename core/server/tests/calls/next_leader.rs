@@ -16,7 +16,8 @@ fn across_election<M: Message + Default>(method: &str, request: &impl Message) -
         cluster.write("LeaseGrant", &pb::LeaseGrantRequest { id: LEASE, ttl: 100 });
         cluster.write("Put", &pb::PutRequest { key: "k".into(), ..Default::default() });
         let begun_ms = cluster.processes[to].driver.now_ms;
-        (cluster.leader_is_cut_off, cluster.leader_ignores_requests) = (true, true);
+        cluster.leader_is_cut_off = true;
+        cluster.leader_ignores_requests = true;
         let call = cluster.send(to, "root", method, request.encode_to_vec());
         assert_eq!(cluster.messages.get(&call), None, "{method} to {to} does not wait");
         let successor = cluster.processes[FOLLOWER].server.member().settings().member_id;

@@ -19,7 +19,8 @@ fn a_queued_read_is_skipped_once_its_client_has_gone() {
         pb::RangeRequest { key: "k".into(), range_end: "l".into(), serializable: true, ..Default::default() };
     let Process { server, driver, .. } = &mut cluster.processes[LEADER];
     let ids = [1, 2].map(|stream| CallId { connection: 9, stream });
-    let (method, body) = (Rpc::Range as usize, bytes::Bytes::from(range.encode_to_vec()));
+    let method = Rpc::Range as usize;
+    let body = bytes::Bytes::from(range.encode_to_vec());
     let call = |id| Event::Call { id, method, metadata: Metadata::default(), body: body.clone() };
     driver.client_events.extend(ids.map(call));
     server.turn(driver).unwrap();
@@ -57,7 +58,8 @@ fn a_read_whose_deadline_has_passed_is_not_executed() {
     let mut cluster = Cluster::start();
     let ranges =
         |cluster: &Cluster| cluster.processes[FOLLOWER].server.member().state().mvcc().operations().ranges;
-    let (before, range) = (ranges(&cluster), pb::RangeRequest { key: "k".into(), ..Default::default() });
+    let before = ranges(&cluster);
+    let range = pb::RangeRequest { key: "k".into(), ..Default::default() };
     let with_timeout = |ms| Metadata { timeout: Some(Duration::from_millis(ms)), ..Metadata::default() };
     cluster.follower_is_cut_off = true;
     let [short, long] =
@@ -114,7 +116,8 @@ fn a_short_list_passes_the_long_ones_of_another_client() {
             serializable: true,
             ..Default::default()
         };
-        let (id, body) = (CallId { connection, stream }, range.encode_to_vec().into());
+        let id = CallId { connection, stream };
+        let body = range.encode_to_vec().into();
         Event::Call { id, method: Rpc::Range as usize, metadata: Metadata::default(), body }
     };
     let Process { server, driver, .. } = &mut cluster.processes[LEADER];

@@ -37,8 +37,9 @@ fn backup_of(values: &[&str]) -> Vec<u8> {
 
 /// Restores member `name` of the cluster `abc`, and starts it. A disk snapshot is due after every entry.
 fn restore(hosts: &mut Hosts, name: char, backup: &[u8]) -> usize {
-    let (disk, layout, cluster): (Arc<dyn Disk>, _, _) =
-        (Arc::new(SimDisk::new()), layout(), new_cluster("abc", name));
+    let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
+    let layout = layout();
+    let cluster = new_cluster("abc", name);
     disk.create_dir_all(&layout.snap_dir).unwrap();
     disk.open(&layout.backend(), OpenMode::Truncate).unwrap().write_at(backup, 0).unwrap();
     restored::write_database(&disk, &layout.backend(), &cluster.members(), EntryId::FIRST, 0).unwrap();

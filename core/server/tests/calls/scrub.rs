@@ -33,19 +33,22 @@ impl Process {
     /// Starts a member that was restored from a database of Go's.
     fn start(scrub: Option<ScrubConfig>, quota_bytes: Option<u64>) -> Process {
         let device = SimDisk::new();
-        let (disk, layout): (Arc<dyn Disk>, _) = (Arc::new(device.clone()), layout());
+        let disk: Arc<dyn Disk> = Arc::new(device.clone());
+        let layout = layout();
         disk.create_dir_all(&layout.snap_dir).unwrap();
         disk.open(&layout.backend(), OpenMode::Create).unwrap().write_at(FROM_GO, 0).unwrap();
         let peer_urls = vec!["http://a.example:2380".into()];
         let members = [state::member::Member { id: 1, peer_urls, ..Default::default() }];
-        let (first, segment_bytes) = (EntryId::FIRST, layout.segment_bytes);
+        let first = EntryId::FIRST;
+        let segment_bytes = layout.segment_bytes;
         restored::write_database(&disk, &layout.backend(), &members, first, 0).unwrap();
         let log = Log { dir: &layout.wal_dir, snap_dir: &layout.snap_dir, segment_bytes, first };
         log.write(&disk, &members, 1).unwrap();
         let (bolt, options) = Default::default();
         let opened = restart::open(&disk, &layout, bolt, options, || unreachable!("it has a log")).unwrap();
         let mut config = Config::for_tests(opened.member_id, opened.cluster_id);
-        (config.upkeep.scrub, config.member.quota_bytes) = (scrub, quota_bytes);
+        config.upkeep.scrub = scrub;
+        config.member.quota_bytes = quota_bytes;
         let server = Server::new(config, opened.log, opened.state, 1).unwrap();
         Process { disk: device, server, driver: InlineDriver::new(opened.committer, 1) }
     }

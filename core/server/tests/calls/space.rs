@@ -280,7 +280,8 @@ fn a_newcomer_whose_quota_is_too_small_is_told_why_it_is_not_admitted() {
             quota_bytes: Some(quota_bytes),
             ..Query::default()
         };
-        let (path, body) = (protocol::REPORT_PATH.into(), serde_json::to_vec(&query).unwrap().into());
+        let path = protocol::REPORT_PATH.into();
+        let body = serde_json::to_vec(&query).unwrap().into();
         let request =
             HttpRequest { method: "POST".into(), path, query: String::new(), headers: Vec::new(), body };
         driver.peer_events.push(PeerEvent::Request { id: RequestId(0), request });

@@ -56,7 +56,8 @@ fn get(cluster: &mut Cluster, token: &'static str) -> CallId {
 /// Runs the pending jobs, and returns their number. Only the token `alice` has a valid signature.
 fn verify(cluster: &mut Cluster) -> usize {
     let jobs = mem::take(&mut cluster.secret_jobs);
-    let (count, leader) = (jobs.len(), &mut cluster.processes[LEADER]);
+    let count = jobs.len();
+    let leader = &mut cluster.processes[LEADER];
     for SecretJob { ticket, secret } in jobs {
         let Secret::Verify { token } = secret else { panic!("{secret:?}") };
         let caller =

@@ -114,7 +114,8 @@ impl Auth {
     }
 
     fn put_enabled(&mut self, buffer: &mut Buffer, enabled: bool) {
-        (self.enabled, self.was_ever_enabled) = (enabled, true);
+        self.enabled = enabled;
+        self.was_ever_enabled = true;
         let row = if enabled { b"\x01" } else { b"\x00" };
         buffer.put(Bucket::Auth, Bytes::from_static(ENABLED_KEY), Bytes::from_static(row));
     }
@@ -318,7 +319,8 @@ impl Auth {
         let role = self.roles.get(name).ok_or(Refusal::RoleNotFound)?;
         let perm = match name {
             ROOT => {
-                let (key, range_end) = (Bytes::new(), Bytes::from_static(b"\0"));
+                let key = Bytes::new();
+                let range_end = Bytes::from_static(b"\0");
                 vec![Permission { perm_type: Type::Readwrite as i32, key, range_end }]
             }
             _ => role.key_permission.clone(),

@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn a_set_is_covered_if_each_key_is() {
-        let (allowed, all) =
-            (ranges(&[("b", "d"), ("f", ""), ("m", "\0")]), ["a", "b", "c", "d", "f", "f\0", "m", "z"]);
+        let allowed = ranges(&[("b", "d"), ("f", ""), ("m", "\0")]);
+        let all = ["a", "b", "c", "d", "f", "f\0", "m", "z"];
         for subset in 0..1 << all.len() {
             let chosen = all.iter().enumerate().filter(|(at, _)| subset >> at & 1 == 1);
             let keys: BTreeSet<Bytes> = chosen.map(|(_, key)| Bytes::from(*key)).collect();

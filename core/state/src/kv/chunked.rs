@@ -52,7 +52,8 @@ impl ChunkedResponse {
         len: usize,
     ) -> ChunkedResponse {
         let skeleton_left = skeleton.iter().map(Bytes::len).sum();
-        let (skeleton, sections) = (skeleton.into(), sections.into());
+        let skeleton = skeleton.into();
+        let sections = sections.into();
         ChunkedResponse {
             view,
             skeleton,

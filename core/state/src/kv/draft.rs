@@ -105,7 +105,8 @@ impl Draft {
 
     /// The lists of rows that go into the response as they are stored, in order. [`Draft::select`] must have been called.
     pub fn stored_rows(&self) -> Vec<&[Revision]> {
-        let (mut lists, mut drafts) = (Vec::new(), vec![self]);
+        let mut lists = Vec::new();
+        let mut drafts = vec![self];
         while let Some(draft) = drafts.pop() {
             match &draft.part {
                 Part::Range { rows: Rows::Stored(rows), .. } | Part::DeleteRange { previous: rows, .. } => {

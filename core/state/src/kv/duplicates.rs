@@ -40,7 +40,8 @@ fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
     }
     for op in ops {
         let Some(Request::RequestTxn(txn)) = &op.request else { continue };
-        let (success, failure) = (collect(&txn.success)?, collect(&txn.failure)?);
+        let success = collect(&txn.success)?;
+        let failure = collect(&txn.failure)?;
         for key in &success.puts {
             writes.put(key)?;
         }
@@ -93,7 +94,8 @@ impl Intervals {
             if *e < begin {
                 break;
             }
-            let (b, e) = (b.clone(), e.clone());
+            let b = b.clone();
+            let e = e.clone();
             self.by_begin.remove(&b);
             begin = begin.min(b);
             end = end.max(e);

@@ -161,7 +161,8 @@ impl RangeFetch {
     fn measure_slice(&mut self, bounds: Bounds) -> Result<bool, EncodeError> {
         let lists = self.draft.stored_rows();
         self.lengths.resize(lists.len(), 0);
-        let (before, mut bytes): (usize, usize) = (self.lengths.iter().sum(), 0);
+        let before: usize = self.lengths.iter().sum();
+        let mut bytes: usize = 0;
         while let Some(rows) = lists.get(self.next.0) {
             for at in &rows[self.next.1..] {
                 if before + bytes > bounds.chunked.unwrap_or(bounds.whole) {

@@ -83,7 +83,8 @@ impl RangeTask {
 
     /// Both branches of `request` must contain only ranges.
     pub(super) fn of_txn(store: &mut KvStore, request: TxnRequest) -> Result<RangeTask, Reject> {
-        let (current, compacted) = (store.mvcc.revision(), store.mvcc.compact_revision());
+        let current = store.mvcc.revision();
+        let compacted = store.mvcc.compact_revision();
         let TxnRequest { compare, success, failure } = request;
         let revisions = success.iter().chain(&failure).filter_map(|op| match &op.request {
             Some(Request::RequestRange(range)) => Some(range.revision),

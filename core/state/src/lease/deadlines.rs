@@ -141,7 +141,8 @@ impl Deadlines {
         {
             return Renewal::ClearCheckpoint;
         }
-        let (ttl, at_ms) = (deadline.ttl, now_ms.saturating_add(ms(deadline.ttl)));
+        let ttl = deadline.ttl;
+        let at_ms = now_ms.saturating_add(ms(deadline.ttl));
         deadline.at_ms = at_ms;
         // Reordering `by_time` is the main cost of a renewal. Skip it while the lease's item is at most half a TTL early.
         if !(at_ms - ms(ttl) / 2..=at_ms).contains(&deadline.wake_ms) {

@@ -156,7 +156,8 @@ impl State {
         if by_alarm.is_some() || !self.auth.is_enabled() {
             return by_alarm;
         }
-        let (auth, leases) = (&self.auth, &self.store.leases);
+        let auth = &self.auth;
+        let leases = &self.store.leases;
         let checked = match command {
             Command::Put(request) => auth.check_put(caller, leases, *request),
             Command::DeleteRange(request) => auth.check_delete(caller, request),

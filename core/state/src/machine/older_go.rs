@@ -23,7 +23,8 @@ impl State {
 
     /// True if the command's result depends on [`Context::apply_checks`].
     pub(super) fn is_disputed(&self, caller: &Caller, command: &Command<'_>) -> bool {
-        let (auth, leases) = (&self.auth, &self.store.leases);
+        let auth = &self.auth;
+        let leases = &self.store.leases;
         let passes = |checks| match command {
             Command::Txn(request) => auth.check_txn(caller, leases, request, checks).is_ok(),
             Command::LeaseRevoke(request) => auth.check_revoke(caller, leases, request.id, checks).is_ok(),

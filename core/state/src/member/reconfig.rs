@@ -11,7 +11,8 @@ pub struct NotEnoughStarted;
 impl Membership {
     /// Checks that a voter can be added. A started single-voter cluster may always add a second.
     pub fn ready_to_add_voter(&self) -> Result<(), NotEnoughStarted> {
-        let (voters, started) = (self.voters().count() + 1, self.voters().filter(|m| m.is_started()).count());
+        let voters = self.voters().count() + 1;
+        let started = self.voters().filter(|m| m.is_started()).count();
         if started == 1 && voters == 2 { Ok(()) } else { quorum(voters, started) }
     }
 

@@ -42,7 +42,8 @@ fn change(world: &mut World, caller: (&str, u64), request: &Request) -> Result<R
 }
 
 fn user(name: &str) -> Request {
-    let (name, hashed_password) = (name.into(), HASH.into());
+    let name = name.into();
+    let hashed_password = HASH.into();
     Request::UserAdd(pb::AuthUserAddRequest { name, hashed_password, ..Default::default() })
 }
 
@@ -250,7 +251,8 @@ fn permissions_are_revoked_and_root_is_protected() {
     let delete_role = |role: &str| Request::RoleDelete(pb::AuthRoleDeleteRequest { role: role.into() });
     let delete_user = |name: &str| Request::UserDelete(pb::AuthUserDeleteRequest { name: name.into() });
     let forbid = |key: &'static str, range_end: &'static str| {
-        let (key, range_end) = (key.into(), range_end.into());
+        let key = key.into();
+        let range_end = range_end.into();
         Request::RoleRevokePermission(pb::AuthRoleRevokePermissionRequest {
             role: "r".into(),
             key,

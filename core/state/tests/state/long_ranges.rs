@@ -271,7 +271,8 @@ fn a_large_response_is_chunked() {
 }
 
 fn assert_chunks(first: &KvReply, mut rest: ChunkedResponse, whole: &KvReply) {
-    let (mut bytes, mut expected) = (bytes::BytesMut::new(), bytes::BytesMut::new());
+    let mut bytes = bytes::BytesMut::new();
+    let mut expected = bytes::BytesMut::new();
     first.encode_body(&mut bytes);
     whole.encode_body(&mut expected);
     let mut late = rest.clone();

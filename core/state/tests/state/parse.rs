@@ -25,7 +25,8 @@ pub struct Words<'a> {
 
 impl<'a> Words<'a> {
     pub fn new(text: &'a str, flags: &[&str]) -> Words<'a> {
-        let (mut positional, mut options) = (Vec::new(), Vec::new());
+        let mut positional = Vec::new();
+        let mut options = Vec::new();
         for word in text.split_whitespace() {
             match word.split_once('=') {
                 Some((name, value)) => options.push((name, value)),
@@ -135,7 +136,9 @@ fn word<'a>(rest: &mut &'a str) -> &'a str {
 }
 
 fn read_compare(rest: &mut &str) -> Compare {
-    let (field, operator, given) = (word(rest), word(rest), word(rest));
+    let field = word(rest);
+    let operator = word(rest);
+    let given = word(rest);
     let (field, keys) = field.strip_suffix(')').unwrap().split_once('(').unwrap();
     let (from, to) = keys.split_once(',').unwrap_or((keys, ""));
     let number = || given.parse().unwrap();

@@ -119,6 +119,8 @@ pub fn range(response: &pb::RangeResponse) -> String {
 fn kv(kv: &KeyValue) -> String {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let lease = if kv.lease == 0 { String::new() } else { format!(",{}", kv.lease) };
-    let (create, modified, version) = (kv.create_revision, kv.mod_revision, kv.version);
+    let create = kv.create_revision;
+    let modified = kv.mod_revision;
+    let version = kv.version;
     format!("{}={}({create},{modified},{version}{lease})", text(&kv.key), text(&kv.value))
 }

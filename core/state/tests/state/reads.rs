@@ -97,7 +97,8 @@ fn try_apply_stops_at_cold_rows() {
     ];
     for (text, rows) in cases {
         let mut world = cold(200);
-        let (entry, revision) = (world.entry(request(text)), world.state.revision());
+        let entry = world.entry(request(text));
+        let revision = world.state.revision();
         let stopped = match world.state.try_apply(&entry, &world.context, usize::MAX) {
             Ok(applied) => {
                 assert!(applied.result.is_ok(), "{text}");
@@ -137,7 +138,8 @@ fn try_apply_leaves_a_long_entry_unapplied() {
     for (text, keys) in cases {
         let mut world = World::new(Options::default());
         (0..200).for_each(|n| drop(world.apply(request(&format!("put k{n:04} v"))).unwrap()));
-        let (entry, revision) = (world.entry(request(text)), world.state.revision());
+        let entry = world.entry(request(text));
+        let revision = world.state.revision();
         if keys > 0 {
             let stopped = world.state.try_apply(&entry, &world.context, keys);
             assert!(matches!(stopped, Err(Stop::LongEntry)), "{text}");

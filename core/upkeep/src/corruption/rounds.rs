@@ -263,7 +263,8 @@ mod tests {
     #[test]
     fn what_a_periodic_round_finds() {
         let peers = |two: HashKv| PeerHashes::from([(2, Some(two)), (3, None)]);
-        let (now, later) = (hash(7, 50, 10), hash(9, 60, 10));
+        let now = hash(7, 50, 10);
+        let later = hash(9, 60, 10);
         assert_eq!(periodic(now, later, peers(hash(7, 50, 10))), [] as [u64; 0]);
         assert_eq!(periodic(now, hash(8, 50, 10), peers(hash(7, 50, 10))), [1]);
         assert_eq!(periodic(now, later, peers(hash(8, 50, 10))), [2]);
@@ -323,7 +324,8 @@ mod tests {
             checks.give_up();
             checks.poll(now_ms, true, &[compaction(7, 20)])
         });
-        let (periodic, compaction) = (Some(Query::OwnHash), Some(Query::PeerHashes { revision: 20 }));
+        let periodic = Some(Query::OwnHash);
+        let compaction = Some(Query::PeerHashes { revision: 20 });
         assert_eq!(asked, [periodic, compaction, periodic, compaction]);
     }
 

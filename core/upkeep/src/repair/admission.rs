@@ -65,7 +65,8 @@ pub(super) struct Wait {
 
 impl Wait {
     pub fn observe(&mut self, message: &Message, now_ms: u64) {
-        let (leader, term) = (message.from(), message.term());
+        let leader = message.from();
+        let term = message.term();
         match message.r#type() {
             MessageType::MsgHeartbeat if term > self.heartbeats.term => {
                 self.heartbeats = Heartbeats { leader, term, first_ms: now_ms, last_ms: now_ms };

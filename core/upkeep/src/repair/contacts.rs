@@ -176,7 +176,8 @@ impl Contacts {
                 .filter(|answer: &Answer| [0, answer.member_id].contains(&contact.member.id))
                 .map(|answer| Reply::Answer(Box::new(answer))),
         };
-        (contact.in_flight, contact.reply) = (None, reply.unwrap_or_default());
+        contact.in_flight = None;
+        contact.reply = reply.unwrap_or_default();
         contact.reply_asked_ms = contact.asked_ms;
         let members = contact.reply.members().to_vec();
         self.learn(members, settings.member_id, out);

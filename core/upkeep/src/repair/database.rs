@@ -63,7 +63,8 @@ impl Fetch {
             contact.wish = Some(Wish::Database);
             let timeouts = 2u64.saturating_pow(self.requests).min(PAUSE_TIMEOUTS_MAX);
             self.next_request_ms = cx.now_ms + timeouts * cx.member.settings().election_ms;
-            (self.source, self.requests) = (source, self.requests + 1);
+            self.source = source;
+            self.requests = self.requests + 1;
         }
         let reason =
             "no copy of the database has arrived; check the free disk space, and the other members' logs";

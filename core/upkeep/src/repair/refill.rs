@@ -35,7 +35,8 @@ impl Refill {
 
     /// The member may have acknowledged any entry of that leader, also one after the barrier.
     pub fn on_lost_entries(&mut self, lost: LostEntries, member: &mut Member) {
-        (self.floor, self.lost) = (self.floor.max((lost.term + 1, 0)), Some(lost));
+        self.floor = self.floor.max((lost.term + 1, 0));
+        self.lost = Some(lost);
         self.limit_votes(member);
     }
 

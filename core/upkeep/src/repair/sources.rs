@@ -78,7 +78,9 @@ impl Sources {
         let seen = self.seen.len();
         self.seen.extend(up.iter().map(|source| source.member.id));
         if self.seen.len() > seen || self.gathers_until_ms.is_none() {
-            (self.is_decided, self.attempts, self.next_ms) = (false, 0, 0);
+            self.is_decided = false;
+            self.attempts = 0;
+            self.next_ms = 0;
             self.gathers_until_ms = Some(cx.now_ms + election_ms);
         }
         let is_gathering = up.len() < contacts.0.len() && Some(cx.now_ms) < self.gathers_until_ms;

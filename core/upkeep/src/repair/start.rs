@@ -122,7 +122,8 @@ fn open_or_plan(
     mut beginning: impl FnMut() -> Result<Bootstrap, restart::Error>,
     identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
-    let (disk, layout) = (&files.disk, &files.layout);
+    let disk = &files.disk;
+    let layout = &files.layout;
     restart::recover::finish(&**disk, layout)?;
     if files.is_log_back()? {
         files.remove_mark()?;
@@ -138,7 +139,8 @@ fn open_or_plan(
         return begin(files, options, (damage, admission), identify);
     }
     let mut attempt = || {
-        let (bolt, state) = (options.bolt.clone(), options.state.clone());
+        let bolt = options.bolt.clone();
+        let state = options.state.clone();
         let opened = match files.read_mark()? {
             _ if options.forces_new_cluster => {
                 restart::open_as_new_cluster(disk, layout, bolt, state, &mut beginning)
@@ -189,7 +191,8 @@ fn begin(
     (mut damage, admission): (Damage, Option<Admission>),
     identify: impl FnOnce(&[String]) -> Result<(u64, u64), Obstacle>,
 ) -> Result<(Opened, Option<Plan>), StartError> {
-    let (disk, layout) = (&files.disk, &files.layout);
+    let disk = &files.disk;
+    let layout = &files.layout;
     log::error!(
         path:% = files.path(damage.part).display(), part:% = damage.part, error = damage.evidence, see = "docs/recovery.md";
         "this member's data cannot be used"
@@ -308,7 +311,8 @@ fn open_for_refill(
     (damage, mut stage): (Damage, Stage),
     admission: Admission,
 ) -> Result<(Opened, Plan), restart::Error> {
-    let (disk, layout) = (&files.disk, &files.layout);
+    let disk = &files.disk;
+    let layout = &files.layout;
     let reach = |stage| {
         files
             .write_mark(&Mark { damage: damage.clone(), stage, admission: Some(admission.clone()) })

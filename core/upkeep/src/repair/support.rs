@@ -53,7 +53,8 @@ impl Support {
             return http::text_error(412, "cluster ID mismatch");
         }
         let barrier = self.help(&query, can_offer, cx);
-        let (member, status) = (&*cx.member, cx.member.consensus().status());
+        let member = &*cx.member;
+        let status = cx.member.consensus().status();
         http::json(&Answer {
             member_id: member.settings().member_id,
             term: status.term,
@@ -72,7 +73,8 @@ impl Support {
 
     /// Records the sender's step and grants its wish. Returns the index of the barrier, if one was appended.
     fn help(&mut self, query: &Query, can_offer: bool, cx: &mut Context<'_>) -> Option<u64> {
-        let (Query { member_id: id, step, .. }, at_ms) = (*query, cx.now_ms);
+        let Query { member_id: id, step, .. } = *query;
+        let at_ms = cx.now_ms;
         let name = cx
             .member
             .state()
@@ -86,7 +88,8 @@ impl Support {
         }
         let next_wish_ms = before.map_or(0, |before| before.next_wish_ms);
         let report = self.reports.entry(id).or_insert(Report { step, at_ms, next_wish_ms });
-        (report.step, report.at_ms) = (step, at_ms);
+        report.step = step;
+        report.at_ms = at_ms;
         if at_ms < next_wish_ms || query.wish.is_none() && query.successor.is_none() {
             return None;
         }

@@ -39,7 +39,8 @@ impl Seat {
         self.next_ask_ms = cx.now_ms + election_ms / 10;
         for peer in cx.member.state().members().iter().filter(|peer| peer.id != member_id) {
             if !self.unused_at.contains(&peer.id) && self.pending.values().all(|id| *id != peer.id) {
-                let (urls, path) = (&peer.peer_urls, clones::MEMBERS_PATH);
+                let urls = &peer.peer_urls;
+                let path = clones::MEMBERS_PATH;
                 self.pending
                     .insert(status::get(urls, path, String::new(), request_timeout_ms, cx, out), peer.id);
             }

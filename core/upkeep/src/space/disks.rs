@@ -62,13 +62,15 @@ pub struct Disks {
 impl Disks {
     pub(super) fn tick(&mut self, now_ms: u64, out: &mut Outputs) {
         if !self.is_measuring && now_ms >= self.due_ms {
-            (self.is_measuring, self.due_ms) = (true, now_ms + INTERVAL_MS);
+            self.is_measuring = true;
+            self.due_ms = now_ms + INTERVAL_MS;
             out.events.push(Event::MeasureDisks);
         }
     }
 
     pub(super) fn on_measured(&mut self, measured: DiskSpace, out: &mut Outputs) {
-        (self.is_measuring, self.latest) = (false, measured);
+        self.is_measuring = false;
+        self.latest = measured;
         for volume in Volume::ALL {
             let Some(space) = self.space(volume) else { continue };
             let reached =

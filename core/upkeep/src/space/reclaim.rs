@@ -35,9 +35,11 @@ impl Reclaim {
     }
 
     pub fn tick(&mut self, cx: &mut Context<'_>, out: &mut Outputs) {
-        let (state, quota) = (cx.member.state(), cx.member.settings().quota_bytes);
+        let state = cx.member.state();
+        let quota = cx.member.settings().quota_bytes;
         let old_revision = self.sample(state.revision(), cx.now_ms);
-        let (size, used) = (state.read_tx().size(), state.read_tx().size_in_use());
+        let size = state.read_tx().size();
+        let used = state.read_tx().size_in_use();
         if state.mvcc().compactions_queued() > 0 {
             self.last = Some((cx.now_ms, used));
             return;

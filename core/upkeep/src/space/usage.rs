@@ -96,14 +96,17 @@ impl UsageMonitor {
         if is_news {
             self.reported = (percent, cx.now_ms + REPEAT_MS.max(used / REPEAT_BYTES_PER_MS));
             let usage = self.usage(cx.member, cx.now_ms);
-            let (largest, action) = (census.into_largest(PREFIXES_NAMED), action(&usage, config, cx.member));
+            let largest = census.into_largest(PREFIXES_NAMED);
+            let action = action(&usage, config, cx.member);
             notify(SpaceNotice::Filling { percent, usage, largest, action }, out);
         }
     }
 
     pub fn usage(&self, member: &Member, now_ms: u64) -> Usage {
-        let (read_tx, quota) = (member.state().read_tx(), member.settings().quota_bytes);
-        let (size, used) = (read_tx.size(), read_tx.size_in_use());
+        let read_tx = member.state().read_tx();
+        let quota = member.settings().quota_bytes;
+        let size = read_tx.size();
+        let used = read_tx.size_in_use();
         let data_bytes = self.data_bytes.map(|bytes| bytes.min(used));
         // Growth counts from the lowest point, so that a compaction does not hide it.
         let lowest = self.samples.iter().rev().min_by_key(|(_, bytes)| *bytes);
@@ -127,7 +130,8 @@ impl UsageMonitor {
 
 /// The highest percentage of the quota that the file has reached, of those that are reported.
 fn threshold(member: &Member) -> Option<u64> {
-    let (size, quota) = (member.state().read_tx().size(), member.settings().quota_bytes);
+    let size = member.state().read_tx().size();
+    let quota = member.settings().quota_bytes;
     let reached =
         [100, NEARLY_FULL_PERCENT, WARNING_PERCENT].into_iter().find(|at| reaches(size, *at, quota))?;
     // The write that raises the alarm is refused before it fills the file.

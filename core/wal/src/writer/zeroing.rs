@@ -45,7 +45,8 @@ impl Zeroing {
         let end = self.limit.min(written.start / PAGE_BYTES * PAGE_BYTES + PIECE_BYTES);
         if has_new_page && written.end - written.start <= SMALL_BYTES_MAX && start < end {
             file.write_at(&ZEROES[..(end - start) as usize], start)?;
-            (self.piece, self.is_cached) = (start..end, true);
+            self.piece = start..end;
+            self.is_cached = true;
         }
         Ok(())
     }

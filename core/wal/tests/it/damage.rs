@@ -227,7 +227,8 @@ fn with_sync_points(disk: &SimDisk, dir: &Path) -> (Vec<u8>, usize) {
 
 /// Opens a damaged copy of a log. It must be refused and left as it is, or give all of its content.
 fn assert_noticed_or_harmless(damaged: &[u8], what: &str) -> bool {
-    let (disk, dir) = (SimDisk::new(), Path::new("wal"));
+    let disk = SimDisk::new();
+    let dir = Path::new("wal");
     disk.create_dir_all(dir).unwrap();
     write(&disk, &dir.join(FIRST), damaged);
     match Wal::open_sized(Arc::new(disk.clone()), dir, &snapshot(0, 0), SEGMENT) {
@@ -263,7 +264,8 @@ fn no_damage_before_the_last_write_passes_for_the_end() {
 
 #[test]
 fn a_hole_is_named_and_a_torn_write_with_later_records_is_kept_aside() {
-    let (disk, dir) = (SimDisk::new(), Path::new("wal"));
+    let disk = SimDisk::new();
+    let dir = Path::new("wal");
     let (whole, last_write) = with_sync_points(&disk, dir);
     let open = |bytes: &[u8]| {
         write(&disk, &dir.join(FIRST), bytes);
@@ -332,7 +334,8 @@ impl Disk for Changing {
 
 #[test]
 fn a_reader_beside_a_writer_reports_only_a_hole_that_stays_in_its_place() {
-    let (disk, dir) = (SimDisk::new(), Path::new("wal"));
+    let disk = SimDisk::new();
+    let dir = Path::new("wal");
     let (whole, _) = with_sync_points(&disk, dir);
     let holed = |sector: usize| {
         let mut bytes = whole.clone();

@@ -36,7 +36,8 @@ fn every_entry_is_returned_once_whatever_the_limit() {
     for bytes_max in [1, 700, 5000, usize::MAX] {
         let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
         let mut wal = create(&disk);
-        let (mut follower, mut seen) = (before(&disk, 1).unwrap(), Vec::new());
+        let mut follower = before(&disk, 1).unwrap();
+        let mut seen = Vec::new();
         for first in (1..100).step_by(11) {
             append(&mut wal, first..=first + 10, 1);
             let ends = (0..200).any(|_| {

@@ -16,7 +16,8 @@ fn name(number: u64, suffix: &str) -> String {
 
 /// Returns a disk with the durable directory `d`, which holds empty files with these names.
 fn disk_with(names: &[String]) -> SimDisk {
-    let (disk, dir) = (SimDisk::new(), Path::new("d"));
+    let disk = SimDisk::new();
+    let dir = Path::new("d");
     disk.create_dir_all(dir).unwrap();
     names.iter().for_each(|name| write(&disk, &dir.join(name), b""));
     disk.sync_dir(Path::new(".")).unwrap();
@@ -80,7 +81,9 @@ fn a_new_log_keeps_a_link_and_all_other_files() {
 #[test]
 fn an_interrupted_move_leaves_the_end_of_the_log_and_can_be_completed() {
     let names = [0, 1, 2].map(|number| name(number, "wal"));
-    let (disk, from, to) = (disk_with(&names), Path::new("d"), Path::new("d/old"));
+    let disk = disk_with(&names);
+    let from = Path::new("d");
+    let to = Path::new("d/old");
     disk.record_crash_points(100);
     move_segments(&disk, from, to).unwrap();
     for (_, point) in disk.take_crash_points() {
@@ -98,7 +101,8 @@ fn an_interrupted_move_leaves_the_end_of_the_log_and_can_be_completed() {
 #[test]
 fn snapshots_of_root_are_purged_and_other_entries_stay() {
     let names = [name(1, "snap"), name(2, "snap"), name(3, "snap"), "0-backup.snap".into(), "zsnap".into()];
-    let (disk, dir) = (RootOwns(disk_with(&names), vec![name(1, "snap")]), Path::new("d"));
+    let disk = RootOwns(disk_with(&names), vec![name(1, "snap")]);
+    let dir = Path::new("d");
     disk.create_dir_all(&dir.join(name(0, "snap"))).unwrap();
     assert_eq!(purge(&disk, dir, "snap", 1).unwrap(), names[..2]);
 }
@@ -106,7 +110,8 @@ fn snapshots_of_root_are_purged_and_other_entries_stay() {
 #[test]
 fn a_segment_of_root_is_purged_once_a_later_one_is_released() {
     let names = [0, 1, 2].map(|number| name(number, "wal"));
-    let (disk, dir) = (RootOwns(disk_with(&names), vec![name(0, "wal")]), Path::new("d"));
+    let disk = RootOwns(disk_with(&names), vec![name(0, "wal")]);
+    let dir = Path::new("d");
     let in_use = disk.open(&dir.join(&names[1]), OpenMode::ReadWrite).unwrap();
     assert!(in_use.try_lock(disk::LockKind::OpenFileDescription).unwrap());
     assert_eq!(purge(&disk, dir, "wal", 1).unwrap(), [""; 0]);
@@ -124,7 +129,8 @@ fn a_segment_that_cannot_be_removed_ends_the_purge_without_a_gap() {
 #[test]
 fn a_snapshot_that_cannot_be_opened_is_not_taken_for_a_broken_one() {
     let names = [name(1, "snap"), "backup.snap".into()];
-    let (disk, dir) = (RootOwns(disk_with(&names), vec![name(1, "snap")]), Path::new("d"));
+    let disk = RootOwns(disk_with(&names), vec![name(1, "snap")]);
+    let dir = Path::new("d");
     assert_eq!(snap::load_newest(&disk, dir, &[snapshot(2, 2)]).unwrap(), None);
     assert!(matches!(snap::load_newest(&disk, dir, &[snapshot(1, 1)]), Err(wal::Error::Io(_))));
     assert_eq!(disk.list(dir).unwrap(), names);

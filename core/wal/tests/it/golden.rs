@@ -100,7 +100,8 @@ fn play(dir: &Path) {
             "snapshot" => {
                 let conf_state = ConfState::simple(vec![n[2], n[2] + 1], vec![n[2] + 2]);
                 save_snap(dir, n[0], n[1], conf_state.clone());
-                let (index, term) = (Some(n[0]), Some(n[1]));
+                let index = Some(n[0]);
+                let term = Some(n[1]);
                 wal.append_snapshot(&walpb::Snapshot { index, term, conf_state: Some(conf_state) });
             }
             "save" => {}

@@ -83,7 +83,8 @@ fn a_spare_is_removed_by_closing_and_by_the_next_start() {
 #[test]
 fn only_small_writes_zero_ahead_and_only_once_for_a_piece() {
     for (entry_bytes, pieces) in [(10, 0), (10_000, 4), (40_000, 0)] {
-        let (disk, dir) = (disk::sim::SimDisk::new(), Path::new("wal"));
+        let disk = disk::sim::SimDisk::new();
+        let dir = Path::new("wal");
         let mut wal = Wal::create_sized(Arc::new(disk.clone()), dir, &metadata(), 4 << 20).unwrap();
         let entries: Vec<_> = (1..=90).map(|index| entry(1, index, vec![1; entry_bytes])).collect();
         let before = disk.changes();
@@ -251,7 +252,8 @@ fn a_purged_file_stays_whole_for_a_backup_that_has_opened_or_linked_it() {
 
 #[test]
 fn a_replay_reads_many_small_records_at_once() {
-    let (disk, dir) = (disk::sim::SimDisk::new(), Path::new("wal"));
+    let disk = disk::sim::SimDisk::new();
+    let dir = Path::new("wal");
     let mut wal = Wal::create_sized(Arc::new(disk.clone()), dir, &metadata(), 16 << 10).unwrap();
     (1..=100).for_each(|index| wal.append_entry(&entry(1, index, vec![1; 10])));
     wal.sync().unwrap();

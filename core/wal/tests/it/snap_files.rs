@@ -62,7 +62,8 @@ fn broken_files_are_renamed() {
 
 #[test]
 fn a_file_is_not_renamed_after_a_failed_read() {
-    let (disk, dir) = (disk::sim::SimDisk::new(), Path::new("snap"));
+    let disk = disk::sim::SimDisk::new();
+    let dir = Path::new("snap");
     disk.create_dir_all(dir).unwrap();
     let metadata = SnapshotMetadata { conf_state: None, index: Some(1), term: Some(1) };
     let saved = raftpb::Snapshot { data: Some(Bytes::from("x")), metadata: Some(metadata) };

@@ -110,7 +110,8 @@ async fn a_lost_connection_fails_a_write_and_retries_a_read() {
 #[tokio::test]
 async fn a_write_that_was_never_sent_goes_to_the_next_member() {
     let handler = |_: &fake::Call| Reply::message(&pb::PutResponse::default());
-    let (leaving, staying) = (FakeServer::start(handler).await, FakeServer::start(handler).await);
+    let leaving = FakeServer::start(handler).await;
+    let staying = FakeServer::start(handler).await;
     let config = Config { disable_retries: true, ..config(&[&leaving.address, &staying.address]) };
     let client = Client::connect(config).await.unwrap();
     while leaving.calls().is_empty() {

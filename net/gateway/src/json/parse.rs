@@ -26,9 +26,11 @@ impl<'a> Parser<'a> {
             return Err(self.unexpected()?);
         }
         self.at += 1;
-        let (mut fields, mut oneofs) = (0, 0);
+        let mut fields = 0;
+        let mut oneofs = 0;
         while self.peek() != b'}' {
-            let (start, name) = (self.at, self.string()?);
+            let start = self.at;
+            let name = self.string()?;
             let raw = &self.text[start..self.at];
             self.skip_separator(b':');
             let field = message.field_by_name(&name);
@@ -84,7 +86,8 @@ impl<'a> Parser<'a> {
             return Ok(());
         }
         self.peek();
-        let (start, number) = (self.at, field.number);
+        let start = self.at;
+        let number = field.number;
         let token = match self.text[start] {
             b'"' => Token::Text(self.string()?),
             _ => Token::Bare(std::str::from_utf8(self.token()).unwrap_or_default()),
@@ -95,7 +98,8 @@ impl<'a> Parser<'a> {
             Some(Scalar::Number(value)) if kept || value != 0 => self.out.varint(number, value),
             Some(_) => {}
             None => {
-                let (kind, name) = (kind_name(&field.kind), &field.json_name);
+                let kind = kind_name(&field.kind);
+                let name = &field.json_name;
                 let raw = shown(&self.text[start..self.at]);
                 return Err(self.error(start, &format!("invalid value for {kind} field {name}: {raw}")));
             }

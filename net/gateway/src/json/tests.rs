@@ -126,7 +126,8 @@ fn a_chunked_message() {
 /// Translates the deepest allowed JSON in both directions, with the stack size of the gateway's thread.
 #[test]
 fn the_deepest_transaction() {
-    let (open, close) = (r#"{"success":[{"request_txn":"#, "}]}");
+    let open = r#"{"success":[{"request_txn":"#;
+    let close = "}]}";
     let depth = 10_000 / 3;
     let text = format!("{}{{}}{}", open.repeat(depth), close.repeat(depth));
     let work = move || {

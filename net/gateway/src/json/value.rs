@@ -120,7 +120,8 @@ impl Scanner {
             State::Unicode(seen) => self.state = State::Unicode(seen + 1),
             State::Number(number) => return self.number(number, byte),
             State::Literal(word, seen) if byte != word[seen] => {
-                let (word, due) = (String::from_utf8_lossy(word), char::from(word[seen]));
+                let due = char::from(word[seen]);
+                let word = String::from_utf8_lossy(word);
                 return refused(&format!("in literal {word} (expecting '{due}')"));
             }
             State::Literal(word, seen) if seen + 1 < word.len() => {

@@ -144,7 +144,9 @@ mod tests {
     /// Decodes `text` with several read sizes. `expected` is (body complete, decoded body, remaining input).
     fn check(framing: Framing, text: &str, expected: Result<(bool, &str, &str), ParseError>) {
         for read_size in [1, 3, text.len().max(1)] {
-            let (mut body, mut input, mut out) = (Body::new(framing), BytesMut::new(), BytesMut::new());
+            let mut body = Body::new(framing);
+            let mut input = BytesMut::new();
+            let mut out = BytesMut::new();
             let mut result = body.advance(&mut input, &mut out);
             for bytes in text.as_bytes().chunks(read_size) {
                 input.extend_from_slice(bytes);

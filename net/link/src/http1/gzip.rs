@@ -5,7 +5,8 @@ use std::io::Write;
 
 /// True if these values of `Accept-Encoding` allow gzip: it is listed, or else `*` is, with a weight above zero.
 pub fn is_accepted<'a>(values: impl Iterator<Item = &'a [u8]>) -> bool {
-    let (mut named, mut any) = (None, false);
+    let mut named = None;
+    let mut any = false;
     for item in values.filter_map(|value| str::from_utf8(value).ok()).flat_map(|value| value.split(',')) {
         let item = item.to_ascii_lowercase();
         let mut parts = item.split(';').map(str::trim);

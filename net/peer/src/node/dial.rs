@@ -249,7 +249,8 @@ mod tests {
 
     #[test]
     fn a_name_that_is_gone_serves_requests_until_a_stream_is_dialled_again() {
-        let (found, gone) = (Ok(vec![SocketAddr::from(([10, 0, 0, 1], 0))]), Err("no such host".to_owned()));
+        let found = Ok(vec![SocketAddr::from(([10, 0, 0, 1], 0))]);
+        let gone = Err("no such host".to_owned());
         let mut addresses = StreamAddresses::default();
         for (is_stream, result, expected) in [
             (false, &found, &found),

@@ -27,7 +27,9 @@ pub(super) fn admit(cx: &mut Context, message: Message, batch: &mut Batch) -> Op
     if let Err(rejected) = check_members(cx, &message).and_then(|()| check_type(&message)) {
         return Some(rejected);
     }
-    let (from, to, kind) = (message.from(), message.to(), message.r#type());
+    let from = message.from();
+    let to = message.to();
+    let kind = message.r#type();
     if batch.push(message, cx.config.queued_bytes_max) {
         return None;
     }

@@ -92,7 +92,8 @@ impl Readers {
         let Role::Reading(reading) = &mut cx.connections[key].role else { return };
         if matches!(reading.state, StreamState::Open { .. }) && !reading.is_replaced {
             reading.is_replaced = true;
-            let (id, kind) = (reading.peer, reading.kind);
+            let id = reading.peer;
+            let kind = reading.kind;
             self.open.remove(&(id, kind));
             self.schedule_dial(cx, id, kind);
         }

@@ -520,7 +520,8 @@ mod tests {
         let body = |path: &str| {
             let text = format!("POST {path} HTTP/1.1\r\nContent-Length: 9\r\n\r\n");
             let head = request_head(&mut text.as_bytes().into()).unwrap().unwrap();
-            let (body, bytes) = (Body::new(head.framing), BytesMut::new());
+            let body = Body::new(head.framing);
+            let bytes = BytesMut::new();
             next_timeout(&mut Serving::Body { head, body, bytes, bytes_max: 9 }, true, READ_TIMEOUT)
         };
         assert_eq!(body("/members/hashkv"), None);

@@ -183,7 +183,8 @@ impl Receiver {
         start: Instant,
         post: impl Fn(Question),
     ) -> HttpResponse {
-        let (local, from) = (hex(self.identity.member_id), self.sender);
+        let local = hex(self.identity.member_id);
+        let from = self.sender;
         let message_bytes = message.encoded_len() as u64;
         self.counts.peer(from, |totals| totals.received_bytes += message_bytes);
         if message.r#type() != MessageType::MsgSnap {
@@ -232,7 +233,9 @@ impl Receiver {
         message_bytes: u64,
         start: Instant,
     ) -> Result<CheckResult, HttpResponse> {
-        let (local, from, index) = (hex(self.identity.member_id), message.from(), index_of(message));
+        let local = hex(self.identity.member_id);
+        let from = message.from();
+        let index = index_of(message);
         log::info!(
             "local-member-id" = local, "remote-snapshot-sender-id":% = hex(from),
             "incoming-snapshot-index" = index, "incoming-snapshot-message-size-bytes" = message_bytes,

@@ -64,7 +64,8 @@ enum WriteError {
 impl Sender {
     pub(crate) fn run(mut self) -> Sent {
         let start = Instant::now();
-        let (to, index) = (self.message.to(), index_of(&self.message));
+        let to = self.message.to();
+        let index = index_of(&self.message);
         let mut head = BytesMut::new();
         encode_message(&self.message, &mut head);
         let bytes = head.len() as u64 + self.image.bytes;
@@ -154,7 +155,9 @@ fn put_chunk(out: &mut BytesMut, bytes: &[u8]) {
 }
 
 fn read_response(socket: &mut CancellableSocket, timeout: Duration) -> Result<ReceivedResponse, String> {
-    let (mut input, mut bytes, mut chunk) = (BytesMut::new(), BytesMut::new(), [0; 4096]);
+    let mut input = BytesMut::new();
+    let mut bytes = BytesMut::new();
+    let mut chunk = [0; 4096];
     let head = loop {
         if let Some(head) = response_head(&mut input).map_err(|error| error.to_string())? {
             break head;

@@ -32,13 +32,15 @@ impl CancellableSocket {
 
     /// Reads the available bytes. Returns 0 at EOF.
     pub(super) fn read(&mut self, buffer: &mut [u8], timeout: Duration) -> Result<usize, String> {
-        let (stop, stream) = (&self.stop, &mut self.stream);
+        let stop = &self.stop;
+        let stream = &mut self.stream;
         retry_until_timeout(stop, timeout, || stream.read(buffer))
     }
 
     pub(super) fn write_all(&mut self, mut bytes: &[u8], timeout: Duration) -> Result<(), String> {
         while !bytes.is_empty() {
-            let (stop, stream) = (&self.stop, &mut self.stream);
+            let stop = &self.stop;
+            let stream = &mut self.stream;
             let written = retry_until_timeout(stop, timeout, || stream.write(bytes))?;
             bytes = &bytes[written..];
         }

@@ -191,7 +191,9 @@ mod tests {
     }
 
     fn decode_all(bytes: &[u8], chunk: usize) -> Result<Vec<Frame>, FrameError> {
-        let (mut decoder, mut input, mut frames) = (AppendDecoder::new(2, 1), BytesMut::new(), Vec::new());
+        let mut decoder = AppendDecoder::new(2, 1);
+        let mut input = BytesMut::new();
+        let mut frames = Vec::new();
         for bytes in bytes.chunks(chunk) {
             input.extend_from_slice(bytes);
             while let Some(frame) = decoder.decode(&mut input)? {
@@ -215,7 +217,9 @@ mod tests {
             (append(4, 3, 14, &["f"], 14), APPEND),
             (append(4, 4, 15, &["g"], 15), ENTRIES),
         ];
-        let (mut encoder, mut out, mut expected) = (AppendEncoder::default(), BytesMut::new(), Vec::new());
+        let mut encoder = AppendEncoder::default();
+        let mut out = BytesMut::new();
+        let mut expected = Vec::new();
         for (message, kind) in script {
             let start = out.len();
             encoder.encode(&message, &mut out);
@@ -230,10 +234,12 @@ mod tests {
 
     #[test]
     fn entries_share_the_buffer_they_came_in() {
-        let (mut encoder, mut out) = (AppendEncoder::default(), BytesMut::new());
+        let mut encoder = AppendEncoder::default();
+        let mut out = BytesMut::new();
         encoder.encode(&append(1, 0, 0, &["a"], 0), &mut out);
         encoder.encode(&append(1, 1, 1, &["bcd", "efg"], 0), &mut out);
-        let (start, end) = (out.as_ptr(), out.as_ptr_range().end);
+        let start = out.as_ptr();
+        let end = out.as_ptr_range().end;
         let mut decoder = AppendDecoder::new(2, 1);
         decoder.decode(&mut out).unwrap();
         let Ok(Some(Frame::Message(message))) = decoder.decode(&mut out) else { panic!("no append") };

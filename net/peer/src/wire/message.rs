@@ -55,12 +55,14 @@ mod tests {
 
     #[test]
     fn frames_are_reassembled_from_chunks() {
-        let (mut encoder, mut out) = (Encoder::new(StreamKind::Message), BytesMut::new());
+        let mut encoder = Encoder::new(StreamKind::Message);
+        let mut out = BytesMut::new();
         encoder.heartbeat(&mut out);
         assert_eq!(out[..], [0, 0, 0, 0, 0, 0, 0, 2, 8, 8]);
         encoder.encode(&sample(), &mut out);
         for chunk in [1, 7, out.len()] {
-            let (mut decoder, mut input) = (Decoder::new(StreamKind::Message, 2, 1), BytesMut::new());
+            let mut decoder = Decoder::new(StreamKind::Message, 2, 1);
+            let mut input = BytesMut::new();
             let mut frames = Vec::new();
             for bytes in out.chunks(chunk) {
                 input.extend_from_slice(bytes);

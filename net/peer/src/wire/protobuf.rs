@@ -95,7 +95,8 @@ pub(super) fn entry(frame: &Bytes, text: &[u8]) -> Result<Entry, FrameError> {
 }
 
 fn usual_message(frame: &Bytes) -> Option<Message> {
-    let (mut message, mut rest) = (Message::default(), &frame[..]);
+    let mut message = Message::default();
+    let mut rest = &frame[..];
     while let Some(tag) = rest.split_off_first() {
         let number = decode_varint(&mut rest).ok()?;
         match *tag {

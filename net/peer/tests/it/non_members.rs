@@ -34,7 +34,8 @@ fn vote(from: u64) -> Vec<u8> {
 
 #[test]
 fn slow_requests_are_evicted() {
-    let (member, other) = (Member::start(1), Member::start(2));
+    let member = Member::start(1);
+    let other = Member::start(2);
     let slow: Vec<TcpStream> =
         (0..2 * NON_MEMBERS_MAX).map(|_| connect(&member, b"GET /members HTT")).collect();
     // Connections that have sent nothing are evicted too.
@@ -73,7 +74,8 @@ fn a_non_member_is_rejected_and_never_contacted() {
 /// 2, which it already knows.
 #[test]
 fn a_member_that_others_know_is_accepted() {
-    let (member, other) = (Member::start(1), Member::start(2));
+    let member = Member::start(1);
+    let other = Member::start(2);
     member.transport.add_remote(2, vec![other.url()]);
     introduce(&member, &other);
 }

@@ -233,7 +233,8 @@ pub fn open_stream(member: &Member, path: &str) -> BufReader<TcpStream> {
 
 /// Reads messages from a `message` stream, skipping link heartbeats.
 pub fn read_messages(reader: &mut BufReader<TcpStream>, count: usize) -> Vec<Message> {
-    let (mut bytes, mut messages) = (Vec::new(), Vec::new());
+    let mut bytes = Vec::new();
+    let mut messages = Vec::new();
     while messages.len() < count {
         let mut line = String::new();
         reader.read_line(&mut line).unwrap();
@@ -298,13 +299,15 @@ fn streams_are_replaced() {
 #[test]
 fn a_client_that_reads_no_responses_is_disconnected() {
     let member = Member::start(1);
-    let (mut stream, requests) = (member.connect(), get("/raft/probing", "").repeat(1000));
+    let mut stream = member.connect();
+    let requests = get("/raft/probing", "").repeat(1000);
     assert!((0..2000).any(|_| stream.write_all(&requests).is_err()));
 }
 
 #[test]
 fn a_posted_proposal_is_not_sent_again_when_its_connection_breaks() {
-    let (member, listener) = (Member::start(1), TcpListener::bind("127.0.0.1:0").unwrap());
+    let member = Member::start(1);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     member.transport.add_remote(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
     let accept = || BufReader::new(listener.accept().unwrap().0);
     let send = |kind| {
@@ -317,7 +320,8 @@ fn a_posted_proposal_is_not_sent_again_when_its_connection_breaks() {
         connection.read_exact(&mut body).unwrap();
         assert_eq!(body, sent);
     };
-    let (vote, mut first) = (send(MessageType::MsgVote), accept());
+    let vote = send(MessageType::MsgVote);
+    let mut first = accept();
     expect(vote, &mut first);
     first.get_mut().write_all(b"HTTP/1.1 204 No Content\r\n\r\n").unwrap();
     member.wait_active(2);

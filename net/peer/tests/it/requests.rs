@@ -41,7 +41,8 @@ pub fn respond(member: &Member, status: u16, body: Vec<u8>) -> peer::HttpRequest
 
 #[test]
 fn urls_are_tried_in_turn_and_any_status_counts() {
-    let (client, other) = (Member::start(1), Member::start(2));
+    let client = Member::start(1);
+    let other = Member::start(2);
     for token in 1..=3 {
         let urls = vec!["nonsense".into(), format!("http://{DEAD}"), other.url()];
         client.transport.request(request(token, urls, "/leases?x=y"));
@@ -58,7 +59,8 @@ fn urls_are_tried_in_turn_and_any_status_counts() {
 
 #[test]
 fn every_request_gets_a_result() {
-    let (client, other) = (Member::start(1), Member::start(2));
+    let client = Member::start(1);
+    let other = Member::start(2);
     client.transport.request(request(1, Vec::new(), "/"));
     assert_eq!(response(&client), (1, Err(RequestError::Failed("no valid urls given".into()))));
     client.transport.request(request(2, vec![format!("http://{DEAD}")], "/"));

@@ -59,7 +59,8 @@ pub fn image(bytes: u64) -> Image {
 }
 
 fn pair() -> (Member, Member) {
-    let (leader, follower) = (Member::start(1), Member::start(2));
+    let leader = Member::start(1);
+    let follower = Member::start(2);
     leader.add_peer(&follower);
     follower.add_peer(&leader);
     leader.wait_active(2);
@@ -101,7 +102,8 @@ fn receive_admitted(member: &Member, status: u16) -> Message {
 fn heartbeats_flow_during_a_large_transfer() {
     const BYTES: u64 = 100 << 20;
     let (leader, follower) = pair();
-    let ((arrived, half_way), (resume, resumed)) = (channel(), channel());
+    let (arrived, half_way) = channel();
+    let (resume, resumed) = channel();
     let reader = PausingReader { at: 0, length: BYTES, half_way: Some((arrived, resumed)) };
     leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: BYTES, reader: Box::new(reader) });
     admit(&follower, 204);
@@ -124,7 +126,8 @@ fn heartbeats_flow_during_a_large_transfer() {
     assert_eq!(fs::read_dir(&follower.directory).unwrap().count(), 1, "nothing else is left");
     follower
         .wait("its own end", |event| matches!(event, Event::SnapshotAccepted { from: 1, .. }).then_some(()));
-    let (ours, theirs) = (&leader.transport.totals().peers[&2], &follower.transport.totals().peers[&1]);
+    let ours = &leader.transport.totals().peers[&2];
+    let theirs = &follower.transport.totals().peers[&1];
     assert_eq!((ours.snapshots_sent, ours.snapshots_sending, ours.snapshot_send_failures), (1, Some(0), 0));
     assert_eq!((theirs.snapshots_received, theirs.snapshots_receiving), (1, Some(0)));
     assert!(ours.sent_bytes > BYTES && theirs.received_bytes > BYTES);
@@ -217,7 +220,8 @@ fn malformed_requests_leave_no_files() {
 
 #[test]
 fn a_snapshot_is_refused_until_its_directory_is_synced() {
-    let (leader, address) = (Member::start(1), link::Address::Tcp("127.0.0.1:0".parse().unwrap()));
+    let leader = Member::start(1);
+    let address = link::Address::Tcp("127.0.0.1:0".parse().unwrap());
     let follower = Member::start_with(2, &address, None, |config| {
         config.sync_snap_dir = |_| Err(io::Error::other("no sync"));
     });
@@ -250,7 +254,8 @@ fn only_an_unwanted_database_is_deleted() {
 fn a_refusal_of_the_message_stops_the_database_and_leaves_the_peer_active() {
     const BYTES: u64 = 100 << 20;
     let (leader, follower) = pair();
-    let ((arrived, half_way), (_resume, resumed)) = (channel(), channel());
+    let (arrived, half_way) = channel();
+    let (_resume, resumed) = channel();
     let reader = PausingReader { at: 0, length: BYTES, half_way: Some((arrived, resumed)) };
     leader.transport.send_snapshot(snapshot(1, 2), Image { bytes: BYTES, reader: Box::new(reader) });
     admit(&follower, call::peer::SNAPSHOT_UNWANTED);

@@ -86,7 +86,8 @@ fn appends_in_bulk() {
     const APPENDS: u64 = 2000;
     const ENTRIES: u64 = 50;
     const WINDOW: u64 = 32;
-    let (leader, follower) = (Member::start(1), Member::start(2));
+    let leader = Member::start(1);
+    let follower = Member::start(2);
     leader.add_peer(&follower);
     follower.add_peer(&leader);
     let data = |index: u64| Bytes::from(index.to_string().repeat(20));
@@ -104,7 +105,8 @@ fn appends_in_bulk() {
             ..message(MessageType::MsgApp, 1, 2)
         }
     };
-    let (mut sent, mut got) = (0, vec![false; APPENDS as usize]);
+    let mut sent = 0;
+    let mut got = vec![false; APPENDS as usize];
     let mut arrived = 0;
     while arrived < APPENDS {
         while sent < APPENDS && sent < arrived + WINDOW {
@@ -153,7 +155,8 @@ fn a_stopped_member_is_reported_unreachable() {
 
 #[test]
 fn the_end_of_a_connected_member_is_reported() {
-    let (first, second) = (Member::start(1), Member::start(2));
+    let first = Member::start(1);
+    let second = Member::start(2);
     first.add_peer(&second);
     // The second cannot reach the first, so it becomes active only by a stream that the first reads.
     let silent = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -166,7 +169,8 @@ fn the_end_of_a_connected_member_is_reported() {
 /// The second URL of a member is tried when the first fails.
 #[test]
 fn the_next_url_is_tried_after_a_failure() {
-    let (first, second) = (Member::start(1), Member::start(2));
+    let first = Member::start(1);
+    let second = Member::start(2);
     let gone = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     first.transport.add_peer(2, vec![format!("http://{gone}"), second.url()]);
     second.add_peer(&first);
@@ -179,7 +183,8 @@ fn the_next_url_is_tried_after_a_failure() {
 
 #[test]
 fn a_removed_member_is_told() {
-    let (first, second) = (Member::start(1), Member::start(2));
+    let first = Member::start(1);
+    let second = Member::start(2);
     first.add_peer(&second);
     second.add_peer(&first);
     first.wait_active(2);
@@ -198,7 +203,8 @@ fn a_removed_member_is_told() {
 /// POST requests (the pipeline).
 #[test]
 fn a_joining_member_is_reached_through_the_pipeline() {
-    let (leader, joiner) = (Member::start(1), Member::start(2));
+    let leader = Member::start(1);
+    let joiner = Member::start(2);
     joiner.transport.add_remote(1, vec![leader.url()]);
     leader.add_peer(&joiner);
     leader.transport.send(vec![heartbeat(1, 2)]);
@@ -211,7 +217,8 @@ fn a_joining_member_is_reached_through_the_pipeline() {
 #[test]
 fn messages_not_taken_are_dropped() {
     const BACKLOG_MAX: usize = 4096;
-    let (first, second) = (Member::start(1), Member::start(2));
+    let first = Member::start(1);
+    let second = Member::start(2);
     first.add_peer(&second);
     second.add_peer(&first);
     second.wait_active(1);
@@ -253,7 +260,8 @@ fn messages_not_taken_are_dropped() {
 
 #[test]
 fn an_inline_transport_works_whether_or_not_its_owner_polls() {
-    let (polled, stalled) = (Member::start(1), Member::start(2));
+    let polled = Member::start(1);
+    let stalled = Member::start(2);
     let mut poll = mio::Poll::new().unwrap();
     let descriptor = polled.transport.run_inline();
     let mut source = mio::unix::SourceFd(&descriptor);

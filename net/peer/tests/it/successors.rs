@@ -12,8 +12,8 @@ use proto::Message as _;
 fn the_dead_member_stays_unreachable_and_no_sender_is_told_to_stop() {
     for mode in [Mode::Newcomer, Mode::Auto] {
         let any = Address::Tcp("127.0.0.1:0".parse().unwrap());
-        let (sender, successor) =
-            (Member::start(2), Member::start_with(3, &any, None, |config| config.mode = mode));
+        let sender = Member::start(2);
+        let successor = Member::start_with(3, &any, None, |config| config.mode = mode);
         successor.transport.add_remote(2, vec![sender.url()]);
         let request = post("/raft", MEMBER_HEADERS, &heartbeat(2, 1).encode_to_vec());
         assert_eq!(exchange(&successor, &request).0, 503);

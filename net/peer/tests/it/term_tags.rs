@@ -25,7 +25,8 @@ fn next_report(member: &Member) -> bool {
 
 #[test]
 fn members_announce_that_they_honor_tags() {
-    let (sender, receiver) = (Member::start(1), Member::start(2));
+    let sender = Member::start(1);
+    let receiver = Member::start(2);
     sender.add_peer(&receiver);
     receiver.add_peer(&sender);
     assert_eq!([next_report(&sender), next_report(&sender)], [true; 2], "one report for each stream");
@@ -35,7 +36,8 @@ fn members_announce_that_they_honor_tags() {
 
 #[test]
 fn a_tagged_proposal_of_any_size_is_posted_without_a_stream() {
-    let (sender, receiver) = (Member::start(1), Member::start(2));
+    let sender = Member::start(1);
+    let receiver = Member::start(2);
     sender.transport.add_remote(2, vec![receiver.url()]);
     receiver.transport.add_remote(1, vec![sender.url()]);
     // The receiver knows the sender once it has posted to it.
@@ -49,7 +51,8 @@ fn a_tagged_proposal_of_any_size_is_posted_without_a_stream() {
 /// The scripted peer behaves like Go etcd: it requests a stream without the header, and does not serve the path.
 #[test]
 fn a_tagged_proposal_takes_no_route_of_a_process_that_ignores_tags() {
-    let (member, listener) = (Member::start(1), TcpListener::bind("127.0.0.1:0").unwrap());
+    let member = Member::start(1);
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     member.transport.add_peer(2, vec![format!("http://{}", listener.local_addr().unwrap())]);
     // The transport has learned of the peer once it dials.
     listener.accept().unwrap();

@@ -56,7 +56,8 @@ fn exchange_everything(directory: &Path, settings: Option<Settings>) {
     assert_eq!(&response(&first).1.unwrap().body[..], b"renewed");
 
     let connector = Arc::new(Connector::new(settings.unwrap_or_default(), &[]).unwrap());
-    let (url, dialer) = (second.url(), Dialer { from: None, connector });
+    let url = second.url();
+    let dialer = Dialer { from: None, connector };
     let fetch = thread::spawn(move || bootstrap::version(&url, &dialer, TIMEOUT));
     assert_eq!(respond(&second, 200, b"{\"etcdserver\":\"3.7.1\"}".to_vec()).path, "/version");
     assert_eq!(fetch.join().unwrap().unwrap().server, "3.7.1");

@@ -22,8 +22,10 @@ pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
 async fn forward(client: TcpStream, remotes: Arc<Remotes>) {
     let Some(member) = remotes.connect().await else { return };
     // Disable Nagle's algorithm, so that small messages are not delayed.
-    let (_, _) = (client.set_nodelay(true), member.set_nodelay(true));
-    let ((from_client, to_client), (from_member, to_member)) = (client.into_split(), member.into_split());
+    let _ = client.set_nodelay(true);
+    let _ = member.set_nodelay(true);
+    let (from_client, to_client) = client.into_split();
+    let (from_member, to_member) = member.into_split();
     tokio::select! {
         _ = copy(from_client, to_member) => {}
         _ = copy(from_member, to_client) => {}

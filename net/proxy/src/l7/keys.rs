@@ -73,7 +73,8 @@ mod tests {
             (("b", "\0"), ("a", "c"), true),
             (("b", "\0"), ("x", ""), true),
         ] {
-            let (a, b) = (keys(a.0, a.1), keys(b.0, b.1));
+            let a = keys(a.0, a.1);
+            let b = keys(b.0, b.1);
             assert_eq!((a.overlap(&b), b.overlap(&a)), (overlap, overlap), "{a:?} {b:?}");
         }
     }

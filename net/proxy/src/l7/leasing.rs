@@ -221,7 +221,8 @@ impl Leasing {
         if !response.succeeded {
             return Ok(());
         }
-        let (mut key, mut range_end) = (owner.key, Bytes::new());
+        let mut key = owner.key;
+        let mut range_end = Bytes::new();
         self.store.namespace.add_prefix(&mut key, &mut range_end);
         let start_revision = response.header.map_or(0, |header| header.revision) + 1;
         let mut watcher = Watcher::without_leader(&self.store.upstream.client_of(caller));

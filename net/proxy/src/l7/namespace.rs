@@ -105,7 +105,8 @@ mod tests {
     use super::*;
 
     fn prefixed(namespace: &Namespace, key: &'static str, end: &'static str) -> (Bytes, Bytes) {
-        let (mut key, mut end) = (key.into(), end.into());
+        let mut key = key.into();
+        let mut end = end.into();
         namespace.add_prefix(&mut key, &mut end);
         (key, end)
     }

@@ -84,7 +84,8 @@ impl Settings {
     /// A flag is invalid or conflicts with another.
     pub fn check(&self) -> Result<(), Failure> {
         let refused = |name: &str, value: &str| Err(Failure::error(format!("invalid {name} {value}")));
-        let (prefix, ttl) = (self.resolver_prefix.as_str(), self.resolver_ttl);
+        let prefix = self.resolver_prefix.as_str();
+        let ttl = self.resolver_ttl;
         if !prefix.is_empty() && ttl < 1 {
             return refused("resolver-ttl", &ttl.to_string());
         }
@@ -101,7 +102,8 @@ impl Settings {
     }
 
     fn check_versions(&self) -> Result<(), String> {
-        let (min, max) = (self.tls_min_version.as_str(), self.tls_max_version.as_str());
+        let min = self.tls_min_version.as_str();
+        let max = self.tls_max_version.as_str();
         for (name, version) in [("tls-min-version", min), ("tls-max-version", max)] {
             if !["", "TLS1.2", TLS13].contains(&version) {
                 let version = quote(version);

@@ -44,7 +44,9 @@ fn limits(budget: Budget) -> Limits {
 #[test]
 fn rejections_respect_the_output_limit() {
     let limits = limits(Budget::new(usize::MAX));
-    let (methods, now, mut out) = (Methods::new(Vec::new()), Instant::now(), BytesMut::new());
+    let methods = Methods::new(Vec::new());
+    let now = Instant::now();
+    let mut out = BytesMut::new();
     let counts = Arc::new(Counts::new(0));
     let mut session = Session::new(&limits, counts.clone(), PlainHttp::Never, now, &mut out);
     let mut bytes = BytesMut::from(&b"\0\0\0\x04\0\0\0\0\0"[..]);
@@ -84,7 +86,9 @@ fn an_exhausted_budget_limits_incomplete_messages() {
     let budget = Budget::new(1000);
     let limits = limits(budget.clone());
     let methods = Methods::new(vec![Method { path: "/a.A/One", client_stream: false }]);
-    let (counts, now, mut out) = (Arc::new(Counts::new(1)), Instant::now(), BytesMut::new());
+    let counts = Arc::new(Counts::new(1));
+    let now = Instant::now();
+    let mut out = BytesMut::new();
     let mut session = Session::new(&limits, counts.clone(), PlainHttp::Never, now, &mut out);
     let mut rejections = |first: &[u8], stream: u32| {
         let mut bytes = BytesMut::from(first);

@@ -113,7 +113,8 @@ fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<
         return refuse(415, code::INVALID_ARGUMENT, format!("invalid gRPC request content-type {quoted}"));
     };
     if let Some((name, value, offset)) = raw.bad_binary {
-        let (name, value) = (quote(name), quote(value));
+        let name = quote(name);
+        let value = quote(value);
         let message = format!(
             "malformed binary metadata {value} in header {name}: illegal base64 data at input byte {offset}"
         );

@@ -426,7 +426,8 @@ impl Session {
     ) -> Option<usize> {
         let key = self.http2.find(stream)?;
         let call = self.call(key)?;
-        let (method, begins) = (call.method, !call.opened);
+        let method = call.method;
+        let begins = !call.opened;
         self.open_response(key, out)?;
         let length = chunk.len() + remaining;
         if begins {

@@ -73,7 +73,8 @@ pub(super) fn request(fields: &Fields) -> HttpRequest {
             b":path" => {
                 let target = text(value);
                 let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-                (request.path, request.query) = (path.to_owned(), query.to_owned());
+                request.path = path.to_owned();
+                request.query = query.to_owned();
             }
             b":scheme" => {}
             b":authority" => request.headers.push(("host".into(), Bytes::copy_from_slice(value))),

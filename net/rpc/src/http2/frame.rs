@@ -121,7 +121,8 @@ pub(crate) fn put_settings(out: &mut BytesMut, settings: &[(u16, u32)]) {
 /// The range of `payload` without padding and, for HEADERS, without the priority fields. `None` if the frame is too
 /// short for them.
 pub(crate) fn unpadded(header: &Header, payload: &[u8]) -> Option<std::ops::Range<usize>> {
-    let (mut start, mut end) = (0, payload.len());
+    let mut start = 0;
+    let mut end = payload.len();
     if header.has(flag::PADDED) {
         start = 1;
         end = end.checked_sub(*payload.first()? as usize)?;

@@ -10,7 +10,10 @@ pub(super) struct Body {
 
 /// Returns `None` if the request is malformed.
 pub(super) fn check(fields: &Fields) -> Option<Body> {
-    let (mut method, mut scheme, mut path, mut authority) = (false, false, false, false);
+    let mut method = false;
+    let mut scheme = false;
+    let mut path = false;
+    let mut authority = false;
     let mut regular = false;
     let mut content_length = None;
     for (name, value) in fields.iter() {

@@ -36,7 +36,8 @@ impl Peer {
             queued_bytes_max: usize::MAX,
             output_bytes_max: usize::MAX,
         };
-        let (now, mut out) = (Instant::now(), BytesMut::new());
+        let now = Instant::now();
+        let mut out = BytesMut::new();
         let connection = Connection::new(&settings, now, &mut out);
         let mut peer = Peer { connection, now, out, next: 1 };
         peer.feed(|out| frame::put_settings(out, &[])).unwrap();
@@ -117,7 +118,8 @@ fn window_updates_for_sent_data_are_not_a_flood() {
 fn a_long_message_waits_in_one_buffer() {
     const LENGTH: usize = 1 << 20;
     let mut peer = Peer::new();
-    let (first, second) = (peer.open(), peer.open());
+    let first = peer.open();
+    let second = peer.open();
     peer.send(first, 10);
     let message: Vec<u8> = (0..LENGTH).map(|at| (at / 251) as u8).collect();
     peer.connection.data(second, &mut peer.out, |out| out.put_slice(&message));

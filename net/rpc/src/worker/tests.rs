@@ -127,7 +127,9 @@ fn evicts_those_that_have_not_read_for_longest_until_the_excess_is_one_response(
 #[test]
 fn evicts_only_connections_whose_client_blocks_the_output() {
     let mut harness = Harness::new();
-    let (_without_output, unflushed, stalled) = (harness.request(0), harness.request(0), harness.stalled(1));
+    let _without_output = harness.request(0);
+    let unflushed = harness.request(0);
+    let stalled = harness.stalled(1);
     harness.respond(unflushed);
     assert_eq!(harness.poll_with_excess(10 * RESPONSE_BYTES), [stalled]);
     assert_eq!(harness.worker.service.open(), 2);
@@ -136,7 +138,9 @@ fn evicts_only_connections_whose_client_blocks_the_output() {
 #[test]
 fn only_a_client_that_has_stopped_reading_is_evicted_and_only_while_memory_is_short() {
     let mut harness = Harness::new();
-    let (_slow, _without_output, stopped) = (harness.stalled(0), harness.request(0), harness.stalled(0));
+    let _slow = harness.stalled(0);
+    let _without_output = harness.request(0);
+    let stopped = harness.stalled(0);
     for second in (0..200).step_by(10) {
         if second == 150 {
             harness.set_excess(0);
@@ -162,7 +166,8 @@ fn a_client_has_two_seconds_once_prompt_clients_could_wait_for_it() {
 #[test]
 fn unread_output_is_reported_until_it_is_read_or_its_connection_closes() {
     let mut harness = Harness::new();
-    let (reader, leaver) = (harness.stalled(0), harness.stalled(0));
+    let reader = harness.stalled(0);
+    let leaver = harness.stalled(0);
     harness.clients.pop();
     for _ in 0..1000 {
         harness.read(0, 64 << 10);

@@ -200,7 +200,8 @@ async fn cancelled_calls_are_reported_closed() {
     let echo = Echo::start();
     let client = connect(&echo).await;
     // At its deadline, tonic drops a call. The test does that itself, once the server has the call.
-    let (mut request, mut caller) = (Request::new(noise(10)), client.clone());
+    let mut request = Request::new(noise(10));
+    let mut caller = client.clone();
     request.set_timeout(Duration::from_secs(3600));
     let expiring = tokio::spawn(async move { unary(&mut caller, "Never", request).await });
     echo.wait("the first call", |seen| seen.metadata.len() == 1);

@@ -104,7 +104,8 @@ impl Echo {
         prepare(&mut server);
         server.accept().unwrap();
         let seen = Arc::new(Mutex::new(Seen::default()));
-        let (stop, drain) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
+        let stop = Arc::new(AtomicBool::new(false));
+        let drain = Arc::new(AtomicBool::new(false));
         let waker = server.waker().unwrap();
         let mut service = Service {
             outbox: Outbox::new(server.workers()),
@@ -113,7 +114,9 @@ impl Echo {
             streams: HashMap::new(),
         };
         let turns = Arc::new(AtomicU64::new(0));
-        let (stopped, draining, turned) = (stop.clone(), drain.clone(), turns.clone());
+        let stopped = stop.clone();
+        let draining = drain.clone();
+        let turned = turns.clone();
         let thread = std::thread::spawn(move || {
             let mut events = Vec::new();
             while !stopped.load(Ordering::Acquire) {

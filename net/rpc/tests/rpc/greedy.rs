@@ -42,7 +42,8 @@ fn pings_too_often_are_three_strikes() {
 #[test]
 fn an_idle_client_is_pinged_and_times_out() {
     const KEEPALIVE: &str = "PING \0\0\0\0\0\0\0\0";
-    let (short, long) = (Duration::from_millis(80), Duration::from_secs(3600));
+    let short = Duration::from_millis(80);
+    let long = Duration::from_secs(3600);
     let echo = Echo::with(Limits { keepalive_interval: short, keepalive_timeout: long, ..limits() }, |_| {});
     let mut wire = Wire::handshake(echo.address, &[]);
     assert_eq!(wire.frame().unwrap(), KEEPALIVE);
@@ -94,7 +95,9 @@ fn a_peer_that_does_not_read_is_not_read_from() {
     wire.stream.set_nonblocking(true).unwrap();
     // Each 16 kB request is echoed. Once the responses back up, the server must stop reading requests.
     let call = |id: u32| [request(id, UNARY), frame(DATA, END_STREAM, id, &message(&[0; 16_000]))].concat();
-    let (mut sent, mut calls, mut full) = (0, 0, 0);
+    let mut sent = 0;
+    let mut calls = 0;
+    let mut full = 0;
     let mut pending = Vec::new();
     while full < 200 || budget.used() < limits().output_bytes_max {
         assert!(full < 30_000, "only {} bytes are accounted for", budget.used());
@@ -220,7 +223,9 @@ fn a_fast_reader_does_not_starve_others() {
             .unwrap();
         client
     });
-    let (mut events, mut outbox, mut answered) = (Vec::new(), Outbox::new(server.workers()), 0);
+    let mut events = Vec::new();
+    let mut outbox = Outbox::new(server.workers());
+    let mut answered = 0;
     for _ in 0..TURNS_MAX {
         if answered == clients.len() {
             break;
@@ -239,7 +244,8 @@ fn a_fast_reader_does_not_starve_others() {
         client.write_all(&[window_update(0, 1 << 30), window_update(1, 1 << 30)].concat()).unwrap();
         client.set_nonblocking(true).unwrap();
     }
-    let (mut read, mut buffer) = ([0; 3], vec![0; 8 << 20]);
+    let mut read = [0; 3];
+    let mut buffer = vec![0; 8 << 20];
     for _ in 0..TURNS_MAX {
         if read.iter().any(|length| *length > LENGTH / 2) {
             break;

@@ -35,7 +35,8 @@ fn a_stream_is_answered_while_its_body_is_coming() {
         let mut stream = connect(&echo);
         let mut write_and_expect = |input: &str, output: &str| {
             stream.write_all(input.as_bytes()).unwrap();
-            let (mut text, mut byte) = (String::new(), [0]);
+            let mut text = String::new();
+            let mut byte = [0];
             while !text.ends_with(output) {
                 stream.read_exact(&mut byte).unwrap();
                 text.push(byte[0].into());

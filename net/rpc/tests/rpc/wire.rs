@@ -217,7 +217,8 @@ const CODES: [&str; 14] = [
 ];
 
 fn print(frame: &[u8]) -> String {
-    let (kind, flags) = (frame[3], frame[4]);
+    let kind = frame[3];
+    let flags = frame[4];
     let number = |at: usize| u32::from_be_bytes(frame[at..at + 4].try_into().unwrap());
     let stream = number(5);
     let payload = &frame[9..];

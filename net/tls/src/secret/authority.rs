@@ -94,7 +94,8 @@ impl Authority {
         let key = KeyPair::try_from(der.ok_or("cannot derive a key")?.as_ref()).map_err(refused)?;
         let mut params = CertificateParams::default();
         params.distinguished_name = name(Some(&(port.authority_prefix() + &secret.fingerprint())));
-        (params.not_before, params.not_after) = (date_time_ymd(2000, 1, 1), date_time_ymd(9999, 1, 1));
+        params.not_before = date_time_ymd(2000, 1, 1);
+        params.not_after = date_time_ymd(9999, 1, 1);
         // Without intermediates, a verified leaf's issuer names its secret.
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign];

@@ -46,8 +46,8 @@ pub struct Entry {
 
 impl Entry {
     fn derive(secret: Secret) -> Result<Arc<Entry>, String> {
-        let (client, peer) =
-            (Authority::derive(&secret, Port::Client)?, Authority::derive(&secret, Port::Peer)?);
+        let client = Authority::derive(&secret, Port::Client)?;
+        let peer = Authority::derive(&secret, Port::Peer)?;
         Ok(Arc::new(Entry {
             fingerprint: secret.fingerprint(),
             secret,
@@ -120,7 +120,8 @@ impl Keyring {
     }
 
     fn follow(&self) -> Result<(), String> {
-        let (old, found) = (self.secrets(), read(&self.path)?);
+        let old = self.secrets();
+        let found = read(&self.path)?;
         if old.trusted().map(|entry| &entry.secret).eq(&found) {
             return Ok(());
         }

@@ -133,7 +133,8 @@ impl<'a> Reader<'a> {
     /// Reads an `AlgorithmIdentifier`: the identifier and the encoded parameters.
     pub(crate) fn algorithm(&mut self) -> Option<(Vec<i32>, &'a [u8])> {
         let mut fields = self.sequence()?;
-        let (id, parameters) = (fields.oid()?, fields.0);
+        let id = fields.oid()?;
+        let parameters = fields.0;
         (fields.is_empty() || fields.any().is_some()).then_some((id, parameters))
     }
 }

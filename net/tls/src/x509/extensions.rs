@@ -62,7 +62,8 @@ pub(crate) struct Extensions {
 
 impl Extensions {
     pub(super) fn parse(mut list: Reader) -> Result<Extensions, String> {
-        let (mut extensions, mut seen) = (Extensions::default(), BTreeSet::new());
+        let mut extensions = Extensions::default();
+        let mut seen = BTreeSet::new();
         while !list.is_empty() {
             let extension = Extension::read(&mut list)?;
             if let Some(id) = seen.replace(extension.id.clone()) {
@@ -77,7 +78,8 @@ impl Extensions {
 
     /// Parses an extension into `self`, and returns whether the extension is understood.
     fn add(&mut self, extension: &Extension) -> Result<bool, String> {
-        let (id, value) = (&extension.id[..], extension.value);
+        let id = &extension.id[..];
+        let value = extension.value;
         let (name, parsed) = match id {
             ALTERNATIVE_NAMES => {
                 self.names = AlternativeNames::parse(value)?;

@@ -32,7 +32,8 @@ impl Summary {
     /// `chain` is in DER, and begins with the leaf. Returns `None` if no certificate can be parsed.
     pub fn of(chain: &[impl AsRef<[u8]>], host: &str) -> Option<Summary> {
         let chain: Vec<Certificate> = chain.iter().flat_map(|der| Certificate::parse(der.as_ref())).collect();
-        let (leaf, last) = (chain.first()?, chain.last()?);
+        let leaf = chain.first()?;
+        let last = chain.last()?;
         Some(Summary {
             validity: chain.iter().map(|it| it.not_before.0).max()?
                 ..=chain.iter().map(|it| it.not_after.0).min()?,

@@ -9,7 +9,8 @@ const START_OF_2020: i64 = 1_577_836_800;
 
 /// Returns a certificate that expires at the start of `year`, and its key.
 fn certificate(year: i32) -> [String; 2] {
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    let mut params = CertificateParams::default();
+    let key = KeyPair::generate().unwrap();
     params.not_after = date_time_ymd(year, 1, 1);
     [params.self_signed(&key).unwrap().pem(), key.serialize_pem()]
 }
@@ -19,7 +20,8 @@ fn each_threshold_warns_once_until_the_pair_is_renewed() {
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     let pair = KeyPairFiles { certificate: directory.join("cert"), key: directory.join("key") };
-    let ([leaf, key], [issuer, _]) = (certificate(2030), certificate(2020));
+    let [leaf, key] = certificate(2030);
+    let [issuer, _] = certificate(2020);
     fs::write(&pair.certificate, leaf + &issuer).unwrap();
     fs::write(&pair.key, key).unwrap();
     let settings = Settings { certificate: Some(pair.clone()), ..Settings::default() };
@@ -44,7 +46,8 @@ fn a_list_that_is_out_of_date_or_unusable_is_warned_of() {
     let temporary = tempfile::tempdir().unwrap();
     let directory = temporary.path();
     let case = crate::golden::cases().into_iter().find(|case| case.fields["case"] == "CRL: PEM").unwrap();
-    let (mut monitor, path) = (ExpiryMonitor::new([&case.write(directory)]), directory.join("crl"));
+    let mut monitor = ExpiryMonitor::new([&case.write(directory)]);
+    let path = directory.join("crl");
     assert_eq!(monitor.check(START_OF_2020), []);
     let out_of_date = Warning::ListOutOfDate { next_update: "2020-01-01T00:00:00Z".into() };
     assert_eq!(monitor.check(START_OF_2020 + 1), [(&*path, out_of_date)]);

@@ -76,11 +76,13 @@ fn compare(versions: Versions) {
     let directory = temporary.path();
     let cases = golden::cases();
     let own = cases[0].write(&directory.join("own")).certificate;
-    let (mut wrong, mut exceptions_seen) = (Vec::new(), BTreeSet::new());
+    let mut wrong = Vec::new();
+    let mut exceptions_seen = BTreeSet::new();
     for (index, case) in cases.iter().enumerate() {
         let files = case.write(&directory.join(index.to_string()));
         for role in ["pair", "client", "member", "server"] {
-            let (name, go) = (case.fields["case"], case.fields[role]);
+            let name = case.fields["case"];
+            let go = case.fields[role];
             let go = if name == MORE_LENIENT { "ok" } else { go };
             let certificate = if role == "pair" { &files.certificate } else { &own }.clone();
             let found =

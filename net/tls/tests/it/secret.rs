@@ -43,7 +43,8 @@ fn the_derivation_never_changes() {
         let certificate = hex(secrets.signer().authority(port).certificate());
         // A chain needs the same bytes, so the test pins the name's encoding too.
         let common = format!("Quorate {name} CA {}", vector("fingerprint"));
-        let (length, text) = (common.len(), hex(common.as_bytes()));
+        let length = common.len();
+        let text = hex(common.as_bytes());
         let subject = format!(
             "30{:02x}3110300e060355040a0c07{}31{:02x}30{:02x}06035504030c{length:02x}{text}",
             length + 29,
@@ -104,11 +105,13 @@ fn a_port_admits_only_its_own_ca() {
 
 #[test]
 fn a_connection_outlasts_its_secret_only_by_the_grace_period() {
-    let (old, new) = (vector("secret"), generate().unwrap());
+    let old = vector("secret");
+    let new = generate().unwrap();
     let [(keyring, file), (clients, _file)] = [old, old].map(|text| open(text).unwrap());
     let acceptor = Acceptor::new(settings(&keyring, Port::Client, MEMBER)).unwrap();
     let client = careless(settings(&clients, Port::Client, CLIENT));
-    let (mut pass, start) = (acceptor.settings().pass().unwrap(), Instant::now());
+    let mut pass = acceptor.settings().pass().unwrap();
+    let start = Instant::now();
     pass.certify(&between(&client, &acceptor).unwrap().unwrap());
     assert_eq!(keyring.secrets().signer().clients.connections(), 1);
     for (text, seconds, standing, opens) in [

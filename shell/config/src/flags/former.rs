@@ -38,7 +38,8 @@ pub(crate) fn translate(flags: &mut Flags) -> Result<Vec<String>, String> {
 }
 
 fn translate_flag(flags: &mut Flags, Former { row, meaning }: &Former) -> Result<String, String> {
-    let (old, value) = (row.name, flags.value(row.name).clone());
+    let old = row.name;
+    let value = flags.value(row.name).clone();
     let is_zero = value == row.kind.empty();
     let successor = match *meaning {
         Meaning::Renamed(new) => {

@@ -70,7 +70,8 @@ fn the_table_is_that_of_etcd() {
     let names: BTreeSet<&str> = ours.iter().map(|row| row.name).collect();
     assert_eq!(names, known.keys().copied().collect());
     for row in ours {
-        let (name, known) = (row.name, &known[row.name]);
+        let name = row.name;
+        let known = &known[row.name];
         let added = if name == "initial-cluster-state" { "|auto" } else { "" };
         assert_eq!(contract_kind(row.kind), format!("{}{added}", known.kind), "{name}");
         assert!(known.variable.starts_with(&row.variable()), "{name}");

@@ -82,7 +82,8 @@ mod tests {
 
     #[test]
     fn any_bytes_make_printable_json() {
-        let (mut json, odd) = (Json { bytes: Vec::new(), text_bytes_max: 99 }, "\"\\\n\x1b\u{9b}ö😀");
+        let mut json = Json { bytes: Vec::new(), text_bytes_max: 99 };
+        let odd = "\"\\\n\x1b\u{9b}ö😀";
         json.raw("{\"a\":0").text("odd", odd).text("raw", b"\xff").text("long", [b'k'; 9999]).raw("}");
         assert!(json.bytes.iter().all(|byte| (b' '..=b'~').contains(byte)));
         let long = "k".repeat(99);

@@ -397,8 +397,8 @@ mod tests {
             failure: Vec::new(),
         };
         for (may_write, keys, bytes_max) in [(true, 129, usize::MAX), (false, 8, 16_000)] {
-            let (mut lines, caller) =
-                (Lines::new(&settings), Caller { user: None, address: None, may_write });
+            let mut lines = Lines::new(&settings);
+            let caller = Caller { user: None, address: None, may_write };
             let cancelled = Status { code: code::CANCELLED, message: String::new() };
             lines.call(
                 &caller,

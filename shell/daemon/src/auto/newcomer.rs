@@ -96,8 +96,10 @@ fn run(
         Box::new(move |events| send(Input::Peer(events))),
         Arc::new(|_, _| Err("a newcomer accepts no snapshot".to_owned())),
     )?;
-    let (clock, mut init) = (Clock::start(), Init::from_environment());
-    let (mut reason, mut report_ms) = ("looking up the other hosts".to_owned(), REMINDER_MS);
+    let clock = Clock::start();
+    let mut init = Init::from_environment();
+    let mut reason = "looking up the other hosts".to_owned();
+    let mut report_ms = REMINDER_MS;
     init.status(&reason);
     loop {
         let now_ms = clock.now_ms();
@@ -105,7 +107,10 @@ fn run(
             match action {
                 Action::LookUp => lookups.request(),
                 Action::Request(request) => transport.request(request),
-                Action::Waiting(text) => (reason, report_ms) = (text, now_ms),
+                Action::Waiting(text) => {
+                    reason = text;
+                    report_ms = now_ms;
+                }
                 Action::Begin(beginning) => {
                     init.status("");
                     *listeners = transport.into_listeners()?;

@@ -47,7 +47,8 @@ impl WaitingPages {
 
     /// Waits for requests for at most `timeout`, and answers them.
     pub fn serve(&mut self, timeout: Duration, kind: WaitKind, reason: &str) -> io::Result<()> {
-        let (mut events, mut outbox) = (Vec::new(), Outbox::new(1));
+        let mut events = Vec::new();
+        let mut outbox = Outbox::new(1);
         self.server.poll(Some(timeout), &mut events)?;
         for event in events {
             if let Event::Http { id, request, .. } = event {

@@ -51,7 +51,8 @@ fn request(mut socket: &TcpStream, input: &mut BytesMut) -> Option<HttpRequest> 
             None => read(input)?,
         }
     };
-    let (mut rest, mut body) = (Body::new(head.framing), BytesMut::new());
+    let mut rest = Body::new(head.framing);
+    let mut body = BytesMut::new();
     loop {
         rest.advance(input, &mut body).ok()?;
         if rest.is_done() {

@@ -123,7 +123,8 @@ mod tests {
 
     #[test]
     fn terms_fire_in_order() {
-        let (one, ten) = (Duration::from_secs(1), Duration::from_millis(10));
+        let one = Duration::from_secs(1);
+        let ten = Duration::from_millis(10);
         assert_eq!(actions("sleep(\"1s\")", 2), [Action::Sleep(one), Action::Sleep(one)]);
         assert_eq!(
             actions("2*off->1*sleep(10)->panic", 4)[1..],

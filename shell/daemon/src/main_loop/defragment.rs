@@ -10,7 +10,8 @@ use std::time::Instant;
 /// Defragments the database if its free space reaches the threshold. An error aborts startup.
 pub fn at_start(config: &Config, opened: &mut Opened) -> Result<(), Error> {
     let Some(threshold) = config.storage.defragment_from_bytes else { return Ok(()) };
-    let (size, in_use) = (opened.state.read_tx().size(), opened.state.read_tx().size_in_use());
+    let size = opened.state.read_tx().size();
+    let in_use = opened.state.read_tx().size_in_use();
     if !state::space::defragments_at_start(size, in_use, threshold) {
         log::info!(
             "current-db-size-bytes" = size, "current-db-size":% = si_size(size),
@@ -45,11 +46,12 @@ mod tests {
             let flags = config::flags::parse(&[flag]).expect("readable").flags;
             let config = config::configure(flags, &[]).expect("no variable is shadowed").expect("valid");
             let disk: Arc<dyn Disk> = Arc::new(SimDisk::new());
-            let (layout, begin) =
-                (settings::layout(&config), || Ok(Bootstrap::Join { member_id: 1, cluster_id: 1 }));
+            let layout = settings::layout(&config);
+            let begin = || Ok(Bootstrap::Join { member_id: 1, cluster_id: 1 });
             let mut opened = open(&disk, &layout, bolt::Options::default(), state::Options::default(), begin)
                 .expect("a new member");
-            let (mut full, mut empty) = (Batch::default(), Batch::default());
+            let mut full = Batch::default();
+            let mut empty = Batch::default();
             full.put(Bucket::Alarm, "k".into(), vec![7; 2 << 20].into());
             empty.delete(Bucket::Alarm, "k".into());
             for batch in [&full, &empty] {

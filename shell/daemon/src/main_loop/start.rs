@@ -78,11 +78,13 @@ pub(super) fn start(
     let gateway = gateway.transpose()?;
     let traces = Tracer::start(&config, &budget, &to_main)?;
     let log_writer = LogWriter::new(disk.clone(), opened.wal, config.member.snap_dir());
-    let (layout, options) = (settings::layout(&config), settings::bolt_options(&config));
+    let layout = settings::layout(&config);
+    let options = settings::bolt_options(&config);
     let backend = Backend { committer: opened.committer, disk: disk.clone(), layout, options };
     let stages = Stages::start(disk, log_writer, backend, &to_main)?;
 
-    let (id, alone) = (opened.member_id, opened.log.conf_state.voters == [opened.member_id]);
+    let id = opened.member_id;
+    let alone = opened.log.conf_state.voters == [opened.member_id];
     let api = settings::api_config(&config, tokens, clock.unix_ms().saturating_sub(clock.now_ms()));
     let caretaker = auto::caretaker_settings(&config, opened.cluster_id);
     let mut settings =

@@ -52,7 +52,8 @@ impl Signals {
     pub fn take_over(&self, waker: Arc<Waker>) -> io::Result<()> {
         let mut signals = Iterator::new(STOPPING).map_err(notation::os_context("install signal handlers"))?;
         self.exit_at_once.store(false, Ordering::SeqCst);
-        let (received, is_repeated) = (self.received.clone(), self.is_repeated.clone());
+        let received = self.received.clone();
+        let is_repeated = self.is_repeated.clone();
         thread::Builder::new()
             .name("signals".into())
             .spawn(move || {

@@ -22,7 +22,9 @@ pub fn leader(notice: &LeaderNotice, metrics: &Metrics) {
 }
 
 fn no_leader_reason(report: &NoLeader) -> String {
-    let (voters, answering, needed) = (report.voters, report.answering(), report.needed());
+    let voters = report.voters;
+    let answering = report.answering();
+    let needed = report.needed();
     if voters == 0 {
         return "this member has not yet heard from the cluster that it joins".to_owned();
     }

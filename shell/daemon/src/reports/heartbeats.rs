@@ -27,7 +27,8 @@ impl Heartbeats {
             if std::mem::replace(&mut self.term, message.term()) != message.term() {
                 self.sent.clear();
             }
-            let (now, expected) = (Instant::now(), 2 * self.interval);
+            let now = Instant::now();
+            let expected = 2 * self.interval;
             let previous = self.sent.insert(message.to(), now);
             if let Some(exceeded) = previous.and_then(|previous| (now - previous).checked_sub(expected)) {
                 self.late += 1;

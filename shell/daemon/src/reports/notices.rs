@@ -17,7 +17,8 @@ pub fn listening(config: &Config) {
     if config.http.pprof_enabled {
         log::info!(path = "/debug/pprof"; "pprof is enabled");
     }
-    let (address, port) = (config.listen.reuse_address, config.listen.reuse_port);
+    let address = config.listen.reuse_address;
+    let port = config.listen.reuse_port;
     if address || port {
         log::info!("reuse-address" = address, "reuse-port" = port; "configuring socket options");
     }
@@ -58,7 +59,8 @@ pub fn opened(config: &Config, opened: &Opened) {
         recovered(opened, read_tx);
     }
     log::info!("current-rev" = opened.state.revision(); "kvstore restored");
-    let (id, release) = (hex(opened.member_id), config.cluster.release);
+    let id = hex(opened.member_id);
+    let release = config.cluster.release;
     match opened.state.members().version() {
         Some(version) => log::info!(
             "local-member-id":% = id, "local-server-version":% = release,
@@ -132,7 +134,8 @@ fn peer_addresses(config: &Config) -> Vec<String> {
 }
 
 pub fn write(notice: &Notice, member: &Member, config: &Config) {
-    let (id, cluster) = (hex(member.settings().member_id), hex(member.settings().cluster_id));
+    let id = hex(member.settings().member_id);
+    let cluster = hex(member.settings().cluster_id);
     match notice {
         Notice::RaftStatusChanged { before, now } => leader(&id, before, now),
         Notice::Published => log::info!(
@@ -198,7 +201,8 @@ pub fn write(notice: &Notice, member: &Member, config: &Config) {
 /// Logs an added, promoted or updated member. Logs nothing for a rejected change, whose node ID is 0.
 fn members(cluster: &str, own: &str, change: &ConfChange, member: &Member) {
     let Some(changed) = member.state().members().get(change.node_id()) else { return };
-    let (id, urls) = (hex(changed.id), &changed.peer_urls);
+    let id = hex(changed.id);
+    let urls = &changed.peer_urls;
     match change.r#type() {
         ConfChangeType::ConfChangeUpdateNode => log::info!(
             "cluster-id":% = cluster, "local-member-id":% = own, "updated-remote-peer-id":% = id,

@@ -25,7 +25,8 @@ pub fn gauges(metrics: &Metrics, member: &Member, server: &Server, config: &Conf
     rpcs(metrics, server);
     totals(metrics, member);
     times(metrics, member.times());
-    let (state, standing) = (member.state(), member.consensus().status());
+    let state = member.state();
+    let standing = member.consensus().status();
     metrics.has_leader.set(i64::from(standing.leader != 0));
     metrics.is_leader.set(i64::from(standing.role == Role::Leader));
     let learner = state.members().get(member.settings().member_id).is_some_and(|m| m.is_learner);
@@ -303,7 +304,8 @@ fn raise_times<const FIRST: u64, const BUCKETS: usize>(to: &Histogram, times: &T
 
 /// Copies the RPC server's call totals into the gRPC metrics. The server identifies a method by its index in [`Rpc::ALL`].
 fn rpcs(metrics: &Metrics, server: &Server) {
-    let (mut sent, mut received) = (0, 0);
+    let mut sent = 0;
+    let mut received = 0;
     for (index, rpc) in Rpc::ALL.iter().enumerate() {
         let Some(figures) = metrics.grpc.method(rpc.path()) else { continue };
         let totals = server.totals(index);

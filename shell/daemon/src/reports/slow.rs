@@ -107,7 +107,8 @@ impl TurnTimer {
     /// Ends the last phase, which responded to `calls` calls, and records the turn's average time per call.
     pub fn end(&mut self, calls: usize, member: &mut Member) {
         self.served(calls);
-        let (serving, calls) = (std::mem::take(&mut self.serving), std::mem::take(&mut self.calls));
+        let serving = std::mem::take(&mut self.serving);
+        let calls = std::mem::take(&mut self.calls);
         member.times_mut().serving_took(serving.as_micros() as u64 / calls.max(1) as u64);
     }
 }
@@ -170,7 +171,10 @@ fn slow_read(call: &SlowCall, took: Duration, expected: Duration) {
 fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
     let start = logging::time_text(unix_origin_ms + call.since_ms);
     let remote = call.remote.map_or_else(|| "No remote client info.".into(), |remote| remote.to_string());
-    let (mut request, mut size, mut count, mut steps) = (String::new(), -1, -1, String::new());
+    let mut request = String::new();
+    let mut size = -1;
+    let mut count = -1;
+    let mut steps = String::new();
     match &call.request {
         SlowRequest::Write { entry, steps: timings } => {
             if let Some(Ok(read)) = entry.as_ref().and_then(|e| e.data.as_ref()).map(state::command::read) {
@@ -186,7 +190,8 @@ fn request_stats(call: &SlowCall, took: Duration, unix_origin_ms: u64) {
         SlowRequest::Range { request: requested, read_index_ms } => {
             if let Some(requested) = requested {
                 request = requests::range(requested);
-                (size, count) = (proto::Message::encoded_len(requested) as i64, 0);
+                size = proto::Message::encoded_len(requested) as i64;
+                count = 0;
             }
             steps = steps_text(&[("read-index", *read_index_ms), ("read", call.took_ms - read_index_ms)]);
         }

@@ -170,7 +170,8 @@ impl Keys {
             let file = option(name).map(KeyFile::read).transpose().map_err(invalid_options);
             file.map(|file| file.filter(|file| !file.bytes.is_empty()))
         };
-        let (public, private) = (file("pub-key")?, file("priv-key")?);
+        let public = file("pub-key")?;
+        let private = file("priv-key")?;
         let name = option("sign-method").unwrap_or_default();
         if name == "none" {
             return Err(Error::MethodNone);

@@ -50,7 +50,8 @@ impl Sampler {
         if self.below == 0 {
             return None;
         }
-        let (high, low) = (self.ids.next(), self.ids.next());
+        let high = self.ids.next();
+        let low = self.ids.next();
         let mut trace_id = [0; 16];
         trace_id[..8].copy_from_slice(&high);
         trace_id[8..].copy_from_slice(&low);

@@ -28,7 +28,8 @@ pub fn start(
     let export = config.tracing.as_ref().map(|tracing| Export::start(tracing, &config.listen.client_urls));
     let export = export.transpose().map_err(notation::os_context("start the export of traces"))?;
     let (sender, events) = sync_channel(turns_max);
-    let (pages, to_main) = (config.http.requests.then(Pages::new), to_main.clone());
+    let pages = config.http.requests.then(Pages::new);
+    let to_main = to_main.clone();
     let thread = thread::Builder::new().name("traces".into());
     Ok((
         sender,

@@ -38,7 +38,8 @@ impl Profiler {
             self.in_flight.fetch_sub(1, Relaxed);
             return respond(refusal(500, "too many profiles are being made"));
         }
-        let (refused, in_flight) = (respond.clone(), self.in_flight.clone());
+        let refused = respond.clone();
+        let in_flight = self.in_flight.clone();
         let work = move || {
             respond(profiles::make(wanted));
             in_flight.fetch_sub(1, Relaxed);

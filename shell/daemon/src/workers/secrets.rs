@@ -95,8 +95,10 @@ impl Secrets {
             let (jobs, queue) = mpsc::channel();
             let queue = Arc::new(Mutex::new(queue));
             for n in numbers {
-                let (queue, cache) = (queue.clone(), cache.clone());
-                let (secret_settings, to_main) = (secret_settings.clone(), to_main.clone());
+                let queue = queue.clone();
+                let cache = cache.clone();
+                let secret_settings = secret_settings.clone();
+                let to_main = to_main.clone();
                 thread::Builder::new()
                     .name(format!("secret-{n}"))
                     .spawn(move || work(&queue, &cache, &secret_settings, &to_main))
@@ -180,8 +182,8 @@ mod tests {
 
     #[test]
     fn a_hash_matches_only_its_password() {
-        let (cache, secret_settings) =
-            (PasswordCache::default(), SecretSettings { bcrypt_cost: 4, keys: None });
+        let cache = PasswordCache::default();
+        let secret_settings = SecretSettings { bcrypt_cost: 4, keys: None };
         let run_job = |secret| run_job(secret, &cache, &secret_settings).unwrap();
         let SecretResult::Hash(hash) = run_job(Secret::Hash { password: "pw".into() }) else {
             panic!("no hash")

@@ -139,13 +139,15 @@ impl Stages {
         let (log, log_queue) = mpsc::channel();
         let (commit, commit_queue) = mpsc::channel();
         let (file_jobs, file_queue) = mpsc::channel();
-        let (layout, file_sender) = (backend.layout.clone(), to_main.clone());
+        let layout = backend.layout.clone();
+        let file_sender = to_main.clone();
         // `Stages::stop` does not join `purge`, which may end anywhere.
         thread::Builder::new()
             .name("purge".into())
             .spawn(move || run_file_jobs(&*disk, &layout, &file_queue, &file_sender))
             .map_err(notation::os_context("start thread purge"))?;
-        let (log_sender, commit_sender) = (to_main.clone(), to_main.clone());
+        let log_sender = to_main.clone();
+        let commit_sender = to_main.clone();
         let log_thread = thread::Builder::new()
             .name("wal".into())
             .spawn(move || write_log(writer, &log_queue, &log_sender))
@@ -222,7 +224,8 @@ fn write_log(mut writer: LogWriter, queue: &mpsc::Receiver<LogJob>, to_main: &Re
 }
 
 fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone>, LogTiming)> {
-    let (started, before) = (Instant::now(), writer.written());
+    let started = Instant::now();
+    let before = writer.written();
     let mut encode = Duration::ZERO;
     let pending = writer.write_with(jobs, &mut |snapshot| {
         let started = Instant::now();
@@ -230,7 +233,8 @@ fn handle(writer: &mut LogWriter, jobs: Vec<LogJob>) -> wal::Result<(Vec<LogDone
         encode += started.elapsed();
         file
     })?;
-    let (write, saved) = (started.elapsed(), pending.saved.is_some());
+    let write = started.elapsed();
+    let saved = pending.saved.is_some();
     let done = writer.finish(pending)?;
     let sync = started.elapsed() - write;
     let now = writer.written();

@@ -74,7 +74,8 @@ fn collect(
     let error_pipe = Receiver::from(child.stderr.take().expect("piped"));
     out_pipe.set_nonblocking(true)?;
     error_pipe.set_nonblocking(true)?;
-    let (started, mut stdout) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut stdout = Vec::new();
     loop {
         let status = child.try_wait()?;
         for (pipe, bytes) in [(&out_pipe, &mut stdout), (&error_pipe, &mut *stderr)] {

@@ -39,8 +39,10 @@ pub(super) fn describe(errors: &[(String, SrvError)]) -> String {
 /// matches this member.
 pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Result<String, Error> {
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
-    let (name, urls) = (&config.member.name, &config.advertise.peer_urls);
-    let (mut found, mut errors) = (Vec::new(), Vec::new());
+    let name = &config.member.name;
+    let urls = &config.advertise.peer_urls;
+    let mut found = Vec::new();
+    let mut errors = Vec::new();
     for (scheme, service) in SERVICES {
         let service = format!("{service}{suffix}");
         let result = srv::look_up(&service, domain)
@@ -90,7 +92,9 @@ fn entries(
     for url in own {
         addresses.insert(resolve(url.authority())?, url);
     }
-    let (mut entries, mut last, mut number) = (Vec::new(), SrvError::NoTarget, 0);
+    let mut entries = Vec::new();
+    let mut last = SrvError::NoTarget;
+    let mut number = 0;
     for target in targets {
         let host = format!("{}:{}", target.host.trim_end_matches('.'), target.port);
         let address = match resolve(&host) {

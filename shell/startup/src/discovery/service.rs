@@ -218,7 +218,8 @@ impl Registry<'_> {
 
 fn add(initial_members: &mut Registrations, pair: &KeyValue) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
-    let (key, value) = (text(&pair.key), text(&pair.value));
+    let key = text(&pair.key);
+    let value = text(&pair.value);
     let refused = if !value.contains('=') {
         "invalid peer info returned from discovery service"
     } else if initial_members.values().any(|(known, _)| *known == key) {

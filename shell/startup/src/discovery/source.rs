@@ -46,8 +46,10 @@ impl Lookups {
         mut deliver: impl FnMut(Found) + Send + 'static,
     ) -> io::Result<Lookups> {
         let (requests, inbox) = mpsc::sync_channel(1);
-        let (source, mut size_file) = (auto.source.clone(), SizeFile::of(auto));
-        let (is_guarded, mut warned) = (security.guards_peers(), None);
+        let source = auto.source.clone();
+        let mut size_file = SizeFile::of(auto);
+        let is_guarded = security.guards_peers();
+        let mut warned = None;
         let serve = move || loop {
             if let Some(size) = size_file.as_mut().and_then(SizeFile::read_change) {
                 deliver(Found::Size(size));
@@ -132,7 +134,8 @@ fn from_records(
     suffix: &str,
     look_up: impl Fn(&str) -> Result<Vec<srv::Target>, String>,
 ) -> Result<Vec<Urls>, SourceError> {
-    let (mut hosts, mut errors) = (Vec::new(), Vec::new());
+    let mut hosts = Vec::new();
+    let mut errors = Vec::new();
     for (scheme, service) in discovery::SERVICES {
         let service = if suffix.is_empty() { service.to_owned() } else { format!("{service}-{suffix}") };
         let urls = |target: &srv::Target| {

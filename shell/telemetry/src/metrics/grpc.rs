@@ -146,7 +146,8 @@ mod tests {
         let put = grpc.method("/etcdserverpb.KV/Put").expect("counted");
         put.started.increment();
         let mut totals = MethodTotals::default();
-        (totals.handled[0], totals.handled[2]) = (1, 1);
+        totals.handled[0] = 1;
+        totals.handled[2] = 1;
         put.raise_handled(&totals);
         put.raise_handled(&totals);
         assert!(grpc.method("/nothing.Nothing/Put").is_none() && grpc.method("Put").is_none());

@@ -121,7 +121,8 @@ fn soft_limit(limits: &str, name: &str) -> Option<f64> {
 /// and the second the values.
 fn ip_extension(network: &str, name: &str) -> Option<f64> {
     let mut lines = network.lines().filter_map(|line| line.strip_prefix("IpExt: "));
-    let (names, values) = (lines.next()?, lines.next()?);
+    let names = lines.next()?;
+    let values = lines.next()?;
     let at = names.split_whitespace().position(|known| known == name)?;
     values.split_whitespace().nth(at)?.parse().ok()
 }

@@ -104,7 +104,8 @@ impl Stacks {
 
     /// Records how long the sampling ran, and the `period` between two samples in the profile's unit.
     pub fn sampled(&mut self, duration: Duration, period: f64) {
-        (self.profile.duration_ns, self.profile.period) = (duration.as_nanos() as i64, period as i64);
+        self.profile.duration_ns = duration.as_nanos() as i64;
+        self.profile.period = period as i64;
     }
 
     /// Adds a stack of call addresses, innermost first.
@@ -154,7 +155,8 @@ impl Stacks {
             return *id;
         }
         let id = self.profile.functions.len() as u64 + 1;
-        let (system_name, file) = (self.string(system_name), self.string(file));
+        let system_name = self.string(system_name);
+        let file = self.string(file);
         self.profile.functions.push(Function { id, name, system_name, file });
         self.functions.insert(name, id);
         id

@@ -43,7 +43,8 @@ impl Writes {
     /// Checks that host `number` has the first `count` acknowledged writes at their revisions. The host must have served
     /// a linearizable read since those writes.
     pub async fn check(&self, number: usize, count: usize) -> Result<(), Failure> {
-        let (key, range_end) = ("key/".into(), "key0".into());
+        let key = "key/".into();
+        let range_end = "key0".into();
         let request = pb::RangeRequest { key, range_end, serializable: true, ..Default::default() };
         let response = Api::new(number, WAIT_MAX).call(&method::RANGE, request).await?;
         let intact = response.kvs.iter().filter(|kv| kv.key == kv.value);

@@ -55,7 +55,8 @@ pub async fn run(clients: Arc<Clients>, member: usize, client: u64, mut random: 
 
 /// Picks a random operation on `key`. `expected` is the mod revision that the client last saw for it.
 fn draw(key: &str, value: String, expected: i64, random: &mut XorshiftStar) -> Call {
-    let (name, value) = (key.to_owned().into(), value.into());
+    let name = key.to_owned().into();
+    let value = value.into();
     let get = |keys, revision, serializable| Call::Get { keys, revision, serializable };
     match random.below(24) {
         0..8 => get(Keys::one(key), 0, false),

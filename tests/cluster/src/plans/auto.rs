@@ -37,7 +37,9 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     group.destroy(spare)?;
     group.verify(&group.numbers()).await?;
 
-    let (median, longest, writes) = (durations[rounds / 2], durations[rounds - 1], group.writes.count());
+    let median = durations[rounds / 2];
+    let longest = durations[rounds - 1];
+    let writes = group.writes.count();
     group.remove_files();
     Ok(format!(
         "{rounds} hosts replaced (median {median:.1?}, longest {longest:.1?}), then all three in {rolled:.1?}; \

@@ -33,7 +33,8 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
         println!("host {lost} replaced by a new host {successor} beside the Go member");
     }
 
-    let (voters, members) = (group.numbers(), group.members(OURS).await?);
+    let voters = group.numbers();
+    let members = group.members(OURS).await?;
     group.stop_member(GO).await?;
     group.launch(SPARE)?;
     check_unchanged(&group, &members).await.map_err(|text| format!("while the Go member is down: {text}"))?;

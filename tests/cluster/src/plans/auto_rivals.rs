@@ -73,7 +73,8 @@ async fn await_rivals(group: &Group, count: usize) -> Result<(), Failure> {
 async fn recover_by_mistake(group: &mut Group, winner: usize) -> Result<(), Failure> {
     let shared = group.wait("a read succeeds", async || revision(SURVIVOR).await.ok()).await?;
     let errors = |group: &Group| HOSTS.map(|number| group.member(number).log().matches(DISPUTE).count());
-    let (errors_before, mut network) = (errors(group), Network::default());
+    let errors_before = errors(group);
+    let mut network = Network::default();
     for other in [2, 3] {
         network.cut(SURVIVOR, other)?;
         network.cut(other, SURVIVOR)?;

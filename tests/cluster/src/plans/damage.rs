@@ -64,7 +64,8 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
     }
     let seed = arguments.value_or("seed", u64::from(std::process::id()) ^ Clock::seed())?;
     println!("cluster damage: seed {seed}");
-    let (etcdctl, random) = (arguments.file("etcdctl")?, XorshiftStar::new(seed));
+    let etcdctl = arguments.file("etcdctl")?;
+    let random = XorshiftStar::new(seed);
     let mut drill = Drill { etcdctl, random, waiting: Vec::new(), reports: Vec::new(), succeeded: 0 };
     let mut testbed =
         Testbed::new(directory, &Setup { spare: MEMBERS, disk_size: Some(DISK_SIZE), ..Setup::default() })?;
@@ -121,7 +122,9 @@ impl Stage {
 impl Drill {
     async fn run_stage(&mut self, testbed: &mut Testbed, stage: &Stage) -> Result<(), Failure> {
         testbed.boot().await?;
-        let (clock, ours, etcdctl) = (Clock::start(), stage.ours(), self.etcdctl.clone());
+        let clock = Clock::start();
+        let ours = stage.ours();
+        let etcdctl = self.etcdctl.clone();
         let mut audit = Audit::start(&testbed.numbers(), clock);
         for index in 0..stage.rounds {
             let number = self.reports.len();

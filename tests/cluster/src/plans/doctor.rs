@@ -31,10 +31,12 @@ const CALM_WAIT: Duration = Duration::from_secs(15);
 const GENERAL: [&str; 4] = ["no-answer", "quorum-lost", "no-leader", "writes-fail"];
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
-    let (rounds, quorate) = (arguments.value_or::<u64>("rounds", 100)?, arguments.file("quorate")?);
+    let rounds = arguments.value_or::<u64>("rounds", 100)?;
+    let quorate = arguments.file("quorate")?;
     let seed = arguments.value_or("seed", Clock::seed())?;
     println!("cluster doctor: seed {seed}");
-    let (mut random, mut plan) = (XorshiftStar::new(seed), Plan::new(arguments)?);
+    let mut random = XorshiftStar::new(seed);
+    let mut plan = Plan::new(arguments)?;
     let servers = faults::with_flags(faults::servers(arguments)?)?;
     let mut testbed =
         Testbed::new(directory, &Setup { servers, spare: 0, disk_size: Some(faults::DISK_SIZE) })?;
@@ -92,7 +94,8 @@ async fn one_round(
         .find(|it| !before.contains(it) && random.below(2) == 0)
         .map_or(MEMBERS.into(), |it| vec![it]);
     let (verdict, beside) = tokio::join!(doctor(quorate, &given), probe());
-    let ((code, findings), after) = (verdict?, probe().await);
+    let (code, findings) = verdict?;
+    let after = probe().await;
     let ill: Vec<usize> = before.into_iter().filter(|it| beside.contains(it) && after.contains(it)).collect();
     for number in &ill {
         let is_named = |finding: &Value| {

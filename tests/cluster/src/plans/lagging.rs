@@ -127,7 +127,8 @@ async fn load(
 
 async fn write(member: usize, writers: Arc<Writers>) -> (Vec<Duration>, u64) {
     let mut api = Api::new(member, CALL_TIMEOUT);
-    let (mut latencies, mut failed) = (Vec::new(), 0);
+    let mut latencies = Vec::new();
+    let mut failed = 0;
     let value = vec![b'v'; VALUE_SIZE];
     while !writers.stopped.load(Ordering::Relaxed) {
         let number = writers.next.fetch_add(1, Ordering::Relaxed);

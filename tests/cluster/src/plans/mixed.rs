@@ -70,7 +70,8 @@ pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Fail
 
 impl Pair {
     fn new(go: PathBuf, ours: PathBuf) -> Result<Pair, Failure> {
-        let (release, own) = (Release::of(&go)?, Release::of(&ours)?);
+        let release = Release::of(&go)?;
+        let own = Release::of(&ours)?;
         let go_flags = release.flags(SNAPSHOT_COUNT, CATCH_UP_ENTRIES, release);
         let our_flags = own.flags(SNAPSHOT_COUNT, CATCH_UP_ENTRIES, release);
         Ok(Pair { go, ours, release, go_flags, our_flags })
@@ -266,7 +267,8 @@ async fn put_many(members: &[usize], numbers: std::ops::Range<usize>) -> Result<
         writers.spawn(async move {
             let mut api = Api::new(member, WAIT_MAX);
             for number in own {
-                let (key, value) = (format!("many/{number:06}"), format!("{number:064}"));
+                let key = format!("many/{number:06}");
+                let value = format!("{number:064}");
                 let request = pb::PutRequest { key: key.into(), value: value.into(), ..Default::default() };
                 // Retry, because a lagging member that installs a snapshot loses track of its forwarded proposals.
                 let mut tries = 1;

@@ -165,7 +165,8 @@ impl Run {
                 return Err(format!("member {number} grants a range that ends before its key"));
             }
             for user in USERS {
-                let (mut api, mut accepted) = (session(number, user).await?, 0);
+                let mut api = session(number, user).await?;
+                let mut accepted = 0;
                 for _ in 0..TRANSACTIONS {
                     let mut is_forbidden = false;
                     let txn = transaction(&mut self.rng, user, 0, &mut is_forbidden);
@@ -246,7 +247,8 @@ fn operation(rng: &mut Rng, user: &str, depth: u32, is_forbidden: &mut bool) -> 
     let is_range = kind == 2;
     let folder =
         if is_range && depth == 0 { user } else { *rng.weighted(&[(8, user), (2, "inbox"), (1, "private")]) };
-    let (key, prev_kv) = (format!("{folder}/{}", rng.below(30)).into(), rng.percent(30));
+    let key = format!("{folder}/{}", rng.below(30)).into();
+    let prev_kv = rng.percent(30);
     *is_forbidden |= folder == "private" || folder == "inbox" && (prev_kv || is_range);
     match kind {
         2 => Request::RequestRange(pb::RangeRequest { key, ..Default::default() }),

@@ -18,12 +18,14 @@ const MEMBERS: usize = 3;
 const OPERATIONS: u64 = 1000;
 
 pub async fn run(arguments: &Arguments, directory: &Path) -> Result<String, Failure> {
-    let (old, new) = (arguments.file("from")?, arguments.file("to")?);
+    let old = arguments.file("from")?;
+    let new = arguments.file("to")?;
     let setup = Setup { servers: with_flags(vec![old.clone(); MEMBERS])?, ..Setup::default() };
     let mut testbed = Testbed::new(directory, &setup)?;
     (1..=MEMBERS).for_each(|number| testbed.member(number).process.layout = layout(number, false));
     testbed.boot().await?;
-    let (clock, mut random) = (Clock::start(), XorshiftStar::new(Clock::seed()));
+    let clock = Clock::start();
+    let mut random = XorshiftStar::new(Clock::seed());
     let mut audit = Audit::start(&testbed.numbers(), clock);
     let steps = [&new, &old].into_iter().flat_map(|server| (1..=MEMBERS).map(move |number| (number, server)));
     for (round, (number, server)) in (0..).zip(steps) {

@@ -17,7 +17,8 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Runs the checks. The first and last of `members` must run different implementations.
 pub async fn shared(members: &[usize]) -> Result<(), Failure> {
-    let (first, last) = (members[0], members[members.len() - 1]);
+    let first = members[0];
+    let last = members[members.len() - 1];
     make(first, ROOT, ROOT).await?;
     make(last, USER, ROLE).await?;
     let permission = authpb::Permission { perm_type: 2, key: "alice/".into(), range_end: "alice0".into() };

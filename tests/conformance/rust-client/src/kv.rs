@@ -87,7 +87,8 @@ pub async fn range_options(client: &mut Client) {
 /// `RangeStream`, new in etcd 3.7. The header, the count and `more` come with the last chunk.
 pub async fn range_stream(client: &mut Client) {
     let mut stream = done(client.kv_client().get_stream("r/", Some(GetOptions::new().with_prefix()))).await;
-    let (mut found, mut count) = (Vec::new(), 0);
+    let mut found = Vec::new();
+let mut count = 0;
     while let Some(piece) = done(stream.message()).await {
         found.extend(keys(&piece).into_iter().map(str::to_owned));
         count = piece.count();

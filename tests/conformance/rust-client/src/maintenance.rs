@@ -30,7 +30,8 @@ pub async fn members_and_status(client: &mut Client) {
 pub async fn hashes(client: &mut Client) {
     let now = revision(client).await;
     assert_ne!(done(client.hash()).await.hash(), 0);
-    let (whole, same) = (done(client.hash_kv(0)).await, done(client.hash_kv(now)).await);
+    let whole = done(client.hash_kv(0)).await;
+let same = done(client.hash_kv(now)).await;
     assert_eq!((whole.hash(), whole.hash_revision(), whole.compact_version()), (same.hash(), now, -1));
     assert_ne!(done(client.hash_kv(now - 1)).await.hash(), whole.hash());
 }

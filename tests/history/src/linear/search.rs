@@ -46,7 +46,9 @@ pub(super) fn run(steps: &[Step], steps_max: u64) -> SearchResult {
     let mut seen: FxHashSet<(StepSet, Register)> = FxHashSet::default();
     let mut path: Vec<Frame> = Vec::new();
     let mut register = Register::default();
-    let (mut acknowledged_done, mut next, mut first_open) = (0, 0, 0);
+    let mut acknowledged_done = 0;
+    let mut next = 0;
+    let mut first_open = 0;
     for _ in 0..steps_max {
         if acknowledged_done == acknowledged {
             return SearchResult::Order;

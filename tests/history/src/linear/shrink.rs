@@ -70,7 +70,8 @@ fn prefix(steps: Vec<Step>, impossible: &impl Fn(&[Step]) -> bool) -> Vec<Step> 
         started
             .map(|mut step| {
                 if step.ended > at {
-                    (step.ended, step.revision) = (u64::MAX, None);
+                    step.ended = u64::MAX;
+                    step.revision = None;
                     if let Action::Delete(existed) = &mut step.action {
                         *existed = None;
                     }

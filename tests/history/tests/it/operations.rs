@@ -32,7 +32,9 @@ fn inject(
     mutate: impl Fn(&mut Vec<Operation>, &mut Revisions, &mut Rng) -> bool,
     found: impl Fn(&Violation) -> bool,
 ) -> (u64, u64, u64) {
-    let (mut tried, mut by_order, mut by_search) = (0, 0, 0);
+    let mut tried = 0;
+    let mut by_order = 0;
+    let mut by_search = 0;
     for seed in 0..seeds() {
         let (mut operations, mut revisions) = reference::history(seed, 4, 2, 80, 20);
         if !mutate(&mut operations, &mut revisions, &mut Rng::new(seed)) {

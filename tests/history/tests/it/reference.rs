@@ -102,7 +102,8 @@ pub fn history(seed: u64, clients: u64, keys: u64, count: u64, lossy: u64) -> (V
     let mut recorder = Recorder::default();
     let mut open: BTreeMap<u64, InFlight> = BTreeMap::new();
     let mut late: Vec<Call> = Vec::new();
-    let (mut now, mut number) = (0, 0);
+    let mut now = 0;
+    let mut number = 0;
     while number < count || !open.is_empty() {
         now += rng.below(3);
         if !late.is_empty() && rng.one_in(8) {

@@ -86,7 +86,8 @@ pub fn backup(target: &Target, leader: usize) -> Result<(), String> {
     let mut call = http2::headers(stream, "/etcdserverpb.Maintenance/Snapshot", 0);
     call.extend(http2::message(stream, &SnapshotRequest {}.encode_to_vec(), END_STREAM));
     connection.send(&call).map_err(context("sending the request"))?;
-    let (mut bytes, mut uncredited) = (0, 0_u32);
+    let mut bytes = 0;
+    let mut uncredited = 0_u32;
     loop {
         let frame = connection.frame().map_err(|e| format!("after {bytes} bytes of a backup: {e}"))?;
         bytes += frame.payload.len();

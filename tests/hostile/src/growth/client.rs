@@ -84,7 +84,8 @@ impl Client {
             let frames = batch.clone().flat_map(|n| start(&mut self.connection, path, &request(n)));
             let bytes: Vec<u8> = frames.collect();
             self.connection.send(&bytes)?;
-            let (mut ended, mut answered) = (0, 0);
+            let mut ended = 0;
+            let mut answered = 0;
             while ended < batch.len() {
                 let frame = self.connection.frame()?;
                 answered += usize::from(frame.kind == DATA);

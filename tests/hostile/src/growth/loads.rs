@@ -37,7 +37,8 @@ const fn load(name: &'static str, count: usize, run: fn(&mut Client, usize) -> i
 const STEP: usize = 100;
 
 fn create(key: String, range_end: String, watch_id: i64) -> RequestUnion {
-    let (key, range_end) = (key.into(), range_end.into());
+    let key = key.into();
+    let range_end = range_end.into();
     RequestUnion::CreateRequest(pb::WatchCreateRequest { key, range_end, watch_id, ..Default::default() })
 }
 
@@ -143,7 +144,8 @@ fn enable_auth(client: &mut Client) -> io::Result<()> {
 /// Makes calls whose tokens name logins far in the future, so that the member defers them.
 fn unknown_tokens(client: &mut Client, count: usize) -> io::Result<()> {
     client.send_all(0..count, |connection, n| {
-        let (stream, token) = (connection.stream(), format!("a.{}", chosen_id(n)));
+        let stream = connection.stream();
+        let token = format!("a.{}", chosen_id(n));
         let headers = http2::headers_with(stream, "/etcdserverpb.KV/Range", 0, &[("token", &token)]);
         [headers, http2::message(stream, b"\x0a\x01a", END_STREAM)].concat()
     })

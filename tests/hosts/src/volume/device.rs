@@ -145,7 +145,8 @@ impl Device {
             let replaced = mem::replace(data, place.to_vec());
             place.copy_from_slice(&replaced);
         }
-        let (unit, kept_percent) = (*rng.pick(&[SECTOR_BYTES, BLOCK_BYTES]), *rng.pick(&[0, 30, 60, 95]));
+        let unit = *rng.pick(&[SECTOR_BYTES, BLOCK_BYTES]);
+        let kept_percent = *rng.pick(&[0, 30, 60, 95]);
         let mut dropped = 0;
         for (offset, data) in &writes[..cached] {
             let unit = if *offset < SUPERBLOCKS_END { BLOCK_BYTES } else { unit };

@@ -46,7 +46,9 @@ pub fn serve(mut channel: File, device: &Device) {
             }
             Err(_) => return,
         }
-        let (opcode, id, body) = (u32::from_le_bytes(field(&request, 4)), &request[8..16], &request[40..]);
+        let opcode = u32::from_le_bytes(field(&request, 4));
+        let id = &request[8..16];
+        let body = &request[40..];
         if !WITHOUT_RESPONSE.contains(&opcode) {
             let (error, body) = respond(opcode, body, device).map_or((-ENOSYS, Vec::new()), |body| (0, body));
             let head = structure(8, &[(0, 16 + body.len() as u32), (4, error.cast_unsigned())]);
@@ -57,7 +59,8 @@ pub fn serve(mut channel: File, device: &Device) {
 }
 
 fn respond(opcode: u32, body: &[u8], device: &Device) -> Option<Vec<u8>> {
-    let (offset, length) = (u64::from_le_bytes(field(body, 8)) as usize, u32::from_le_bytes(field(body, 16)));
+    let offset = u64::from_le_bytes(field(body, 8)) as usize;
+    let length = u32::from_le_bytes(field(body, 16));
     Some(match opcode {
         // Major and minor version, flags, longest write, most pages.
         INIT => structure(

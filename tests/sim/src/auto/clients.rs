@@ -132,7 +132,8 @@ impl AutoWorld {
 
     /// Asks any member whether `member` is safe to stop, and returns the token of the request.
     pub(super) fn ask_stoppable(&mut self, member: u64, action: StopAction) -> Option<usize> {
-        let (slot, token) = (self.endpoint()?, self.clients.stop_requests.len());
+        let slot = self.endpoint()?;
+        let token = self.clients.stop_requests.len();
         let is_up = |slot: &usize| self.is_published(*slot);
         let process =
             self.host_of(member).filter(is_up).map(|slot| (slot, self.env.machines[slot].incarnation));
@@ -154,8 +155,8 @@ impl AutoWorld {
     }
 
     pub(super) fn on_verdict(&mut self, token: u64, verdict: Verdict) {
-        let (request, is_allowed) =
-            (self.clients.stop_requests[token as usize], matches!(verdict, Verdict::Yes(_)));
+        let request = self.clients.stop_requests[token as usize];
+        let is_allowed = matches!(verdict, Verdict::Yes(_));
         self.env.tell(format_args!("The verdict on stopping {:x} is {verdict:?}.", request.member));
         self.check(ensure(request.is_allowed.is_none(), || "a request has two verdicts".into()));
         self.clients.stop_requests[token as usize].is_allowed = Some(is_allowed);
@@ -181,7 +182,8 @@ impl AutoWorld {
     }
 
     fn check_permission(&self, request: &StopRequest) -> Result<(), String> {
-        let (cluster, id) = (&self.clusters[&request.cluster], request.member);
+        let cluster = &self.clusters[&request.cluster];
+        let id = request.member;
         let index = cluster.applied_at(request.asked);
         let keeps_quorum = cluster.memberships_from(index).any(|members| {
             let left = members

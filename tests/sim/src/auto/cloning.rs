@@ -5,17 +5,20 @@ use crate::{machine::power_loss, simulation::Simulation};
 
 impl AutoWorld {
     pub(super) fn cloned_disk(&mut self) -> Result<(), String> {
-        let (size, spares) = (*self.env.draw.pick(&[1, 3, 3, 5]), self.env.draw.below(2) as usize);
+        let size = *self.env.draw.pick(&[1, 3, 3, 5]);
+        let spares = self.env.draw.below(2) as usize;
         let voters = self.assemble(size, spares)?;
         let original = self.env.draw.below(self.hosts.len() as u64) as usize;
-        let (disk, identity) = (self.env.machines[original].disk.fork(), self.hosts[original].identity);
+        let disk = self.env.machines[original].disk.fork();
+        let identity = self.hosts[original].identity;
         disk.crash(power_loss(&mut self.env.draw));
         let age = *self.env.draw.pick(&[0, ELECTION, 15 * ELECTION]);
         self.run_for(age);
 
         let clone = self.add_host(None, None);
         self.env.tell(format_args!("m{clone} has a copy of the disk of m{original}."));
-        (self.env.machines[clone].disk, self.hosts[clone].identity) = (disk, identity);
+        self.env.machines[clone].disk = disk;
+        self.hosts[clone].identity = identity;
         self.start(clone);
         // An election tempts the clone to vote.
         if let Some(leader) = self.leader().filter(|leader| *leader != original) {

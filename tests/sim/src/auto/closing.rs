@@ -98,7 +98,8 @@ impl AutoWorld {
 
     /// Succeeds if all voters run at their registered addresses, and no host runs a former member.
     fn check_whole(&self) -> Result<(), String> {
-        let (voters, size) = (self.voters().len(), self.plan.size);
+        let voters = self.voters().len();
+        let size = self.plan.size;
         ensure(voters == size, || format!("the cluster has {voters} of {size} voters"))?;
         let leader = self.leader().and_then(|slot| self.env.member(slot)).ok_or("there is no leader")?;
         ensure(leader.applied_index() == leader.consensus().node().last_index(), || {

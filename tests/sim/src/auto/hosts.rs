@@ -69,7 +69,8 @@ impl AutoWorld {
     /// Adds an empty host that is not started yet. It gets a new name and address unless they are given.
     pub(super) fn add_host(&mut self, name: Option<String>, url: Option<String>) -> usize {
         let slot = self.hosts.len();
-        let (name, url) = (name.unwrap_or(format!("n{slot}")), url.unwrap_or_else(|| self.new_address()));
+        let name = name.unwrap_or(format!("n{slot}"));
+        let url = url.unwrap_or_else(|| self.new_address());
         self.env.tell(format_args!("m{slot} is created as {name} at {url}."));
         self.env.machines.push(Machine::new(self.env.bug));
         self.hosts.push(Host { name, url, size: self.plan.size, ..Host::default() });
@@ -132,7 +133,8 @@ impl AutoWorld {
         self.env.tell(format_args!("m{slot} starts as a newcomer."));
         let newcomer = Newcomer::open(dir, self.auto(slot), self.env.draw.number())?;
         let host = &mut self.hosts[slot];
-        (host.newcomer, host.identity) = (Some(newcomer), Identity::default());
+        host.newcomer = Some(newcomer);
+        host.identity = Identity::default();
         self.env.due_at(self.env.now, slot, Due::Turn(self.env.now));
         Ok(())
     }
@@ -151,7 +153,8 @@ impl AutoWorld {
         let effects = self.env.start_process(slot, &boot)?;
         auto::finish_start(&dir)?;
         let settings = self.env.member(slot).expect("a process has started").settings();
-        let (cluster, member) = (settings.cluster_id, settings.member_id);
+        let cluster = settings.cluster_id;
+        let member = settings.member_id;
         self.env.tell(format_args!("m{slot} starts as member {member:x} of cluster {cluster:x}."));
         let host = &mut self.hosts[slot];
         host.identity = Identity { cluster, member };

@@ -36,7 +36,8 @@ impl AutoWorld {
     }
 
     pub(super) fn recovery_by_mistake(&mut self) -> Result<(), String> {
-        let (size, spares) = (*self.env.draw.pick(&[3, 3, 5]), self.env.draw.below(4) as usize);
+        let size = *self.env.draw.pick(&[3, 3, 5]);
+        let spares = self.env.draw.below(4) as usize;
         let voters = self.assemble(size, spares)?;
         let survivor = *self.env.draw.pick(&voters);
         let split = self.split_off(survivor, &voters)?;
@@ -110,8 +111,8 @@ impl AutoWorld {
     fn disturb(&mut self) {
         self.env.heal_links();
         for _ in 0..self.env.draw.below(6) {
-            let (fault, slot) =
-                (*self.env.draw.pick(&FAULTS), self.env.draw.below(self.hosts.len() as u64) as usize);
+            let fault = *self.env.draw.pick(&FAULTS);
+            let slot = self.env.draw.below(self.hosts.len() as u64) as usize;
             self.inject(fault, slot);
             let pause = self.env.draw.below(3 * ELECTION);
             self.run_for(pause);

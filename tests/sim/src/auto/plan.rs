@@ -92,8 +92,11 @@ impl Plan {
 
     /// Adjusts the plan so that it is likely to expose `bug`.
     pub fn provoke(&mut self, bug: Bug) {
-        (self.size, self.common.limits, self.snapshot_time_max) = (3, limits(5), 4 * SECOND);
-        (self.lists_differ, self.start_spread) = (bug == Bug::PartialList, MS);
+        self.size = 3;
+        self.common.limits = limits(5);
+        self.snapshot_time_max = 4 * SECOND;
+        self.lists_differ = bug == Bug::PartialList;
+        self.start_spread = MS;
         self.common.faults = match bug {
             Bug::PartialList => vec![Fault::Partition],
             Bug::EarlyRemoval => vec![Fault::LostHost],

@@ -24,7 +24,8 @@ impl AutoWorld {
         let Some(member) = self.env.member(slot).filter(|_| strikes) else {
             return;
         };
-        let (members, settings) = (member.state().members(), member.settings());
+        let members = member.state().members();
+        let settings = member.settings();
         let is_idle = member.applied_index() == member.consensus().node().last_index();
         let is_dead = |id: &u64| {
             self.clusters[&settings.cluster_id].was_silent(

@@ -74,7 +74,8 @@ impl AutoWorld {
     /// Stops the member on `slot`, recovers the cluster from it, and starts it again.
     pub(super) fn recover_from(&mut self, slot: usize) -> Result<Split, Box<dyn Error>> {
         self.crash(slot);
-        let (disk, layout) = (self.data_dir(slot).disk, boot::layout());
+        let disk = self.data_dir(slot).disk;
+        let layout = boot::layout();
         let survivor = recover::inspect(&disk, &layout)?;
         let recovered =
             recover::prepare(&disk, &layout, self.env.draw.number(), REVISION_BUMP)?.commit(&*disk)?;
@@ -82,7 +83,8 @@ impl AutoWorld {
         self.env.count(Count::Recovery);
         self.clusters.entry(survivor.cluster_id).or_default().is_superseded = true;
         self.clusters.insert(recovered.cluster_id, self.new_cluster());
-        (self.current, self.recovery) = (Some(recovered.cluster_id), Recovery::Done);
+        self.current = Some(recovered.cluster_id);
+        self.recovery = Recovery::Done;
         self.hosts[slot].identity = Identity { cluster: recovered.cluster_id, member: recovered.member_id };
         self.start(slot);
         Ok(self.split.insert(Split { survivor, recovered, winner: None }).clone())

@@ -50,9 +50,11 @@ impl AutoWorld {
     }
 
     pub(super) fn held_after_release(&mut self) -> Result<(), String> {
-        (self.plan.stop_reservation, self.plan.replace_after) = (5 * ELECTION, 600 * ELECTION);
+        self.plan.stop_reservation = 5 * ELECTION;
+        self.plan.replace_after = 600 * ELECTION;
         let voters = self.assemble(3, 1)?;
-        let (first, second) = (voters[0], voters[1]);
+        let first = voters[0];
+        let second = voters[1];
         self.await_yes(second, DryRun)?;
         ensure(!self.members().any(|member| member.is_reserved()), || "a dry run has reserved".into())?;
         self.await_yes(first, Leave)?;
@@ -77,7 +79,8 @@ impl AutoWorld {
 
     /// Signals the members on `slots`, and stops each as soon as it agrees. Returns the ones that still run after `time`.
     pub(super) fn signal(&mut self, slots: &[usize], time: Micros) -> Vec<usize> {
-        let (mut waiting, end) = (slots.to_vec(), self.env.now + time);
+        let mut waiting = slots.to_vec();
+        let end = self.env.now + time;
         while !waiting.is_empty() && self.env.now < end {
             waiting.retain(|slot| {
                 let agrees =

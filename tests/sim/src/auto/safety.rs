@@ -288,11 +288,13 @@ impl AutoWorld {
         else {
             return;
         };
-        let (node, applied, members) =
-            (member.consensus().node(), member.applied_index(), member.state().members());
+        let node = member.consensus().node();
+        let applied = member.applied_index();
+        let members = member.state().members();
         let progress = cluster.progress.entry(host.identity.member).or_default();
         progress.stored = progress.stored.max(node.last_index());
-        (progress.applied, progress.last_turn) = (progress.applied.max(applied), self.env.now);
+        progress.applied = progress.applied.max(applied);
+        progress.last_turn = self.env.now;
         let mut proposed = Vec::new();
         if member.consensus().is_leader() {
             let term = member.consensus().status().term;
@@ -325,9 +327,10 @@ impl AutoWorld {
 
     /// Checks a change that the leader on `slot` has just appended at `index`.
     fn check_change(&self, slot: usize, index: u64, change: &ConfChange) -> Result<(), String> {
-        let (host, id) = (&self.hosts[slot], change.node_id());
-        let (leader, cluster) =
-            (self.env.member(slot).expect("a leader"), &self.clusters[&host.identity.cluster]);
+        let host = &self.hosts[slot];
+        let id = change.node_id();
+        let leader = self.env.member(slot).expect("a leader");
+        let cluster = &self.clusters[&host.identity.cluster];
         let members = leader.state().members();
         let on_majority = |holds: &dyn Fn(u64) -> bool| {
             members.voters().filter(|voter| holds(voter.id)).count() >= quorum(members.voters().count())

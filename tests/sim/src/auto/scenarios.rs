@@ -108,7 +108,8 @@ impl AutoWorld {
 
     /// Founds a cluster and returns the hosts of its voters.
     pub(super) fn assemble(&mut self, size: usize, spares: usize) -> Result<Vec<usize>, String> {
-        (self.plan.size, self.plan.spares) = (size, spares);
+        self.plan.size = size;
+        self.plan.spares = spares;
         self.launch();
         self.cue("the first write", |world| world.counted(Count::Write) > 0)?;
         self.await_whole()?;

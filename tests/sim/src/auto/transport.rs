@@ -45,12 +45,14 @@ impl AutoWorld {
     /// Updates the transport's peers to match the membership.
     pub(super) fn update_peers(&mut self, slot: usize) {
         let Some(member) = self.env.member(slot) else { return };
-        let (Host { transport, identity, .. }, members) = (&mut self.hosts[slot], member.state().members());
+        let Host { transport, identity, .. } = &mut self.hosts[slot];
+        let members = member.state().members();
         for member in members.iter().filter(|member| member.id != identity.member) {
             let peer = transport.peers.entry(member.id).or_default();
             if peer.registered_url != member.peer_urls[0] {
                 peer.registered_url = member.peer_urls[0].clone();
-                (peer.url, peer.is_listed) = (peer.registered_url.clone(), true);
+                peer.url = peer.registered_url.clone();
+                peer.is_listed = true;
             }
         }
         let gone: Vec<u64> = members.removed().filter(|id| transport.peers.remove(id).is_some()).collect();
@@ -95,7 +97,8 @@ impl AutoWorld {
         let Transport { peers, next_lookup, last_asked } = &mut self.hosts[slot].transport;
         let next = peers.keys().find(|id| *id > last_asked).or(peers.keys().next());
         let Some(&peer) = next.filter(|_| self.env.now >= *next_lookup) else { return };
-        (*next_lookup, *last_asked) = (self.env.now + SECOND, peer);
+        *next_lookup = self.env.now + SECOND;
+        *last_asked = peer;
         let Some(to) = self.addressee(slot, peer).filter(|to| self.can_connect(slot, *to)) else { return };
         if let Ok([host, asked]) = self.hosts.get_disjoint_mut([slot, to])
             && let Some(member) =
@@ -146,7 +149,8 @@ impl AutoWorld {
     }
 
     pub(super) fn send(&mut self, slot: usize, message: Message) {
-        let (sender, id) = (self.sender(slot), message.to());
+        let sender = self.sender(slot);
+        let id = message.to();
         self.check(ensure(!self.is_clone(slot), || {
             format!("m{slot} is a clone, and sends {}", brief(&message))
         }));
@@ -203,7 +207,8 @@ impl AutoWorld {
     }
 
     pub(super) fn send_snapshot(&mut self, slot: usize, job: SnapshotJob) {
-        let (sender, id) = (self.sender(slot), job.message.to());
+        let sender = self.sender(slot);
+        let id = job.message.to();
         let to = self
             .addressee(slot, id)
             .filter(|to| self.can_connect(slot, *to) && self.accepts(*to, sender, id));
@@ -218,8 +223,8 @@ impl AutoWorld {
     }
 
     pub(super) fn end_snapshot(&mut self, sender: Sender, to: Option<usize>, transfer: Transfer) {
-        let (id, is_sending) =
-            (transfer.message.to(), self.env.machines[sender.slot].incarnation == sender.incarnation);
+        let id = transfer.message.to();
+        let is_sending = self.env.machines[sender.slot].incarnation == sender.incarnation;
         let to =
             to.filter(|to| is_sending && self.can_connect(sender.slot, *to) && self.accepts(*to, sender, id));
         let arrived = to.and_then(|to| Some((to, transfer.end().ok()?)));

@@ -118,7 +118,8 @@ impl Driver for SimDriver<'_, '_> {
         entry: LongEntry<'_>,
         mut raft: RaftOnly<'_>,
     ) -> Result<LongEntryApplied, state::Error> {
-        let (mut logged, mut messages) = (Vec::new(), Vec::new());
+        let mut logged = Vec::new();
+        let mut messages = Vec::new();
         for result in &mut self.host.results {
             if let JobResult::Logged(done) = result {
                 logged.append(done);

@@ -20,7 +20,8 @@ impl<E> Environment<E> {
     /// Registers a request of the program on `slot`, and schedules its timeout. The caller routes it.
     pub fn open_request(&mut self, slot: usize, request: &Request) -> RequestId {
         self.requests_made += 1;
-        let (id, incarnation) = (RequestId(self.requests_made), self.machines[slot].incarnation);
+        let id = RequestId(self.requests_made);
+        let incarnation = self.machines[slot].incarnation;
         self.record(&[15, slot as u64, id.0], || format!("m{slot} asks {}: {request:?}", id.0));
         self.requests.insert(id, InFlight { slot, incarnation, token: request.token });
         let deadline = self.now + request.timeout.as_micros() as Micros;

@@ -35,7 +35,8 @@ impl World {
         let slots = self.seen();
         let leader = self.leader().and_then(|slot| self.env.machines[slot].process.as_ref());
         let voters = leader.map_or(0, |process| process.member().state().members().voters().count());
-        let (mut draw, mut evidence) = (self.env.draw.fork(), std::mem::take(&mut self.env.evidence));
+        let mut draw = self.env.draw.fork();
+        let mut evidence = std::mem::take(&mut self.env.evidence);
         let mut calls_made = self.calls_made;
         let mut scene = Scene {
             now: self.env.now,

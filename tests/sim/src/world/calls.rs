@@ -108,7 +108,8 @@ impl World {
         let told = self.env.draw.percent(50);
         let metadata =
             Metadata { timeout: told.then(|| Duration::from_micros(timeout)), ..self.metadata(actor, false) };
-        let (method, body) = (self.method(request.path()), request.body());
+        let method = self.method(request.path());
+        let body = request.body();
         if self.methods[method].client_stream {
             self.send_to_member(id, call::Event::Open { id, method, metadata });
             self.send_to_member(id, call::Event::Message { id, body });
@@ -275,7 +276,8 @@ impl World {
         let Some(attempt) = open.attempt.take_if(retries) else {
             return self.end(call, Some(CallResult::of_status(status)));
         };
-        let (actor, slot) = (open.actor, (open.slot + 1) % self.env.machines.len());
+        let actor = open.actor;
+        let slot = (open.slot + 1) % self.env.machines.len();
         self.calls.remove(&call);
         self.calls_made += 1;
         self.env.count(Count::Retry);

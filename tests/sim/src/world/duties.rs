@@ -14,9 +14,12 @@ const RUNNING_AFTER_REMOVAL_MAX: Micros = 2 * SECOND;
 
 impl World {
     pub(super) fn check_duties(&mut self, slot: usize) {
-        let (host, machine) = (&mut self.hosts[slot], &self.env.machines[slot]);
+        let host = &mut self.hosts[slot];
+        let machine = &self.env.machines[slot];
         let Some(process) = &machine.process else { return };
-        let (member, now, resumed) = (process.member(), self.env.now, machine.paused_until);
+        let member = process.member();
+        let now = self.env.now;
+        let resumed = machine.paused_until;
         // Returns how long `holds` has been true. The count restarts when a paused machine resumes.
         let lasted = |since: &mut Option<Micros>, holds: bool| {
             *since = holds.then(|| since.unwrap_or(now));

@@ -63,7 +63,8 @@ impl World {
     fn end_passing_faults(&mut self) -> Micros {
         self.env.tell(format_args!("The passing faults end."));
         self.env.cancel_faults();
-        (self.plan.common.voters_die, self.operator.moves_leader) = (false, false);
+        self.plan.common.voters_die = false;
+        self.operator.moves_leader = false;
         self.heal();
         self.env.now.max(self.env.disturbed_until())
     }

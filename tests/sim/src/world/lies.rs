@@ -68,7 +68,8 @@ impl World {
     }
 
     fn may_damage(&mut self, slot: usize) -> bool {
-        let (host, machine) = (&self.hosts[slot], &self.env.machines[slot]);
+        let host = &self.hosts[slot];
+        let machine = &self.env.machines[slot];
         if host.removed || machine.disk_fault.is_some() || host.earlier_disk.is_none() {
             return false;
         }
@@ -93,10 +94,12 @@ impl World {
                 if self.env.draw.percent(50) { Crash::Killed } else { power_loss(&mut self.env.draw) };
             self.stop_if_up(slot, crash, down);
         }
-        let (incarnation, is_running) = (self.env.machines[slot].incarnation, self.is_up(slot));
+        let incarnation = self.env.machines[slot].incarnation;
+        let is_running = self.is_up(slot);
         let host = &mut self.hosts[slot];
         let earlier = host.earlier_disk.clone().expect("checked before");
-        (host.damaged_in, host.was_damaged) = (Some(incarnation), true);
+        host.damaged_in = Some(incarnation);
+        host.was_damaged = true;
         if is_running {
             // Most damage shows only at a start.
             let delay = self.env.draw.between(1, 3000) * MS;
@@ -109,7 +112,8 @@ impl World {
         let mut is_wrong = host.wrongness.was_wrong && matches!(lie, Lie::OlderVolume | Lie::OlderDatabase);
         let (what, exemption) = match lie {
             Lie::Emptied => {
-                (machine.disk, host.boot.has_lost_data) = (SimDisk::new(), true);
+                machine.disk = SimDisk::new();
+                host.boot.has_lost_data = true;
                 (String::new(), None)
             }
             Lie::WrongValue => {
@@ -152,7 +156,9 @@ impl World {
     pub(super) fn check_start(&mut self, slot: usize) {
         let host = &mut self.hosts[slot];
         let Some(process) = self.env.process(slot) else { return };
-        let (found, promised, step) = (process.promise(), host.last_promise, process.repair_step());
+        let found = process.promise();
+        let promised = host.last_promise;
+        let step = process.repair_step();
         // A failed read leaves no mark, so the next start may miss damage that this one could not look for.
         let is_marked = step == Some(Step::AwaitsMajority) && !process.has_failed_read();
         if step.is_some() && !host.was_damaged {
@@ -210,8 +216,10 @@ impl World {
     /// A repair is short, so random faults would rarely meet it. This forces an election or a restart meanwhile.
     fn disturb_repair(&mut self, slot: usize) {
         if self.env.draw.percent(25) {
-            let (incarnation, crash) = (self.env.machines[slot].incarnation, power_loss(&mut self.env.draw));
-            let (delay, down) = (self.env.draw.between(1, 400) * MS, self.env.draw.between(1, 300) * MS);
+            let incarnation = self.env.machines[slot].incarnation;
+            let crash = power_loss(&mut self.env.draw);
+            let delay = self.env.draw.between(1, 400) * MS;
+            let down = self.env.draw.between(1, 300) * MS;
             self.env.set_timer(delay, Timer::Stop { slot, incarnation, crash, down });
         }
         if let Some(leader) = self.leader().filter(|_| self.env.draw.percent(40)) {
@@ -221,7 +229,8 @@ impl World {
 
     /// Checks a message that the member on `slot` sends against what that member has forgotten.
     pub(super) fn check_debt(&mut self, slot: usize, message: &raftpb::Message) {
-        let (host, machine) = (&mut self.hosts[slot], &self.env.machines[slot]);
+        let host = &mut self.hosts[slot];
+        let machine = &self.env.machines[slot];
         let (Some(Debt { promise: owed, exemption }), now) = (host.debt, host.promise(machine)) else {
             return;
         };

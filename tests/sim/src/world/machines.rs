@@ -69,17 +69,20 @@ impl World {
         let host = &mut self.hosts[slot];
         // Inputs that were scheduled while the machine was down are not for this process.
         self.env.machines[slot].incarnation += 1;
-        (host.boot.ids, host.boot.seeds) = ((host.member_id, self.cluster_id), seeds);
+        host.boot.ids = (host.member_id, self.cluster_id);
+        host.boot.seeds = seeds;
         let effects = match self.env.start_process(slot, &host.boot) {
             Ok(effects) => effects,
             Err(error) => return self.failed(slot, &format!("cannot start: {error}")),
         };
         let process = self.env.process(slot).expect("a process has started");
-        (host.member_id, host.noted) = (process.member().settings().member_id, 0);
+        host.member_id = process.member().settings().member_id;
+        host.noted = 0;
         self.cluster_id = process.member().settings().cluster_id;
-        let (revision, step) = (process.member().state().revision(), process.repair_step());
-        let (has_passed, is_refill) =
-            (process.server.upkeep().read_again_unix_ms().is_some(), step == Some(Step::RefillsLog));
+        let revision = process.member().state().revision();
+        let step = process.repair_step();
+        let has_passed = process.server.upkeep().read_again_unix_ms().is_some();
+        let is_refill = step == Some(Step::RefillsLog);
         self.env.report.add(Count::DatabaseRepair, (step == Some(Step::FetchesDatabase)).into());
         self.env.report.add(Count::PassedReadError, has_passed.into());
         self.env.report.add(Count::LogRepair, (is_refill && revision == 1).into());
@@ -194,7 +197,8 @@ impl World {
 
     pub(super) fn send(&mut self, from: usize, mut message: raftpb::Message) {
         if self.hosts[from].answers_like_go && message.r#type() == MessageType::MsgAppResp {
-            (message.commit, message.context) = (None, None);
+            message.commit = None;
+            message.context = None;
         }
         let Some(to) = self.slot_of(message.to()) else { return };
         if self.hosts[from].is_clone {
@@ -227,14 +231,16 @@ impl World {
             return self.env.fail(format!("m{from} is outvoted, but sends its database"));
         }
 
-        let (peer, incarnation) = (job.message.to(), self.env.machines[from].incarnation);
+        let peer = job.message.to();
+        let incarnation = self.env.machines[from].incarnation;
         let to = self.slot_of(peer).filter(|to| !self.env.network.is_cut((from, *to)));
         let sent = to.map(|to| Transfer::begin(job.message, &job.read_tx).map(|transfer| (to, transfer)));
         let delay = to.map_or(0, |to| self.env.network.delay((from, to), self.env.now));
         let at = self.env.now + delay + self.env.draw.between(5, 400) * MS;
         match sent {
             Some(Ok((to, transfer))) => {
-                let (transfer, is_wrong) = (Box::new(transfer), self.is_wrong(from));
+                let transfer = Box::new(transfer);
+                let is_wrong = self.is_wrong(from);
                 self.env.at(at, Event::Snapshot { from, incarnation, to, transfer, is_wrong });
             }
             Some(Err(error)) => self.faulted(from, &error.into()),

@@ -51,15 +51,19 @@ impl Plan {
         let share = [40, 40, 15, 8][draw.below(4) as usize];
         let faults = Fault::draw(share, |weights| weights.world, draw);
         let snapshot_entries = draw.between(10, 120);
-        let (clients, filled) = (draw.between(2, 5), if draw.percent(1) { 1100 } else { 0 });
+        let clients = draw.between(2, 5);
+        let filled = if draw.percent(1) { 1100 } else { 0 };
         let corruption_checks = Intervals {
             periodic_ms: draw.percent(40).then(|| draw.between(500, 4000)),
             compaction_ms: draw.percent(50).then(|| draw.between(300, 3000)),
         };
-        let (watchers, keepers) = (draw.between(1, 3), draw.below(4));
+        let watchers = draw.between(1, 3);
+        let keepers = draw.below(4);
         let duration = if draw.percent(15) { draw.between(15, 40) } else { draw.between(5, 14) } * SECOND;
-        let (pause_between_faults, voters_die) = (draw.between(200, 2500) * MS, draw.percent(15));
-        let (reconfigures, compacts) = (draw.percent(35), draw.percent(50));
+        let pause_between_faults = draw.between(200, 2500) * MS;
+        let voters_die = draw.percent(15);
+        let reconfigures = draw.percent(35);
+        let compacts = draw.percent(50);
         let link_quality = LinkQuality::draw(draw);
         let limits = Limits {
             drift_ppm_max: [0, 1000, 20_000][draw.below(3) as usize],
@@ -106,8 +110,8 @@ impl Plan {
         self.lies.push(Lie::ALL[draw.below(Lie::ALL.len() as u64) as usize]);
         self.initial_members = voters;
         self.scenario = None;
-        (self.common.duration, self.damages_majority) =
-            (self.common.duration.max(12 * SECOND), draw.percent(15));
+        self.common.duration = self.common.duration.max(12 * SECOND);
+        self.damages_majority = draw.percent(15);
         // Removing one of three voters would leave no intact majority beside a damaged one.
         self.reconfigures &= voters > 3;
         // etcd's own checks would stop all writes, and leave a wrong member to the operator.
@@ -123,7 +127,9 @@ impl Plan {
         self.reconfigures = false;
         self.scenario = None;
         self.filled = 0;
-        (self.clients, self.watchers, self.keepers) = (2, 1, self.keepers.min(2));
+        self.clients = 2;
+        self.watchers = 1;
+        self.keepers = self.keepers.min(2);
         self.common.duration = draw.between(2, 6) * SECOND;
         // These faults take longer than that.
         let long = [Fault::LateAndMute, Fault::LongIsolation, Fault::Shutdown];
@@ -179,7 +185,9 @@ impl Plan {
 
     /// Makes the values so large that the response to a range over all keys is sent in three chunks.
     fn use_large_values(&mut self) {
-        (self.filled, self.filled_bytes, self.common.limits.log_bytes_max) = (7, 90 << 10, 1 << 20);
+        self.filled = 7;
+        self.filled_bytes = 90 << 10;
+        self.common.limits.log_bytes_max = 1 << 20;
     }
 
     /// Lets the run start with a script. A script needs no other faults, and most need three members.
@@ -214,11 +222,13 @@ impl Plan {
                 self.keepers = 3;
             }
             WorldScenario::WrongLeaderOfThree => {
-                (self.corruption_checks, self.compacts) = (Intervals::default(), false)
+                self.corruption_checks = Intervals::default();
+                self.compacts = false;
             }
             WorldScenario::WrongLeaderOfFive => {
-                (self.corruption_checks, self.compacts, self.initial_members) =
-                    (Intervals::default(), false, 5)
+                self.corruption_checks = Intervals::default();
+                self.compacts = false;
+                self.initial_members = 5;
             }
             WorldScenario::OutvotedLeader | WorldScenario::OutvotedFollower => {
                 self.corruption_checks = Intervals::default();
@@ -248,27 +258,36 @@ impl Plan {
         self.scenario = None;
         match bug {
             Bug::ReusedReadContext => {
-                (self.initial_members, self.clients) = (3, 5);
-                (self.common.faults, self.common.pause_between_faults) =
-                    (vec![Fault::LateAndMute], 20 * SECOND);
+                self.initial_members = 3;
+                self.clients = 5;
+                self.common.faults = vec![Fault::LateAndMute];
+                self.common.pause_between_faults = 20 * SECOND;
                 self.common.duration = 13 * SECOND;
             }
             Bug::LostVote => {
                 self.initial_members = 3;
                 self.common.faults = vec![Fault::BrokenLink, Fault::IsolateLeader];
-                (self.common.voters_die, self.common.pause_between_faults) = (true, 1000 * MS);
+                self.common.voters_die = true;
+                self.common.pause_between_faults = 1000 * MS;
             }
             Bug::InvitedRetry | Bug::IgnoredTermTag => {
-                (self.initial_members, self.clients, self.common.limits.drift_ppm_max) = (3, 5, 20_000);
+                self.initial_members = 3;
+                self.clients = 5;
+                self.common.limits.drift_ppm_max = 20_000;
                 self.common.faults = vec![Fault::Pause, Fault::SlowLinks];
             }
             Bug::ForgottenCommit => self.add_scenario(WorldScenario::TornCommit),
             Bug::HashOfWrongRevision => self.corruption_checks.periodic_ms = Some(500),
             Bug::TruncatedResponse => self.use_large_values(),
             Bug::UncutStream => {
-                (self.initial_members, self.watchers, self.common.faults) = (3, 8, vec![Fault::LongIsolation])
+                self.initial_members = 3;
+                self.watchers = 8;
+                self.common.faults = vec![Fault::LongIsolation];
             }
-            Bug::IgnoredRemoval => (self.initial_members, self.reconfigures) = (5, true),
+            Bug::IgnoredRemoval => {
+                self.initial_members = 5;
+                self.reconfigures = true;
+            }
             Bug::HandoverByLogAlone => {
                 // With much longer syncs, the successor rarely catches up before the hand-over times out.
                 if let Some(Liveness { trouble: Trouble::SlowDisks(sync), .. }) = &mut self.liveness {
@@ -277,15 +296,20 @@ impl Plan {
             }
             Bug::HastyProgress => self.watch_pause = 20 * MS,
             Bug::HoleTakenForEnd | Bug::DamagedMemberVotes | Bug::MarkClearedEarly => {
-                (self.initial_members, self.reconfigures, self.common.duration) = (3, false, 20 * SECOND);
+                self.initial_members = 3;
+                self.reconfigures = false;
+                self.common.duration = 20 * SECOND;
                 self.lies = vec![Lie::ZeroedSector];
             }
             Bug::MarkAfterFailedRead => {
-                (self.initial_members, self.reconfigures, self.lies) = (3, false, vec![Lie::PassingReadError])
+                self.initial_members = 3;
+                self.reconfigures = false;
+                self.lies = vec![Lie::PassingReadError];
             }
             Bug::UnverifiedSource => self.add_scenario(WorldScenario::WrongLeaderOfFive),
             Bug::RepeatedProposal => {
-                (self.initial_members, self.common.link_quality.repeated_permille) = (3, 20)
+                self.initial_members = 3;
+                self.common.link_quality.repeated_permille = 20;
             }
             _ => {}
         }

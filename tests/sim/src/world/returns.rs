@@ -62,8 +62,8 @@ impl World {
         round.hardships.iter().for_each(|hardship| self.env.count(Count::Hardship(*hardship)));
 
         self.send_away(&round)?;
-        let (term, before) =
-            (self.highest_term(), self.hosts.get(round.slot).map_or(0, |host| host.snapshots));
+        let term = self.highest_term();
+        let before = self.hosts.get(round.slot).map_or(0, |host| host.snapshots);
         self.bring_back(&round)?;
         let may_need_snapshot = self.may_need_snapshot(&round);
         self.await_return(&round)?;
@@ -223,7 +223,8 @@ impl World {
     }
 
     fn hand_over_to(&mut self, slot: usize) -> Result<(), String> {
-        let (leader, id) = (self.await_leader()?, self.hosts[slot].member_id);
+        let leader = self.await_leader()?;
+        let id = self.hosts[slot].member_id;
         self.with_process(leader, |process, _| process.server.member_mut().transfer_leader(id));
         Ok(())
     }
@@ -256,14 +257,16 @@ impl World {
 
     /// Damages a segment that the member's own start does not read, if there is one.
     fn damage_old_segment(&mut self, slot: usize) -> wal::Result<()> {
-        let (disk, dir) = (self.env.machines[slot].disk.clone(), boot::layout().wal_dir);
+        let disk = self.env.machines[slot].disk.clone();
+        let dir = boot::layout().wal_dir;
         let marker = wal::Wal::newest_snapshot(&disk, &dir)?.unwrap_or_default().index();
         let mut segments = wal::segment_sizes(&disk, &dir)?;
         segments.retain(|segment| segment.index < marker);
         segments.truncate(segments.len().saturating_sub(2));
         let Some(segment) = self.env.draw.try_pick(&segments) else { return Ok(()) };
 
-        let (path, offset) = (dir.join(&segment.name), self.env.draw.below(segment.bytes / 512) * 512);
+        let path = dir.join(&segment.name);
+        let offset = self.env.draw.below(segment.bytes / 512) * 512;
         let file = disk.open(&path, OpenMode::ReadWrite)?;
         Ok(match self.env.draw.below(3) {
             0 => disk.make_unreadable(&path, offset),

@@ -41,7 +41,9 @@ impl World {
     pub(super) fn make_wrong(&mut self, slot: usize) {
         self.env.count(Count::WrongData);
         let host = &mut self.hosts[slot];
-        (host.wrongness.is_wrong, host.wrongness.was_wrong, host.was_damaged) = (true, true, true);
+        host.wrongness.is_wrong = true;
+        host.wrongness.was_wrong = true;
+        host.was_damaged = true;
         self.break_calls(slot);
         self.has_lost_majority |=
             self.hosts.iter().filter(|host| host.is_suspect()).count() > self.suspects_max();
@@ -135,7 +137,8 @@ impl World {
         let right: Vec<_> = right.into_iter().filter_map(|slot| self.durable_keys(slot)).collect();
         for slot in self.wrong_members() {
             if self.durable_keys(slot).is_some_and(|keys| right.contains(&keys)) {
-                (self.hosts[slot].wrongness.is_wrong, self.hosts[slot].noted) = (false, 0);
+                self.hosts[slot].wrongness.is_wrong = false;
+                self.hosts[slot].noted = 0;
             }
         }
         let wrong = self.wrong_members();

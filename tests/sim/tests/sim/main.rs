@@ -57,7 +57,8 @@ fn repeated(mode: Mode, seed: u64) -> Report {
 #[test]
 fn no_seed_breaks_a_promise() {
     let Some(totals) = sound_totals(Mode::Plain, SEEDS) else { return };
-    let (operations, answered) = (totals.counted(Count::Operation), totals.counted(Count::Answer));
+    let operations = totals.counted(Count::Operation);
+    let answered = totals.counted(Count::Answer);
     assert!(answered > operations / 2 && answered < operations, "{answered} of {operations} answered");
     for (count, floor) in [
         (Count::Operation, 50 * SEEDS),

@@ -30,7 +30,8 @@ pub fn choose(archive: &Archive, chains: &[Chain], target: Target, selector: &st
             "{later:?} has a later format; use a newer quorate, or name a --chain"
         )));
     }
-    let (mut lines, eras) = (select(chains, selector)?, eras(chains));
+    let mut lines = select(chains, selector)?;
+    let eras = eras(chains);
     if target == Target::Latest && selector.is_empty() {
         let present = present_eras(archive, &eras).ok_or_else(|| offer_histories(archive, chains))?;
         lines.retain(|line| present.iter().any(|era| era.holds(line.chain())));
@@ -142,7 +143,8 @@ fn furthest<'a>(archive: &Archive, lines: &'a [Line]) -> Option<&'a Line> {
 /// Returns the lines that were being written at the end. Refuses to pass over a newer line that is damaged.
 fn latest(archive: &Archive, lines: &[Line]) -> Result<Vec<Line>, Error> {
     let Some(newest) = furthest(archive, lines) else { return Ok(Vec::new()) };
-    let (until, end) = (newest.last().until, newest.last().last);
+    let until = newest.last().until;
+    let end = newest.last().last;
     // A forced start goes back by some entries, and writes others in their place.
     let is_further = |line: &Line| {
         line.chain().cluster_id == newest.chain().cluster_id
@@ -195,7 +197,8 @@ fn extends(archive: &Archive, short: &Line, long: &Line) -> bool {
 fn is_one_history(archive: &Archive, mut lines: [&Line; 2], is_one_era: bool) -> Result<bool, Error> {
     lines.sort_by_key(|line| line.last().last.index);
     let [short, long] = lines;
-    let (end, start) = (short.last(), long.first());
+    let end = short.last();
+    let start = long.first();
     if short.chain().cluster_id != long.chain().cluster_id {
         return Ok(false);
     }
@@ -235,7 +238,8 @@ fn outside(lines: &[Line], target: Target) -> Error {
         text += "\n  (`quorate backup list` has the earlier ones)";
     }
     for span in &spans[spans.len().saturating_sub(SPANS_SHOWN)..] {
-        let (from, until) = (show(span.from), show(span.until));
+        let from = show(span.from);
+        let until = show(span.until);
         text +=
             &format!("\n  {from} to {until}, revisions {} to {}", span.first_revision, span.last_revision);
     }

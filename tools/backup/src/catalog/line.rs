@@ -100,7 +100,8 @@ impl Line {
     /// Returns the line up to the object that holds `time`. A clock that was set makes a line's times jump.
     pub fn up_to(&self, time: Timestamp) -> Option<Line> {
         let holds = |at: &usize, is_pause_allowed: bool| {
-            let (before, own) = (self.logs[at.saturating_sub(1)].stretch(), self.logs[*at].stretch());
+            let before = self.logs[at.saturating_sub(1)].stretch();
+            let own = self.logs[*at].stretch();
             let is_joined = is_adjacent(before, own) || is_pause_allowed && is_pause(before, own);
             (if is_joined { before.until.min(own.from) } else { own.from }..=own.until).contains(&time)
         };
@@ -110,15 +111,18 @@ impl Line {
     }
 
     pub fn spans(&self) -> Vec<Span> {
-        let (mut spans, mut before) = (Vec::<Span>::new(), self.first());
+        let mut spans = Vec::<Span>::new();
+        let mut before = self.first();
         for own in self.logs.iter().map(Object::stretch) {
             let Stretch { from, until, revision: last_revision, .. } = own;
             match spans.last_mut() {
                 Some(span) if is_adjacent(before, own) || is_pause(before, own) => {
-                    (span.until, span.last_revision) = (span.until.max(until), last_revision);
+                    span.until = span.until.max(until);
+                    span.last_revision = last_revision;
                 }
                 _ => {
-                    let (first_revision, cluster_id) = (before.revision, self.chain().cluster_id);
+                    let first_revision = before.revision;
+                    let cluster_id = self.chain().cluster_id;
                     spans.push(Span { from, until, first_revision, last_revision, cluster_id });
                 }
             }
@@ -167,8 +171,8 @@ pub fn spans<'a>(lines: impl IntoIterator<Item = &'a Line>) -> Vec<Span> {
         };
         match joined.last_mut().filter(continues) {
             Some(last) => {
-                (last.until, last.last_revision) =
-                    (last.until.max(span.until), last.last_revision.max(span.last_revision));
+                last.until = last.until.max(span.until);
+                last.last_revision = last.last_revision.max(span.last_revision);
             }
             None => joined.push(span),
         }

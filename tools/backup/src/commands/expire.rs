@@ -32,7 +32,8 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
     {
         return Err(bad_args("give only one of --chain, --history and the --keep flags"));
     }
-    let (archive, now) = (Source::open(flags.string(FROM.name), flags)?.archive, Timestamp::now());
+    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
+    let now = Timestamp::now();
     let mut chains = Chain::load_all(&archive)?;
     let doomed = select(flags, &chains, now)?;
     let last: Vec<ChainName> = histories(&chains).iter().flat_map(|history| last_chains(history)).collect();

@@ -16,7 +16,8 @@ use notation::os_error;
 use crate::format::keys::Keys;
 
 pub fn run(flags: &Flags) -> Outcome {
-    let (path, (content, public)) = (flags.string("output"), Keys::generate());
+    let path = flags.string("output");
+    let (content, public) = Keys::generate();
     let failed =
         |error| Failure::new(exit::ERROR, format!("cannot write the key {path:?}: {}", os_error(&error)));
     let mut file: File =

@@ -64,7 +64,8 @@ pub fn run(flags: &Flags) -> Outcome {
     }
     let rows: Vec<ChainRow> = chains.iter().map(row).collect();
     if format == Format::Json {
-        let (spans, gaps) = (spans.iter().map(period).collect(), gaps.iter().map(period).collect());
+        let spans = spans.iter().map(period).collect();
+        let gaps = gaps.iter().map(period).collect();
         return write_line(
             &serde_json::to_string(&Listing { spans, gaps, chains: rows })
                 .expect("it has only text and numbers"),
@@ -114,7 +115,8 @@ fn row(chain: &ChainSummary) -> ChainRow {
     let ChainSummary { name, state, stored_bytes, problem, history, is_last, .. } = chain.clone();
     let kept =
         if is_last { Some("last of its history") } else { (history > Some(1)).then_some("other history") };
-    let (period, verified) = (chain.span.as_ref().map(period), chain.verified.map(show));
+    let period = chain.span.as_ref().map(period);
+    let verified = chain.verified.map(show);
     ChainRow { name, state, period, stored_bytes, verified, problem, history, kept }
 }
 

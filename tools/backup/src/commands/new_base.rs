@@ -16,7 +16,8 @@ use crate::{
 };
 
 pub fn run(flags: &Flags) -> Outcome {
-    let (archive, now) = (Source::open(flags.string(FROM.name), flags)?.archive, Timestamp::now());
+    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
+    let now = Timestamp::now();
     let chains = Chain::load_all(&archive)?;
     let era = eras(&chains)
         .into_iter()

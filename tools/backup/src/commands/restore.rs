@@ -103,7 +103,9 @@ fn next_steps(output: &str, voters: &[(String, String)], bump: i64, unique: i64)
         argument(&file)
     );
     for (name, url) in voters {
-        let (name, url, cluster) = (argument(name), argument(url), argument(cluster.join(",")));
+        let name = argument(name);
+        let url = argument(url);
+        let cluster = argument(cluster.join(","));
         text += &format!(
             "  {restore} --name {name} --initial-advertise-peer-urls {url} --initial-cluster {cluster}\n"
         );

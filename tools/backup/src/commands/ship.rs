@@ -86,7 +86,8 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
     let (session, password_file) = open_session(&mut run)?;
     let flags = &run.flags;
     follow::flags::check_data_dir(flags)?;
-    let (log, settings) = (follow::flags::log(flags), settings(flags)?);
+    let log = follow::flags::log(flags);
+    let settings = settings(flags)?;
     let archive = archive(flags, &settings)?;
     if let Location::Directory(path) = Location::parse(flags.string("to"))?
         && !process.has_store
@@ -105,7 +106,8 @@ fn open(mut run: Invocation, process: &mut Process) -> Result<Arc<Context>, Fail
         return Err(error.into());
     }
     cx.reports.on_success(Activity::Start);
-    let (is_encrypted, verifies) = (cx.archive.keys.id().is_some(), cx.settings.verifies);
+    let is_encrypted = cx.archive.keys.id().is_some();
+    let verifies = cx.settings.verifies;
     log::info!(target: LOGGER, to = flags.string("to"), encrypted = is_encrypted, verifies; "started the backup");
     Ok(Arc::new(cx))
 }
@@ -176,8 +178,8 @@ fn check_apart(store: &Path, flags: &Flags) -> Outcome {
 }
 
 fn settings(flags: &Flags) -> Result<Settings, Failure> {
-    let (base_interval, is_write_only) =
-        (options::duration(flags, "base-interval")?, flags.bool("write-only"));
+    let base_interval = options::duration(flags, "base-interval")?;
+    let is_write_only = flags.bool("write-only");
     if base_interval < BASE_INTERVAL_MIN {
         return Err(bad_args(format!("--base-interval must be at least {BASE_INTERVAL_MIN:#}")));
     }
@@ -200,7 +202,8 @@ fn settings(flags: &Flags) -> Result<Settings, Failure> {
 }
 
 fn archive(flags: &Flags, settings: &Settings) -> Result<Archive, Failure> {
-    let (location, mut keys) = (Location::parse(flags.string("to"))?, location::keys(flags)?);
+    let location = Location::parse(flags.string("to"))?;
+    let mut keys = location::keys(flags)?;
     for recipient in flags.strings("recipient") {
         keys.add_recipient(recipient).map_err(bad_args)?;
     }

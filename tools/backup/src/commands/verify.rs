@@ -39,9 +39,10 @@ pub fn run(flags: &Flags, interrupt: &Interrupt) -> Outcome {
         return Err(Failure::new(exit::BAD_ARGS, "give --all or --chain, not both"));
     }
     let age_max = flags.changed("max-age").then(|| options::duration(flags, "max-age")).transpose()?;
-    let (archive, work_dir) =
-        (Source::open(flags.string(FROM.name), flags)?.archive, follow::flags::work_dir(flags)?);
-    let (selector, names) = (flags.string(CHAIN.name), archive.chains()?);
+    let archive = Source::open(flags.string(FROM.name), flags)?.archive;
+    let work_dir = follow::flags::work_dir(flags)?;
+    let selector = flags.string(CHAIN.name);
+    let names = archive.chains()?;
     let names =
         names.into_iter().filter(|name| selector.is_empty() || selector.starts_with(&name.to_string()));
     let chains = names.map(|name| Chain::load(&archive, name)).collect::<Result<Vec<_>, _>>()?;
@@ -108,7 +109,8 @@ impl Verifier<'_> {
                     self.record_failure(chain);
                 }
             })?;
-        let (name, revision) = (chain.name, replica.revision());
+        let name = chain.name;
+        let revision = replica.revision();
         replica.into_snapshot().map_err(Error::from)?;
         let restored = format!("restored {entries} entries, up to revision {revision} at {}", show(time));
         if hashes_compared == 0 {

@@ -248,8 +248,8 @@ impl Display for Kind {
             Kind::Note(note) => write!(f, "note-{note}"),
             Kind::Verified { time, at } => write!(f, "verified-{}-{at}", time.strftime(TIME)),
             Kind::Log(Stretch { from, until, revision, last, writer, previous }) => {
-                let (before, length_ms) =
-                    (Kind::before_logs(*until), until.as_millisecond() - from.as_millisecond());
+                let before = Kind::before_logs(*until);
+                let length_ms = until.as_millisecond() - from.as_millisecond();
                 let Position { index, term, request } = last;
                 write!(f, "{before}-{length_ms}-{revision}-{index}-{term}-{request:x}-{writer:x}-{previous}")
             }
@@ -306,7 +306,8 @@ mod tests {
 
     #[test]
     fn only_the_exact_form_is_a_name() {
-        let (chain, digest) = (ChainName::parse(CHAIN).unwrap(), Digest(0xab));
+        let chain = ChainName::parse(CHAIN).unwrap();
+        let digest = Digest(0xab);
         for kind in [
             "base-000002-of-000003".to_owned(),
             format!("hash-20261226T094505.000Z-{digest}"),
@@ -341,7 +342,9 @@ mod tests {
     #[test]
     fn the_longest_name_fits_a_file_system() {
         let last = Position { index: u64::MAX, term: u64::MAX, request: u64::MAX };
-        let (from, until, previous) = (Timestamp::UNIX_EPOCH, Timestamp::MAX, Digest::NONE);
+        let from = Timestamp::UNIX_EPOCH;
+        let until = Timestamp::MAX;
+        let previous = Digest::NONE;
         let kind = Kind::Log(Stretch { from, until, revision: i64::MAX, last, writer: u64::MAX, previous });
         let chain = ChainName { key: Some(1), ..ChainName::parse(CHAIN).unwrap() };
         assert!(

@@ -49,11 +49,10 @@ impl Cloud {
     }
 
     pub(super) fn new(settings: &Settings, bucket: &str, prefix: &str) -> Result<Cloud, String> {
-        let (shown, prefix) = (
-            format!("{}://{bucket}", settings.scheme),
-            Path::parse(prefix).map_err(|error| error.to_string())?,
-        );
-        let (bucket, secrets) = (settings.build(bucket)?, settings.secrets());
+        let shown = format!("{}://{bucket}", settings.scheme);
+        let prefix = Path::parse(prefix).map_err(|error| error.to_string())?;
+        let bucket = settings.build(bucket)?;
+        let secrets = settings.secrets();
         let bucket =
             bucket.map_err(|error| described(format!("open {shown}"), &error, &secrets).to_string())?;
         Ok(Cloud {
@@ -158,7 +157,8 @@ impl Store for Cloud {
 
 fn described(operation: String, error: &object_store::Error, secrets: &[String]) -> Error {
     let causes = std::iter::successors(Some(error as &dyn std::error::Error), |error| error.source());
-    let (text, root) = (error.to_string(), causes.last().map(ToString::to_string).unwrap_or_default());
+    let text = error.to_string();
+    let root = causes.last().map(ToString::to_string).unwrap_or_default();
     // The outer text does not always include the root cause.
     Error::of_response(operation, if text.contains(&root) { &text } else { &root }, secrets)
 }

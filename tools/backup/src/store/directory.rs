@@ -78,7 +78,8 @@ impl Store for Directory {
 
     fn list(&self, folder: &str, after: &str, before: Option<&str>) -> Result<Vec<(String, u64)>, Error> {
         // Retention may remove the folder and its files meanwhile.
-        let (folder, mut found) = (self.0.join(folder), Vec::new());
+        let folder = self.0.join(folder);
+        let mut found = Vec::new();
         for name in if_present(names(&folder)).map_err(failed("list", &folder))?.unwrap_or_default() {
             if name.as_str() > after && before.is_none_or(|end| name.as_str() < end) {
                 let path = folder.join(&name);

@@ -21,7 +21,8 @@ pub fn is_requested(query: &str) -> bool {
 pub fn without_odd_names(listing: &[u8]) -> String {
     let mut xml = String::from_utf8_lossy(listing).into_owned();
     for (tag, name_tag, is_folder) in ENTRIES {
-        let (start, end) = (format!("<{tag}>"), format!("</{tag}>"));
+        let start = format!("<{tag}>");
+        let end = format!("</{tag}>");
         let is_odd = |entry| !element(entry, name_tag).is_some_and(|name| is_usable(name, is_folder));
         let kept = xml.split_inclusive(&end).map(|piece| match piece.split_once(&start) {
             Some((before, entry)) if is_odd(entry) => before,

@@ -130,7 +130,8 @@ impl Settings {
         };
         let tls =
             tls::Connector::new(tls, &["http/1.1"]).map_err(|error| format!("AWS_CA_BUNDLE: {error}"))?;
-        let (connector, retry) = (Connector(tls), self.retry.clone());
+        let connector = Connector(tls);
+        let retry = self.retry.clone();
         Ok(match self.scheme {
             "s3" => {
                 let builder = self.s3_builder()?.with_http_connector(connector).with_retry(retry);

@@ -24,7 +24,8 @@ const SLOW_DOWN: (u16, &[u8]) = (503, b"<Error><Code>SlowDown</Code></Error>");
 
 /// Returns the endpoint, and the head of each request.
 fn serve(script: &[(u16, &[u8])], tls: Option<Arc<ServerConfig>>) -> (String, mpsc::Receiver<String>) {
-    let (listener, (seen, heads)) = (TcpListener::bind("127.0.0.1:0").unwrap(), mpsc::channel());
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (seen, heads) = mpsc::channel();
     let endpoint =
         format!("http{}://{}", if tls.is_some() { "s" } else { "" }, listener.local_addr().unwrap());
     let script: Vec<_> = script.iter().map(|(status, body)| (*status, body.to_vec())).collect();
@@ -44,7 +45,8 @@ fn serve(script: &[(u16, &[u8])], tls: Option<Arc<ServerConfig>>) -> (String, mp
 }
 
 fn respond(socket: impl Read + Write, status: u16, body: &[u8]) -> io::Result<String> {
-    let (mut reader, mut head) = (BufReader::new(socket), String::new());
+    let mut reader = BufReader::new(socket);
+    let mut head = String::new();
     while reader.read_line(&mut head)? > 2 {}
     let length = head.lines().find_map(|line| line.strip_prefix("content-length: ")?.parse().ok());
     reader.read_exact(&mut vec![0; length.unwrap_or(0)])?;
@@ -109,8 +111,8 @@ fn a_self_signed_certificate_is_trusted_only_from_the_bundle_and_for_its_name() 
         ("127.0.0.1", &[("AWS_ALLOW_INVALID_CERTIFICATES", "true")], None),
         ("127.0.0.2", &trusted, Some(Cause::Failure)),
     ] {
-        let (mut params, key) =
-            (rcgen::CertificateParams::new([name.into()]).unwrap(), rcgen::KeyPair::generate().unwrap());
+        let mut params = rcgen::CertificateParams::new([name.into()]).unwrap();
+        let key = rcgen::KeyPair::generate().unwrap();
         params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
         let der = params.self_signed(&key).unwrap().der().clone();
         fs::write(&bundle, pem::encode(&pem::Pem::new("CERTIFICATE", der.to_vec()))).unwrap();
@@ -199,7 +201,8 @@ fn only_a_setgid_directory_is_shared_with_the_group() {
 #[test]
 fn two_hosts_put_the_same_name_at_once() {
     let root = tempfile::tempdir().unwrap();
-    let (store, content) = (Directory(root.path().into()), Bytes::from(vec![1; 1000]));
+    let store = Directory(root.path().into());
+    let content = Bytes::from(vec![1; 1000]);
     let host = || {
         for _ in 0..10 {
             store.put("f", "n", content.clone()).unwrap();

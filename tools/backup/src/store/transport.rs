@@ -71,7 +71,8 @@ impl HttpService for Transport {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let (mut head, body) = request.into_parts();
         let is_listing = head.uri.query().is_some_and(listing::is_requested);
-        let (content, progress) = (body.collect().await?.to_bytes(), Arc::new(Notify::new()));
+        let content = body.collect().await?.to_bytes();
+        let progress = Arc::new(Notify::new());
         let drain_seconds = content.len().min(BUFFERED_BYTES_MAX) / BYTES_PER_SECOND_MIN;
         let body = if content.len() > PIECE_BYTES {
             head.headers.insert(CONTENT_LENGTH, content.len().into());
@@ -151,7 +152,8 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_transfer_without_progress_times_out() {
-        let (progress, began) = (Notify::new(), std::time::Instant::now());
+        let progress = Notify::new();
+        let began = std::time::Instant::now();
         // It makes progress at every poll, for much longer than the limit.
         let slow = async {
             while began.elapsed() < Duration::from_millis(20) {

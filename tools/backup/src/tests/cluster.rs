@@ -149,17 +149,20 @@ impl Cluster {
 
     fn request(&mut self, index: u64) -> Entry {
         self.next_request += 1;
-        let (id, revision) = (self.next_request, self.replica().revision());
+        let id = self.next_request;
+        let revision = self.replica().revision();
         let header = Some(pb::RequestHeader { id, ..Default::default() });
         let mut request = pb::InternalRaftRequest { header, ..Default::default() };
-        let (key, lease) = (format!("key{}", self.rng.below(9)).into(), self.rng.between(1, 4) as i64);
+        let key = format!("key{}", self.rng.below(9)).into();
+        let lease = self.rng.between(1, 4) as i64;
         match self.rng.below(40) {
             0 => request.compaction = Some(pb::CompactionRequest { revision: revision - 1, physical: false }),
             1 | 2 => request.lease_grant = Some(pb::LeaseGrantRequest { id: lease, ttl: 60 }),
             3 => request.lease_revoke = Some(pb::LeaseRevokeRequest { id: lease }),
             4 => request.delete_range = Some(pb::DeleteRangeRequest { key, ..Default::default() }),
             kind => {
-                let (value, lease) = (format!("{id:0100}").into(), if kind < 10 { lease } else { 0 });
+                let value = format!("{id:0100}").into();
+                let lease = if kind < 10 { lease } else { 0 };
                 request.put = Some(pb::PutRequest { key, value, lease, ..Default::default() });
             }
         }
@@ -214,11 +217,13 @@ impl Cluster {
 
     /// Sends the missing entries. The log's commit index stays behind by the `pending` newest, as a real one does.
     pub fn replicate(&mut self, n: usize, pending: u64) {
-        let (node, history) = (&mut self.nodes[n], self.histories.last().unwrap());
+        let node = &mut self.nodes[n];
+        let history = self.histories.last().unwrap();
         if node.is_connected && node.matching < history.len() as u64 {
             let wal = node.wal.as_mut().unwrap();
             history[node.matching as usize..].iter().for_each(|entry| wal.append_entry(entry));
-            (node.matching, node.last) = (history.len() as u64, history.len() as u64);
+            node.matching = history.len() as u64;
+            node.last = history.len() as u64;
             node.commit = node.commit.max(node.last - pending);
             wal.append_state(&HardState::new(self.term, 0, node.commit));
             wal.sync().unwrap();
@@ -233,7 +238,8 @@ impl Cluster {
             let node = &mut self.nodes[n];
             let wal = node.wal.as_mut().unwrap();
             entries.iter().for_each(|entry| wal.append_entry(entry));
-            (node.last, node.commit) = (node.last + count, node.matching);
+            node.last = node.last + count;
+            node.commit = node.matching;
             wal.append_state(&HardState::new(self.term, 0, node.commit));
             wal.sync().unwrap();
         }
@@ -241,14 +247,16 @@ impl Cluster {
 
     /// Logs a snapshot of the present state. On a member that is behind, its commit index covers stale entries.
     pub fn install_snapshot(&mut self, n: usize) {
-        let (index, term) = (self.commit(), self.history().last().unwrap().term);
+        let index = self.commit();
+        let term = self.history().last().unwrap().term;
         let node = &mut self.nodes[n];
         let wal = node.wal.as_mut().unwrap();
         wal.append_snapshot(&walpb::Snapshot { index: Some(index), term, conf_state: None });
         wal.append_state(&HardState::new(self.term, 0, index));
         wal.sync().unwrap();
         if node.matching < index {
-            (node.matching, node.last) = (index, index);
+            node.matching = index;
+            node.last = index;
         }
         node.commit = index;
     }
@@ -261,7 +269,8 @@ impl Cluster {
 
     fn empty_log(&mut self, n: usize) {
         let node = &mut self.nodes[n];
-        (node.wal, node.directory) = (None, self.rng.below(u64::MAX));
+        node.wal = None;
+        node.directory = self.rng.below(u64::MAX);
         node.process = !node.directory;
         node.former.clear();
         let _absent = node.log.disk.remove_dir_all(Path::new(DIR));
@@ -269,7 +278,10 @@ impl Cluster {
         let ids = pb::Metadata { node_id: Some(n as u64 + 1), cluster_id: Some(self.id) };
         node.wal =
             Some(Wal::create_sized(node.log.disk.clone(), Path::new(DIR), &ids, SEGMENT_BYTES).unwrap());
-        (node.matching, node.last, node.commit, node.is_connected) = (0, 0, 0, true);
+        node.matching = 0;
+        node.last = 0;
+        node.commit = 0;
+        node.is_connected = true;
     }
 
     /// Gives a member an empty disk and a snapshot.
@@ -283,7 +295,8 @@ impl Cluster {
         let length = self.histories.last().map_or(0, Vec::len) as u64;
         self.histories.push(Vec::new());
         self.label = None;
-        (self.term, self.replica) = (1, Some(replay(&[])));
+        self.term = 1;
+        self.replica = Some(replay(&[]));
         (0..MEMBERS).for_each(|n| self.empty_log(n));
         self.write(if is_long { length + 3 } else { 3 });
     }
@@ -322,7 +335,9 @@ impl Cluster {
         self.histories.push(kept);
         let index = self.commit();
         for node in &mut self.nodes {
-            (node.matching, node.last, node.is_connected) = (index, index, false);
+            node.matching = index;
+            node.last = index;
+            node.is_connected = false;
         }
         self.nodes[n].is_connected = true;
         self.restart(n);
@@ -368,7 +383,8 @@ impl Cluster {
     }
 
     pub fn probe(&mut self, n: usize, time: Timestamp) -> Option<Probe> {
-        let (commit, term) = (self.commit(), self.history().last().unwrap().term());
+        let commit = self.commit();
+        let term = self.history().last().unwrap().term();
         let applied = self.rng.percent(70).then_some((commit, term));
         let revision = self.replica().revision();
         let probe = Probe {

@@ -19,9 +19,11 @@ type Objects = BTreeMap<(String, String), Bytes>;
 /// Damages one or two objects, and returns the name of the first.
 fn damage(objects: &mut Objects, rng: &mut Rng) -> String {
     let paths: Vec<_> = objects.keys().cloned().collect();
-    let (path, other) = (rng.pick(&paths).clone(), rng.pick(&paths).clone());
+    let path = rng.pick(&paths).clone();
+    let other = rng.pick(&paths).clone();
     let mut stored = objects.remove(&path).unwrap().to_vec();
-    let (at, mut place) = (rng.below(stored.len() as u64) as usize, path.clone());
+    let at = rng.below(stored.len() as u64) as usize;
+    let mut place = path.clone();
     match rng.below(7) {
         0 => return path.1,
         1 => stored.truncate(at),
@@ -43,16 +45,18 @@ fn damage(objects: &mut Objects, rng: &mut Rng) -> String {
 #[test]
 fn a_restore_is_right_or_refused() {
     let mut world = World::new(7);
-    (world.key_file, world.base_interval) = (Some(Keys::generate().0), SignedDuration::from_secs(40));
+    world.key_file = Some(Keys::generate().0);
+    world.base_interval = SignedDuration::from_secs(40);
     world.start(0);
     world.run(65, 1);
     // Nothing shows the loss of the last log object, so it must hold no entry.
     world.run(12, 0);
     let sound = world.store.content().objects.clone();
     let chains = world.chains();
-    let (first, newest) =
-        (chains[0].best_line().unwrap().first(), chains.last().and_then(Chain::best_line).unwrap());
-    let (mut rng, mut refused) = (Rng::new(7), 0);
+    let first = chains[0].best_line().unwrap().first();
+    let newest = chains.last().and_then(Chain::best_line).unwrap();
+    let mut rng = Rng::new(7);
+    let mut refused = 0;
     let damages = sample::size(15, 200);
     for round in 0..damages {
         world.store.content().objects.clone_from(&sound);
@@ -95,7 +99,8 @@ fn a_state_that_differs_from_the_recorded_hash_is_refused() {
     let mut world = World::new(8);
     world.start(0);
     world.run(20, 1);
-    let (archive, line) = (world.archive(), world.chains()[0].best_line().unwrap());
+    let archive = world.archive();
+    let line = world.chains()[0].best_line().unwrap();
     assert_eq!(world.restore(Target::Latest, "").unwrap().hashes_compared, 1);
     let note = line.hashes()[0];
     let recorded: Hash = serde_json::from_slice(&archive.read(&note).unwrap()).unwrap();

@@ -138,7 +138,8 @@ fn new_chains_overlap_and_old_ones_expire() {
 fn a_writer_whose_clock_is_behind_still_writes_the_latest_state() {
     let mut world = World::settled();
     world.shared().skews[1] = SignedDuration::from_mins(-10);
-    (world.writers[0], world.writers[2]) = (None, None);
+    world.writers[0] = None;
+    world.writers[2] = None;
     world.start(1);
     world.run(60, 1);
     world.start(1);
@@ -178,7 +179,8 @@ fn a_chain_that_has_lost_an_object_gets_a_successor() {
 #[test]
 fn a_new_chain_is_the_latest_even_if_its_clock_is_behind() {
     let mut world = World::settled();
-    (world.writers, world.shared().skews[0]) = (Default::default(), SignedDuration::from_mins(-10));
+    world.writers = Default::default();
+    world.shared().skews[0] = SignedDuration::from_mins(-10);
     (0..5).for_each(|_| world.shared().cluster.write(20));
     world.shared().cluster.purge(0, 1);
     world.start(0);
@@ -201,8 +203,8 @@ fn a_clock_that_jumps_and_comes_back_hides_no_time() {
         world.start(0);
         world.run(20, load);
     }
-    let (time, least) =
-        (world.now() + SignedDuration::from_secs(2), world.shared().cluster.history().len() as u64);
+    let time = world.now() + SignedDuration::from_secs(2);
+    let least = world.shared().cluster.history().len() as u64;
     world.run(15, 1);
     assert!(world.restore(Target::Time(time), "").unwrap().replica.index() >= least);
 }

@@ -80,7 +80,8 @@ fn retention_frees_a_full_store_even_after_a_gap() {
 
 #[test]
 fn a_second_cluster_leaves_the_store_to_the_first() {
-    let (mut first, mut second) = (World::settled(), World::new(2));
+    let mut first = World::settled();
+    let mut second = World::new(2);
     second.run(30, 2);
     second.store = first.store.clone();
     second.start(1);

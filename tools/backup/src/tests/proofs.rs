@@ -93,7 +93,8 @@ fn a_backup_that_ends_in_the_future_is_not_taken_for_fresh() {
     world.start(0);
     world.run(15, 1);
     world.lose_power();
-    (world.shared().skews, world.store.content().capacity) = (Default::default(), Some(0));
+    world.shared().skews = Default::default();
+    world.store.content().capacity = Some(0);
     world.start_all();
     for _ in 0..60 {
         world.run(1, 0);

@@ -17,7 +17,8 @@ fn at(second: i64) -> Timestamp {
 
 /// A restorable chain that begins and ends at this second and index.
 fn chain(second: i64, index: u64, note: Note) -> Chain {
-    let (time, last) = (at(second), Position { index, term: 1, request: 1 });
+    let time = at(second);
+    let last = Position { index, term: 1, request: 1 };
     let name = ChainName { started: time, cluster_id: 1, key: None, random: second as u32 };
     let log = Stretch { from: time, until: time, revision: 1, last, writer: 1, previous: Digest::NONE };
     let kinds = [Kind::Base { part: 1, parts: 1 }, Kind::Log(log), Kind::Note(note)];
@@ -51,9 +52,11 @@ fn a_gap_counts_until_the_history_has_been_written_for_the_whole_length_after_it
 fn a_deletion_writes_a_note_only_if_the_history_would_fall_apart_without_it() {
     for (doomed, notes) in [(0, 0), (1, 1)] {
         let mut chains = vec![chain(1, 5, Note::Follows(0)), chain(1000, 7, Note::Follows(0))];
-        let (token, end) = (chains[1].name.token(), chains[1].end());
+        let token = chains[1].name.token();
+        let end = chains[1].end();
         chains.push(chain(2000, 1, Note::Replaces { token, end, is_source: true }));
-        let (store, name) = (Memory::new(0), chains[doomed].name);
+        let store = Memory::new(0);
+        let name = chains[doomed].name;
         let archive = Archive { store: Box::new(store.clone()), keys: Default::default() };
         delete(&archive, &mut chains, name).unwrap();
         assert_eq!((histories(&chains).len(), store.content().objects.len()), (1, notes), "{doomed}");

@@ -40,7 +40,9 @@ fn strike(world: &mut World) {
     let writing = world.writing();
     let n = world.rng.try_pick(&writing).copied().filter(|_| world.rng.percent(70));
     let n = n.unwrap_or(world.rng.below(MEMBERS as u64) as usize);
-    let (fault, number, coin) = (world.rng.below(20), world.rng.below(4), world.rng.percent(50));
+    let fault = world.rng.below(20);
+    let number = world.rng.below(4);
+    let coin = world.rng.percent(50);
     match fault {
         0..=2 => world.shared().cluster.propose_in_vain(n, 1 + number * 8),
         3 | 4 => {
@@ -71,8 +73,8 @@ fn check(world: &World, line: &Line) -> Result<(), String> {
     let entries: Vec<Entry> =
         line.logs.iter().flat_map(|log| archive.read_log(log).unwrap().entries).collect();
     let mut replayed = world.replay(line, Target::Latest).map_err(|error| error.to_string())?;
-    let (found, range) =
-        (Truth::of(&mut replayed.replica), line.first().last.index as usize..line.last().last.index as usize);
+    let found = Truth::of(&mut replayed.replica);
+    let range = line.first().last.index as usize..line.last().last.index as usize;
     let is_source = |history: &Vec<Entry>| {
         history.get(range.clone()) == Some(&entries) && Truth::after(&history[..range.end]) == found
     };
@@ -92,7 +94,8 @@ fn troubled(seed: u64) -> World {
     world.store.content().denies_overwrites = seed % 2 == 1;
     world.start_all();
     for _ in 0..FAULTS {
-        let (seconds, load) = (*world.rng.pick(&[0, 1, 3, 7, 30]), *world.rng.pick(&[0, 1, 1, 3]));
+        let seconds = *world.rng.pick(&[0, 1, 3, 7, 30]);
+        let load = *world.rng.pick(&[0, 1, 1, 3]);
         world.run(seconds, load);
         strike(&mut world);
     }
@@ -111,7 +114,10 @@ fn a_seed_replays_the_same_objects() {
 
 #[test]
 fn no_line_holds_an_uncommitted_entry_or_two_histories() {
-    let (mut lines, mut forks, mut takeovers, mut histories) = (0, 0, 0, 0);
+    let mut lines = 0;
+    let mut forks = 0;
+    let mut takeovers = 0;
+    let mut histories = 0;
     let seeds = seeds(8, 60);
     for seed in seeds.clone() {
         let mut world = troubled(seed);
@@ -123,7 +129,8 @@ fn no_line_holds_an_uncommitted_entry_or_two_histories() {
                 .iter()
                 .for_each(|line| check(&world, line).unwrap_or_else(|fault| panic!("seed {seed}: {fault}")));
             takeovers += sound.iter().filter(|line| line.first().writer != line.last().writer).count();
-            (lines, forks) = (lines + sound.len(), forks + sound.len().saturating_sub(1));
+            lines = lines + sound.len();
+            forks = forks + sound.len().saturating_sub(1);
         }
         histories += world.shared().cluster.histories.len() - 1;
     }

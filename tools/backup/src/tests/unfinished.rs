@@ -22,7 +22,8 @@ fn littered(count: usize) -> World {
 
 fn litter(world: &mut World, count: usize) {
     world.lose_power();
-    (world.base_interval, world.fatal_object) = (SignedDuration::from_secs(20), Some("base-"));
+    world.base_interval = SignedDuration::from_secs(20);
+    world.fatal_object = Some("base-");
     world.start(1);
     let has_died_enough = (0..100 * count).any(|_| {
         world.step(1);
@@ -30,7 +31,8 @@ fn litter(world: &mut World, count: usize) {
     });
     assert!(has_died_enough);
     world.lose_power();
-    (world.base_interval, world.fatal_object) = (DAY, None);
+    world.base_interval = DAY;
+    world.fatal_object = None;
 }
 
 fn unfinished(world: &World) -> usize {
@@ -178,7 +180,8 @@ fn a_restore_tells_how_far_they_go_beyond_the_last_whole_chain() {
     world.adopt(&restored);
     world.run(30, 1);
     litter(&mut world, 3);
-    let (reach, whole) = (show(world.chains()[3].until()), show(restored.time));
+    let reach = show(world.chains()[3].until());
+    let whole = show(restored.time);
     let text = world.refusal(Target::Latest);
     assert!(
         text.ends_with(&format!("reaches {reach}, but can be restored only up to --to-time {whole}")),

@@ -223,10 +223,8 @@ impl World {
             verifies: false,
             is_write_only: self.is_write_only,
         };
-        let (log, archive) = (
-            self.shared().cluster.nodes[n].log.clone(),
-            Archive { store: (self.lens)(self.store.clone()), ..self.archive() },
-        );
+        let log = self.shared().cluster.nodes[n].log.clone();
+        let archive = Archive { store: (self.lens)(self.store.clone()), ..self.archive() };
         let cx = Arc::new(Context {
             host: seat(),
             member: seat(),

@@ -35,7 +35,8 @@ struct Years {
 
 impl Years {
     fn new(seed: u64, fault: Option<Fault>) -> Years {
-        let (mut rng, mut sites) = (Rng::new(seed), [0, 1].map(|site| World::new(2 * seed + site)));
+        let mut rng = Rng::new(seed);
+        let mut sites = [0, 1].map(|site| World::new(2 * seed + site));
         sites[1].store = sites[0].store.clone();
         for site in &mut sites {
             site.base_interval = BASE_INTERVAL;
@@ -71,8 +72,11 @@ impl Years {
     }
 
     fn strike(&mut self) -> Verdict {
-        let (at, n) = (usize::from(self.rng.percent(25)), self.rng.below(MEMBERS as u64) as usize);
-        let (event, coin, site) = (self.rng.below(17), self.rng.percent(50), &mut self.sites[at]);
+        let at = usize::from(self.rng.percent(25));
+        let n = self.rng.below(MEMBERS as u64) as usize;
+        let event = self.rng.below(17);
+        let coin = self.rng.percent(50);
+        let site = &mut self.sites[at];
         self.story.push(format!("{}: event {event} at site {at}, member {n}, {coin}", site.now()));
         match event {
             0 => site.lose_power(),
@@ -197,7 +201,9 @@ impl Years {
 
 #[test]
 fn no_history_is_lost_no_restore_is_wrong_and_green_means_restorable() {
-    let (seeds, mut counts, mut failures) = (seeds(1, 50), [0; 3], Vec::new());
+    let seeds = seeds(1, 50);
+    let mut counts = [0; 3];
+    let mut failures = Vec::new();
     for seed in seeds.clone() {
         let mut years = Years::new(seed, None);
         if let Err(violation) = years.live() {

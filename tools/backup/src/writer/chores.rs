@@ -70,7 +70,8 @@ fn expire(cx: &Context, retention: Retention, chains: &mut Vec<Chain>, own: &Own
             .collect(),
     );
     chains.push(noted);
-    let (histories, now) = (histories(&*chains), cx.host.now());
+    let histories = histories(&*chains);
+    let now = cx.host.now();
     // A cluster that a restore has replaced deletes nothing.
     let Some(history) = histories.iter().find(|history| history[0].holds(own.chain)) else { return };
     let mut expired = retention.expired(history, now);

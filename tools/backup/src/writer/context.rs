@@ -116,7 +116,8 @@ pub struct Job<T>(Receiver<T>);
 
 impl<T: Send + 'static> Job<T> {
     pub fn start(cx: &Arc<Context>, work: impl FnOnce(&Context) -> T + Send + 'static) -> Job<T> {
-        let ((sender, receiver), shared) = (mpsc::channel(), cx.clone());
+        let (sender, receiver) = mpsc::channel();
+        let shared = cx.clone();
         cx.host.spawn(Box::new(move || drop(sender.send(work(&shared)))));
         Job(receiver)
     }

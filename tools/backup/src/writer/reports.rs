@@ -145,7 +145,8 @@ impl Reports {
 
     pub(super) fn on_error(&self, activity: Activity, error: &Error, now: Duration) {
         self.on_failure(activity, error, now);
-        let (mut figures, at) = (self.figures(), activity as usize);
+        let mut figures = self.figures();
+        let at = activity as usize;
         if activity == Activity::Upload {
             let refusal = match error.store_cause() {
                 Some(Cause::Full) => Refusal::Full,
@@ -162,7 +163,8 @@ impl Reports {
     }
 
     pub fn on_failure(&self, activity: Activity, error: &dyn Display, now: Duration) {
-        let (mut figures, at) = (self.figures(), activity as usize);
+        let mut figures = self.figures();
+        let at = activity as usize;
         figures.failures[at] += 1;
         if figures.logged[at].is_none_or(|last| now >= last + REMINDER) {
             figures.logged[at] = Some(now);
@@ -173,7 +175,8 @@ impl Reports {
 
     /// Returns the page `/metrics`.
     pub fn metrics(&self, now: Timestamp, uptime: Duration) -> String {
-        let (figures, mut page) = (self.figures(), String::new());
+        let figures = self.figures();
+        let mut page = String::new();
         let age = |time: Option<(Timestamp, Duration)>| match time {
             Some((time, known)) => format!(
                 "{:.3}",

@@ -72,7 +72,8 @@ impl Shipper {
     /// Begins a chain.
     pub fn found(cx: &Arc<Context>, founding: Founding, marks: &VecDeque<Mark>) -> Shipper {
         let Founding { base, tail, started, notes } = founding;
-        let (cluster_id, writer) = (base.origin.cluster_id, base.origin.member_id);
+        let cluster_id = base.origin.cluster_id;
+        let writer = base.origin.member_id;
         let chain = ChainName { started, cluster_id, key: cx.archive.keys.id(), random: cx.host.random() };
         let Base { time, revision, position: last, .. } = base;
         let root = Stretch { from: time, until: time, revision, last, writer, previous: Digest::NONE };
@@ -309,10 +310,12 @@ impl Shipper {
         if let Some(last) = self.tail.take_overwritten() {
             self.extras.void_hash();
             for mark in self.marks.iter_mut().filter(|mark| mark.index <= last) {
-                (mark.revision, mark.exact) = (0, false);
+                mark.revision = 0;
+                mark.exact = false;
             }
         }
-        let (committed, now) = (self.tail.committed(), cx.host.uptime());
+        let committed = self.tail.committed();
+        let now = cx.host.uptime();
         let awaited = self.marks.back().filter(|mark| mark.index > committed && !self.has_backlog);
         let since = self.stall.filter(|(index, _)| *index == committed).map_or(now, |(_, since)| since);
         self.stall = awaited.map(|_| (committed, since));
@@ -323,7 +326,8 @@ impl Shipper {
     /// which times it covers. No entry is shipped before a mark: a member that is cut off must let its line go stale.
     fn seal(&mut self, cx: &Arc<Context>, is_full: bool) {
         let Some(apply_checks) = self.apply_checks else { return };
-        let (mut marks, committed) = (Vec::<Mark>::new(), self.tail.committed());
+        let mut marks = Vec::<Mark>::new();
+        let committed = self.tail.committed();
         while let Some(mark) = self.marks.front().filter(|mark| mark.index <= committed) {
             let pause =
                 marks.last().map_or(SignedDuration::ZERO, |last| mark.time().duration_since(last.time()));

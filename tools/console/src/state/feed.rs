@@ -78,7 +78,8 @@ impl Feeds {
             all.sort_by_key(|feed| std::cmp::Reverse(feed.asked.get()));
             all.retain(|feed| feed.asked.get().elapsed() < DISPLACED);
             all.truncate(FEEDS_MAX - 1);
-            let (asked, phase) = (Instant::now().into(), Phase::Stopped.into());
+            let asked = Instant::now().into();
+            let phase = Phase::Stopped.into();
             all.push(Rc::new(Feed { prefix: prefix.to_vec(), asked, items: RefCell::default(), phase }));
             all[all.len() - 1].clone()
         });
@@ -129,12 +130,14 @@ impl Feed {
         );
         let (sender, mut receiver) =
             timeout(cluster.timeout, open).await.map_err(|_| Error::DeadlineExceeded)??;
-        let (mut period_end, mut spent) = (Instant::now() + PERIOD, 0);
+        let mut period_end = Instant::now() + PERIOD;
+        let mut spent = 0;
         loop {
             let response = receiver.next().await?.ok_or(Error::UnexpectedEof)?;
             if response.canceled && spent >= BUDGET {
                 sleep_until(period_end).await;
-                (period_end, spent) = (Instant::now() + PERIOD, 0);
+                period_end = Instant::now() + PERIOD;
+                spent = 0;
                 sender.send(create.clone()).await;
                 continue;
             } else if response.canceled {
@@ -147,7 +150,8 @@ impl Feed {
             } else if spent >= BUDGET {
                 continue;
             } else if Instant::now() > period_end {
-                (period_end, spent) = (Instant::now() + PERIOD, 0);
+                period_end = Instant::now() + PERIOD;
+                spent = 0;
             }
             self.phase.replace(Phase::Following);
             for event in &response.events {
@@ -172,7 +176,8 @@ impl Feed {
             (_, 1) => ChangeKind::Created,
             _ => ChangeKind::Changed,
         };
-        let (key, value_bytes) = (row.key[..row.key.len().min(KEY_BYTES_MAX + 1)].to_vec(), row.value.len());
+        let key = row.key[..row.key.len().min(KEY_BYTES_MAX + 1)].to_vec();
+        let value_bytes = row.value.len();
         self.push(Item::Change(Change {
             time: Timestamp::now(),
             revision: row.mod_revision,

@@ -107,8 +107,9 @@ impl Meter {
         } else if all.len() == RESULTS_MAX {
             all.remove(0);
         }
-        let (work, download, prefix) =
-            (Arc::<Work>::default(), self.download.borrow().clone(), prefix.to_vec());
+        let work = Arc::<Work>::default();
+        let download = self.download.borrow().clone();
+        let prefix = prefix.to_vec();
         all.push(Rc::new(Measurement {
             prefix: prefix.clone(),
             asked: Instant::now().into(),

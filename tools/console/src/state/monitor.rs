@@ -116,8 +116,9 @@ impl Monitor {
     }
 
     pub async fn run(&self, settings: &Settings) {
-        let (Settings { config, shell, .. }, timeout, store) =
-            (settings, settings.timeout, settings.store.as_ref());
+        let Settings { config, shell, .. } = settings;
+        let timeout = settings.timeout;
+        let store = settings.store.as_ref();
         let mut observer = Observer::new(
             config,
             Options {
@@ -307,7 +308,8 @@ mod tests {
 
     #[test]
     fn only_members_of_the_given_cluster_stand_in() {
-        let (mut record, given) = (Record::default(), ["a:1".to_owned()]);
+        let mut record = Record::default();
+        let given = ["a:1".to_owned()];
         let mut stand_ins = |diagnosis| {
             record.add(diagnosis, &given);
             record.stand_ins(&given)

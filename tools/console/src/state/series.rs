@@ -153,8 +153,8 @@ mod tests {
             let figures = [Some(if second == 7 { 1000.0 } else { 1.0 }); 7];
             series.push(Point { time: Timestamp::from_second(second).unwrap(), figures, weight: 1.0 });
         }
-        let (points, times) =
-            (&series.0, series.0.iter().map(|point| point.time.as_second()).collect::<Vec<_>>());
+        let points = &series.0;
+        let times = series.0.iter().map(|point| point.time.as_second()).collect::<Vec<_>>();
         assert_eq!((points.len(), times[0], times[POINTS_MAX - 1]), (POINTS_MAX, 0, 29_999));
         assert!(times.windows(2).all(|pair| pair[1] - pair[0] < 500));
         assert_eq!(points[0].get(Figure::SyncP99), Some(1000.0));

@@ -29,14 +29,17 @@ pub struct Listing {
 
 impl Store {
     pub fn new(source: Source, url: &str, uses_instance_credentials: bool) -> Store {
-        let (source, url) = (Arc::new(source), url.to_owned());
+        let source = Arc::new(source);
+        let url = url.to_owned();
         Store { source, url, uses_instance_credentials, listing: RefCell::default(), wanted: Notify::new() }
     }
 
     /// Lists the chains of the cluster. If it has none, as after a restore, or if its ID is unknown, lists all.
     pub async fn run(&self, cluster_id: impl Fn() -> Option<u64>) {
         loop {
-            let (source, begun, id) = (self.source.clone(), Timestamp::now(), cluster_id());
+            let source = self.source.clone();
+            let begun = Timestamp::now();
+            let id = cluster_id();
             let listed = spawn_blocking(move || source.overview(id).map_err(|error| error.to_string())).await;
             let (inventory, prospect) = match listed.unwrap_or_else(|error| Err(error.to_string())) {
                 Ok((inventory, prospect)) => (Ok(inventory), prospect.map_err(|error| error.to_string())),

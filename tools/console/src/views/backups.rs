@@ -167,7 +167,8 @@ fn timeline(inventory: &Inventory, now: Timestamp) -> Markup {
 fn restore(store: &Store, inventory: &Inventory) -> Markup {
     let Some(last) = inventory.spans.iter().max_by_key(|span| span.until) else { return html! {} };
     let instance = if store.uses_instance_credentials { " --instance-credentials" } else { "" };
-    let (url, time) = (argument(&store.url), argument(moment::show(last.until)));
+    let url = argument(&store.url);
+    let time = argument(moment::show(last.until));
     html! {
         p.muted {
             "To take the cluster back, stop all members, and run this on one host with the wanted time. An encrypted backup also needs "

@@ -440,8 +440,8 @@ mod tests {
             (&[0, 0xff].repeat(20), true),
         ] {
             let draft = Draft::default().holding(value);
-            let (format, sent) =
-                (if draft.is_hex { "hex" } else { "text" }, draft.text.replace('\n', "\r\n"));
+            let format = if draft.is_hex { "hex" } else { "text" };
+            let sent = draft.text.replace('\n', "\r\n");
             let form = format!(
                 "key=k&base=7&format={format}&value={}",
                 utf8_percent_encode(&sent, NON_ALPHANUMERIC)

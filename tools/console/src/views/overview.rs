@@ -85,7 +85,8 @@ fn summary(console: &Console, health: &Health) -> String {
         }
         Health::Surveyed(diagnosis) => &**diagnosis,
     };
-    let (answering, all) = (survey.answering().count(), counted(survey.members.len() as u64, "member"));
+    let answering = survey.answering().count();
+    let all = counted(survey.members.len() as u64, "member");
     if answering == 0 {
         return format!("The console keeps asking {}.", endpoints());
     }

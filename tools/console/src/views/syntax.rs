@@ -8,7 +8,9 @@ const DEPTH_MAX: usize = 40;
 
 /// Indents valid JSON. Unlike a parser, it keeps the order of fields and the digits of numbers. It stops after `bytes_max`.
 pub fn indent_json(json: &str, bytes_max: usize) -> String {
-    let (mut out, mut depth, mut rest) = (String::new(), 0_usize, json.trim_start());
+    let mut out = String::new();
+    let mut depth = 0_usize;
+    let mut rest = json.trim_start();
     while !rest.is_empty() && out.len() <= bytes_max {
         let (token, after) = rest.split_at(token_length(rest));
         rest = after.trim_start();

@@ -14,17 +14,19 @@ pub struct Tile {
 pub fn tiles(weights: &[f64], mut free: Tile) -> Vec<Tile> {
     let scale = free.width * free.height / weights.iter().sum::<f64>();
     let areas: Vec<f64> = weights.iter().map(|weight| weight * scale).collect();
-    let (mut rest, mut tiles) = (&areas[..], Vec::new());
+    let mut rest = &areas[..];
+    let mut tiles = Vec::new();
     while !rest.is_empty() {
-        let (is_column, side) =
-            (free.width >= free.height, free.width.min(free.height).max(f64::MIN_POSITIVE));
+        let is_column = free.width >= free.height;
+        let side = free.width.min(free.height).max(f64::MIN_POSITIVE);
         let thickness = |count: usize| rest[..count].iter().sum::<f64>() / side;
         let worst = |count: usize| {
             let square = thickness(count).powi(2);
             rest[..count].iter().map(|area| (area / square).max(square / area)).fold(0.0, f64::max)
         };
         let count = (1..rest.len()).find(|count| worst(count + 1) > worst(*count)).unwrap_or(rest.len());
-        let (thickness, mut along) = (thickness(count), 0.0);
+        let thickness = thickness(count);
+        let mut along = 0.0;
         for length in rest[..count].iter().map(|area| area / thickness) {
             tiles.push(if is_column {
                 Tile { x: free.x, y: free.y + along, width: thickness, height: length }
@@ -34,9 +36,11 @@ pub fn tiles(weights: &[f64], mut free: Tile) -> Vec<Tile> {
             along += length;
         }
         if is_column {
-            (free.x, free.width) = (free.x + thickness, free.width - thickness);
+            free.x = free.x + thickness;
+            free.width = free.width - thickness;
         } else {
-            (free.y, free.height) = (free.y + thickness, free.height - thickness);
+            free.y = free.y + thickness;
+            free.height = free.height - thickness;
         }
         rest = &rest[count..];
     }
@@ -50,10 +54,8 @@ mod tests {
     #[test]
     fn tiles_have_their_areas_and_do_not_overlap() {
         let weights: Vec<f64> = (1..=60).map(|rank| 1000.0 / f64::from(rank)).collect();
-        let (tiles, sum) = (
-            tiles(&weights, Tile { x: 0.0, y: 0.0, width: 200.0, height: 100.0 }),
-            weights.iter().sum::<f64>(),
-        );
+        let tiles = tiles(&weights, Tile { x: 0.0, y: 0.0, width: 200.0, height: 100.0 });
+        let sum = weights.iter().sum::<f64>();
         assert_eq!(tiles.len(), 60);
         for (index, (a, weight)) in tiles.iter().zip(&weights).enumerate() {
             assert!((a.width * a.height - 20_000.0 * weight / sum).abs() < 1e-6);

@@ -219,10 +219,8 @@ fn listed(step: &Step, plan: &Plan) -> Markup {
 }
 
 pub async fn step(console: &Console, params: &Params) -> Part {
-    let (wish, since) = (
-        Wish { is_exact: true, touches_leased: true, ..Wish::read(params) },
-        params.number("since").unwrap_or(0),
-    );
+    let wish = Wish { is_exact: true, touches_leased: true, ..Wish::read(params) };
+    let since = params.number("since").unwrap_or(0);
     let link = step_link(&wish.target, wish.to, since);
     match async { wish.plan(&console.reader().await?.cluster, since, true, params).await }.await {
         Ok(plan) => Part::from(html! {
@@ -244,14 +242,16 @@ pub async fn step(console: &Console, params: &Params) -> Part {
 
 /// Writes the plan that was made at the revision `since`.
 pub async fn apply(console: &Rc<Console>, form: Params) -> Reply {
-    let (wish, since) = (Wish::read(&form), form.number("since").unwrap_or(0));
+    let wish = Wish::read(&form);
+    let since = form.number("since").unwrap_or(0);
     if !wish.is_complete() || since < wish.to {
         return wish.sheet(console, incomplete());
     }
     let own = console.clone();
     // As a task, it goes on if the browser leaves.
     let work = spawn_local(async move {
-        let (wish, reader) = (Wish::read(&form), own.long_reader().await?);
+        let wish = Wish::read(&form);
+        let reader = own.long_reader().await?;
         let cluster = Cluster { allows_stale_reads: false, ..reader.cluster.clone() };
         let plan = wish.plan(&cluster, since, false, &form).await?;
         if form.has("plan") && form.text("plan") != plan.fingerprint.to_string() {

@@ -111,9 +111,11 @@ impl Row {
 }
 
 fn result(usage: &Usage, time: Timestamp) -> Markup {
-    let (prefix, total) = (&usage.prefix.0, usage.total);
+    let prefix = &usage.prefix.0;
+    let total = usage.total;
     let row = |group: &keys::usage::Group| {
-        let (whole, rest) = (&group.name.0, &group.name.0[prefix.len()..]);
+        let whole = &group.name.0;
+        let rest = &group.name.0[prefix.len()..];
         // A member cuts a long name, so that may be only the start of a key.
         let link = match rest.last() {
             Some(b'/') => to_usage(whole),
@@ -186,7 +188,8 @@ fn treemap(rows: &[Row]) -> Markup {
 }
 
 fn tile(row: &Row, Tile { x, y, width, height }: Tile, map: Tile) -> Markup {
-    let (live, room) = (row.size.live_bytes as f64 / row.bytes(), ((width - 10.0) / 7.9) as usize);
+    let live = row.size.live_bytes as f64 / row.bytes();
+    let room = ((width - 10.0) / 7.9) as usize;
     // A tile that is too narrow drops its folder's parent first.
     let own = row.label.trim_end_matches('/').rfind('/').map_or(&row.label[..], |at| &row.label[at + 1..]);
     let label = [&row.label, own].into_iter().find(|label| label.chars().count() <= room).map(str::to_owned);

@@ -54,7 +54,8 @@ async fn tables(Cluster { client, timeout, .. }: &Cluster, skip: usize) -> Resul
     let call = || CallOptions::with_timeout(*timeout);
     let users = client.call(&method::USER_LIST, call(), pb::AuthUserListRequest {}).await?.users;
     let roles = client.call(&method::ROLE_LIST, call(), pb::AuthRoleListRequest {}).await?.roles;
-    let (mut user_rows, mut role_rows) = (Vec::new(), Vec::new());
+    let mut user_rows = Vec::new();
+    let mut role_rows = Vec::new();
     for user in users.iter().skip(skip).take(ROWS_MAX) {
         let found =
             client.call(&method::USER_GET, call(), pb::AuthUserGetRequest { name: user.clone() }).await?;
@@ -96,7 +97,9 @@ fn row<T>(owner: &str, items: &[T], show: impl Fn(&T) -> Markup) -> Markup {
 }
 
 fn permission(permission: &Permission) -> Markup {
-    let (start, end, here) = (&permission.key[..], &permission.range_end[..], &Params::default());
+    let start = &permission.key[..];
+    let end = &permission.range_end[..];
+    let here = &Params::default();
     html! {
         @match permission.perm_type() {
             Type::Read => "read ",

@@ -103,7 +103,8 @@ fn no_passage(survey: &Survey, failed: &[(&Member, &CallError)]) -> Finding {
 pub fn strays(survey: &Survey, _: &Shell, report: &mut Report) {
     let committed = survey.answering().filter_map(|(_, answer)| answer.first.committed()).max().unwrap_or(0);
     for (member, answer) in survey.answering() {
-        let (name, end) = (member.label(), answer.position.as_ref().map(|it| *it.indexes.end()));
+        let name = member.label();
+        let end = answer.position.as_ref().map(|it| *it.indexes.end());
         let (severity, message) = match end {
             Some(end) if answer.has_passed() && !answer.is_shared && end < committed.unsigned_abs() => (
                 Severity::Critical,

@@ -70,7 +70,8 @@ pub fn repeated_snapshots(survey: &Survey, _: &Shell, report: &mut Report) {
                 continue;
             };
 
-            let (name, sender) = (member.label(), sender.label());
+            let name = member.label();
+            let sender = sender.label();
             let message =
                 format!("{sender} has begun {count} snapshots for {name}, which is still not up to date");
             let advice = format!(

@@ -55,7 +55,8 @@ pub fn rotation(survey: &Survey, _: &Shell, report: &mut Report) {
     }
     let each: Vec<String> =
         holders.iter().map(|it| format!("{} {}", it.member.label(), it.describe())).collect();
-    let (each, members) = (each.join("; "), holders.iter().map(|it| it.member));
+    let each = each.join("; ");
+    let members = holders.iter().map(|it| it.member);
     if holders.iter().any(|one| holders.iter().any(|other| !other.trusted.contains(one.signer))) {
         let advice =
             Step::note("Put all of these secrets into every member's file, a line each (docs/secret.md).");

@@ -110,7 +110,8 @@ pub fn unequal_quotas(survey: &Survey, shell: &Shell, report: &mut Report) {
 
 /// Seconds until the file reaches the quota, by the member's own estimate or else by the growth between the readings.
 fn full_in(answer: &Answer, quota: i64) -> Option<f64> {
-    let (before, now) = (answer.first.file_bytes()?, answer.last.file_bytes()?);
+    let before = answer.first.file_bytes()?;
+    let now = answer.last.file_bytes()?;
     let measured = (now > before)
         .then(|| (quota - now).max(0) as f64 * answer.interval.as_secs_f64() / (now - before) as f64);
     answer.last.metric("quorate_db_full_in_seconds").filter(|seconds| *seconds >= 0.0).or(measured)
@@ -122,7 +123,8 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
         Some((member, answer, quota, answer.last.file_bytes()? as f64 / quota as f64))
     });
     let Some((member, answer, quota, share)) = files.max_by(|a, b| a.3.total_cmp(&b.3)) else { return };
-    let (file, used) = (answer.last.file_bytes().unwrap_or(0), answer.last.used_bytes().unwrap_or(0));
+    let file = answer.last.file_bytes().unwrap_or(0);
+    let used = answer.last.used_bytes().unwrap_or(0);
     let limit = if quota == i64::MAX {
         "no quota".into()
     } else {
@@ -130,7 +132,8 @@ pub fn quota(survey: &Survey, shell: &Shell, report: &mut Report) {
     };
     let mut message =
         format!("the database of {} has {} ({} in use), {limit}", member.label(), size(file), size(used));
-    let (is_raised, seconds) = (!survey.alarms("NOSPACE").is_empty(), full_in(answer, quota));
+    let is_raised = !survey.alarms("NOSPACE").is_empty();
+    let seconds = full_in(answer, quota);
     if let Some(seconds) = seconds.filter(|_| !is_raised) {
         message += &format!("; at its present growth it is full in {}", span(seconds));
     }

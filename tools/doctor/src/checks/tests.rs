@@ -181,7 +181,8 @@ fn the_odd_hash_comes_before_its_alarm() {
 fn hashes_of_other_revisions_are_not_compared() {
     let mut survey = cluster(3);
     let hash = answer(&mut survey, 1).hash.as_mut().unwrap();
-    (hash.value, hash.compact_revision) = (6, 50);
+    hash.value = 6;
+    hash.compact_revision = 50;
     has(&expect(&survey, &[]), "not checked: hashes (m1)");
     (1..=3).for_each(|id| answer(&mut survey, id).hash = Err("too large".into()));
     set_metrics(&mut survey, &[2], "quorate_hash_mismatch_peers 2");
@@ -191,7 +192,10 @@ fn hashes_of_other_revisions_are_not_compared() {
 #[test]
 fn the_remedy_for_a_full_database_depends_on_its_content() {
     let mut survey = cluster(1);
-    set_status(&mut survey, &[1], |status| (status.db_size, status.errors) = (999_000, vec![NOSPACE.into()]));
+    set_status(&mut survey, &[1], |status| {
+        status.db_size = 999_000;
+        status.errors = vec![NOSPACE.into()];
+    });
     let alarm = [("alarm-nospace", Critical)];
     has(&expect(&survey, &alarm), "1.0 MB\n    $ etcdctl defrag");
     set_status(&mut survey, &[1], |status| status.db_size_in_use = 990_000);
@@ -392,8 +396,8 @@ fn a_server_cannot_steer_the_terminal_or_the_shell() {
     silence(&mut survey, 3);
     set_metrics(&mut survey, &[1, 2], LACKS_3);
     let member = &mut survey.members[2];
-    (member.name, member.note) =
-        (format!("\x1b[2J\n{}", "x".repeat(1 << 20)), Some("\x1b]0;\n    $ reboot".into()));
+    member.name = format!("\x1b[2J\n{}", "x".repeat(1 << 20));
+    member.note = Some("\x1b]0;\n    $ reboot".into());
     member.peer_urls = vec!["http://a;reboot".into()];
     let text = expect(&survey, &[("member-down", Critical)]);
     assert!(text.len() < 4000 && !text.contains('\x1b') && !text.contains("\n    $"), "{text}");
@@ -454,7 +458,10 @@ fn no_command_falls_back_on_the_default_endpoint() {
 #[test]
 fn a_history_that_frees_little_is_kept() {
     let mut survey = cluster(1);
-    set_status(&mut survey, &[1], |status| (status.db_size, status.db_size_in_use) = (850_000, 850_000));
+    set_status(&mut survey, &[1], |status| {
+        status.db_size = 850_000;
+        status.db_size_in_use = 850_000;
+    });
     for (history, advice) in [(33, "A compaction would free little"), (400_000, "etcdctl compaction")] {
         let parts = format!(
             "quorate_db_part_bytes{{part=\"data\"}} 400000\nquorate_db_part_bytes{{part=\"history\"}} {history}"

@@ -124,11 +124,13 @@ impl Observer {
         }
         survey.now = jiff::Timestamp::now().as_second();
         if is_thorough {
-            (self.thorough, self.is_outdated) = (survey.clone(), false);
+            self.thorough = survey.clone();
+            self.is_outdated = false;
         }
         survey.own_certificates = handshake::own_certificates(&self.config, survey.now);
         self.probes.keep_only(answered.iter().map(|(probe, _)| probe.clone()).collect());
-        (self.last, self.answered) = (survey.clone(), answered);
+        self.last = survey.clone();
+        self.answered = answered;
         Ok(survey)
     }
 
@@ -207,7 +209,8 @@ impl Observer {
             if let Some(old) = earlier
                 && let Some((now, then)) = time(answered, member.id).zip(time(&self.answered, member.id))
             {
-                (answer.first, answer.interval) = (old.last.clone(), now.duration_since(then));
+                answer.first = old.last.clone();
+                answer.interval = now.duration_since(then);
             }
         }
     }

@@ -143,7 +143,8 @@ impl Listing {
             if let Some(known) =
                 known.iter().find(|known| known.id == member.id && !known.client_urls.is_empty())
             {
-                (member.client_urls, member.silence) = (known.client_urls.clone(), None);
+                member.client_urls = known.client_urls.clone();
+                member.silence = None;
             }
         }
         self
@@ -169,7 +170,8 @@ impl Probe {
         ask: impl Fn() -> F,
     ) -> Result<T, Error> {
         let Some(wanted) = wanted else { return answer };
-        let (mut last, mut repeats) = (None, 0);
+        let mut last = None;
+        let mut repeats = 0;
         for attempt in 0..TRIES_MAX {
             match &answer {
                 Ok(answer) if sender(answer).is_some_and(|id| id != wanted) => self.is_shared.set(true),
@@ -178,7 +180,8 @@ impl Probe {
                 _ => return answer,
             }
             let found = answer.as_ref().ok().and_then(&sender);
-            (last, repeats) = (found, if found == last { repeats + 1 } else { 1 });
+            repeats = if found == last { repeats + 1 } else { 1 };
+            last = found;
             if repeats == REPEATS_MAX {
                 break;
             }
@@ -196,7 +199,8 @@ impl Probe {
 
     /// Lists the alarms. That changes nothing, but a majority logs the request, and the member applies it.
     pub async fn pass_log(&self, call: CallOptions) -> Result<Duration, CallError> {
-        let (begun, call) = (tokio::time::Instant::now(), CallOptions { require_leader: true, ..call });
+        let begun = tokio::time::Instant::now();
+        let call = CallOptions { require_leader: true, ..call };
         self.client.call(&method::ALARM, call, pb::AlarmRequest::default()).await.map_err(CallError)?;
         Ok(begun.elapsed())
     }
@@ -278,7 +282,8 @@ impl Probe {
     }
 
     async fn variables(&self, call: CallOptions) -> Result<Variables, Error> {
-        let (path, asked) = ("/debug/vars", Timestamp::now());
+        let path = "/debug/vars";
+        let asked = Timestamp::now();
         let page = self.page(path, call).await?;
         let clock_lead = clock_lead(&page, asked).unwrap_or(0);
         let page: VariablesPage = parse(path, &page)?;

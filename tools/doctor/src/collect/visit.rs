@@ -59,7 +59,9 @@ pub fn join_ports(visits: &mut [(Visit, bool)]) {
         });
         if let (Some((pages, other)), Visit { probe, reading: Ok(reading), .. }) = (other, &mut visits[at].0)
         {
-            (probe.pages, reading.metrics, reading.variables) = (pages, other.metrics, other.variables);
+            probe.pages = pages;
+            reading.metrics = other.metrics;
+            reading.variables = other.variables;
         }
     }
 }

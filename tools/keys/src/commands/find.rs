@@ -48,7 +48,8 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
-        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let flags = &run.flags;
+        let wants_json = session.wants_json()?;
         let Some(word) = run.args.first().filter(|word| !word.is_empty() && run.args.len() <= 2) else {
             return Err(bad_args("find takes a word, and at most one prefix"));
         };

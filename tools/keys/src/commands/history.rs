@@ -57,7 +57,8 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
-        let (key, flags) = (&run.args[0], &run.flags);
+        let key = &run.args[0];
+        let flags = &run.flags;
         let wants_json = session.wants_json()?;
         let extent = Extent { changes_max: limit(flags)?.unwrap_or(usize::MAX), ..Extent::ALL };
         let cluster = connect(&session, flags).await?;
@@ -65,7 +66,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             history(&cluster, key, extent, reveal(flags), &mut progress("reading changes", || false)).await?;
         let prefix = if key.ends_with(b"/") { key.clone() } else { [key, &b"/"[..]].concat() };
         let only_deletions = flags.bool(DELETED.name);
-        let (is_folder, mut folder) = (key.ends_with(b"/") || only_deletions, None);
+        let is_folder = key.ends_with(b"/") || only_deletions;
+        let mut folder = None;
         if is_folder || history.changes.is_empty() {
             let question = Question {
                 prefix: &prefix,
@@ -82,7 +84,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
         if wants_json {
             return write_line(&json(&Keyed { key: Raw(key.clone()), result: Answer { history, folder } }));
         }
-        let (shell, palette) = (Shell::of_caller(flags), Palette::of_stdout());
+        let shell = Shell::of_caller(flags);
+        let palette = Palette::of_stdout();
         if folder.is_none() || !history.changes.is_empty() {
             write_out(draw(key, &history, &shell, palette).as_bytes())?;
         }

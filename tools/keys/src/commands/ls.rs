@@ -34,7 +34,8 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
-        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let flags = &run.flags;
+        let wants_json = session.wants_json()?;
         if run.args.len() > 1 {
             return Err(bad_args(format!("ls takes at most one prefix, not {}", run.args.len())));
         }

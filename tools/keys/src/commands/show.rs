@@ -36,8 +36,10 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             run.flags.set(&WRITE_OUT, "simple").expect("any text is a string");
         }
         let session = Session::open(&mut run)?;
-        let (key, flags) = (&run.args[0], &run.flags);
-        let (wants_json, revision) = (session.wants_json()?, not_negative(flags, REV.name)?);
+        let key = &run.args[0];
+        let flags = &run.flags;
+        let wants_json = session.wants_json()?;
+        let revision = not_negative(flags, REV.name)?;
         let cluster = connect(&session, flags).await?;
         let mut version = show(&cluster, key, revision, reveal(flags)).await.map_err(explain)?;
         if wants_json {

@@ -108,8 +108,10 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
             }
             run.flags.set(&TO_REVISION, &run.flags.text(REV.name)).map_err(bad_args)?;
         }
-        let (flags, wants_json) = (&run.flags, session.wants_json()?);
-        let (mut prefix, taken_back) = (prefix(&run.args, flags)?, taken_back(flags)?);
+        let flags = &run.flags;
+        let wants_json = session.wants_json()?;
+        let mut prefix = prefix(&run.args, flags)?;
+        let taken_back = taken_back(flags)?;
         let target = check(&prefix, flags)?;
         let has_differences = flags.changed(DIFF.name).then(|| flags.bool(DIFF.name));
         let detail = Detail { limit: limit(flags)?, has_differences, reveal: reveal(flags) };
@@ -123,7 +125,8 @@ pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
                 .block_on(writes(&cluster, &question, &mut on_progress))
                 .map_err(of_prefix)?;
             if let Some(total) = found.total.filter(|_| !found.may_be_incomplete) {
-                (is_exact, prefix) = (total.keys() == 1, total.key.0);
+                is_exact = total.keys() == 1;
+                prefix = total.key.0;
             }
         }
         let (past, since) = match &taken_back {

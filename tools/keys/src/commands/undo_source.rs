@@ -56,7 +56,8 @@ pub fn open(
     let database_bytes = Handle::current().block_on(cluster.status()).map_or(0, |status| status.db_size);
     scratch.limit_space(database_bytes as u64).map_err(backup::Error::from)?;
     let replayed = source.replay(target, flags.string(CHAIN.name), true, scratch, interrupt)?;
-    let (backup, Replayed { replica, chain, .. }) = (Some(Backup::new(&replayed)), replayed);
+    let backup = Some(Backup::new(&replayed));
+    let Replayed { replica, chain, .. } = replayed;
     Ok(Opened {
         revision: replica.revision(),
         replica,
@@ -66,7 +67,8 @@ pub fn open(
 }
 
 fn open_snapshot(cluster: &Cluster, replica: Replica, target: Target) -> Result<Opened, Failure> {
-    let (first, last) = (replica.compact_revision().max(1), replica.revision());
+    let first = replica.compact_revision().max(1);
+    let last = replica.revision();
     let revision = if let Target::Revision(revision) = target { revision } else { last };
     if !(first..=last).contains(&revision) {
         return Err(Failure::new(

@@ -50,7 +50,8 @@ pub static COMMAND: Command<()> = Command {
 pub fn run(mut run: Invocation<()>, _argv: &[Arg]) -> Outcome {
     ctl::block_on(async {
         let session = Session::open(&mut run)?;
-        let (flags, wants_json) = (&run.flags, session.wants_json()?);
+        let flags = &run.flags;
+        let wants_json = session.wants_json()?;
         let question = question(&run.args, flags)?;
         let usage = ask(&session, flags, question).await?;
         if wants_json { write_line(&json(&usage)) } else { print(&usage, flags) }
@@ -109,10 +110,8 @@ async fn ask(session: &Session, flags: &Flags, question: Question<'_>) -> Result
 fn print(usage: &Usage, flags: &Flags) -> Outcome {
     let row = |size: Size, label: String| {
         let unknown = || "-".to_owned();
-        let (history, versions) = (
-            size.history_bytes.map_or_else(unknown, si_size),
-            size.history_versions.map_or_else(unknown, grouped),
-        );
+        let history = size.history_bytes.map_or_else(unknown, si_size);
+        let versions = size.history_versions.map_or_else(unknown, grouped);
         [grouped(size.keys), si_size(size.live_bytes), history, versions, label]
     };
     let mut rows: Vec<_> = usage.groups.iter().map(|group| row(group.size, name(&group.name))).collect();

@@ -128,8 +128,8 @@ pub async fn apply(
 impl Writer<'_> {
     async fn run(&mut self, undo: Undo<'_>, plan: &Plan, on_progress: OnProgress<'_>) -> Result<(), Error> {
         let mut comparison = Comparison::begin(self.cluster, undo, plan.revision).await?;
-        let (mut held, total) =
-            (Vec::new(), plan.counts.writes() + plan.counts.lease_ended + plan.counts.terminating);
+        let mut held = Vec::new();
+        let total = plan.counts.writes() + plan.counts.lease_ended + plan.counts.terminating;
         let mut show =
             |it: &Applied| report(on_progress, it.written + it.already_written + it.skipped, total);
         while let ControlFlow::Continue(mismatch) = comparison.step().await? {

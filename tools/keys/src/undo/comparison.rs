@@ -87,7 +87,8 @@ impl<'a> Comparison<'a> {
     pub async fn begin(cluster: &'a Cluster, undo: Undo<'a>, revision: i64) -> Result<Comparison<'a>, Error> {
         let mut past = Rows::new(cluster, undo.span(), undo.past);
         let mut present = Rows::new(cluster, undo.span(), Past::Revision(revision));
-        let (heads, leases) = ((past.next().await?, present.next().await?), HashMap::new());
+        let heads = (past.next().await?, present.next().await?);
+        let leases = HashMap::new();
         let written_later = if undo.keeps_later {
             keys_written_after(cluster, &undo.span(), revision).await?
         } else {
@@ -116,7 +117,8 @@ impl<'a> Comparison<'a> {
             (Some(_), None) => Ordering::Less,
             (None, Some(_)) => Ordering::Greater,
         };
-        let (mut past, mut present) = (None, None);
+        let mut past = None;
+        let mut present = None;
         if order.is_le() {
             past = std::mem::replace(&mut self.heads.0, self.past.next().await?);
         }

@@ -139,8 +139,11 @@ pub async fn plan(
     let present = count(cluster, &undo.span(), revision).await?;
     let revision = if revision == 0 { present.current_revision } else { revision };
     let mut comparison = Comparison::begin(cluster, undo, revision).await?;
-    let (mut counts, mut steps, mut mismatches) = (Counts::default(), Vec::new(), 0);
-    let (mut signs, mut fingerprint) = (Signs::default(), DefaultHasher::new());
+    let mut counts = Counts::default();
+    let mut steps = Vec::new();
+    let mut mismatches = 0;
+    let mut signs = Signs::default();
+    let mut fingerprint = DefaultHasher::new();
     present.cluster_id.hash(&mut fingerprint);
     while let ControlFlow::Continue(mismatch) = comparison.step().await? {
         report(on_progress, comparison.compared, 0)?;
@@ -161,7 +164,10 @@ pub async fn plan(
     }
     counts.unchanged = comparison.unchanged;
     if detail.has_differences.is_none() && mismatches > FEW_KEYS {
-        steps.iter_mut().for_each(|step| (step.difference, step.has_hidden_values) = (None, false));
+        steps.iter_mut().for_each(|step| {
+            step.difference = None;
+            step.has_hidden_values = false;
+        });
     }
     steps.sort_by_key(|step| step.action);
     let to_revision = undo.past.revision();

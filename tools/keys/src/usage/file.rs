@@ -48,8 +48,9 @@ pub fn of_snapshot(path: &Path, question: Question<'_>, on_progress: OnProgress<
         let mut number = 0;
         while let Some((at, row)) = rows.next().map_err(unreadable)? {
             let KeyValueRef { key, value, .. } = KeyValueRef::decode(&row).map_err(unreadable)?;
-            (revision, number, read_bytes) =
-                (revision.max(at.main), number + 1, read_bytes + row.len() as u64);
+            revision = revision.max(at.main);
+            number = number + 1;
+            read_bytes = read_bytes + row.len() as u64;
             if number % REPORT_ROWS == 0 {
                 report(on_progress, read_bytes / 2, database.size_in_use())?;
             }

@@ -53,12 +53,14 @@ async fn ask_one(
     question: Question<'_>,
     on_progress: OnProgress<'_>,
 ) -> Result<Answer, Error> {
-    let (Question { depth, limit, .. }, literal) = (question, quote(question.prefix));
+    let Question { depth, limit, .. } = question;
+    let literal = quote(question.prefix);
     let first =
         format!("prefix={}&depth={depth}&limit={limit}", utf8_percent_encode(&literal, NON_ALPHANUMERIC));
     let mut query = first.clone();
     let mut pause = POLL_PAUSE_MIN;
-    let (mut attempts, mut misses) = (1, 0);
+    let mut attempts = 1;
+    let mut misses = 0;
     loop {
         let path = format!("{PATH}?{query}");
         let has_begun = query != first || attempts > 1;
@@ -85,7 +87,8 @@ async fn ask_one(
             }
             (409 | 410 | 429, ..) if attempts < ATTEMPTS => {
                 sleep(ATTEMPT_PAUSE).await;
-                (query, attempts) = (first.clone(), attempts + 1);
+                query = first.clone();
+                attempts = attempts + 1;
             }
             _ if has_begun => return Err(Error::Walk(client::Error::Plain(page.body.trim().into()))),
             (400, ..) if question.prefix.len() > PREFIX_BYTES_MAX => return Ok(Answer::Refused),

@@ -17,8 +17,9 @@ pub struct Fixture {
 impl Fixture {
     pub fn new(flags: &str) -> Fixture {
         let temporary = tempfile::tempdir().expect("a directory");
-        let (data, client, peer) =
-            (temporary.path().join("data"), format!("unix://{SOCKET}"), "unix://localhost:2");
+        let data = temporary.path().join("data");
+        let client = format!("unix://{SOCKET}");
+        let peer = "unix://localhost:2";
         let mut member = Member::new(Path::new(QUORATE), "default", &data, client, peer.into());
         member.working_directory = Some(temporary.path().to_owned());
         member.flags.extend(flags.split_whitespace().map(String::from));
@@ -85,7 +86,8 @@ impl Fixture {
     }
 
     fn with_input(&self, line: &str, input: &[u8]) -> Invocation {
-        let (path, mut invocation) = (self.dir().join("input"), self.command("etcdctl", line));
+        let path = self.dir().join("input");
+        let mut invocation = self.command("etcdctl", line);
         invocation
             .command
             .stdin(fs::write(&path, input).and_then(|()| fs::File::open(&path)).expect("a file"));

@@ -75,7 +75,8 @@ fn a_snapshot_is_a_source_if_it_is_whole_and_ours() {
     fixture.expect(&format!("{line} --to-revision 4"), 1, "has the revisions 1 to 3");
     fixture.expect(&format!("{line} --to-time 10:00"), 128, "is a file");
     Fixture::new("--initial-cluster-token=other").expect(&line, 1, "of another cluster");
-    let (path, mut bytes) = (fixture.dir().join("s.db"), fs::read(fixture.dir().join("s.db")).unwrap());
+    let path = fixture.dir().join("s.db");
+    let mut bytes = fs::read(fixture.dir().join("s.db")).unwrap();
     bytes[9000] ^= 1;
     for (length, part) in
         [(bytes.len(), "checksum is wrong"), (5000, "cut short"), (8192, "cannot use the snapshot")]

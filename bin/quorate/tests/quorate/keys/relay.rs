@@ -21,13 +21,17 @@ pub struct Relay(Arc<OnceLock<UnixStream>>);
 impl Relay {
     pub fn start(dir: &Path, marker: &'static [u8]) -> Relay {
         let listener = UnixListener::bind(dir.join("localhost:3")).expect("a socket");
-        let (socket, relay) = (dir.join(SOCKET), Relay(Arc::default()));
+        let socket = dir.join(SOCKET);
+        let relay = Relay(Arc::default());
         let mut first = Some(Arc::clone(&relay.0));
         thread::spawn(move || {
             for tool in listener.incoming().map_while(Result::ok) {
                 let member = UnixStream::connect(&socket).expect("the member listens");
-                let (is_first, muted) = (first.is_some(), first.take().unwrap_or_default());
-                let (seen, handle, mut requests) = (Arc::clone(&muted), clone(&tool), Vec::new());
+                let is_first = first.is_some();
+                let muted = first.take().unwrap_or_default();
+                let seen = Arc::clone(&muted);
+                let handle = clone(&tool);
+                let mut requests = Vec::new();
                 forward(clone(&tool), clone(&member), move |bytes| {
                     requests.extend_from_slice(bytes);
                     if is_first && requests.windows(marker.len()).any(|part| part == marker) {

@@ -53,7 +53,8 @@ fn a_key_that_changes_after_the_plan_is_skipped() {
 #[test]
 fn a_key_keeps_its_lease_or_is_not_restored() {
     let fixture = Fixture::new("");
-    let (living, ended) = (fixture.grant(), fixture.grant());
+    let living = fixture.grant();
+    let ended = fixture.grant();
     fixture.ctl(&format!("put /living v --lease {living}"));
     fixture.ctl(&format!("put /ended v --lease {ended}"));
     fixture.ctl("del /living");
@@ -93,7 +94,8 @@ fn a_lost_response_and_an_interruption_lose_nothing() {
         fixture.fill((0..300).map(|n| format!("/{n:03} marker")));
         let before = fixture.dump();
         fixture.ctl("del --prefix /");
-        let (relay, output) = (Relay::start(fixture.dir(), b"marker"), fixture.dir().join("output"));
+        let relay = Relay::start(fixture.dir(), b"marker");
+        let output = fixture.dir().join("output");
         let line = "undo / --to-revision 4 --apply";
         let mut undo = fixture.command("quorate", line).env("ETCDCTL_ENDPOINTS", relay::ENDPOINT);
         let mut undo =
@@ -103,7 +105,8 @@ fn a_lost_response_and_an_interruption_lose_nothing() {
             undo.signal(signal).expect("it runs");
         }
         relay.cut();
-        let (status, text) = (undo.wait().expect("it exits"), fs::read_to_string(output).expect("a file"));
+        let status = undo.wait().expect("it exits");
+        let text = fs::read_to_string(output).expect("a file");
         assert!(status.code() == Some(code) && text.contains(part), "{status}: {text}");
         fixture.expect(line, 0, if signal.is_some() { "Wrote 172 keys." } else { "Wrote 0 keys." });
         assert_eq!(fixture.dump(), before);

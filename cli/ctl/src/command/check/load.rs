@@ -54,7 +54,8 @@ impl Load {
         });
         let mut writers: JoinSet<Stats> =
             clients.into_iter().map(|client| Arc::clone(&run).write(client)).collect();
-        let (mut stats, mut redraw) = (Stats::default(), interval(BAR_INTERVAL));
+        let mut stats = Stats::default();
+        let mut redraw = interval(BAR_INTERVAL);
         let on_terminal = io::stderr().is_terminal();
         while !writers.is_empty() {
             tokio::select! {
@@ -72,8 +73,9 @@ impl Load {
 impl Run {
     async fn write(self: Arc<Self>, client: Client) -> Stats {
         let Load { puts, key_bytes, value_bytes, spread_over } = self.load;
-        let (mut stats, random, value) =
-            (Stats::default(), RandomState::new(), Bytes::from(vec![0; value_bytes]));
+        let mut stats = Stats::default();
+        let random = RandomState::new();
+        let value = Bytes::from(vec![0; value_bytes]);
         loop {
             let number = self.next_put.fetch_add(1, Relaxed);
             let late = spread_over.is_some_and(|time| self.started.elapsed() >= time);
@@ -101,7 +103,8 @@ impl Run {
             Some(time) => (self.started.elapsed().min(time).as_secs() as u32, time.as_secs() as u32),
             None => (self.next_put.load(Relaxed).min(self.load.puts), self.load.puts),
         };
-        let (bar, width) = ("-".repeat((done * BAR_WIDTH / total) as usize), BAR_WIDTH as usize);
+        let bar = "-".repeat((done * BAR_WIDTH / total) as usize);
+        let width = BAR_WIDTH as usize;
         let percent = 100.0 * f64::from(done) / f64::from(total);
         let _ignored = write!(io::stderr(), "{done} / {total} [{bar:_<width$}] {percent:.2}%{end}");
     }

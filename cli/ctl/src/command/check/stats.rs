@@ -42,11 +42,14 @@ impl Stats {
 
     /// Returns the report to print, and whether the cluster passed. `puts_per_second` is the rate that was requested.
     pub fn verdict(&self, puts_per_second: u32) -> (String, bool) {
-        let (latencies, count) = (|| self.latencies.iter().copied(), self.latencies.len() as f64);
+        let latencies = || self.latencies.iter().copied();
+        let count = self.latencies.len() as f64;
         let mean = latencies().sum::<f64>() / count.max(1.0);
         let deviation = latencies().fold(0.0, |sum, latency| sum + (latency - mean).powi(2) / count).sqrt();
-        let (slowest, rate) = (latencies().fold(0.0, f64::max), count / self.elapsed.as_secs_f64());
-        let (mut lines, mut passed) = (Vec::from_iter(self.error_lines()), self.errors.is_empty());
+        let slowest = latencies().fold(0.0, f64::max);
+        let rate = count / self.elapsed.as_secs_f64();
+        let mut lines = Vec::from_iter(self.error_lines());
+        let mut passed = self.errors.is_empty();
         let mut report = |good: bool, pass_text: &str, fail_text: &str, figure: String| {
             passed &= good;
             lines.push(if good {

@@ -138,7 +138,8 @@ impl<'a> Planner<'a> {
     }
 
     pub fn describe(&self, steps: &[Step]) -> String {
-        let (name, urls) = (self.name(), self.options.urls.join(","));
+        let name = self.name();
+        let urls = self.options.urls.join(",");
         if steps.is_empty() {
             return format!("The member at {urls} votes: nothing is left to do");
         }
@@ -185,7 +186,9 @@ mod tests {
 
     #[test]
     fn each_state_has_its_steps_or_its_refusal() {
-        let (up, down, three) = (Some(true), Some(false), "a@A b@B c@C");
+        let up = Some(true);
+        let down = Some(false);
+        let three = "a@A b@B c@C";
         for (members, line, running, expected) in [
             (three, "b B", down, "[Remove(2), Add, CatchUp, Promote]"),
             (three, "2 D force", None, "[Remove(2), Add, CatchUp, Promote]"),

@@ -103,7 +103,8 @@ fn a_lasting_leader_is_remembered_but_one_that_was_paused_is_not() {
 
 #[test]
 fn a_follower_that_reaches_only_the_recovered_member_learns_of_the_dispute_there() {
-    let (mut serving, mut new) = (Rivalry::default(), Rivalry::new(recovered().lineage));
+    let mut serving = Rivalry::default();
+    let mut new = Rivalry::new(recovered().lineage);
     meet(&mut serving, &old(3, 12, 12), &[&recovered()], 0);
     assert_eq!(meet(&mut new, &recovered(), &[&with_record(&old(3, 12, 12), &serving)], 0), None);
     let revisions: Vec<_> =
@@ -114,8 +115,10 @@ fn a_follower_that_reaches_only_the_recovered_member_learns_of_the_dispute_there
 
 #[test]
 fn if_both_sides_were_kept_a_third_command_decides() {
-    let (ours, theirs) = (MemberReport { leader: 2, ..old(2, 12, 12) }, recovered());
-    let (mut first, mut second) = (Rivalry::default(), Rivalry::new(theirs.lineage.clone()));
+    let ours = MemberReport { leader: 2, ..old(2, 12, 12) };
+    let theirs = recovered();
+    let mut first = Rivalry::default();
+    let mut second = Rivalry::new(theirs.lineage.clone());
     assert!(first.keep(&ours).unwrap_err().to_string().contains("no rival"));
     meet(&mut first, &ours, &[&theirs], 0);
     assert!(first.keep(&old(2, 12, 12)).unwrap_err().to_string().contains("no leader"));
@@ -152,8 +155,9 @@ fn after_a_recovery_by_an_earlier_release_only_a_leader_keeps_the_data() {
 
 #[test]
 fn a_doubt_that_both_sides_report_ends_when_the_silent_voter_answers() {
-    let (own, mut doubting, mut new) =
-        (old(2, 11, 10), Rivalry::default(), Rivalry::new(recovered().lineage));
+    let own = old(2, 11, 10);
+    let mut doubting = Rivalry::default();
+    let mut new = Rivalry::new(recovered().lineage);
     for now_ms in [0, LATER_MS] {
         assert_eq!(meet(&mut doubting, &own, &[&recovered()], now_ms), None);
         assert_eq!(meet(&mut new, &recovered(), &[&with_record(&own, &doubting)], now_ms), None);

@@ -44,7 +44,9 @@ impl Node {
 
     /// Returns true if raft must not see this validated message.
     pub(super) fn shuns(&mut self, message: &Message) -> bool {
-        let (ticks, leader, term) = (self.election_ticks(), message.from, message.term);
+        let ticks = self.election_ticks();
+        let leader = message.from;
+        let term = message.term;
         if let Some(conflict) = self.doubts.conflict.as_mut().filter(|conflict| conflict.leader == leader) {
             match message.msg_type {
                 MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {

@@ -139,7 +139,9 @@ fn equally_slow_logs_are_not_outrun() {
 fn syncs_longer_than_the_election_timeout_still_elect_a_leader() {
     for seed in 0..20 {
         let mut group = Group::new(3, seed);
-        (group.host(2).sync_ticks, group.host(3).sync_ticks, group.host(1).is_down) = (25, 20, true);
+        group.host(2).sync_ticks = 25;
+        group.host(3).sync_ticks = 20;
+        group.host(1).is_down = true;
         group.pass(20 * TIMEOUT);
         let leader = group.leader().expect("a leader");
         group.write(leader.0);
@@ -194,7 +196,8 @@ fn a_member_that_stops_lets_its_log_catch_up() {
 #[test]
 fn a_hung_log_is_no_copy_and_holds_back_a_membership_change() {
     let mut group = Group::new(3, 0);
-    (group.host(1).sync_ticks, group.host(3).is_down) = (HANGS, true);
+    group.host(1).sync_ticks = HANGS;
+    group.host(3).is_down = true;
     group.write(1);
     group.pass(5);
     assert_eq!((group.host(1).applied, group.node(1).outrun_ticks()), (1, 0));
@@ -209,8 +212,9 @@ fn a_hung_log_is_no_copy_and_holds_back_a_membership_change() {
 fn a_hung_log_holds_back_a_voter_that_needs_a_snapshot_unless_all_logs_hang() {
     for (other_ticks, expected) in [(0, true), (HANGS, false)] {
         let mut group = Group::new(3, 0);
-        (group.host(1).sync_ticks, group.host(2).sync_ticks, group.host(3).is_down) =
-            (HANGS, other_ticks, true);
+        group.host(1).sync_ticks = HANGS;
+        group.host(2).sync_ticks = other_ticks;
+        group.host(3).is_down = true;
         group.write(1);
         group.pass(5);
         assert!(!group.node(1).holds_back_a_voter());
@@ -243,7 +247,8 @@ fn a_reluctant_voter_wins_only_if_no_other_can() {
         group.node(2).set_reluctance([Reluctance::Avoids, Reluctance::Unfit][seed as usize % 2]);
         group.host(3).is_down = has_longest_log;
         group.write(1);
-        (group.host(1).is_down, group.host(3).is_down) = (true, false);
+        group.host(1).is_down = true;
+        group.host(3).is_down = false;
         group.pass(5 * TIMEOUT);
         assert_eq!(group.leader(), Some((if has_longest_log { 2 } else { 3 }, 2)), "seed {seed}");
     }
@@ -339,7 +344,8 @@ fn a_repeated_probe_keeps_the_committed_entries_that_the_follower_compares() {
     group.node(1).step(&rejection).unwrap();
     // The first probe is lost.
     group.settle();
-    (group.host(3).is_down, group.host(3).received_bytes) = (false, 0);
+    group.host(3).is_down = false;
+    group.host(3).received_bytes = 0;
     group.pass(2);
     assert_eq!((group.host(3).received_bytes / BYTES, group.host(3).applied), (4, 8));
 }
@@ -351,7 +357,8 @@ fn a_follower_that_answers_a_probe_late_gets_its_entries_about_once() {
     group.host(3).is_down = true;
     assert!(group.node(1).propose(vec![Bytes::from(vec![0; BYTES / 300]); 300]));
     group.pass(3 * TIMEOUT);
-    (group.host(3).is_down, group.host(3).sync_ticks) = (false, 8);
+    group.host(3).is_down = false;
+    group.host(3).sync_ticks = 8;
     group.pass(5 * TIMEOUT);
     assert_eq!(group.host(3).applied, 301);
     assert!(group.host(3).received_bytes < BYTES * 11 / 10, "{}", group.host(3).received_bytes);

@@ -297,7 +297,8 @@ impl Node {
     /// Call this after every operation that may change the term or role. It compares both with their values at the
     /// previous call, so it would miss a role that changed and changed back.
     pub(super) fn redraw_election_timeout(&mut self) {
-        let (election, raft) = (&mut self.election, &mut self.raw.raft);
+        let election = &mut self.election;
+        let raft = &mut self.raw.raft;
         let now = Some((raft.term, raft.state));
         if now == election.jitter_for {
             return;

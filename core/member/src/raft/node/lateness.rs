@@ -49,17 +49,20 @@ impl Lateness {
                 }
                 _ => continue,
             };
-            (message.index, message.reject) = (Some(tick), Some(flag));
+            message.index = Some(tick);
+            message.reject = Some(flag);
         }
     }
 }
 
 impl Node {
     pub(super) fn observe_lateness(&mut self, message: &Message) {
-        let (raft, lateness) = (&self.raw.raft, &mut self.lateness);
+        let raft = &self.raw.raft;
+        let lateness = &mut self.lateness;
         match message.msg_type {
             MessageType::MsgHeartbeat if message.term >= raft.term => {
-                (lateness.leader_tick, lateness.is_leader_late) = (message.index, message.reject);
+                lateness.leader_tick = message.index;
+                lateness.is_leader_late = message.reject;
             }
             MessageType::MsgHeartbeatResponse
                 if message.term == raft.term

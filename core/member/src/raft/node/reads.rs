@@ -31,7 +31,8 @@ pub fn remove_number(response: &mut eraftpb::Message) {
 impl Node {
     /// Requests a read index. The result carries `context`. No result arrives if the leader cannot serve reads yet.
     pub fn read_index(&mut self, context: u64) {
-        let (raft, context) = (&self.raw.raft, context.to_be_bytes().to_vec());
+        let raft = &self.raw.raft;
+        let context = context.to_be_bytes().to_vec();
         if raft.state == StateRole::Follower && raft.leader_id != INVALID_ID {
             self.released.push(self.read_message(MessageType::MsgReadIndex, raft.leader_id, context.into()));
         } else if !self.mistakes_itself_for_sole_voter() {
@@ -97,7 +98,8 @@ impl Node {
 
     /// Takes the current leader's response, unless raft could learn a higher commit index from it.
     fn accept_read_index(&mut self, response: &Message, context: &[u8]) -> bool {
-        let (raft, index) = (&self.raw.raft, response.index());
+        let raft = &self.raw.raft;
+        let index = response.index();
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return false };
         let accepts = raft.state == StateRole::Follower
             && raft.leader_id != INVALID_ID

@@ -56,21 +56,23 @@ impl Node {
             && message.commit > last_index;
         if is_proof {
             let Message { from: leader, term, commit, .. } = *message;
-            (self.doubts.abstains, self.doubts.lost_entries) =
-                (true, Some(LostEntries { leader, term, commit, last_index }));
+            self.doubts.abstains = true;
+            self.doubts.lost_entries = Some(LostEntries { leader, term, commit, last_index });
         }
         is_proof
     }
 
     /// Makes a leader forget which entries `peer` has acknowledged, as a new term would.
     pub fn forget_progress(&mut self, peer: u64) {
-        let (own, next) = (self.raw.raft.id, self.last_index() + 1);
+        let own = self.raw.raft.id;
+        let next = self.last_index() + 1;
         let is_returning = self.restart_return(peer);
         if let Some(progress) = self.raw.raft.mut_prs().get_mut(peer).filter(|_| peer != own) {
             if !is_returning {
                 progress.become_probe();
             }
-            (progress.matched, progress.next_idx) = (0, next);
+            progress.matched = 0;
+            progress.next_idx = next;
         }
     }
 }

@@ -188,7 +188,8 @@ impl Node {
     }
 
     fn note_shared_entries(&mut self) {
-        let (raft, shared) = (&self.raw.raft, &mut self.returns.shared);
+        let raft = &self.raw.raft;
+        let shared = &mut self.returns.shared;
         shared.retain(|id, _| raft.prs().get(*id).is_some());
 
         let committed = raft.raft_log.committed;
@@ -241,7 +242,8 @@ impl Node {
     }
 
     fn advance_return(&mut self, id: u64, peer: &mut Peer, policy: WalPolicy) -> Option<LogRead> {
-        let (matched, compacted) = (self.led_mut(id)?.matched, self.raw.store().compacted());
+        let matched = self.led_mut(id)?.matched;
+        let compacted = self.raw.store().compacted();
         if matched >= compacted && !matches!(peer.step, Step::InRaft | Step::Sending(_)) {
             self.resume_replicating(id, peer, matched);
         }

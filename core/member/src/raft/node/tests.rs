@@ -11,7 +11,8 @@ fn single() -> Node {
 
 /// Persists and applies at once, as a disk without delay would; returns what was committed.
 fn drive(node: &mut Node) -> (Vec<raftpb::Entry>, Vec<ReadIndex>) {
-    let (mut committed, mut reads) = (Vec::new(), Vec::new());
+    let mut committed = Vec::new();
+    let mut reads = Vec::new();
     while let Some(output) = node.poll() {
         if let Some(job) = output.persist {
             node.persisted(job.number);

@@ -80,7 +80,8 @@ impl Paths {
         // This rename proves before the commit that directories can be moved between `member` and `aside`.
         disk.create_dir_all(&self.aside.join(STAGING))?;
         rename(disk, &self.aside.join(STAGING), &self.staging)?;
-        let (wal_dir, snap_dir) = (self.wal_staging.join("wal"), self.staging.join("snap"));
+        let wal_dir = self.wal_staging.join("wal");
+        let snap_dir = self.staging.join("snap");
         disk.create_dir_all(&snap_dir)?;
         disk.create_dir_all(&self.wal_staging)?;
         Ok(Layout { wal_dir, snap_dir, segment_bytes: self.layout.segment_bytes })
@@ -220,8 +221,11 @@ fn copy_by(
     to: &Path,
     read: impl Fn(&dyn File, &mut [u8], u64) -> io::Result<usize>,
 ) -> io::Result<()> {
-    let (from, to) = (disk.open(from, OpenMode::Read)?, disk.open(to, OpenMode::Truncate)?);
-    let (len, mut chunk, zeroes) = (from.len()?, vec![0; CHUNK_BYTES], vec![0; CHUNK_BYTES]);
+    let from = disk.open(from, OpenMode::Read)?;
+    let to = disk.open(to, OpenMode::Truncate)?;
+    let len = from.len()?;
+    let mut chunk = vec![0; CHUNK_BYTES];
+    let zeroes = vec![0; CHUNK_BYTES];
     to.set_len(len)?;
     for offset in (0..len).step_by(CHUNK_BYTES) {
         let count = read(&*from, &mut chunk, offset)?;

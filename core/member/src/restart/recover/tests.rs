@@ -23,7 +23,8 @@ fn open(disk: &Arc<dyn Disk>, layout: &Layout, start: Option<Bootstrap>) -> Resu
 
 /// Creates a member of three. Its log ends with the puts 4 to 9, of which it knows two to be committed.
 fn survivor(wal_dir: &str) -> (Arc<SimDisk>, Arc<dyn Disk>, Layout) {
-    let (sim, layout) = (Arc::new(SimDisk::new()), layout(Path::new("/d"), wal_dir));
+    let sim = Arc::new(SimDisk::new());
+    let layout = layout(Path::new("/d"), wal_dir);
     let disk: Arc<dyn Disk> = sim.clone();
     let member =
         |name: &str| InitialMember { name: name.into(), peer_urls: vec![format!("http://{name}:2380")] };
@@ -138,7 +139,9 @@ fn a_crash_leaves_the_old_or_the_new_data() {
 #[test]
 fn a_full_disk_leaves_the_old_or_the_new_data() {
     let (sim, disk, layout) = survivor("member/wal");
-    let (old, original, before) = (inspect(&disk, &layout).unwrap(), sim.fork(), sim.changes());
+    let old = inspect(&disk, &layout).unwrap();
+    let original = sim.fork();
+    let before = sim.changes();
     let new = recover(&disk, &layout).unwrap();
     for after in 0..sim.changes() - before {
         let full = Arc::new(original.fork());

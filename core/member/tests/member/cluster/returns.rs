@@ -6,7 +6,8 @@ use proto::Message;
 /// Returns the cluster, and the places of its leader and of a follower.
 fn start(change: impl Fn(&mut Settings)) -> (Cluster, usize, usize) {
     let mut cluster = Cluster::start(|_, settings| {
-        (settings.trim_entries, settings.sends_from_wal) = (30, true);
+        settings.trim_entries = 30;
+        settings.sends_from_wal = true;
         change(settings);
     });
     let leader = cluster.leader();
@@ -17,10 +18,12 @@ fn start(change: impl Fn(&mut Settings)) -> (Cluster, usize, usize) {
 /// The first member leads, and only the last has a quota.
 fn with_small_quota() -> Cluster {
     let mut cluster = Cluster::start(|place, settings| {
-        (settings.trim_entries, settings.sends_from_wal) = (30, true);
+        settings.trim_entries = 30;
+        settings.sends_from_wal = true;
         settings.quota_bytes = (place == 2).then_some(300_000);
     });
-    let (first, id) = (cluster.leader(), cluster.worlds[0].member.settings().member_id);
+    let first = cluster.leader();
+    let id = cluster.worlds[0].member.settings().member_id;
     cluster.worlds[first].member.transfer_leader(id);
     cluster.until(|c| c.worlds[0].member.consensus().is_leader());
     cluster.write(0, 10);
@@ -44,7 +47,8 @@ impl Cluster {
 
     /// Lets the follower miss `meanwhile` and some puts. Returns the number of snapshots that its return takes.
     fn snapshots_after(&mut self, behind: usize, meanwhile: impl FnOnce(&mut Cluster)) -> u64 {
-        let (leader, before) = (self.leader(), self.worlds[behind].member.snapshots_installed());
+        let leader = self.leader();
+        let before = self.worlds[behind].member.snapshots_installed();
         self.isolated = Some(behind);
         self.write(leader, 70);
         meanwhile(self);
@@ -165,7 +169,8 @@ fn a_snapshot_on_its_way_keeps_the_wal_and_no_memory() {
     cluster.isolated = Some(behind);
     cluster.write(leader, 70);
     let index = cluster.worlds[leader].member.applied_index();
-    (cluster.isolated, cluster.snapshots_hang) = (None, true);
+    cluster.isolated = None;
+    cluster.snapshots_hang = true;
     (0..5).for_each(|_| cluster.turn());
     cluster.write(leader, 200);
 

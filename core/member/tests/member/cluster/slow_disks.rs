@@ -31,7 +31,8 @@ fn put_beside(cluster: &mut Cluster, slow: usize, out: &mut Outputs) {
 fn a_write_is_answered_before_a_slow_log_has_it_but_reaches_the_database_after() {
     let mut cluster = Cluster::start(|_, _| {});
     (0..20).for_each(|_| cluster.turn());
-    let (leader, mut out) = (cluster.leader(), Outputs::default());
+    let leader = cluster.leader();
+    let mut out = Outputs::default();
     put_beside(&mut cluster, leader, &mut out);
     let world = &mut cluster.worlds[leader];
     world.member.force_commit(&mut out);

@@ -100,7 +100,8 @@ fn the_pause_between_failed_snapshots_grows_until_the_follower_is_restarted() {
     let id = cluster.worlds[behind].member.settings().member_id;
     cluster.isolated = Some(behind);
     (0..100).for_each(|n| cluster.put(leader, &format!("k{n}")));
-    (cluster.isolated, cluster.snapshots_hang) = (None, true);
+    cluster.isolated = None;
+    cluster.snapshots_hang = true;
     cluster.fail_next_snapshot(leader, id);
     let seconds = [(); 7].map(|()| cluster.fail_next_snapshot(leader, id) / 10);
     assert_eq!(seconds, [1, 2, 4, 8, 16, 30, 30]);

@@ -97,7 +97,8 @@ impl Hub {
 
     /// Handles a lagging watcher whose next revision is compacted, or has yet to be written. False if there is none.
     fn settle_one(&mut self, mvcc: &Mvcc) -> bool {
-        let (revision, compact_revision) = (mvcc.revision(), mvcc.compact_revision());
+        let revision = mvcc.revision();
+        let compact_revision = mvcc.compact_revision();
         let compacted = self.behind.furthest().filter(|(next, _)| *next < compact_revision);
         let current = self.behind.nearest().filter(|(next, _)| *next > revision);
         let Some((next, stream_id)) = compacted.or(current) else { return false };
@@ -277,7 +278,8 @@ fn select(
 
 /// Counts the changes of the whole revisions that begin within `room` bytes.
 fn count_within(room: usize, indexes: &[usize], changes: &[Change]) -> usize {
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     for revision in indexes.chunk_by(|a, b| changes[*a].revision.main == changes[*b].revision.main) {
         if bytes >= room {
             break;

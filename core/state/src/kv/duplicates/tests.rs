@@ -121,7 +121,8 @@ fn naive(ops: &[RequestOp]) -> Option<(Vec<Bytes>, Deletes)> {
             _ => begin <= key && key < end,
         })
     };
-    let (mut puts, mut deletes): (Vec<Bytes>, Deletes) = (vec![], vec![]);
+    let mut puts: Vec<Bytes> = vec![];
+    let mut deletes: Deletes = vec![];
     for op in ops {
         if let Some(Request::RequestDeleteRange(delete)) = &op.request {
             deletes.push((delete.key.clone(), delete.range_end.clone()));

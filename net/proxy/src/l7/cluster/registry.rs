@@ -58,7 +58,8 @@ impl Registry {
         let client = self.upstream().client();
         let grant = LeaseGrantRequest { ttl, id: 0 };
         let lease = client.call(&method::LEASE_GRANT, CallOptions::default(), grant).await?.id;
-        let (mut key, mut end) = (Bytes::from(format!("{}/{url}", self.prefix)), Bytes::new());
+        let mut key = Bytes::from(format!("{}/{url}", self.prefix));
+        let mut end = Bytes::new();
         self.store.namespace.add_prefix(&mut key, &mut end);
         let put = PutRequest { key, value: describe(url).into(), lease, ..PutRequest::default() };
         client.call(&method::PUT, CallOptions::default(), put).await?;

@@ -190,7 +190,8 @@ mod tests {
 
     #[test]
     fn long_keys_are_not_kept_but_still_invalidate() {
-        let (cache, long) = (Cache::default(), vec![b'b'; KEY_BYTES_MAX + 1]);
+        let cache = Cache::default();
+        let long = vec![b'b'; KEY_BYTES_MAX + 1];
         keep(&cache, &Query { id: long.clone(), ..query("x", "", 0) });
         let sent_at = cache.generation();
         cache.invalidate(Keys::one(&long.into()));
@@ -202,7 +203,9 @@ mod tests {
     #[test]
     fn a_write_invalidates_only_reads_of_the_current_revision() {
         let cache = Cache::default();
-        let (newest, old, other) = (query("a", "c", 0), query("a", "c", 3), query("x", "", 0));
+        let newest = query("a", "c", 0);
+        let old = query("a", "c", 3);
+        let other = query("x", "", 0);
         for query in [&newest, &old, &other] {
             keep(&cache, query);
         }
@@ -218,7 +221,8 @@ mod tests {
     #[test]
     fn a_read_that_overlaps_a_write_is_not_cached() {
         let cache = Cache::default();
-        let (sent_at, a) = (cache.generation(), query("a", "", 0));
+        let sent_at = cache.generation();
+        let a = query("a", "", 0);
         cache.invalidate(keys("b", ""));
         cache.add(a.clone(), "1".into(), sent_at);
         assert_eq!(cache.get(&a), Lookup::Hit("1".into()));

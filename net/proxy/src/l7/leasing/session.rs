@@ -38,7 +38,8 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
     let client = leasing.store.upstream.client();
     let grant = LeaseGrantRequest { ttl: TTL, id: 0 };
     let granted = client.call(&method::LEASE_GRANT, CallOptions::with_timeout(CALL_TIMEOUT), grant).await?;
-    let (lease, revision) = (granted.id, granted.header.map_or(0, |header| header.revision));
+    let lease = granted.id;
+    let revision = granted.header.map_or(0, |header| header.revision);
     let mut keep_alive = KeepAlive::new(&client, lease);
     let mut watcher = Watcher::without_leader(&client);
     watcher.create(ownership_watch(leasing, revision + 1)).await?;
@@ -70,7 +71,8 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
 
 /// Builds a watch request for all ownership keys.
 fn ownership_watch(leasing: &Leasing, start_revision: i64) -> WatchCreateRequest {
-    let (mut key, mut range_end) = (Bytes::new(), Bytes::from_static(b"\0"));
+    let mut key = Bytes::new();
+    let mut range_end = Bytes::from_static(b"\0");
     leasing.prefix.add_prefix(&mut key, &mut range_end);
     leasing.store.namespace.add_prefix(&mut key, &mut range_end);
     WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() }

@@ -48,7 +48,8 @@ impl Session {
 
     /// Emits the request with the body received so far. `open` means that more follows.
     fn hand_over(&mut self, key: Key, open: bool, cx: &mut Context) {
-        let (id, origin) = (cx.id(self.http2.stream_id(key)), self.origin.clone());
+        let id = cx.id(self.http2.stream_id(key));
+        let origin = self.origin.clone();
         let Some(Stream::Web(exchange)) = self.http2.state(key) else { return };
         let Some(mut request) = exchange.request.take() else { return };
         self.partial_bytes -= exchange.body.len();

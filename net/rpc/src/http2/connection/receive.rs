@@ -166,7 +166,8 @@ impl<T> Connection<T> {
 
     fn trailers(&mut self, key: Key, end: bool, kind: Block, now: Instant, out: &mut BytesMut) -> Outcome<T> {
         let stream = self.streams.get(key);
-        let (id, closed) = (stream.id, stream.remote_closed);
+        let id = stream.id;
+        let closed = stream.remote_closed;
         if closed {
             return self.stream_error(id, Code::StreamClosed, now, out);
         }
@@ -356,7 +357,8 @@ impl<T> Connection<T> {
         }
         for entry in payload.chunks_exact(6) {
             let mut entry = entry;
-            let (name, value) = (entry.get_u16(), entry.get_u32());
+            let name = entry.get_u16();
+            let value = entry.get_u32();
             self.setting(name, value)?;
         }
         self.peer.received = true;

@@ -42,7 +42,8 @@ fn split_into_frames(
     let length_of = move |frame: usize| frame_bytes.min(payload_bytes - frame * frame_bytes);
     out.resize(start + frames * HEADER_BYTES + payload_bytes, 0);
     for frame in (0..frames).rev() {
-        let (from, length) = (start + HEADER_BYTES + frame * frame_bytes, length_of(frame));
+        let from = start + HEADER_BYTES + frame * frame_bytes;
+        let length = length_of(frame);
         let to = from + frame * HEADER_BYTES;
         if to > from {
             out.copy_within(from..from + length, to);
@@ -83,7 +84,8 @@ impl<T> Connection<T> {
         out.extend_from_slice(&[0; HEADER_BYTES]);
         encode(out);
         let length = out.len() - start - HEADER_BYTES;
-        let (window, frame_bytes) = (self.window(key), self.peer.frame_bytes_max);
+        let window = self.window(key);
+        let frame_bytes = self.peer.frame_bytes_max;
         let stream = self.streams.get_mut(key);
         if length <= window.min(frame_bytes) && start <= self.output_bytes_max {
             let header = Header { length, kind: kind::DATA, flags: 0, stream: stream.id };
@@ -155,7 +157,8 @@ impl<T> Connection<T> {
     /// queued, but it sends at least one frame if any can be sent. After each frame of an unfinished stream, `on_sent`
     /// gets the stream's ID, its state and the bytes still queued.
     pub(crate) fn pump(&mut self, out: &mut BytesMut, mut on_sent: impl FnMut(u32, &mut T, usize)) {
-        let (mut frames, end) = (0, self.output_bytes_max.min(out.len() + BYTES_PER_PUMP));
+        let mut frames = 0;
+        let end = self.output_bytes_max.min(out.len() + BYTES_PER_PUMP);
         out.reserve(
             (self.backlog.size.total - self.backlog.blocked_size.total).min(BYTES_PER_PUMP)
                 + 4 * HEADER_BYTES,
@@ -329,7 +332,8 @@ impl<T> Connection<T> {
         while let Some(chunk) = chunks.next() {
             let last = if chunks.peek().is_none() { flag::END_HEADERS } else { 0 };
             frame::put(out, kind, flags | last, stream, chunk);
-            (kind, flags) = (kind::CONTINUATION, 0);
+            kind = kind::CONTINUATION;
+            flags = 0;
         }
     }
 }

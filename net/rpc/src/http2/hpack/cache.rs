@@ -108,7 +108,8 @@ impl BlockCache {
         let latest = &mut self.latest;
         latest.block.clear();
         latest.block.extend_from_slice(block);
-        (latest.generation, latest.slot) = (tables.generation(), slot);
+        latest.generation = tables.generation();
+        latest.slot = slot;
     }
 
     /// Computes the block's key. Returns `None` if the block is uncacheable or corrupt.

@@ -373,7 +373,9 @@ mod tests {
     use super::*;
 
     fn encode(text: &[u8]) -> Vec<u8> {
-        let (mut out, mut bits, mut held) = (Vec::new(), 0u64, 0u32);
+        let mut out = Vec::new();
+        let mut bits = 0u64;
+        let mut held = 0u32;
         for &byte in text {
             let (code, length) = CODES[byte as usize];
             bits = bits << length | u64::from(code);

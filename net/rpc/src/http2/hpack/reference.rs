@@ -11,7 +11,8 @@ type List = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// Decodes field by field as RFC 7541 describes, with the real decoder's limit on size updates.
 fn reference(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
-    let (mut list, mut size_updates) = (List::new(), 0);
+    let mut list = List::new();
+    let mut size_updates = 0;
     let mut rest = block;
     while let Some(&first) = rest.first() {
         if first & 0x80 != 0 {
@@ -24,7 +25,8 @@ fn reference(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
             }
         } else {
             let literal = Literal::parse(&mut rest)?;
-            let (mut name, mut value) = (Vec::new(), Vec::new());
+            let mut name = Vec::new();
+            let mut value = Vec::new();
             match literal.name_index {
                 0 => literal.name.decode(&mut name)?,
                 index => name.extend_from_slice(tables.get(index).ok_or(Corrupt)?.0),
@@ -74,9 +76,12 @@ impl CachedLists {
 /// # Panics
 /// If the caching decoder and the reference decoder disagree.
 pub(crate) fn check<'a>(blocks: impl IntoIterator<Item = &'a [u8]>) {
-    let (mut tables, mut decoder, mut lists) = (Tables::new(), Decoder::new(), CachedLists::default());
+    let mut tables = Tables::new();
+    let mut decoder = Decoder::new();
+    let mut lists = CachedLists::default();
     for block in blocks {
-        let (expected, decoded) = (reference(&mut tables, block), lists.decode(&mut decoder, block));
+        let expected = reference(&mut tables, block);
+        let decoded = lists.decode(&mut decoder, block);
         if expected.as_ref().is_ok_and(|list| size(list) > LIST_BYTES_MAX) {
             assert_eq!(decoded, Ok(List::new()), "{block:02x?}");
         } else {

@@ -72,7 +72,8 @@ impl Tables {
     /// The number of existing entries that survive the insertion of `size` bytes.
     pub(super) fn left_after(&self, size: usize) -> usize {
         let limit = self.limit.saturating_sub(size);
-        let (mut left, mut total) = (self.entries.len(), self.size);
+        let mut left = self.entries.len();
+        let mut total = self.size;
         while total > limit && left > 0 {
             left -= 1;
             total -= self.entries[left].size();

@@ -34,7 +34,8 @@ const PREFIX: &[u8] = &[0, 0, 0, 0x90, 0];
 #[test]
 fn full_sockets_share_an_event() {
     let mut harness = Harness::new();
-    let (mut outbox, event) = (Outbox::new(1), SharedBytes::new(vec![0; RESPONSE_BYTES], &harness.budget));
+    let mut outbox = Outbox::new(1);
+    let event = SharedBytes::new(vec![0; RESPONSE_BYTES], &harness.budget);
     for _ in 0..10 {
         let [id] = open(&mut harness, 1 << 30);
         outbox.begin(id, event.len(), |_| {});

@@ -60,7 +60,10 @@ impl Scanner {
                 '#' if at == 0 || line[..at].ends_with([' ', '\t']) => return,
                 ':' if before_space || in_flow && !self.in_plain => self.in_plain = false,
                 ',' if in_flow => self.in_plain = false,
-                ']' | '}' if in_flow => (self.depth, self.in_plain) = (self.depth - 1, false),
+                ']' | '}' if in_flow => {
+                    self.depth = self.depth - 1;
+                    self.in_plain = false;
+                }
                 _ if self.in_plain || letter.is_whitespace() => {}
                 '-' | '?' if before_space => {}
                 '&' | '!' => while letters.next_if(|(_, next)| !next.is_whitespace()).is_some() {},

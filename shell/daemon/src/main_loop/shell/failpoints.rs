@@ -52,7 +52,8 @@ impl Shell {
                 _ => {}
             }
         }
-        let (out, leads) = (server.pending_outputs(), server.member().consensus().is_leader());
+        let out = server.pending_outputs();
+        let leads = server.member().consensus().is_leader();
         // Go etcd evaluates the send failpoints for every raft output, even without peers.
         let has_output = !out.messages.is_empty() || !out.log.is_empty();
         let is_snapshot = |job: &LogJob| matches!(job, LogJob::Persist(job) if job.snapshot.is_some());

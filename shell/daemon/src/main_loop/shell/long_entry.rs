@@ -17,7 +17,8 @@ impl Shell {
     ) -> Result<LongEntryApplied, state::Error> {
         // The entry is kept in a mutex, not moved to the new thread, so that this thread can apply it if spawning
         // fails.
-        let (entry, main_loop) = (Mutex::new(Some(entry)), thread::current());
+        let entry = Mutex::new(Some(entry));
+        let main_loop = thread::current();
         let apply = || {
             let entry = entry.lock().unwrap_or_else(|e| e.into_inner()).take();
             let applied = entry.expect("the entry is applied once").apply();

@@ -61,7 +61,8 @@ pub(super) fn run(mut backend: Backend, queue: &Receiver<Work>, to_main: &Result
             Ok(Work::Defragment { requested }) => {
                 is_automatic = !requested;
                 backend.committer.begin_defragmentation(is_automatic);
-                (defragmenting_since, due) = (Some(Instant::now()), Some(Instant::now()));
+                defragmenting_since = Some(Instant::now());
+                due = Some(Instant::now());
             }
             Ok(Work::Install(job)) => {
                 backend = install(backend, job, to_main);

@@ -36,7 +36,8 @@ pub fn of_segment(file: &[u8]) -> Blocks {
 pub fn of_database(file: &[u8]) -> Blocks {
     let [older, newer] = META_PAGES.map(|page| {
         let meta = page * BLOCK + PAGE_HEADER;
-        let (txid, root) = (number(file, meta + 48, 8), number(file, meta + 16, 8));
+        let txid = number(file, meta + 48, 8);
+        let root = number(file, meta + 16, 8);
         (txid, root)
     });
     let mut blocks = Blocks { checked: META_PAGES.to_vec(), unchecked: Vec::new() };
@@ -44,7 +45,8 @@ pub fn of_database(file: &[u8]) -> Blocks {
     while let Some(page) = pages.pop() {
         let start = page * BLOCK;
         let is_branch = number(file, start + 8, 2) == BRANCH_FLAG;
-        let (count, overflow) = (number(file, start + 10, 2), number(file, start + 12, 4));
+        let count = number(file, start + 10, 2);
+        let overflow = number(file, start + 12, 4);
         let first_key = number(file, start + PAGE_HEADER + if is_branch { 0 } else { 4 }, 4);
         // A checksum lies between the elements and the first key.
         let list = if first_key > count * ELEMENT { &mut blocks.checked } else { &mut blocks.unchecked };

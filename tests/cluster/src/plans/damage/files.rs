@@ -123,7 +123,8 @@ impl Files {
     /// Changes a file in place, so that a running member sees it. `may_look_intact` says whether its end was hit.
     fn change(&self, name: &Path, change: Change, random: &mut XorshiftStar) -> io::Result<Done> {
         let path = self.data.join(name);
-        let (bytes, file) = (fs::read(&path)?, File::options().write(true).open(&path)?);
+        let bytes = fs::read(&path)?;
+        let file = File::options().write(true).open(&path)?;
         let is_database = name == Path::new(DATABASE);
         let Blocks { checked, unchecked } =
             if is_database { blocks::of_database(&bytes) } else { blocks::of_segment(&bytes) };
@@ -146,7 +147,8 @@ impl Files {
             return Err(io::Error::other(format!("{} has no block to damage", path.display())));
         }
         let block = targets[random.below(targets.len())];
-        let (start, within) = (block * BLOCK, random.below(BLOCK));
+        let start = block * BLOCK;
+        let within = random.below(BLOCK);
         let write = |content: &[u8]| file.write_all_at(content, start as u64);
         match change {
             Change::FlipBit => {

@@ -62,7 +62,8 @@ impl Round<'_> {
     ) -> Result<Report, Failure> {
         let victim = self.victim;
         let logs: Vec<LogSince> = testbed.members().map(|member| LogSince::now(&member)).collect();
-        let (log, files) = (logs[victim - 1], Files::new(testbed.member(victim).data_directory()));
+        let log = logs[victim - 1];
+        let files = Files::new(testbed.member(victim).data_directory());
         let id = status(victim).await?.header.unwrap_or_default().member_id;
         self.prepare(testbed, &files).await?;
         load.wait_for_operations(OPERATIONS).await?;
@@ -174,7 +175,8 @@ impl Round<'_> {
         id: u64,
         began: Instant,
     ) -> Result<(Outcome, usize), Failure> {
-        let (mut tried, mut succeeded) = (0, 0);
+        let mut tried = 0;
+        let mut succeeded = 0;
         loop {
             let member = testbed.member(self.victim);
             if !member.process.is_running() {

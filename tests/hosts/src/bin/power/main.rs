@@ -88,7 +88,8 @@ fn parse() -> Result<(Setup, usize, u64), String> {
 impl Drill {
     fn new(setup: &Setup, file_system: FileSystem, mut rng: Rng) -> io::Result<Drill> {
         let directory = setup.directory.join(format!("{file_system:?}").to_lowercase());
-        let (mut cluster, mut volumes) = (Cluster::new(&Setup { directory, ..setup.clone() })?, Vec::new());
+        let mut cluster = Cluster::new(&Setup { directory, ..setup.clone() })?;
+        let mut volumes = Vec::new();
         for member in &mut cluster.members {
             volumes.push(Volume::new(&member.data, file_system)?);
             member.data.push("data");

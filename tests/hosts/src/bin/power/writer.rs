@@ -59,7 +59,9 @@ impl Writer {
     }
 
     fn next_request(&mut self, is_heavy: bool) -> (&'static str, String) {
-        let (id, rng, contents) = (self.id, &mut self.rng, &mut self.attempted);
+        let id = self.id;
+        let rng = &mut self.rng;
+        let contents = &mut self.attempted;
         let key = format!("{id:04}{:04}", rng.below(KEYS));
         if rng.percent(10) {
             contents.has_lease = !contents.has_lease;
@@ -102,7 +104,8 @@ impl Writer {
             let [key, value] = ["key", "value"].map(|name| row[name].as_str().unwrap_or_default().to_owned());
             (key, (value, number(&row["lease"])))
         });
-        let (found, expected) = (Contents { keys: keys.collect(), has_lease }, &self.acknowledged);
+        let found = Contents { keys: keys.collect(), has_lease };
+        let expected = &self.acknowledged;
         if revision(&range) < self.revision || (found != *expected && found != self.attempted) {
             let mut keys = found.keys.keys().chain(expected.keys.keys());
             let wrong = keys.find(|key| found.keys.get(*key) != expected.keys.get(*key));
@@ -113,7 +116,8 @@ impl Writer {
                 expected.has_lease
             )));
         }
-        (self.acknowledged, self.attempted) = (found.clone(), found);
+        self.acknowledged = found.clone();
+        self.attempted = found;
         Ok(())
     }
 }

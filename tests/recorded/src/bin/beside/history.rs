@@ -189,7 +189,8 @@ impl<'a> History<'a> {
             Kind::Watch => self.watch(),
             Kind::Cancel => {
                 self.quiesce();
-                let (stream, id) = (self.stream(), self.generator.rng.below(6));
+                let stream = self.stream();
+                let id = self.generator.rng.below(6);
                 self.planned.push_back(format!("send {stream} cancel_request {{ watch_id: {id} }}"));
                 // A cancel may get no response, so detect its completion by the response to an invalid create request.
                 self.planned.push_back(format!("send {stream} create_request {{ start_revision: -1 }}"));
@@ -205,7 +206,8 @@ impl<'a> History<'a> {
             }
             Kind::Compact => {
                 self.quiesce();
-                let (revision, physical) = (self.generator.revision(), self.generator.rng.permille(500));
+                let revision = self.generator.revision();
+                let physical = self.generator.rng.permille(500);
                 self.planned.push_back(format!("KV/Compact revision: {revision} physical: {physical}"));
             }
             Kind::Hash => {
@@ -225,7 +227,8 @@ impl<'a> History<'a> {
                 self.planned.push_back(format!("KV/Txn {text}"));
             }
             Kind::Users => {
-                let (schema, auto_leases) = (self.schema, &mut self.auto_leases);
+                let schema = self.schema;
+                let auto_leases = &mut self.auto_leases;
                 let steps = users::phase(&mut self.generator, |generator, name| {
                     request(schema, generator, auto_leases, name)
                 });

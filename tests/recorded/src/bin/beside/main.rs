@@ -122,10 +122,12 @@ fn run_seeds(arguments: &Arguments) -> u64 {
             1
         }
     };
-    let (next, different) = (AtomicU64::new(arguments.seeds.start), AtomicU64::new(0));
+    let next = AtomicU64::new(arguments.seeds.start);
+    let different = AtomicU64::new(0);
     std::thread::scope(|scope| {
         for job in 0..arguments.jobs {
-            let (next, different) = (&next, &different);
+            let next = &next;
+            let different = &different;
             scope.spawn(move || {
                 let runner = Runner::new(arguments, job);
                 loop {

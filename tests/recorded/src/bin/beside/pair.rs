@@ -81,7 +81,8 @@ impl<'a> Pair<'a> {
         if command == QUIESCE {
             return self.quiesce().await;
         }
-        (self.reference.watched.created, self.ours.watched.created) = (0, 0);
+        self.reference.watched.created = 0;
+        self.ours.watched.created = 0;
         let (reference, ours) = tokio::join!(self.reference.step(command), self.ours.step(command));
         let reference = reference.replace(STORAGE_VERSIONS[0], STORAGE_VERSIONS[1]);
         let (word, rest) = command.split_once(' ').unwrap_or((command, ""));
@@ -137,7 +138,8 @@ impl<'a> Pair<'a> {
     }
 
     async fn quiesce(&mut self) -> Result<String, Difference> {
-        let (started, mut last) = (Instant::now(), Instant::now());
+        let started = Instant::now();
+        let mut last = Instant::now();
         loop {
             if self.take() {
                 last = Instant::now();

@@ -76,7 +76,9 @@ impl WatchLog {
         }
         let watcher = self.watcher(stream, id);
         if response.created || response.canceled {
-            (watcher.progress, watcher.complete, watcher.synced) = (None, None, false);
+            watcher.progress = None;
+            watcher.complete = None;
+            watcher.synced = false;
         }
         watcher.synced &= response.encoded_len() < LAGGING_BYTES_MIN;
         let early = |event: &mvccpb::Event| event.kv.as_ref().map(|kv| kv.mod_revision) <= watcher.complete;
@@ -97,7 +99,8 @@ impl WatchLog {
     fn progress(&mut self, stream: &str, id: i64, revision: i64) -> bool {
         if id != STREAM {
             let watcher = self.watcher(stream, id);
-            (watcher.progress, watcher.complete) = (Some(revision), Some(revision));
+            watcher.progress = Some(revision);
+            watcher.complete = Some(revision);
             return false;
         }
         for ((name, _), watcher) in &mut self.watchers {
@@ -113,15 +116,16 @@ impl WatchLog {
         let none = Watcher::default();
         let names: BTreeSet<_> = self.watchers.keys().chain(other.watchers.keys()).collect();
         names.into_iter().find_map(|name| {
-            let (here, there) =
-                (self.watchers.get(name).unwrap_or(&none), other.watchers.get(name).unwrap_or(&none));
+            let here = self.watchers.get(name).unwrap_or(&none);
+            let there = other.watchers.get(name).unwrap_or(&none);
             let from = here.lines.iter().zip(&there.lines).take_while(|(a, b)| a == b).count();
             let show = |watcher: &Watcher| {
                 let lines: String =
                     watcher.lines[from..].iter().take(LINES_SHOWN).map(|line| format!("{line}\n")).collect();
                 format!("{lines}last progress: {:?}\n", watcher.progress)
             };
-            let (here, there) = (show(here), show(there));
+            let here = show(here);
+            let there = show(there);
             (here != there).then(|| {
                 (format!("stream {}, watcher {}, from response {from} on", name.0, name.1), here, there)
             })
@@ -147,7 +151,8 @@ fn short(line: String) -> String {
     if line.len() <= LINE_MAX {
         return line;
     }
-    let (digest, begin) = (Sha256::digest(&line), line.chars().take(LINE_MAX).collect::<String>());
+    let digest = Sha256::digest(&line);
+    let begin = line.chars().take(LINE_MAX).collect::<String>();
     format!("{begin}… {} bytes, SHA-256 {:02x}{:02x}{:02x}", line.len(), digest[0], digest[1], digest[2])
 }
 

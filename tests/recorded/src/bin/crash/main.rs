@@ -77,7 +77,8 @@ async fn run(arguments: &Arguments) -> Result<String, Failure> {
     let flags = FLAGS.map(str::to_owned);
     let mut server = start(&arguments.server, &flags, &data, arguments.port)?;
     let mut channel = ready(&mut server).await?;
-    let (mut model, mut rng) = (Model::default(), Rng::new(arguments.seed));
+    let mut model = Model::default();
+    let mut rng = Rng::new(arguments.seed);
     for round in 0..arguments.rounds {
         let length = Duration::from_millis(KILL_MS.start + rng.below(KILL_MS.end - KILL_MS.start));
         load_and_kill(&mut server, channel, round, length, &mut model).await?;

@@ -28,7 +28,8 @@ impl Cell {
     /// second client port, `port + 4`, which never uses TLS.
     pub fn configure(&self, server: &mut Member, port: u16) {
         let secure = self.flags.iter().any(|flag| flag.starts_with("--peer-cert-file"));
-        let (client, plain) = (format!("https://127.0.0.1:{port}"), format!("http://127.0.0.1:{}", port + 4));
+        let client = format!("https://127.0.0.1:{port}");
+        let plain = format!("http://127.0.0.1:{}", port + 4);
         let without = self.flags.is_empty() || secure;
         let peer = format!("{}://127.0.0.1:{}", if secure { "https" } else { "http" }, port + 1);
         let client = if without { format!("http://127.0.0.1:{port}") } else { client };

@@ -33,7 +33,8 @@ impl Files {
     }
 
     fn fill(&self) -> Result<(), Box<dyn std::error::Error>> {
-        let (ours, other) = (authority("ours")?, authority("other")?);
+        let ours = authority("ours")?;
+        let other = authority("other")?;
         self.write("ca.pem", &ours.pem())?;
         self.write("other-ca.pem", &other.pem())?;
         let here = ["127.0.0.1", "localhost"];

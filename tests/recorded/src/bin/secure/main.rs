@@ -69,7 +69,8 @@ fn options(words: impl Iterator<Item = String>) -> Result<Options, String> {
 /// Returns the number of cases, and how many of them differ from Go unexpectedly.
 fn run(options: &Options) -> Result<(usize, usize), String> {
     let files = Files::make(&options.dir.join("certificates"))?;
-    let (mut verdicts, mut wrong) = (0, 0);
+    let mut verdicts = 0;
+    let mut wrong = 0;
     for cell in cells::all(&files) {
         println!("{}", cell.name);
         for (name, [expected, found @ ..]) in try_clients(options, &cell)? {

@@ -15,7 +15,8 @@ const CLIENTS: usize = 3;
 /// Waits until the clients have completed two more requests each, on average. Gives up after five seconds, because a
 /// client stops at its first failure.
 fn settle(requests: &AtomicUsize) {
-    let (seen, started) = (requests.load(Relaxed), Instant::now());
+    let seen = requests.load(Relaxed);
+    let started = Instant::now();
     while requests.load(Relaxed) < seen + 2 * CLIENTS && started.elapsed() < Duration::from_secs(5) {
         thread::sleep(Duration::from_millis(1));
     }
@@ -23,8 +24,8 @@ fn settle(requests: &AtomicUsize) {
 
 pub fn run(options: &Options, files: &Files) -> Result<(), String> {
     let port = options.port;
-    let (client, peer) =
-        (format!("https://127.0.0.1:{}", port + 1), format!("http://127.0.0.1:{}", port + 2));
+    let client = format!("https://127.0.0.1:{}", port + 1);
+    let peer = format!("http://127.0.0.1:{}", port + 2);
     let mut server = Member::new(&options.servers[1], "secure", &options.dir.join("rotation"), client, peer);
     server.timing = kit::Timing::Etcd;
     server.client_urls.push(format!("http://127.0.0.1:{}", port + 4));
@@ -44,7 +45,8 @@ pub fn run(options: &Options, files: &Files) -> Result<(), String> {
     let authorities = Some(files.dir.join("turn-ca.pem"));
     let settings = Settings { certificate: Some(pair), ca_file: authorities, ..Settings::default() };
     let connector = Connector::new(settings, &[])?;
-    let (requests, stop) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let requests = AtomicUsize::new(0);
+    let stop = AtomicBool::new(false);
     thread::scope(|scope| {
         let client = || {
             while !stop.load(Relaxed) {

@@ -38,7 +38,8 @@ impl<E> Environment<E> {
     /// Makes one read, a few, or all reads of some seconds fail as at a bad sector.
     pub fn fail_reads(&mut self, slot: usize) {
         self.tell(format_args!("Reads will fail for a while on the disk of m{slot}."));
-        let (first, count) = (self.draw.below(40), *self.draw.pick(&[1, 1, 5, 1 << 40]));
+        let first = self.draw.below(40);
+        let count = *self.draw.pick(&[1, 1, 5, 1 << 40]);
         self.machines[slot].disk.fail_reads(first..first + count);
         self.mend_later(slot, DiskFault::Failing, 8000);
     }

@@ -38,7 +38,8 @@ pub fn fire(sim: &mut impl Simulation, timer: Timer) {
 
 /// Injects one of the plan's faults, and schedules the next.
 fn inject_next(sim: &mut impl Simulation) {
-    let (faults, pause_max) = (sim.plan().faults.clone(), sim.plan().pause_between_faults);
+    let faults = sim.plan().faults.clone();
+    let pause_max = sim.plan().pause_between_faults;
     let env = sim.env();
     let Some(&fault) = env.draw.try_pick(&faults).filter(|_| !env.closing) else { return };
     let pause = match fault {
@@ -54,9 +55,11 @@ fn inject_next(sim: &mut impl Simulation) {
 /// seconds for which a machine may stay down, paused, full or cut off.
 pub fn strike(sim: &mut impl Simulation, fault: Fault, slot: usize, longest: Option<Micros>) {
     use Fault::*;
-    let (leader, env) = (sim.leader().unwrap_or(slot), sim.env());
+    let leader = sim.leader().unwrap_or(slot);
+    let env = sim.env();
     let longest_ms = |usual: u64| longest.map_or(usual, |longest| longest / MS);
-    let (down, inwards) = (env.draw.between(1, longest_ms(3000)) * MS, env.draw.percent(50));
+    let down = env.draw.between(1, longest_ms(3000)) * MS;
+    let inwards = env.draw.percent(50);
     match fault {
         Kill => sim.stop_if_up(slot, Crash::Killed, down),
         PowerLoss => {

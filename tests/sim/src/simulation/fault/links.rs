@@ -70,7 +70,8 @@ impl<E> Environment<E> {
     }
 
     pub(super) fn slow_links(&mut self, slot: usize, inwards: bool, longest: Option<Micros>) {
-        let (delay_ms, direction) = (self.draw.between(100, 3000), if inwards { "to" } else { "from" });
+        let delay_ms = self.draw.between(100, 3000);
+        let direction = if inwards { "to" } else { "from" };
         self.tell(format_args!("Messages {direction} m{slot} are delayed by {delay_ms} ms."));
         self.delay_links(slot, inwards, Slow::By(delay_ms * MS));
         self.heal_later(longest);

@@ -42,7 +42,8 @@ impl<E> Environment<E> {
         if grants && !self.closing && self.draw.percent(40) {
             let crash = power_loss(&mut self.draw);
             let longest = if self.draw.percent(50) { 60 } else { 1500 };
-            let (incarnation, down) = (self.machines[slot].incarnation, self.draw.between(1, longest) * MS);
+            let incarnation = self.machines[slot].incarnation;
+            let down = self.draw.between(1, longest) * MS;
             let delay = self.draw.between(100, 3 * MS);
             self.set_timer(delay, Timer::Stop { slot, incarnation, crash, down });
         }
@@ -52,7 +53,8 @@ impl<E> Environment<E> {
 pub(super) fn cut_all_power(sim: &mut impl Simulation, longest_ms: u64) {
     for slot in 0..sim.env().machines.len() {
         let draw = &mut sim.env().draw;
-        let (crash, down) = (power_loss(draw), draw.between(1, longest_ms) * MS);
+        let crash = power_loss(draw);
+        let down = draw.between(1, longest_ms) * MS;
         sim.stop_if_up(slot, crash, down);
     }
 }
@@ -60,7 +62,8 @@ pub(super) fn cut_all_power(sim: &mut impl Simulation, longest_ms: u64) {
 /// Reports the end of the process on `slot` to the members that can reach its host.
 pub fn report_death(sim: &mut impl Simulation, slot: usize) {
     for other in (0..sim.env().machines.len()).filter(|other| *other != slot) {
-        let (env, links) = (sim.env(), [(slot, other), (other, slot)]);
+        let env = sim.env();
+        let links = [(slot, other), (other, slot)];
         if links.iter().any(|link| env.network.is_cut(*link)) {
             continue;
         }

@@ -152,7 +152,8 @@ impl World {
     /// Call this when a snapshot or an empty database has taken the place of the member's.
     pub(in crate::world) fn check_replacement(&mut self, slot: usize) {
         let Copy { writes, is_marked, .. } = &mut self.ledger().copies[slot];
-        let (mut lost, is_repair) = (take(writes), take(is_marked));
+        let mut lost = take(writes);
+        let is_repair = take(is_marked);
         self.hosts[slot].noted = 0;
         self.observe(slot);
         let Ledger { copies, acknowledged, .. } = self.ledger();

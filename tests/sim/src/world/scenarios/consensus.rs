@@ -48,7 +48,8 @@ impl World {
     pub(super) fn forgotten_vote(&mut self, leader: usize) -> Result<(), String> {
         let term = self.highest_term();
         let followers = self.followers_at_rest(leader)?;
-        let (candidate, voter) = (followers[0], followers[1]);
+        let candidate = followers[0];
+        let voter = followers[1];
         self.env.cut_links(leader, true, true);
         self.set_pace(candidate, DiskPace { log: Pace::Hung, database: Pace::Fast });
         self.late_messages.wanted = vec![((voter, candidate), MessageType::MsgVoteResp)];
@@ -78,7 +79,8 @@ impl World {
 
     pub(super) fn repeated_read(&mut self, old: usize) -> Result<(), String> {
         let followers = self.followers_at_rest(old)?;
-        let (successor, reader) = (followers[0], followers[1]);
+        let successor = followers[0];
+        let reader = followers[1];
         let answers = ((old, reader), MessageType::MsgReadIndexResp);
         let responses = |slot: usize| ((slot, old), MessageType::MsgHeartbeatResp);
         let is_answered = |world: &World, name: &str| {

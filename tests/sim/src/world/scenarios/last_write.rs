@@ -22,7 +22,8 @@ impl World {
         copy.crash(Crash::DropUnsynced);
         let copy: Arc<dyn Disk> = Arc::new(copy);
 
-        let (bolt, state) = (boot::bolt_options(), boot::state_options());
+        let bolt = boot::bolt_options();
+        let state = boot::state_options();
         let opened = restart::open_as_new_cluster(&copy, &boot::layout(), bolt, state, || {
             unreachable!("it has a log")
         });

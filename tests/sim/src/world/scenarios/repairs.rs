@@ -26,7 +26,8 @@ impl World {
         self.hosts[damaged].was_damaged = true;
         self.start(wrong);
         self.until(super::CUE_WITHIN, |world| {
-            let (leader, id) = (world.leader().ok_or("there is no leader")?, world.hosts[wrong].member_id);
+            let leader = world.leader().ok_or("there is no leader")?;
+            let id = world.hosts[wrong].member_id;
             if leader == wrong && world.serves(wrong) {
                 return Ok(());
             }
@@ -69,7 +70,8 @@ impl World {
     }
 
     pub(super) fn clone_member(&mut self, leader: usize) -> Result<(), String> {
-        let (original, clone) = (self.any_machine(), self.hosts.len());
+        let original = self.any_machine();
+        let clone = self.hosts.len();
         let disk = self.env.machines[original].disk.fork();
         disk.crash(power_loss(&mut self.env.draw));
         let age = *self.env.draw.pick(&[0, SECOND, 5 * SECOND]);
@@ -82,7 +84,8 @@ impl World {
             beginning,
         );
         self.env.tell(format_args!("m{clone} has a copy of the disk of m{original}."));
-        (self.env.machines[clone].disk, self.hosts[clone].is_clone) = (disk, true);
+        self.env.machines[clone].disk = disk;
+        self.hosts[clone].is_clone = true;
         self.start(clone);
         // An election tempts the clone to vote.
         if leader != original && self.env.draw.percent(50) {

@@ -54,7 +54,8 @@ impl World {
     }
 
     fn copy_log_without_commit(&mut self) -> wal::Result<()> {
-        let (disk, layout) = (self.env.machines[0].seen_disk(), boot::layout());
+        let disk = self.env.machines[0].seen_disk();
+        let layout = boot::layout();
         let snapshot = Wal::newest_snapshot(&*disk, &layout.wal_dir)?.unwrap_or_default();
         let (mut log, replay) = Wal::open_sized(disk, &layout.wal_dir, &snapshot, layout.segment_bytes)?;
         let node = self.survivor().consensus().node();

@@ -76,7 +76,8 @@ impl Ledger {
 
     /// Returns the chains that have got an object.
     fn list(&mut self, sites: &[World; 2]) -> Vec<ChainName> {
-        let (before, mut grown) = (std::mem::take(&mut self.chains), Vec::new());
+        let before = std::mem::take(&mut self.chains);
+        let mut grown = Vec::new();
         for (folder, name) in sites[0].store.content().objects.keys() {
             let object = self.parsed.get(name).copied().unwrap_or_else(|| {
                 let object = Object::parse(ChainName::parse(folder).unwrap(), name, 0).unwrap();
@@ -93,7 +94,8 @@ impl Ledger {
     }
 
     pub fn audit(&mut self, sites: &[World; 2]) -> Result<(), (Violation, String)> {
-        let (grown, now) = (self.list(sites), sites[0].shared().uptime);
+        let grown = self.list(sites);
+        let now = sites[0].shared().uptime;
         let before = std::mem::take(&mut self.reach);
         for line in self.chains.values().flat_map(Chain::lines).filter(|line| line.flaw.is_none()) {
             let life = life_of(sites, line.chain());
@@ -132,7 +134,8 @@ impl Ledger {
         restored: &mut Replayed,
         was_chosen: bool,
     ) -> Result<(), (Violation, String)> {
-        let (life, index) = (life_of(sites, restored.chain), restored.replica.index());
+        let life = life_of(sites, restored.chain);
+        let index = restored.replica.index();
         let truth = sites[life.0].shared().cluster.histories[life.1].get(..index as usize).map(Truth::after);
         let is_passed_over = |(other, reach): (&Life, &u64)| {
             if *other == life { *reach > index } else { !self.supersedes(life, *other) }

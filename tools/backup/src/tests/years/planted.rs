@@ -50,7 +50,8 @@ impl Store for Faulty {
         let mut names = self.store.list(folder, after, before)?;
         match self.fault {
             Fault::OneHistory => {
-                let (chain, kind) = (ChainName::parse(folder).unwrap(), Kind::Note(Note::Follows(0)));
+                let chain = ChainName::parse(folder).unwrap();
+                let kind = Kind::Note(Note::Follows(0));
                 names.push((Object { chain, kind, digest: Digest(1), stored_bytes: 0 }.name(), 0));
             }
             Fault::BlindToLosses => {

@@ -78,7 +78,8 @@ impl Extras {
 
     /// Asks for the hash at the line's last revision, in place of any that is on its way.
     pub fn end(&mut self, cx: &Arc<Context>, revision: i64) {
-        (self.hash, self.is_ending) = (None, true);
+        self.hash = None;
+        self.is_ending = true;
         self.asking = Some(Job::start(cx, move |cx| judged_hash(&*cx.member, revision, false)));
     }
 
@@ -152,8 +153,8 @@ impl Extras {
             log::info!(target: LOGGER, chain:% = chain, "stored-bytes" = self.base_bytes; "stored the base");
             discard(cx, self.base.take());
         } else if self.upload.is_idle() && (may_complete || parts.stored + 1 < parts.count) {
-            let (base, kind) =
-                (parts.base.clone(), Kind::Base { part: parts.stored + 1, parts: parts.count });
+            let base = parts.base.clone();
+            let kind = Kind::Base { part: parts.stored + 1, parts: parts.count };
             let offset = u64::from(parts.stored) * cx.settings.object_bytes as u64;
             let bytes = (base.bytes - offset).min(cx.settings.object_bytes as u64) as usize;
             self.upload.start(cx, chain, kind, move || {

@@ -35,7 +35,8 @@ fn changes_link(params: &Params) -> Link {
 }
 
 pub async fn folder(console: &Console, params: &Params) -> Part {
-    let (prefix, revision) = (params.key("prefix"), revision(params));
+    let prefix = params.key("prefix");
+    let revision = revision(params);
     let counted_keys = async {
         let cluster = console.cluster().await?;
         Ok::<_, Error>((keys::count_keys(&cluster, &prefix, revision).await?, trouble::staleness(&cluster)))
@@ -95,7 +96,8 @@ fn writes_buttons(params: &Params) -> Markup {
 }
 
 pub async fn writes(console: &Console, params: &Params) -> Part {
-    let (prefix, link) = (params.key("prefix"), writes_link(params).keeping(params, &["only", "until"]));
+    let prefix = params.key("prefix");
+    let link = writes_link(params).keeping(params, &["only", "until"]);
     let until = params.number("until").or(params.number("rev")).filter(|it| *it > 0).unwrap_or(i64::MAX);
     let question = Question {
         prefix: &prefix,
@@ -135,7 +137,8 @@ pub async fn writes(console: &Console, params: &Params) -> Part {
 }
 
 fn write_row(console: &Console, write: &Write, params: &Params) -> Markup {
-    let (key, is_one) = (&write.key.0, write.keys() == 1);
+    let key = &write.key.0;
+    let is_one = write.keys() == 1;
     let counts = [
         (ChangeKind::Created, write.created),
         (ChangeKind::Changed, write.changed),

@@ -75,7 +75,8 @@ pub fn search(params: &Params, until: i64, label: &str) -> Markup {
 }
 
 pub async fn earlier(console: &Console, params: &Params) -> Part {
-    let (key, until) = (params.key("key"), params.number("until").unwrap_or(0));
+    let key = params.key("key");
+    let until = params.number("until").unwrap_or(0);
     let found = async {
         let cluster = console.long_reader().await?;
         keys::history(&cluster.cluster, &key, extent(until), secrets(params), &mut |_, _| {

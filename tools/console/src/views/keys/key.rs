@@ -23,7 +23,8 @@ const HISTORY_MS: u64 = 5000;
 const LEASE_MS: u64 = 2000;
 
 pub async fn key(console: &Console, params: &Params) -> Part {
-    let (key, revision) = (params.key("key"), revision(params));
+    let key = params.key("key");
+    let revision = revision(params);
     let follow = |cluster: &Cluster, mod_revision: i64, part: Part| {
         let link = key_part(params).with("seen", mod_revision).with("stale", cluster.allows_stale_reads);
         let is_costly = params.text("tab") == "history" && part.markup.is_some() && params.has("seen");

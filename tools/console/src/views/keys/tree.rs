@@ -42,7 +42,8 @@ pub async fn level(console: &Console, params: &Params) -> Part {
     let listed = async {
         let cluster = &console.reader().await?;
         let list = async |from: Option<Vec<u8>>| {
-            let (limit, bytes_max) = (Some(ENTRIES_MAX), Some(NAMES_BYTES_MAX));
+            let limit = Some(ENTRIES_MAX);
+            let bytes_max = Some(NAMES_BYTES_MAX);
             let options = ListOptions { from, limit, bytes_max, revision: revision(params), after: None };
             keys::list(&cluster.cluster, &prefix, &options, &mut |_, _| std::ops::ControlFlow::Continue(()))
                 .await
@@ -62,7 +63,8 @@ pub async fn level(console: &Console, params: &Params) -> Part {
                 level_link(&prefix, params).key("from", &first.entries[0].name.0[..prefix.len().max(1)]);
             return Ok(entries(&list(Some(wanted.to_vec())).await?, params, Some(earlier)).into());
         }
-        let (is_empty, part) = (first.entries.is_empty(), Part::from(entries(&first, params, None)));
+        let is_empty = first.entries.is_empty();
+        let part = Part::from(entries(&first, params, None));
         let awaits_first_key = is_empty && prefix.is_empty() && revision(params) == 0 && !params.has("from");
         Ok::<_, Error>(if awaits_first_key { part.then(EMPTY_MS, level_link(b"", params)) } else { part })
     };
@@ -84,7 +86,8 @@ fn successor(entry: &Entry) -> Vec<u8> {
 }
 
 fn entries(listing: &Listing, params: &Params, earlier: Option<Link>) -> Markup {
-    let (prefix, search) = (&listing.prefix.0, params.key("search"));
+    let prefix = &listing.prefix.0;
+    let search = params.key("search");
     // The results of a search have no parent in the tree, so they show their whole names.
     let parent = if params.key("prefix") == search { 0 } else { prefix.len() };
     let next = listing

@@ -156,7 +156,9 @@ impl Chart<'_> {
 
 /// Returns a line through the places, and the area below it. A missing place leaves a gap.
 fn paths(places: impl Iterator<Item = Option<(f64, f64)>>) -> (String, String) {
-    let (places, mut line, mut area) = (places.collect::<Vec<_>>(), String::new(), String::new());
+    let places = places.collect::<Vec<_>>();
+    let mut line = String::new();
+    let mut area = String::new();
     for run in places.split(Option::is_none) {
         let (Some(Some(first)), Some(Some(last))) = (run.first(), run.last()) else { continue };
         // The first place stands twice, so that a lone one is a dot.

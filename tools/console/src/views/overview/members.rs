@@ -71,10 +71,12 @@ pub fn section(survey: &Survey, report: &Report) -> Markup {
 }
 
 fn picture(seats: &[Seat]) -> Markup {
-    let (count, radius) = (seats.len(), (130.0 / seats.len() as f64).min(23.0));
+    let count = seats.len();
+    let radius = (130.0 / seats.len() as f64).min(23.0);
     let place = |index: usize| {
         let angle = TAU * (index as f64 + if count == 2 { 0.5 } else { 0.0 }) / count as f64;
-        let (reach, middle) = (if count == 1 { 0.0 } else { 76.0 }, if count == 3 { 122.0 } else { 104.0 });
+        let reach = if count == 1 { 0.0 } else { 76.0 };
+        let middle = if count == 3 { 122.0 } else { 104.0 };
         ((130.0 - 1.1 * reach * angle.sin()).round(), (middle - reach * angle.cos()).round())
     };
     let leader = seats.iter().position(|seat| seat.role == "leader").map(place);

@@ -63,7 +63,8 @@ fn a_member_that_refuses_clients_holds_back_no_step_of_its_own_remedy() {
 
 #[test]
 fn a_requested_comparison_warns_of_a_voter_without_a_hash() {
-    let (mut survey, mut report) = (cluster(3), Report::default());
+    let mut survey = cluster(3);
+    let mut report = Report::default();
     require_hashes(&survey, &mut report);
     require_hashes(&cluster(1), &mut report);
     assert!(report.findings.is_empty());
