@@ -27,7 +27,8 @@ pub type Figures = Vec<Figure>;
 
 /// Formats a pairwise comparison of the runs in `ours` and `theirs`.
 pub fn compare(load: &str, ours: &[Figures], theirs: &[Figures]) -> String {
-    assert!(!ours.is_empty() && ours.len() == theirs.len(), "runs come in pairs");
+    assert!(!ours.is_empty(), "runs come in pairs");
+    assert_eq!(ours.len(), theirs.len(), "runs come in pairs");
     let mut text = format!("\n{load}\n");
     let head = ["", "ours", "go", "times better", "range"];
     let _ = writeln!(text, "  {:<36}{:>12}{:>12}{:>14}   {}", head[0], head[1], head[2], head[3], head[4]);

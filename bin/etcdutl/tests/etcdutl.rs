@@ -174,6 +174,8 @@ fn a_changed_value_in_a_copy_of_our_database_is_refused() {
     bytes[value + 8000] ^= 1;
     fs::write(dir.join("db"), &bytes).unwrap();
     for (_, err, code) in [run(dir, "snapshot status db"), restore("damaged")] {
-        assert!(err.contains("checksum mismatch") && err.contains("DAMAGED: ") && code == 1, "{err}");
+        assert!(err.contains("checksum mismatch"), "{err}");
+        assert!(err.contains("DAMAGED: "), "{err}");
+        assert_eq!(code, 1, "{err}");
     }
 }

@@ -396,7 +396,8 @@ mod tests {
         assert_eq!(streams(&waits.take_applied(7)), [1, 2].map(|stream| Requester::Client(call(stream))));
         assert!(waits.take_expired(499).is_empty());
         let expired = waits.take_expired(500);
-        assert!(expired.len() == 1 && expired[0].by_client);
+        assert_eq!(expired.len(), 1);
+        assert!(expired[0].by_client);
         assert!(waits.take_applied(9).is_empty() && waits.take_expired(5000).is_empty() && waits.is_empty());
     }
 }

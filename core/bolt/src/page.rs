@@ -367,7 +367,8 @@ impl Encoder {
             self.out.extend_from_slice(&[0; checksum::GAP]);
         }
         data.into_iter().for_each(|bytes| self.out.extend_from_slice(bytes));
-        assert!(self.out.len() == self.data && self.data <= self.size, "the page holds what was announced");
+        assert_eq!(self.out.len(), self.data, "the page holds what was announced");
+        assert!(self.data <= self.size, "the page holds what was announced");
         self.out.resize(self.size, 0);
         if let Some((gap, txid)) = self.gap {
             checksum::seal(&mut self.out, gap, txid);

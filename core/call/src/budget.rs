@@ -248,9 +248,11 @@ mod tests {
         let mut first = budget.try_charge(60).expect("there is room");
         assert!(budget.try_charge(41).is_none());
         let second = budget.try_charge(40).expect("just enough");
-        assert!(!first.try_set(61) && first.bytes() == 60);
+        assert!(!first.try_set(61));
+        assert_eq!(first.bytes(), 60);
         drop(second);
-        assert!(first.try_set(100) && budget.remaining() == 0);
+        assert!(first.try_set(100));
+        assert_eq!(budget.remaining(), 0);
         // An unconditional charge may exceed the limit.
         let third = budget.charge(50);
         assert_eq!((budget.used(), budget.remaining()), (150, 0));

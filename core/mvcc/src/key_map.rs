@@ -525,7 +525,8 @@ mod tests {
             assert!((0..KEYS).all(|n| tree.get(&key(n)).is_some() != gone(&n)));
             (0..KEYS).rev().filter(gone).for_each(|n| tree.update(&key(n), |_| Some(n)));
             check(&tree.root, 0);
-            assert!((0..KEYS).all(|n| tree.get(&key(n)) == Some(&n)) && tree.len() == KEYS as usize);
+            assert!((0..KEYS).all(|n| tree.get(&key(n)) == Some(&n)));
+            assert_eq!(tree.len(), KEYS as usize);
         }
     }
 
@@ -546,8 +547,7 @@ mod tests {
         assert_eq!(tree.len(), 1000);
         assert!(leaves(&tree.root) <= 1000 * 2 / MERGED_MAX + 1, "{}", leaves(&tree.root));
         (0..100_000).for_each(|n| tree.remove(&key(n)));
-        assert!(
-            tree.len() == 0 && matches!(&tree.root.entries, Entries::Values(values) if values.is_empty())
-        );
+        assert_eq!(tree.len(), 0);
+        assert!(matches!(&tree.root.entries, Entries::Values(values) if values.is_empty()));
     }
 }

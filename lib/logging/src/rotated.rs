@@ -241,7 +241,8 @@ mod tests {
         assert_eq!(fs::metadata(&path).expect("there").permissions().mode() & 0o777, 0o640);
         let backups: Vec<_> = fs::read_dir(scratch.path().join("new")).expect("there").flatten().collect();
         let texts: Vec<_> = backups.iter().map(|entry| fs::read(entry.path()).expect("there")).collect();
-        assert!(texts.len() == 2 && texts.contains(&b"one\ntwo\n3".to_vec()), "{backups:?}");
+        assert_eq!(texts.len(), 2, "{backups:?}");
+        assert!(texts.contains(&b"one\ntwo\n3".to_vec()), "{backups:?}");
     }
 
     #[test]

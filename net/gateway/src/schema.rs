@@ -270,10 +270,9 @@ mod tests {
             for expected in message.fields() {
                 let field = ours(&message).field_by_name(expected.json_name()).unwrap();
                 assert_eq!((&*field.name, field.number), (expected.name(), expected.number()));
-                assert!(
-                    field.is_list == expected.is_list() && !expected.is_map() && field.number < 128,
-                    "{field:?}"
-                );
+                assert_eq!(field.is_list, expected.is_list(), "{field:?}");
+                assert!(!expected.is_map(), "{field:?}");
+                assert!(field.number < 128, "{field:?}");
                 let oneof = field.oneof.map(|index| ours(&message).oneof_name(index));
                 assert_eq!(oneof, expected.containing_oneof().map(|oneof| oneof.full_name().to_owned()));
                 match (field.kind, expected.kind()) {

@@ -119,6 +119,7 @@ mod tests {
         counts.add_to(&mut totals, 0);
         assert_eq!((totals.handled[0], totals.handled[2]), (1, 1));
         assert_eq!(totals.times.iter().position(|calls| *calls == 1), Some(9), "up to 5 s");
-        assert!(totals.times.iter().sum::<u64>() == 1 && totals.time >= Duration::from_secs(3));
+        assert_eq!(totals.times.iter().sum::<u64>(), 1);
+        assert!(totals.time >= Duration::from_secs(3));
     }
 }

@@ -67,7 +67,9 @@ mod tests {
         let old = parse("etcd Version: 3.4.23\nGit SHA: x\n").unwrap();
         let go = parse("etcd Version: 3.7.1\nGo Version: go1.26\n").unwrap();
         let ours = parse("etcd Version: 3.7.1\nGo Version: none (Quorate 0.1.0, Rust)\n").unwrap();
-        assert!(old < go && old.to_string() == "3.4" && parse("etcdctl version: 3.7.1\n").is_none());
+        assert!(old < go);
+        assert_eq!(old.to_string(), "3.4");
+        assert!(parse("etcdctl version: 3.7.1\n").is_none());
         assert_eq!(old.flags(9, 1, old), ["--snapshot-count=9"]);
         assert_eq!(go.flags(9, 1, old), ["--snapshot-count=9", "--snapshot-catchup-entries=1"]);
         assert_eq!(ours.flags(9, 1, old)[2], "--quorate-cluster-version-max=3.4");

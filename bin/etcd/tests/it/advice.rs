@@ -61,7 +61,8 @@ fn a_joining_member_is_told_the_right_initial_cluster() {
     let others = format!(",listed={first_url},extra={} --initial-cluster-state existing", url(ports[0]));
     let advice = |key: &str| {
         let ran = etcd(&flags("joiner", ports, &others)).run();
-        assert!(ran.code == Some(1) && ran.stderr.contains("member count is unequal"), "{}", ran.stderr);
+        assert_eq!(ran.code, Some(1), "{}", ran.stderr);
+        assert!(ran.stderr.contains("member count is unequal"), "{}", ran.stderr);
         ran.lines().iter().find_map(|(_, _, fields)| fields.get(key).cloned()).expect(key)
     };
     first.await_log(READY, 1);

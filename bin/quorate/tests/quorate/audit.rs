@@ -58,7 +58,8 @@ fn writes_logins_refusals_and_administration_have_a_line_each() {
     let (logins, others): (Vec<_>, Vec<_>) = all.iter().partition(|line| line["method"] == "Authenticate");
     let failed: Vec<_> =
         logins.iter().filter(|line| line["result"] != "OK").map(|line| &line["user"]).collect();
-    assert!(logins.len() >= 8 && failed == ["root", ""], "{logins:?}");
+    assert!(logins.len() >= 8, "{logins:?}");
+    assert_eq!(failed, ["root", ""], "{logins:?}");
     let administration: Vec<_> = others.iter().take_while(|line| line["method"] != "Put").collect();
     assert!(
         administration.iter().any(|line| line["method"] == "UserAdd" && line["target_user"] == "al\x1bice")
@@ -179,7 +180,8 @@ fn a_blocked_file_holds_up_no_write_and_each_line_is_written_or_counted() {
     site.member(1).stop().unwrap();
     let text = reader.join().unwrap();
     let last: Value = serde_json::from_str(text.lines().last().unwrap()).unwrap();
-    assert!(dropped > Some(0) && last["dropped"].as_u64() == dropped, "{dropped:?} {last}");
+    assert!(dropped > Some(0), "{dropped:?} {last}");
+    assert_eq!(last["dropped"].as_u64(), dropped, "{dropped:?} {last}");
     assert_eq!(text.matches("\"Txn\"").count() as u64 + dropped.unwrap(), WRITES as u64);
 }
 

@@ -41,7 +41,8 @@ fn the_invocation_name_selects_the_program() {
         let program = dir.path().join(name);
         symlink(QUORATE, &program).expect("a link");
         let finished = Invocation::new(program, argument).run();
-        assert!(finished.code == Some(0) && finished.stdout.starts_with(first), "{name}: {finished:?}");
+        assert_eq!(finished.code, Some(0), "{name}: {finished:?}");
+        assert!(finished.stdout.starts_with(first), "{name}: {finished:?}");
     }
 }
 

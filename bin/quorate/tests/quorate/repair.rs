@@ -194,7 +194,8 @@ fn the_data_of_a_newer_release_is_left_alone() {
     let before = contents();
     let line = last_words(&site, 3, "");
     assert!(line.contains("3.8"), "{line}");
-    assert!(contents() == before && !file(&site, 3, "member/damaged.json").exists());
+    assert_eq!(contents(), before);
+    assert!(!file(&site, 3, "member/damaged.json").exists());
 }
 
 #[test]

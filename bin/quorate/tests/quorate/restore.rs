@@ -7,7 +7,8 @@ use std::fs;
 fn restore(site: &Site, line: &str, code: i32, part: &str) -> String {
     let finished = command("quorate", site.dir(), &format!("restore {line}")).run();
     let text = finished.stdout + &finished.stderr;
-    assert!(finished.code == Some(code) && text.contains(part), "{line}: {:?}\n{text}", finished.code);
+    assert_eq!(finished.code, Some(code), "{line}: {:?}\n{text}", finished.code);
+    assert!(text.contains(part), "{line}: {:?}\n{text}", finished.code);
     text
 }
 

@@ -7,7 +7,8 @@ use std::{fs, os::unix::fs::PermissionsExt};
 fn tool(site: &Site, line: &str, code: i32, part: &str) {
     let finished = command("quorate", site.dir(), &format!("secret {line}")).run();
     let text = finished.stdout + &finished.stderr;
-    assert!(finished.code == Some(code) && text.contains(part), "{line}: {text}");
+    assert_eq!(finished.code, Some(code), "{line}: {text}");
+    assert!(text.contains(part), "{line}: {text}");
 }
 
 fn site_with_secret() -> Site {

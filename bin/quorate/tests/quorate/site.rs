@@ -106,7 +106,8 @@ impl Site {
     #[track_caller]
     pub fn expect(&self, line: &str, code: i32, part: &str) -> String {
         let (found, text) = self.etcdctl(&format!("{line} --command-timeout=1m --dial-timeout=1m"));
-        assert!(found == Some(code) && text.contains(part), "{line}: exit code {found:?}\n{text}");
+        assert_eq!(found, Some(code), "{line}: exit code {found:?}\n{text}");
+        assert!(text.contains(part), "{line}: exit code {found:?}\n{text}");
         text
     }
 

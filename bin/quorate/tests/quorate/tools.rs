@@ -18,11 +18,8 @@ fn run(name: &str, line: &str) -> Finished {
 #[track_caller]
 pub fn expect(finished: Finished, code: i32, part: &str) -> String {
     let text = finished.stdout + &finished.stderr;
-    assert!(
-        finished.code == Some(code) && text.contains(part),
-        "exit code {:?}, {part:?}:\n{text}",
-        finished.code
-    );
+    assert_eq!(finished.code, Some(code), "exit code {:?}, {part:?}:\n{text}", finished.code);
+    assert!(text.contains(part), "exit code {:?}, {part:?}:\n{text}", finished.code);
     text
 }
 

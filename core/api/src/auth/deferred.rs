@@ -210,7 +210,8 @@ mod tests {
         assert!(matches!(deferred.intercept(message(2), budget), Intercepted::Overflow(_)));
         defer(&mut deferred, 4, Awaited::Login(9), budget);
         assert_eq!(deferred.release(0, 100).len(), 1, "its time is up");
-        assert!(deferred.is_empty() && budget.used() == 0);
+        assert!(deferred.is_empty());
+        assert_eq!(budget.used(), 0);
     }
 
     #[test]
@@ -239,11 +240,14 @@ mod tests {
                 Event::Call { id: id(stream), method: 0, metadata: Metadata::default(), body: body.clone() };
             matches!(deferred.defer(id(stream), Awaited::Login(7), 100, call, budget), Intercepted::Queued)
         });
-        assert!(is_queued == [true, true, false] && budget.used() > 8 << 20);
+        assert_eq!(is_queued, [true, true, false]);
+        assert!(budget.used() > 8 << 20);
         [1, 2]
             .into_iter()
             .for_each(|stream| drop(deferred.intercept(Event::Closed { id: id(stream) }, budget)));
-        assert!(deferred.is_empty() && deferred.by_time.is_empty() && budget.used() == 0);
+        assert!(deferred.is_empty());
+        assert!(deferred.by_time.is_empty());
+        assert_eq!(budget.used(), 0);
     }
 
     #[test]

@@ -297,7 +297,8 @@ fn a_defragmentation_gives_checksums_to_the_pages_of_go() {
         assert_eq!(store.reader().unchecked_pages(), 0, "{name}");
         drop(store);
         let after = open(&disk, 0).unwrap().reader();
-        assert!(after.is_last_commit_checksummed() && after.unchecked_pages() == 0, "{name}");
+        assert!(after.is_last_commit_checksummed(), "{name}");
+        assert_eq!(after.unchecked_pages(), 0, "{name}");
         assert_eq!(content(&after), content(&before), "{name}");
         assert_consistent(&after);
     }

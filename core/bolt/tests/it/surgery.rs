@@ -48,6 +48,8 @@ fn a_mended_file_opens_without_the_cleared_rows() {
         scrub(&mended, u64::MAX).unwrap();
         mended.defragment().unwrap();
         assert_consistent(&mended.reader());
-        assert!(lost > 0 && content(&mended.reader()) == expected && mended.reader().unchecked_pages() == 0);
+        assert!(lost > 0);
+        assert_eq!(content(&mended.reader()), expected);
+        assert_eq!(mended.reader().unchecked_pages(), 0);
     }
 }

@@ -285,7 +285,8 @@ fn leadership_survives_a_long_entry() {
     let answer = out.replies.iter().find(|(done, _)| *done == id);
     assert!(matches!(answer, Some((_, Ok(Reply::DeleteRange(_))))), "{answer:?}");
     let keys = |world: &World| world.member.state().mvcc().keys_live();
-    assert!(keys(&world) == 0 && others.iter().all(|other| keys(other) == 0));
+    assert_eq!(keys(&world), 0);
+    assert!(others.iter().all(|other| keys(other) == 0));
 }
 
 /// The snapshot covers the pending long entry, so applying must not wait for that entry.

@@ -186,7 +186,8 @@ mod tests {
         (0..10_000).for_each(|n| tree.insert(interval(n, n + 1), 0));
         assert_eq!((check(&tree).len(), tree.height()), (10_000, 14));
         (0..9_990).for_each(|n| tree.remove(&interval(n, n + 1), 0));
-        assert!(check(&tree).len() == 10 && tree.height() == 4);
+        assert_eq!(check(&tree).len(), 10);
+        assert_eq!(tree.height(), 4);
     }
 
     proptest! {

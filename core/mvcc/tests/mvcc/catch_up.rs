@@ -54,7 +54,8 @@ fn watchers_that_resume_together_share_their_passes() {
         watched.end_pass(1);
         passes += 1;
     }
-    assert!(passes <= 3 * HEAD && watched.hub.slow_count() == 0, "{passes}");
+    assert!(passes <= 3 * HEAD, "{passes}");
+    assert_eq!(watched.hub.slow_count(), 0, "{passes}");
 }
 
 #[test]

@@ -57,7 +57,8 @@ fn slow_hashes_make_the_rounds_rarer() {
         hosts.pass_seconds(16);
         hosts.all[0].comparisons.len()
     });
-    assert!(rounds[0] >= 10 && rounds[1] == 2, "{rounds:?}");
+    assert!(rounds[0] >= 10, "{rounds:?}");
+    assert_eq!(rounds[1], 2, "{rounds:?}");
 }
 
 #[test]

@@ -115,13 +115,11 @@ fn calls_and_events_count_for_their_client_prefix_and_method() {
     let report = top(&mut cluster);
     let prefix = counts(&report.prefixes, "\"/a/b/\"");
     let watched = counts(&report.methods, "Watch");
-    assert!(
-        prefix.calls == 1
-            && (5000..5100).contains(&prefix.bytes_in)
-            && (5000..5200).contains(&prefix.bytes_out),
-        "{prefix:?}"
-    );
-    assert!(watched.calls == 1 && watched.bytes_out > 5000, "{watched:?}");
+    assert_eq!(prefix.calls, 1, "{prefix:?}");
+    assert!((5000..5100).contains(&prefix.bytes_in), "{prefix:?}");
+    assert!((5000..5200).contains(&prefix.bytes_out), "{prefix:?}");
+    assert_eq!(watched.calls, 1, "{watched:?}");
+    assert!(watched.bytes_out > 5000, "{watched:?}");
     let alice = report.clients.iter().find(|row| row.name.as_ref().unwrap().user.as_deref() == Some("alice"));
     assert_eq!((alice.unwrap().counts.calls, counts(&report.methods, "Put").calls), (1, 2));
     assert_eq!((report.watchers, report.watch_streams, report.leases), (1, 1, 1));
@@ -131,7 +129,8 @@ fn calls_and_events_count_for_their_client_prefix_and_method() {
     assert_eq!(top(&mut cluster).methods, []);
     cluster.write("Put", &put("slow", 1));
     let slowest = &top(&mut cluster).slowest[0];
-    assert!(slowest.key == "\"slow\"" && slowest.took_ms >= 100, "{slowest:?}");
+    assert_eq!(slowest.key, "\"slow\"", "{slowest:?}");
+    assert!(slowest.took_ms >= 100, "{slowest:?}");
 }
 
 /// Every tenth call has another prefix, which a sample at fixed intervals could miss.
@@ -163,8 +162,7 @@ fn a_busy_turn_is_estimated_and_a_list_in_it_is_counted() {
     let report = top(&mut cluster);
     let [list, rare] = ["\"/list/\"", "\"/rare/\""].map(|prefix| counts(&report.prefixes, prefix).calls);
     let all = counts(&report.methods, "Range").calls;
-    assert!(
-        list == 1 && (4000..6000).contains(&rare) && (49_950..=50_000).contains(&all),
-        "{list} {rare} {all}"
-    );
+    assert_eq!(list, 1, "{list} {rare} {all}");
+    assert!((4000..6000).contains(&rare), "{list} {rare} {all}");
+    assert!((49_950..=50_000).contains(&all), "{list} {rare} {all}");
 }

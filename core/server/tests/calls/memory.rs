@@ -324,7 +324,8 @@ fn no_mix_of_clients_leaves_work_waiting() {
             }
         }
         let held = links.budget.used() - links.budget.used_for(Purpose::Requests);
-        assert!(links.server.api().is_idle() && held == 0, "seed {seed}");
+        assert!(links.server.api().is_idle(), "seed {seed}");
+        assert_eq!(held, 0, "seed {seed}");
     }
     assert!(seeds_with_waits > seeds * 3 / 4, "memory was short in only {seeds_with_waits} seeds");
 }

@@ -108,7 +108,8 @@ fn one_member_restored_into_a_running_cluster_never_serves() {
             if has_load { hosts.put(0, "more") } else { hosts.step() }
         }
         let host = &hosts.all[odd];
-        assert!(has_refused(host) && host.disk_snapshots == 0);
+        assert!(has_refused(host));
+        assert_eq!(host.disk_snapshots, 0);
     }
 }
 

@@ -92,7 +92,8 @@ fn pages_of_go_get_a_checksum_soon_and_nothing_else_changes() {
         process.run(INTERVAL_MS / 10).unwrap();
         process.read_tx()
     });
-    assert!(with.unchecked_pages() == 0 && without.unchecked_pages() > 0);
+    assert_eq!(with.unchecked_pages(), 0);
+    assert!(without.unchecked_pages() > 0);
     // This hash includes the consistent index.
     let hash = |read_tx| backend::hash(read_tx, HashScope::Everything).unwrap();
     assert_eq!(hash(&with), hash(&without));
@@ -108,7 +109,8 @@ fn no_page_is_rewritten_near_the_quota() {
         assert_eq!(process.server.upkeep().scrub_age_ms() <= INTERVAL_MS, scrub.is_some());
         (process.read_tx().unchecked_pages(), process.read_tx().size())
     });
-    assert!(with == without && with.0 > 0, "{with:?}, {without:?}");
+    assert_eq!(with, without, "{with:?}, {without:?}");
+    assert!(with.0 > 0, "{with:?}, {without:?}");
 }
 
 #[test]

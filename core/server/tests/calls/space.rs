@@ -127,7 +127,8 @@ fn no_alarm_ends_if_disarming_is_switched_off() {
     assert_eq!(alarms(&hosts.all[0]), [7, follower]);
     let stays = [7, follower].map(|id| SpaceNotice::AlarmStays { id, obstacle: Obstacle::SwitchedOff });
     for Host { space_notices, .. } in &hosts.all {
-        assert!(space_notices.len() == 2 && stays.iter().all(|notice| space_notices.contains(notice)));
+        assert_eq!(space_notices.len(), 2);
+        assert!(stays.iter().all(|notice| space_notices.contains(notice)));
     }
 }
 

@@ -230,7 +230,8 @@ fn a_database_with_authentication_is_served() {
     committer.commit(&batch).unwrap();
     let state = State::open(committer.reader(), Options::default()).unwrap();
     let auth = state.auth();
-    assert!(auth.is_enabled() && auth.revision() == 9);
+    assert!(auth.is_enabled());
+    assert_eq!(auth.revision(), 9);
     let may = |name: &str, key: &[u8]| {
         let caller = state::auth::Caller { name: name.into(), revision: 9 };
         auth.check(&caller, state::auth::Access::Write, key, b"").is_ok()

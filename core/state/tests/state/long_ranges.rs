@@ -277,7 +277,8 @@ fn assert_chunks(first: &KvReply, mut rest: ChunkedResponse, whole: &KvReply) {
     whole.encode_body(&mut expected);
     let mut late = rest.clone();
     late.disable_chunking();
-    assert!(late.next_chunk().unwrap() == expected[bytes.len()..] && late.remaining() == 0);
+    assert_eq!(late.next_chunk().unwrap(), expected[bytes.len()..]);
+    assert_eq!(late.remaining(), 0);
     while rest.remaining() > 0 {
         assert_eq!(bytes.len() + rest.remaining(), expected.len());
         let chunk = rest.next_chunk().unwrap();

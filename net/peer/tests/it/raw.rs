@@ -105,10 +105,9 @@ fn invalid_requests_get_etcds_responses() {
     }
     assert_eq!(member.messages(1), [message(MessageType::MsgVote, 2, 1)]);
     let (status, head, body) = exchange(&member, &get("/raft/probing", ""));
-    assert!(
-        status == 200 && body.starts_with(b"{\"OK\":true,\"Now\":\"") && body.ends_with(b"\"}\n"),
-        "{head}"
-    );
+    assert_eq!(status, 200, "{head}");
+    assert!(body.starts_with(b"{\"OK\":true,\"Now\":\""), "{head}");
+    assert!(body.ends_with(b"\"}\n"), "{head}");
     assert_eq!(member.transport.totals().malformed_requests.len(), 1);
 }
 

@@ -88,7 +88,8 @@ fn payload_of_a_few_frames_is_sent_without_the_queue() {
         let mut expected = peer.out.clone();
         payload.chunks(lengths[0]).for_each(|part| frame::put(&mut expected, kind::DATA, 0, 1, part));
         peer.connection.data(key, &mut peer.out, |out| out.put_slice(&payload));
-        assert!(peer.out == expected && peer.connection.queued(key) == 0, "{lengths:?}");
+        assert_eq!(peer.out, expected, "{lengths:?}");
+        assert_eq!(peer.connection.queued(key), 0, "{lengths:?}");
     }
 }
 

@@ -200,7 +200,8 @@ fn a_client_that_closes_its_side_gets_the_rest_of_its_response() {
         harness.worker.flush();
         _ = harness.clients[0].read_to_end(&mut output);
     }
-    assert!(output.len() > 1 << 19 && harness.worker.service.open() == 0, "{}", output.len());
+    assert!(output.len() > 1 << 19, "{}", output.len());
+    assert_eq!(harness.worker.service.open(), 0, "{}", output.len());
 }
 
 #[test]

@@ -409,11 +409,9 @@ mod tests {
             );
             let line: serde_json::Value = serde_json::from_slice(&lines.json.bytes).unwrap();
             let listed = line["keys"].as_array().unwrap();
-            assert!(
-                listed.len() == keys
-                    && listed.iter().any(|key| key["key"] == "victim")
-                    && lines.json.bytes.len() < bytes_max
-            );
+            assert_eq!(listed.len(), keys);
+            assert!(listed.iter().any(|key| key["key"] == "victim"));
+            assert!(lines.json.bytes.len() < bytes_max);
         }
     }
 }

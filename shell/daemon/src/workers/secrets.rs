@@ -193,7 +193,8 @@ mod tests {
         let compare =
             |password: &str| run_job(Secret::Compare { password: password.into(), hash: hash.clone() });
         let SecretResult::Match(token) = compare("pw") else { panic!("the right password") };
-        assert!(token.len() == TOKEN_LETTERS && token.bytes().all(|b| b.is_ascii_alphabetic()), "{token}");
+        assert_eq!(token.len(), TOKEN_LETTERS, "{token}");
+        assert!(token.bytes().all(|b| b.is_ascii_alphabetic()), "{token}");
         assert_ne!(compare("pw"), SecretResult::Match(token));
         assert_eq!(compare("pv"), SecretResult::Mismatch);
         assert_eq!(

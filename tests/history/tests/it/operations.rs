@@ -90,7 +90,9 @@ fn a_stale_read_is_found() {
         |operations, _, _| make_stale(operations, true),
         |violation| matches!(violation, Violation::OutOfOrder { .. }),
     );
-    assert!(tried > seeds() / 2 && by_order == tried && by_search == tried, "{tried} {by_order} {by_search}");
+    assert!(tried > seeds() / 2, "{tried} {by_order} {by_search}");
+    assert_eq!(by_order, tried, "{tried} {by_order} {by_search}");
+    assert_eq!(by_search, tried, "{tried} {by_order} {by_search}");
 }
 
 #[test]
@@ -100,10 +102,9 @@ fn a_stale_read_with_a_current_revision_is_found() {
         |violation| matches!(violation, Violation::WrongState { .. }),
     );
     // `linear::check` can miss a stale read, because a delete with an unknown outcome may explain the result.
-    assert!(
-        tried > seeds() / 2 && by_order == tried && by_search > tried / 2,
-        "{tried} {by_order} {by_search}"
-    );
+    assert!(tried > seeds() / 2, "{tried} {by_order} {by_search}");
+    assert_eq!(by_order, tried, "{tried} {by_order} {by_search}");
+    assert!(by_search > tried / 2, "{tried} {by_order} {by_search}");
 }
 
 /// Rebuilds a history, replacing each revision with the revisions that `edit` returns.
@@ -146,7 +147,8 @@ fn a_write_applied_twice_is_found() {
         },
         |violation| matches!(violation, Violation::AppliedTwice { .. }),
     );
-    assert!(tried > seeds() / 2 && by_order == tried, "{tried} {by_order}");
+    assert!(tried > seeds() / 2, "{tried} {by_order}");
+    assert_eq!(by_order, tried, "{tried} {by_order}");
 }
 
 #[test]
@@ -189,7 +191,9 @@ fn two_swaps_of_the_same_revision_are_found() {
         },
         |violation| matches!(violation, Violation::LostWrite { .. } | Violation::WrongState { .. }),
     );
-    assert!(tried > seeds() / 3 && by_order == tried && by_search > 0, "{tried} {by_order} {by_search}");
+    assert!(tried > seeds() / 3, "{tried} {by_order} {by_search}");
+    assert_eq!(by_order, tried, "{tried} {by_order} {by_search}");
+    assert!(by_search > 0, "{tried} {by_order} {by_search}");
 }
 
 fn put(client: u64, span: (u64, u64), value: &'static str, revision: i64) -> Operation {

@@ -178,7 +178,8 @@ mod tests {
             (Errno::IO, Cause::Failure),
         ] {
             let error = failed("write in", dir.path())(number.into());
-            assert!(error.cause == cause && !error.to_string().contains("credentials"), "{error}");
+            assert_eq!(error.cause, cause, "{error}");
+            assert!(!error.to_string().contains("credentials"), "{error}");
         }
         let owner = geteuid().as_raw();
         assert!(

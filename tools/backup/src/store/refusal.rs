@@ -181,7 +181,8 @@ mod tests {
             );
             let error = Error::of_response("list b".into(), &text, &secrets);
             let shown = error.to_string();
-            assert!(error.cause == cause && shown.contains(code), "{shown}");
+            assert_eq!(error.cause, cause, "{shown}");
+            assert!(shown.contains(code), "{shown}");
             assert!(["GK31c2", "session", "\x1b"].iter().all(|part| !shown.contains(part)), "{shown}");
         }
         let error =

@@ -63,10 +63,8 @@ fn a_log_that_was_purged_while_the_store_was_away_is_a_reported_gap() {
     assert!((0..3).any(|n| world.metric(n, "gaps_total") == 1.0));
     assert_eq!(spans(&world).len(), 2);
     let text = world.refusal(Target::Revision(lost));
-    assert!(
-        text.contains(&format!("does not hold revision {lost}")) && text.matches("revisions").count() == 2,
-        "{text}"
-    );
+    assert!(text.contains(&format!("does not hold revision {lost}")), "{text}");
+    assert_eq!(text.matches("revisions").count(), 2, "{text}");
 }
 
 #[test]
@@ -117,7 +115,8 @@ fn two_histories_with_one_revision_are_listed_and_can_be_chosen() {
     let found: Vec<Truth> = selectors
         .map(|selector| Truth::of(&mut world.restore(Target::Revision(revision), selector).unwrap().replica))
         .collect();
-    assert!(found.len() == 2 && found[0] != found[1], "{text}");
+    assert_eq!(found.len(), 2, "{text}");
+    assert_ne!(found[0], found[1], "{text}");
 }
 
 #[test]

@@ -20,7 +20,8 @@ fn version_1_restores_to_the_hash_that_go_reported() {
     keys.add_identity_file(&golden.join("key.txt")).unwrap();
     let archive = Archive { store: Box::new(Directory(golden.join("v1"))), keys };
     let chains = Chain::load_all(&archive).unwrap();
-    assert!(chains[0].verified().is_some() && chains[0].name.key == archive.keys.id());
+    assert!(chains[0].verified().is_some());
+    assert_eq!(chains[0].name.key, archive.keys.id());
     let line = &choose(&archive, &chains, Target::Latest, "").unwrap();
     let target = Target::Latest;
     let replay = Replay {

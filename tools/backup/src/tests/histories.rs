@@ -104,7 +104,8 @@ fn a_recovered_cluster_continues_its_history() {
     world.shared().cluster.force(2);
     world.start_all();
     world.run(120, 1);
-    assert!(names(&world).len() > 1 && histories(&world.chains()).len() == 1);
+    assert!(names(&world).len() > 1);
+    assert_eq!(histories(&world.chains()).len(), 1);
     world.assert_latest();
 }
 

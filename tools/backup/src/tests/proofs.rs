@@ -66,7 +66,8 @@ fn a_failed_verification_or_an_operators_wish_begins_a_new_chain() {
         let mut world = World::settled();
         world.archive().note(world.chains()[0].name, note(world.now())).unwrap();
         world.run(100, 1);
-        assert!(world.chains().len() == 2 && best_age(&world) < 10.0);
+        assert_eq!(world.chains().len(), 2);
+        assert!(best_age(&world) < 10.0);
         world.assert_latest();
     }
 }

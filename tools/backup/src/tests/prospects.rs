@@ -28,7 +28,8 @@ fn an_emptied_cluster_hides_neither_the_real_one_nor_its_own_damage() {
     world.shared().cluster.restore(false);
     world.run(120, 0);
     let states = world.prospect().states;
-    assert!(states.len() == 2 && states[0].revision < states[1].revision, "{states:?}");
+    assert_eq!(states.len(), 2, "{states:?}");
+    assert!(states[0].revision < states[1].revision, "{states:?}");
     lose_a_log_object(&world);
     assert!(world.prospect().damage.is_some());
 }
@@ -54,7 +55,8 @@ fn encrypted_chains_of_one_cluster_give_one_state() {
         for _ in 0..40 {
             world.run(1, 1);
             let prospect = world.prospect();
-            assert!(prospect.states.len() == 1 && prospect.damage.is_none(), "{prospect:?}");
+            assert_eq!(prospect.states.len(), 1, "{prospect:?}");
+            assert!(prospect.damage.is_none(), "{prospect:?}");
             assert!((0..=10).contains(&prospect.states[0].age_seconds), "{prospect:?}");
         }
     }

@@ -107,7 +107,8 @@ fn a_lost_response_and_an_interruption_lose_nothing() {
         relay.cut();
         let status = undo.wait().expect("it exits");
         let text = fs::read_to_string(output).expect("a file");
-        assert!(status.code() == Some(code) && text.contains(part), "{status}: {text}");
+        assert_eq!(status.code(), Some(code), "{status}: {text}");
+        assert!(text.contains(part), "{status}: {text}");
         fixture.expect(line, 0, if signal.is_some() { "Wrote 172 keys." } else { "Wrote 0 keys." });
         assert_eq!(fixture.dump(), before);
         fixture.expect("show /000 -w json", 0, r#""version":1,"#);

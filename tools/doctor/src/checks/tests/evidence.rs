@@ -81,7 +81,8 @@ fn revisions_differ_only_if_no_entries_explain_it() {
         let mut survey = cluster(3);
         answer(&mut survey, 3).position = Some(Position { revision, indexes });
         let text = expect(&survey, &[("revision-mismatch", Critical)][..differs.into()]);
-        assert!(text.contains("Stop m3") == differs && !text.contains("$ "), "{text}");
+        assert_eq!(text.contains("Stop m3"), differs, "{text}");
+        assert!(!text.contains("$ "), "{text}");
     }
     let mut survey = cluster(3);
     answer(&mut survey, 3).position = Some(Position { revision: 1, indexes: 5..=5 });
