@@ -1,10 +1,11 @@
-//! A file has at most [`LINES_MAX`] lines, so that it can be read in one sitting.
+//! A file has at most [`LINES_MAX`] lines of code, so that it can be read in one sitting.
 //!
-//! Tests do not count: neither a package's `tests/` nor the test module at a file's end.
+//! Blank lines and comments do not count, or the limit would reward leaving them out. Neither do tests: a package's
+//! `tests/`, and the test module at a file's end.
 
-use crate::Tree;
+use crate::{Tree, tree::lines_before_tests};
 
-/// The maximum number of lines in a file.
+/// The maximum number of lines of code in a file.
 const LINES_MAX: usize = 600;
 
 pub(crate) fn check(tree: &Tree) -> Vec<String> {
@@ -12,18 +13,15 @@ pub(crate) fn check(tree: &Tree) -> Vec<String> {
     for (path, text) in tree.rust_sources() {
         let lines = code_lines(text);
         if lines > LINES_MAX {
-            findings.push(format!("{path}: {lines} lines, at most {LINES_MAX}"));
+            findings.push(format!("{path}: {lines} lines of code, at most {LINES_MAX}"));
         }
     }
     findings
 }
 
-/// Lines before the test module at the end.
 fn code_lines(text: &str) -> usize {
-    let lines: Vec<&str> = text.lines().collect();
-    let is_tests =
-        |pair: &[&str]| pair[0] == "#[cfg(test)]" && pair[1].starts_with("mod ") && pair[1].ends_with('{');
-    lines.windows(2).position(is_tests).unwrap_or(lines.len())
+    let is_code = |line: &&str| !line.is_empty() && !line.starts_with("//");
+    lines_before_tests(text).into_iter().map(str::trim).filter(is_code).count()
 }
 
 #[cfg(test)]
@@ -37,6 +35,7 @@ mod tests {
         let tree = Tree::of_files(&[
             ("core/wal/src/long.rs", &long),
             ("core/wal/src/tested.rs", &tested),
+            ("core/wal/src/explained.rs", &"/// Why.\nfn f() {}\n\n".repeat(LINES_MAX)),
             ("core/wal/tests/it/long.rs", &long),
             ("tests/sim/src/long.rs", &long),
             ("core/proto/src/generated/long.rs", &long),

@@ -14,6 +14,7 @@ mod map;
 mod models;
 mod modules;
 mod names;
+mod packed;
 mod paths;
 mod shape;
 mod text_errors;
@@ -39,7 +40,8 @@ pub const RULES: &[Rule] = &[
     ("tests stand where they are run", unrun_tests::check),
     ("members are launched by the kit", launches::check),
     ("no path of a developer's machine", paths::check),
-    ("functions have at most 70 lines", shape::check_functions),
+    ("long functions have paragraphs", shape::check_paragraphs),
+    ("a statement does one thing", packed::check),
     ("types have at most 15 fields", shape::check_fields),
     ("methods stand in their type's file or folder", shape::check_impls),
     ("the public functions of core have typed errors", text_errors::check),

@@ -1,11 +1,16 @@
-//! Limits on functions and types: a function fits on a screen, a type has few fields, and its methods stay beside it.
+//! The shape of functions and types: a long function has paragraphs, a type has few fields, and its methods stay
+//! beside it. Clippy limits the length of functions.
 //!
 //! The rules read the text line by line. They rely on rustfmt, which indents an item's closing brace like its first
 //! line.
 
-use crate::Tree;
+use crate::{Tree, tree::lines_before_tests};
 
-const FUNCTION_LINES_MAX: usize = 70;
+/// A function of the product needs a blank line from this length on, in lines.
+const LONG_FUNCTION_LINES: usize = 20;
+
+/// A long function with fewer statements is exempt. It is mostly one `match` or one literal, which has no paragraphs.
+const STATEMENTS_MIN: usize = 4;
 
 /// Maximum number of fields of a struct in `core/` or `net/`.
 const FIELDS_MAX: usize = 15;
@@ -21,17 +26,29 @@ struct Item<'a> {
     lines: &'a [&'a str],
 }
 
-pub(crate) fn check_functions(tree: &Tree) -> Vec<String> {
+pub(crate) fn check_paragraphs(tree: &Tree) -> Vec<String> {
+    let is_product = |path: &str| !path.starts_with("tests/") && !path.starts_with("bench/");
+
     let mut findings = Vec::new();
-    for (path, text) in tree.rust() {
-        let lines: Vec<&str> = text.lines().collect();
-        for Item { name, start, lines } in items(&lines, "fn") {
-            if lines.len() > FUNCTION_LINES_MAX {
-                findings.push(format!("{path}:{}: {name} has {} lines", start + 1, lines.len()));
+    for (path, text) in tree.rust_sources().filter(|(path, _)| is_product(path)) {
+        for Item { name, start, lines } in items(&lines_before_tests(text), "fn") {
+            let is_long = lines.len() >= LONG_FUNCTION_LINES && statements(lines) >= STATEMENTS_MIN;
+            if is_long && !lines.contains(&"") {
+                findings.push(format!("{path}:{}: {name} has no blank line", start + 1));
             }
         }
     }
     findings
+}
+
+/// Counts the outermost statements of a function by their last lines.
+fn statements(function: &[&str]) -> usize {
+    let body_indent = indent(function[0]) + 4;
+    function.iter().filter(|line| indent(line) == body_indent && line.ends_with([';', '}'])).count()
+}
+
+fn indent(line: &str) -> usize {
+    line.len() - line.trim_start().len()
 }
 
 pub(crate) fn check_fields(tree: &Tree) -> Vec<String> {
@@ -92,7 +109,6 @@ fn inherent_impl(line: &str) -> Option<&str> {
 }
 
 fn items<'a>(lines: &'a [&'a str], keyword: &'a str) -> impl Iterator<Item = Item<'a>> {
-    let indent = |line: &str| line.len() - line.trim_start().len();
     lines.iter().enumerate().filter_map(move |(start, first)| {
         let name = declared(first, keyword)?;
         let is_last = |line: &&str| {
@@ -126,12 +142,20 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_planted_long_function_is_found() {
-        let function =
-            |name, lines| format!("pub async fn {name}(\n) {{\n{}}}\n", "    f();\n".repeat(lines));
-        let text =
-            format!("fn declared();\nfn empty() {{}}\n{}{}", function("long", 68), function("short", 67));
-        assert_eq!(check_functions(&Tree::of_files(&[("a.rs", &text)])), ["a.rs:3: long has 71 lines"]);
+    fn a_planted_function_without_paragraphs_is_found() {
+        let calls = |count| "    f();\n".repeat(count);
+        let function = |name, body: String| format!("pub async fn {name}(\n) {{\n{body}}}\n");
+        let text = [
+            "fn declared();\nfn empty() {}\n".to_string(),
+            function("packed", calls(17)),
+            function("short", calls(16)),
+            function("spaced", calls(9) + "\n" + &calls(9)),
+            function("table", format!("    match x {{\n{}    }}\n", "        1 => 2,\n".repeat(30))),
+        ]
+        .concat();
+
+        let tree = Tree::of_files(&[("core/a.rs", &text), ("bench/a.rs", &text)]);
+        assert_eq!(check_paragraphs(&tree), ["core/a.rs:3: packed has no blank line"]);
     }
 
     #[test]

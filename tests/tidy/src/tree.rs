@@ -78,3 +78,12 @@ impl Tree {
 fn is_test(path: &str) -> bool {
     path.ends_with("/tests.rs") || path.contains("/tests/") && !path.contains("/src/")
 }
+
+/// The lines of a Rust file, without the test module at its end.
+pub(crate) fn lines_before_tests(text: &str) -> Vec<&str> {
+    let mut lines: Vec<&str> = text.lines().collect();
+    let is_tests =
+        |pair: &[&str]| pair[0] == "#[cfg(test)]" && pair[1].contains("mod ") && pair[1].ends_with('{');
+    lines.truncate(lines.windows(2).position(is_tests).unwrap_or(lines.len()));
+    lines
+}
