@@ -198,3 +198,6 @@ pub fn parse<T: DeserializeOwned>(request: &HttpRequest) -> Result<T, HttpRespon
     serde_json::from_slice(&request.body)
         .map_err(|error| text_error(400, &format!("invalid request: {error}")))
 }
+
+#[cfg(test)]
+mod tests;

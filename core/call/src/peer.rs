@@ -116,3 +116,6 @@ fn null_is_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Strin
 
 /// The status of a response to a snapshot that the member will never install. The transport then deletes its database.
 pub const SNAPSHOT_UNWANTED: u16 = 409;
+
+#[cfg(test)]
+mod tests;

@@ -104,3 +104,26 @@ fn process() {
     let earlier: process::Status = serde_json::from_str(r#"{"cluster_id":1}"#).unwrap();
     assert_eq!(earlier, process::Status { cluster_id: 1, ..Default::default() });
 }
+
+#[test]
+fn optional_keys() {
+    pin::<log::Survivor>(
+        r#"{"cluster_id":1, "member_id":2, "last":{"term":3,"index":4}, "commit":5, "revision":6, "leader":7,
+            "members":[], "has_pending_change":true, "has_alarm":true, "suspects":[8], "data_dir":"d",
+            "wal_dir":"w", "apply_checks":"outer"}"#,
+    );
+    pin::<rivals::Side>(
+        r#"{"cluster_id":1, "answers":true, "has_leader":true, "is_recovered":true, "is_stranger":true,
+            "names":["a"], "client_urls":["u"], "own_revisions":2}"#,
+    );
+
+    let status: process::Status = serde_json::from_str(r#"{"token_digest":1}"#).unwrap();
+    assert_eq!(status.token_digest, Some(1));
+}
+
+#[test]
+fn short_messages() {
+    pin::<process::Sighting>(r#"{"member_id":1}"#);
+    pin::<release::Released>(r#"{"name":"a"}"#);
+    pin::<Vec<apply_checks::ApplyChecks>>(r#"["any_grant", "current_root", "outer", "nested", "all"]"#);
+}

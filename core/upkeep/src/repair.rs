@@ -266,3 +266,6 @@ impl Repair {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

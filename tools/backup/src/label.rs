@@ -66,3 +66,17 @@ impl Label {
         era.chains.iter().map(gained).sum()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keys_are_stable() {
+        let json = serde_json::json!({
+            "source": "s", "logs": {"l": 1}, "eras": ["e"], "is_choice": true
+        });
+        let value: Label = serde_json::from_value(json.clone()).unwrap();
+        assert_eq!(serde_json::to_value(value).unwrap(), json);
+    }
+}

@@ -291,3 +291,6 @@ impl Report {
         self.findings.first().map(|finding| finding.severity)
     }
 }
+
+#[cfg(test)]
+mod tests;

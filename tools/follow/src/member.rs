@@ -66,3 +66,17 @@ pub struct Hash {
     pub compact_revision: i64,
     pub hash: u32,
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keys_are_stable() {
+        let json = serde_json::json!({
+            "revision": 2, "compact_revision": 1, "hash": 3
+        });
+        let value: Hash = serde_json::from_value(json.clone()).unwrap();
+        assert_eq!(serde_json::to_value(value).unwrap(), json);
+    }
+}

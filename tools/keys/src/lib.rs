@@ -38,3 +38,6 @@ pub use progress::OnProgress;
 pub use show::{Stored, Version, mod_revision, show, stored};
 pub use value::{Reveal, Value};
 pub use window::Span;
+
+#[cfg(test)]
+mod tests;

@@ -168,4 +168,39 @@ mod tests {
         assert_eq!(rows, [(Some("Put"), 11.0), (None, 3.0)]);
         assert_eq!((load.total.calls_per_second, load.watchers, load.leases), (14.0, 4, 3));
     }
+
+    #[test]
+    fn json_keys_are_stable() {
+        let rates = || Rates { calls_per_second: 1.0, bytes_in_per_second: 2.0, bytes_out_per_second: 3.0 };
+        let load = Load {
+            members: vec!["a".into()],
+            unseen: vec![Unseen { member: "b".into(), reason: "r".into() }],
+            seconds: 1.5,
+            total: rates(),
+            clients: vec![],
+            prefixes: vec![],
+            methods: vec![Named { name: Some("Put".into()), rates: rates() }],
+            watchers: 1,
+            watch_streams: 2,
+            leases: 3,
+            slowest: vec![SlowCall {
+                took_ms: 4,
+                age_ms: 5,
+                member: "a".into(),
+                method: "Put".into(),
+                client: ClientName { user: Some("u".into()), address: None },
+                key: Raw(b"k".to_vec()),
+            }],
+        };
+
+        let json = serde_json::json!({
+            "members": ["a"], "unseen": [{"member": "b", "reason": "r"}], "seconds": 1.5,
+            "total": {"calls_per_second": 1.0, "bytes_in_per_second": 2.0, "bytes_out_per_second": 3.0},
+            "clients": [], "prefixes": [], "methods": [{"name": "Put", "calls_per_second": 1.0,
+            "bytes_in_per_second": 2.0, "bytes_out_per_second": 3.0}], "watchers": 1, "watch_streams": 2,
+            "leases": 3, "slowest": [{"took_ms": 4, "age_ms": 5, "member": "a", "method": "Put",
+            "client": {"user": "u", "address": null}, "key": {"text": "k", "base64": "aw=="}}]
+        });
+        assert_eq!(serde_json::to_value(load).unwrap(), json);
+    }
 }

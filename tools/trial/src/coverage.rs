@@ -185,4 +185,42 @@ mod tests {
         trial.on_equal(101);
         assert_eq!(loss(&mut trial), Some([20, 85, 3]));
     }
+
+    #[test]
+    fn json_keys_are_stable() {
+        let verdict = crate::verdict::Verdict {
+            seconds: 1,
+            snapshots: 2,
+            first_revision: 3,
+            equal_revision: 4,
+            hashes_compared: 5,
+            writes_compared: 6,
+            writes: 7,
+            coverage: Coverage {
+                complete: true,
+                seconds_not_followed: 1,
+                revisions_not_followed: 2,
+                writes_not_compared: 3,
+                member_lost: true,
+                position: Position::default(),
+            },
+            requests: [("put", 8)].into(),
+            difference: Some(crate::verdict::Difference {
+                what: "w".into(),
+                revision: 9,
+                entry: Some(11),
+                kind: Some("put"),
+                since_entry: Some(10),
+            }),
+        };
+
+        let json = serde_json::json!({
+            "seconds": 1, "snapshots": 2, "first_revision": 3, "equal_revision": 4, "hashes_compared": 5,
+            "writes_compared": 6, "writes": 7, "complete": true, "seconds_not_followed": 1,
+            "revisions_not_followed": 2, "writes_not_compared": 3, "member_lost": true,
+            "requests": {"put": 8}, "difference": {"what": "w", "revision": 9, "entry": 11, "kind": "put",
+            "since_entry": 10}
+        });
+        assert_eq!(serde_json::to_value(verdict).unwrap(), json);
+    }
 }

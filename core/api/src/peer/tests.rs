@@ -128,3 +128,13 @@ fn response_bodies_are_those_of_etcd() {
         assert_eq!(show(not_promoted(error, 1)), (expected.0, expected.1.to_owned()));
     }
 }
+
+#[test]
+fn hash_keys_are_stable() {
+    let header = super::HashHeader { revision: 1 };
+    let response = super::HashResponse { header, hash: 2, compact_revision: 3, hash_revision: 4 };
+    assert_eq!(
+        serde_json::to_string(&response).unwrap(),
+        r#"{"header":{"revision":1},"hash":2,"compact_revision":3,"hash_revision":4}"#
+    );
+}

@@ -80,4 +80,13 @@ mod tests {
         let ancestors = [(1, None), (old, None)].into();
         assert_eq!(dir.read_lineage(0xb).unwrap(), Lineage { ancestors, rivals: BTreeSet::new(), ..written });
     }
+
+    #[test]
+    fn json_keys_are_stable() {
+        let json = serde_json::json!({
+            "cluster_id": 1, "lineage": {"ancestors": {"2": null}, "rivals": [3], "defeated": {"4": 5}}
+        });
+        let value: Stored = serde_json::from_value(json.clone()).unwrap();
+        assert_eq!(serde_json::to_value(value).unwrap(), json);
+    }
 }

@@ -134,3 +134,38 @@ fn cells(row: &ChainRow) -> Vec<String> {
         row.kept.unwrap_or_default().into(),
     ]
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keys_are_stable() {
+        let listing = Listing {
+            spans: vec![],
+            gaps: vec![],
+            chains: vec![ChainRow {
+                name: "n".into(),
+                state: "s",
+                period: Some(Period {
+                    from: "f".into(),
+                    until: "u".into(),
+                    first_revision: 1,
+                    last_revision: 2,
+                }),
+                stored_bytes: 3,
+                verified: Some("v".into()),
+                problem: Some("p".into()),
+                history: Some(4),
+                kept: Some("k"),
+            }],
+        };
+
+        let json = serde_json::json!({
+            "spans": [], "gaps": [], "chains": [{"name": "n", "state": "s", "from": "f", "until": "u",
+            "first_revision": 1, "last_revision": 2, "stored_bytes": 3, "verified": "v", "problem": "p",
+            "history": 4, "kept": "k"}]
+        });
+        assert_eq!(serde_json::to_value(listing).unwrap(), json);
+    }
+}

@@ -77,3 +77,18 @@ impl Payload {
 pub fn hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().concat()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keys_are_stable() {
+        let json = serde_json::json!({
+            "marks": [{"time_ms": 1, "index": 2, "revision": 3, "exact": true}],
+            "base_sha256": "ab", "apply_checks": "outer"
+        });
+        let value: Header = serde_json::from_value(json.clone()).unwrap();
+        assert_eq!(serde_json::to_value(value).unwrap(), json);
+    }
+}

@@ -401,3 +401,19 @@ impl Probe {
         Ok(Hash { revision, compact_revision: response.compact_revision.max(0), value: response.hash })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keys_are_stable() {
+        let json =
+            r#"{"cmdline":["etcd"], "raft.status":{"id":"a", "commit":2, "progress":{"b":{"match":1}}}}"#;
+        let page: VariablesPage = serde_json::from_str(json).unwrap();
+        assert_eq!(page.cmdline, ["etcd"]);
+
+        let raft = page.raft.unwrap();
+        assert_eq!((raft.id.as_str(), raft.commit, raft.progress["b"].matched), ("a", 2, 1));
+    }
+}

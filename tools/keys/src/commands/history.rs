@@ -195,3 +195,46 @@ fn draw_change(change: &Change, palette: Palette) -> String {
     };
     format!("{title} (version {}, {}{lease})\n{body}", put.version, si_size(put.bytes as u64))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keys_are_stable() {
+        let answer = Keyed {
+            key: Raw(b"k".to_vec()),
+            result: Answer {
+                history: History {
+                    revision: 1,
+                    compact_revision: 2,
+                    omitted: 3,
+                    may_be_incomplete: true,
+                    changes: vec![],
+                    revival: None,
+                },
+                folder: Some(Writes {
+                    compact_revision: 4,
+                    omitted: 5,
+                    may_be_incomplete: true,
+                    total: Some(Write {
+                        revision: 1,
+                        created: 2,
+                        changed: 3,
+                        deleted: 4,
+                        key: Raw(b"k".to_vec()),
+                    }),
+                    writes: [].into(),
+                }),
+            },
+        };
+
+        let json = serde_json::json!({
+            "key": {"text": "k", "base64": "aw=="}, "revision": 1, "compact_revision": 2, "omitted": 3,
+            "may_be_incomplete": true, "changes": [], "folder": {"compact_revision": 4, "omitted": 5,
+            "may_be_incomplete": true, "total": {"revision": 1, "created": 2, "changed": 3, "deleted": 4,
+            "key": {"text": "k", "base64": "aw=="}}, "writes": []}
+        });
+        assert_eq!(serde_json::to_value(answer).unwrap(), json);
+    }
+}

@@ -187,3 +187,47 @@ fn draw_rest(count: u64, listed: usize) -> String {
         rest => format!("  … and {} more; --limit 0 lists all\n", grouped(rest)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn json_keys_are_stable() {
+        let report = Report {
+            plan: Plan {
+                prefix: terminal::Raw(b"k".to_vec()),
+                to_revision: 1,
+                revision: 2,
+                fingerprint: 0,
+                is_other_history: true,
+                counts: crate::undo::Counts {
+                    restore: 1,
+                    change_back: 2,
+                    delete: 3,
+                    keep: 4,
+                    lease_ended: 5,
+                    unchanged: 6,
+                    leased: 7,
+                    terminating: 8,
+                    written_later: 9,
+                },
+                steps: vec![],
+                warnings: vec![],
+            },
+            is_other_cluster: true,
+            backup: Some(Backup { chain: "c".into(), cluster_id: "a".into(), time: Timestamp::UNIX_EPOCH }),
+            applied: None,
+            error: Some("e".into()),
+        };
+
+        let json = serde_json::json!({
+            "prefix": {"text": "k", "base64": "aw=="}, "to_revision": 1, "revision": 2,
+            "is_other_history": true, "counts": {"restore": 1, "change_back": 2, "delete": 3, "keep": 4,
+            "lease_ended": 5, "unchanged": 6, "leased": 7, "terminating": 8, "written_later": 9}, "steps": [],
+            "warnings": [], "is_other_cluster": true, "backup": {"chain": "c", "cluster_id": "a",
+            "time": "1970-01-01T00:00:00Z"}, "applied": null, "error": "e"
+        });
+        assert_eq!(serde_json::to_value(report).unwrap(), json);
+    }
+}

@@ -83,3 +83,6 @@ impl RecoveryPoint {
         (self.first_revision..=self.old_revision).contains(&revision)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -115,3 +115,12 @@ fn errors_name_the_file_and_the_cause() {
         assert!(error.starts_with(&format!("{}: invalid key: {cause}", path.display())), "{error}");
     }
 }
+
+#[test]
+fn json_keys_are_stable() {
+    let header = super::Header { alg: "HS256".into(), typ: "JWT".into() };
+    assert_eq!(serde_json::to_string(&header).unwrap(), r#"{"alg":"HS256","typ":"JWT"}"#);
+
+    let claims = super::SignedClaims { exp: 1, revision: 2, username: "a" };
+    assert_eq!(serde_json::to_string(&claims).unwrap(), r#"{"exp":1,"revision":2,"username":"a"}"#);
+}

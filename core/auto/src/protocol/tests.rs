@@ -1,0 +1,53 @@
+//! Pins the JSON that hosts store and exchange, which other builds read.
+
+use super::*;
+use crate::data_dir::Ticket;
+
+/// Checks that a `T` keeps every byte of `json`, and adds none.
+#[track_caller]
+fn pin<T: serde::Serialize + serde::de::DeserializeOwned>(json: &str) {
+    let json: String = json.split_whitespace().collect();
+    let value: T = serde_json::from_str(&json).unwrap();
+    assert_eq!(serde_json::to_string(&value).unwrap(), json);
+}
+
+#[test]
+fn ticket() {
+    pin::<Ticket>(
+        r#"{"host":{"peer_urls":["u"], "name":"a", "nonce":1},
+            "plans":[{"ballot":2, "hosts":[], "size":3}], "joins_only":true, "moving_to":4, "keeps_moved":true}"#,
+    );
+}
+
+#[test]
+fn query() {
+    pin::<Query>(
+        r#"{"cluster_id":1, "member_id":2, "applicant":{"peer_urls":["u"], "name":"a", "nonce":3},
+            "peer_urls":["u"], "token":"t", "quota_bytes":4,
+            "lineage":{"ancestors":{"5":null}, "rivals":[6], "defeated":{"7":8}}}"#,
+    );
+}
+
+#[test]
+fn reports() {
+    pin::<Report>(
+        r#"{"empty":{"host":{"peer_urls":["u"], "name":"a", "nonce":1}, "token":"t", "size":3,
+            "listed":[], "plan":{"ballot":2, "hosts":[], "size":3}}}"#,
+    );
+    pin::<Report>(
+        r#"{"member":{"cluster_id":1, "former_cluster_ids":[2],
+            "lineage":{"ancestors":{}, "rivals":[3], "defeated":{}}, "disputes":[4],
+            "position":{"last":{"term":5,"index":7}, "committed":{"term":5,"index":6}, "revision":8},
+            "cluster_version":"3.6", "member_id":9, "size":3, "is_starting":true, "is_stopping":true,
+            "token_differs":true, "has_token":true, "leader":10, "applied_index":11,
+            "members":[{"id":9, "peerURLs":["u"]}], "auto_members":[9], "is_unused":true,
+            "silent_ms":{"9":12}, "unsteady_ms":{"9":13}, "uptime_ms":14, "disk_wait_ms":15,
+            "sender_is_removed":true, "obstacle":"o", "is_full":true, "quota_bytes":16}}"#,
+    );
+}
+
+#[test]
+fn stopping() {
+    pin::<StopQuery>(r#"{"cluster_id":1, "member":"a", "action":"leave"}"#);
+    pin::<Vec<Verdict>>(r#"[{"yes":"r"}, {"no":"r"}, {"unknown_member":"r"}]"#);
+}
