@@ -19,12 +19,14 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, ListError> {
     if text.is_empty() {
         return Ok(Vec::new());
     }
+
     let text = text.replace("\r\n", "\n");
     let text = text.strip_suffix('\r').unwrap_or(&text);
     let record = text.trim_start_matches('\n');
     if record.is_empty() {
         return Err(ListError::Blank);
     }
+
     let first_line = text.len() - record.len() + 1;
     let mut fields = Vec::new();
     let mut at = 0;
@@ -36,6 +38,7 @@ pub fn parse_list(text: &str) -> Result<Vec<String>, ListError> {
         let (field, length) = field.map_err(|error| error.locate(record.as_bytes(), first_line))?;
         fields.push(field);
         at += length;
+
         if !record[at..].starts_with(',') {
             return Ok(fields);
         }
@@ -53,11 +56,14 @@ enum QuoteError {
 
 impl QuoteError {
     fn locate(&self, record: &[u8], first_line: usize) -> ListError {
-        let (before, past, is_field_quoted) = match self {
-            QuoteError::Bare(remaining) => (record.len() - remaining - 1, 0, false),
-            QuoteError::Quoted(remaining) => (record.len() - remaining - 1, 0, true),
-            QuoteError::Open => (record.len() - 1, 1, true),
+        let before = match self {
+            QuoteError::Bare(remaining) | QuoteError::Quoted(remaining) => record.len() - remaining - 1,
+            QuoteError::Open => record.len() - 1,
         };
+        // A missing quote is reported one column past the last byte.
+        let past = usize::from(matches!(self, QuoteError::Open));
+        let is_field_quoted = !matches!(self, QuoteError::Bare(_));
+
         let lines = record[..before].split(|byte| *byte == b'\n');
         let (line, column) = lines.enumerate().last().map_or((0, 0), |(line, text)| (line, text.len()));
         ListError::Quote { first_line, line: first_line + line, column: column + 1 + past, is_field_quoted }

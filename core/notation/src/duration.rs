@@ -13,9 +13,11 @@ impl GoDuration {
     pub const fn from_secs(seconds: i64) -> GoDuration {
         GoDuration(seconds * NANOS_PER_SECOND as i64)
     }
+
     pub const fn from_millis(milliseconds: i64) -> GoDuration {
         GoDuration(milliseconds * 1_000_000)
     }
+
     /// Negative durations become zero.
     pub fn to_std(self) -> Duration {
         Duration::from_nanos(u64::try_from(self.0).unwrap_or(0))
@@ -35,9 +37,11 @@ impl fmt::Display for GoDuration {
         if nanos == 0 {
             return f.write_str("0s");
         }
+
         if self.0 < 0 {
             f.write_str("-")?;
         }
+
         if nanos < NANOS_PER_SECOND {
             let (unit, suffix) = match nanos {
                 0..=999 => (1, "ns"),
@@ -48,6 +52,7 @@ impl fmt::Display for GoDuration {
             write_fraction(f, nanos % unit, unit)?;
             return f.write_str(suffix);
         }
+
         let seconds = nanos / NANOS_PER_SECOND;
         let hours = seconds / 3600;
         let minutes = seconds / 60 % 60;
@@ -102,12 +107,15 @@ pub fn parse_duration(text: &str) -> Result<GoDuration, DurationError> {
     if rest.is_empty() {
         return Err(invalid());
     }
+
+    // The magnitude may reach 2^63, which only a negative duration can hold.
     let mut total: u64 = 0;
     while !rest.is_empty() {
         let (nanos, after) = parse_term(text, rest)?;
         total = total.checked_add(nanos).filter(|sum| *sum <= 1 << 63).ok_or_else(invalid)?;
         rest = after;
     }
+
     match (negative, i64::try_from(total)) {
         (true, Ok(nanos)) => Ok(GoDuration(-nanos)),
         (true, Err(_)) => Ok(GoDuration(i64::MIN)),
@@ -120,6 +128,7 @@ pub fn parse_duration(text: &str) -> Result<GoDuration, DurationError> {
 fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationError> {
     let invalid = || DurationError::Invalid(text.to_owned());
     let digits = |s: &str| s.bytes().take_while(u8::is_ascii_digit).count();
+
     let whole_len = digits(rest);
     let (whole, mut after) = rest.split_at(whole_len);
     let mut fraction = "";
@@ -129,10 +138,12 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationE
     if whole.is_empty() && fraction.is_empty() {
         return Err(invalid());
     }
+
     let whole: u64 = if whole.is_empty() { 0 } else { whole.parse().map_err(|_| invalid())? };
     if whole > 1 << 63 {
         return Err(invalid());
     }
+
     let unit_len = after.find(|c: char| c == '.' || c.is_ascii_digit()).unwrap_or(after.len());
     if unit_len == 0 {
         return Err(DurationError::MissingUnit(text.to_owned()));
@@ -140,6 +151,7 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationE
     let (unit_text, after) = after.split_at(unit_len);
     let unit: u64 = match unit_text {
         "ns" => 1,
+        // The micro sign U+00B5 and the Greek letter U+03BC look alike.
         "us" | "µs" | "μs" => 1_000,
         "ms" => 1_000_000,
         "s" => NANOS_PER_SECOND,
@@ -147,6 +159,7 @@ fn parse_term<'a>(text: &str, rest: &'a str) -> Result<(u64, &'a str), DurationE
         "h" => 3600 * NANOS_PER_SECOND,
         _ => return Err(DurationError::UnknownUnit { unit: unit_text.to_owned(), text: text.to_owned() }),
     };
+
     let whole = whole.checked_mul(unit).filter(|n| *n <= 1 << 63).ok_or_else(invalid)?;
     Ok((whole + fraction_nanos(fraction, unit), after))
 }
@@ -160,11 +173,12 @@ fn fraction_nanos(digits: &str, unit: u64) -> u64 {
         match value.checked_mul(10).and_then(|v| v.checked_add(u64::from(digit - b'0'))) {
             Some(next) if next <= 1 << 63 => {
                 value = next;
-                scale = scale * 10.0;
+                scale *= 10.0;
             }
             _ => break,
         }
     }
+
     (value as f64 * (unit as f64 / scale)) as u64
 }
 

@@ -69,6 +69,7 @@ pub fn parse_int(text: &str, base: u32) -> Result<i64, NumberError> {
         Some(b'+') => (false, &text[1..]),
         _ => (false, text),
     };
+
     let value = magnitude(digits, base, u64::MAX).and_then(|value| {
         let signed = if negative { 0i64.checked_sub_unsigned(value) } else { i64::try_from(value).ok() };
         signed.ok_or(Reason::Range)
@@ -78,17 +79,18 @@ pub fn parse_int(text: &str, base: u32) -> Result<i64, NumberError> {
 
 fn magnitude(text: &str, base: u32, max: u64) -> Result<u64, Reason> {
     let from_prefix = base == 0;
-    let (base, digits, prefixed) = match text.as_bytes() {
-        _ if !from_prefix => (base, text, false),
-        [b'0', b'x' | b'X', _, ..] => (16, &text[2..], true),
-        [b'0', b'o' | b'O', _, ..] => (8, &text[2..], true),
-        [b'0', b'b' | b'B', _, ..] => (2, &text[2..], true),
-        [b'0', _, ..] => (8, &text[1..], true),
-        _ => (10, text, false),
+    let (base, digits) = match text.as_bytes() {
+        _ if !from_prefix => (base, text),
+        [b'0', b'x' | b'X', _, ..] => (16, &text[2..]),
+        [b'0', b'o' | b'O', _, ..] => (8, &text[2..]),
+        [b'0', b'b' | b'B', _, ..] => (2, &text[2..]),
+        [b'0', _, ..] => (8, &text[1..]),
+        _ => (10, text),
     };
     if digits.is_empty() {
         return Err(Reason::Syntax);
     }
+
     let mut value: u64 = 0;
     for c in digits.chars().filter(|c| !(*c == '_' && from_prefix)) {
         let digit = u64::from(c.to_digit(base).ok_or(Reason::Syntax)?);
@@ -96,6 +98,9 @@ fn magnitude(text: &str, base: u32, max: u64) -> Result<u64, Reason> {
         // As in Go, an overflow is reported even if an invalid digit follows.
         value = next.filter(|next| *next <= max).ok_or(Reason::Range)?;
     }
+
+    // An underscore must separate two digits, or the prefix and a digit.
+    let prefixed = digits.len() < text.len();
     let misplaced = digits.ends_with('_') || digits.contains("__") || (!prefixed && digits.starts_with('_'));
     if misplaced { Err(Reason::Syntax) } else { Ok(value) }
 }
@@ -109,6 +114,7 @@ pub fn float_text(value: f64) -> String {
     if value.is_infinite() {
         return if value > 0.0 { "+Inf" } else { "-Inf" }.to_string();
     }
+
     let scientific = format!("{value:e}");
     let (mantissa, exponent) = scientific.split_once('e').expect("the e form has an exponent");
     let exponent: i32 = exponent.parse().expect("an exponent is an integer");

@@ -9,6 +9,7 @@ pub fn os_error(error: &io::Error) -> String {
     if error.raw_os_error().is_none() {
         return text;
     }
+
     let text = text.split(" (os error ").next().unwrap_or_default();
     let mut chars = text.chars();
     match chars.next() {

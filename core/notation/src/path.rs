@@ -10,6 +10,7 @@ pub fn clean(path: &str) -> String {
             _ => elements.push(element),
         }
     }
+
     let mut clean = format!("/{}", elements.join("/"));
     if path.ends_with('/') && clean != "/" {
         clean.push('/');
@@ -19,6 +20,7 @@ pub fn clean(path: &str) -> String {
 
 /// Percent-decodes a path. Returns `None` for an invalid escape.
 pub fn decoded(path: &str) -> Option<String> {
+    // A plus sign means a space only in a query.
     unescape(&path.replace('+', "%2B"))
 }
 
@@ -45,6 +47,7 @@ fn unescape(text: &str) -> Option<String> {
             b'+' => bytes.push(b' '),
             b'%' => {
                 let (digits, after) = rest.split_at_checked(2)?;
+                // `from_str_radix` alone would accept a sign.
                 let digits =
                     std::str::from_utf8(digits).ok().filter(|d| d.bytes().all(|b| b.is_ascii_hexdigit()))?;
                 bytes.push(u8::from_str_radix(digits, 16).ok()?);
@@ -53,6 +56,7 @@ fn unescape(text: &str) -> Option<String> {
             byte => bytes.push(*byte),
         }
     }
+
     Some(String::from_utf8_lossy(&bytes).into_owned())
 }
 

@@ -59,6 +59,7 @@ pub fn unquote(literal: &[u8]) -> Option<Vec<u8>> {
     if first != last {
         return None;
     }
+
     match first {
         b'`' if !inner.contains(&b'`') => Some(inner.iter().copied().filter(|b| *b != b'\r').collect()),
         b'"' => unescape(inner),
@@ -108,6 +109,8 @@ fn number<'a>(text: &'a [u8], digits: usize, base: u32, out: &mut Vec<u8>) -> Op
         return None;
     }
     let value = u32::from_str_radix(std::str::from_utf8(number).ok()?, base).ok()?;
+
+    // `\x` and octal escapes denote a byte; `\u` and `\U` denote a code point.
     if digits < 4 {
         out.push(u8::try_from(value).ok()?);
     } else {

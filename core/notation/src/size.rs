@@ -6,6 +6,7 @@ pub fn si_size(bytes: u64) -> String {
     if bytes < 10 {
         return format!("{bytes} B");
     }
+
     // Use logarithms, to round exactly like the Go library that etcd uses. For example, it shows 999,999,999,999,999
     // bytes as `1.0 PB`, not as `1000 TB`.
     let exponent = ((bytes as f64).ln() / 1000f64.ln()).floor();

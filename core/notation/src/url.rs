@@ -23,6 +23,7 @@ impl Scheme {
     pub fn is_unix(self) -> bool {
         matches!(self, Scheme::Unix | Scheme::Unixs)
     }
+
     pub fn is_tls(self) -> bool {
         matches!(self, Scheme::Https | Scheme::Unixs)
     }
@@ -46,6 +47,7 @@ impl Url {
             "unixs" => Scheme::Unixs,
             _ => return Err(UrlError::Scheme(text.to_owned())),
         };
+
         if !scheme.is_unix() {
             if split_host_port(&parts.host).is_none() {
                 return Err(UrlError::NoHostAndPort(text.to_owned()));
@@ -54,42 +56,52 @@ impl Url {
                 return Err(UrlError::Path(text.to_owned()));
             }
         }
+
         Ok(Url { scheme, parts })
     }
 
     pub fn scheme(&self) -> Scheme {
         self.scheme
     }
+
     pub fn as_str(&self) -> &str {
         &self.parts.text
     }
+
     /// The `host:port` part, without any `user@`; empty for `unix:/path`.
     pub fn authority(&self) -> &str {
         &self.parts.host
     }
+
     /// Host without brackets or port; empty if absent.
     pub fn host(&self) -> &str {
-        let host = self.split_authority().0;
+        let (host, _) = self.split_authority();
         host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host)
     }
+
     /// Port as written; empty if absent.
     pub fn port(&self) -> &str {
-        self.split_authority().1
+        let (_, port) = self.split_authority();
+        port
     }
+
     fn split_authority(&self) -> (&str, &str) {
         let split = self.authority().rsplit_once(':');
         let split = split.filter(|(_, port)| port.bytes().all(|byte| byte.is_ascii_digit()));
         split.unwrap_or((self.authority(), ""))
     }
+
     /// Path of a `unix` URL; empty for others.
     pub fn path(&self) -> &str {
         &self.parts.path
     }
+
     /// The socket file of a `unix` peer or metrics URL. As in etcd, this is the `host:port` part, or the path if that
     /// part is empty.
     pub fn socket(&self) -> &str {
         if self.authority().is_empty() { self.path() } else { self.authority() }
     }
+
     /// Returns a URL with this one's scheme and the given host and port.
     pub fn with_host(&self, host: &str, port: &str) -> Url {
         let scheme = self.parts.scheme.clone();

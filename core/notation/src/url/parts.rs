@@ -28,6 +28,7 @@ impl UrlParts {
         let (before, fragment) = text.split_once('#').unwrap_or((text, ""));
         let mut parts = parse_unfragmented(before)
             .map_err(|syntax| UrlError::Syntax { text: before.to_owned(), syntax })?;
+
         if !fragment.is_empty() {
             let plain =
                 unescape(fragment).map_err(|syntax| UrlError::Syntax { text: text.to_owned(), syntax })?;
@@ -42,11 +43,13 @@ fn parse_unfragmented(text: &str) -> Result<UrlParts, UrlSyntax> {
     if text.bytes().any(|byte| byte < 0x20 || byte == 0x7f) {
         return Err(UrlSyntax::ControlCharacter);
     }
+
     let (scheme, rest) = split_scheme(text)?;
     let (rest, query) = rest.split_at(rest.find('?').unwrap_or(rest.len()));
     let mut shown = if scheme.is_empty() { String::new() } else { format!("{scheme}:") };
     if !rest.starts_with('/') {
         if !scheme.is_empty() {
+            // An opaque URL, such as `mailto:a`, has neither host nor path.
             let text = format!("{shown}{rest}{query}");
             return Ok(UrlParts { scheme, host: String::new(), path: String::new(), text });
         }
@@ -54,15 +57,17 @@ fn parse_unfragmented(text: &str) -> Result<UrlParts, UrlSyntax> {
             return Err(UrlSyntax::ColonInPath);
         }
     }
+
     let mut host = Vec::new();
     let mut raw_path = rest;
-    let absolute = !scheme.is_empty() || !rest.starts_with("///");
-    if let Some(after) = rest.strip_prefix("//").filter(|_| absolute) {
+    let may_have_authority = !scheme.is_empty() || !rest.starts_with("///");
+    if may_have_authority && let Some(after) = rest.strip_prefix("//") {
         let (authority, path) = after.split_at(after.find('/').unwrap_or(after.len()));
         let (user, raw_host) =
             authority.rsplit_once('@').map_or((None, authority), |(user, host)| (Some(user), host));
         host = parse_host(&scheme, raw_host)?;
         let user = user.map(escaped_user).transpose()?.unwrap_or_default();
+
         if !after.is_empty() {
             shown.push_str("//");
         }
@@ -70,6 +75,7 @@ fn parse_unfragmented(text: &str) -> Result<UrlParts, UrlSyntax> {
         shown.push_str(&escape(&host, HOST));
         raw_path = path;
     }
+
     let path = unescape(raw_path)?;
     shown.push_str(&escape_unless(raw_path, &path, b"", b"$&+,/:;=@"));
     shown.push_str(query);
@@ -107,6 +113,7 @@ fn parse_host(scheme: &str, text: &str) -> Result<Vec<u8>, UrlSyntax> {
         Some(_) => return Err(UrlSyntax::IpLiteral),
         None => {}
     }
+
     // In schemes other than HTTP and HTTPS, such as those of databases, the host may contain colons, so the port starts
     // at the last colon.
     let colon = if matches!(scheme, "http" | "https") { text.find(':') } else { text.rfind(':') };
@@ -118,10 +125,13 @@ fn parse_host(scheme: &str, text: &str) -> Result<Vec<u8>, UrlSyntax> {
 fn parse_bracketed(text: &str) -> Result<Vec<u8>, UrlSyntax> {
     let (inside, port) = text.rsplit_once(']').ok_or(UrlSyntax::OpenBracket)?;
     check_port(port)?;
+
     let (address, zone) = inside.split_at(inside.find("%25").unwrap_or(inside.len()));
     let mut host = unescape_host(address)?;
     host.extend(unescape_zone(zone)?);
+
     let shown = String::from_utf8_lossy(&host);
+    // The zone may be absent, but not empty.
     let (address, zone) = shown.split_once('%').unwrap_or((&shown, "none"));
     if address.parse::<Ipv6Addr>().is_err() || zone.is_empty() {
         return Err(match shown.parse::<IpAddr>() {
@@ -129,6 +139,7 @@ fn parse_bracketed(text: &str) -> Result<Vec<u8>, UrlSyntax> {
             Err(_) => UrlSyntax::Address(host.clone()),
         });
     }
+
     Ok([b"[", &host[..], b"]", port.as_bytes()].concat())
 }
 
@@ -176,6 +187,7 @@ fn unescape_checked(
             rest = after;
             continue;
         }
+
         let byte = match after {
             [high, low, ..] => hex_digit(*high).zip(hex_digit(*low)).map(|(high, low)| high << 4 | low),
             _ => None,
