@@ -36,12 +36,14 @@ impl Blocking {
     ) -> Result<Blocking, String> {
         let pass = connector.settings().pass();
         let mut connection = session::new_client(connector, host)?;
+
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
                 return Err("net/http: TLS handshake timeout".into());
             }
             self.set_timeout(left).map_err(|error| error.to_string())?;
+
             match session::advance_handshake(&mut connection, &mut self.socket) {
                 Ok(Progress::Pending) => {}
                 Ok(Progress::Secure { more }) => {

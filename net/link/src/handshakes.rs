@@ -173,6 +173,14 @@ struct Inbox {
     stopping: bool,
 }
 
+/// The part of an [`Inbox`] that its thread takes after one poll.
+struct Intake {
+    arrived: Vec<Handshake>,
+    /// More handshakes remain in the inbox.
+    more_queued: bool,
+    stopping: bool,
+}
+
 impl Handshakes {
     /// Starts threads named `<name>-0`, `<name>-1` and so on. `in_flight_max` applies to each thread.
     ///
@@ -194,10 +202,12 @@ impl Handshakes {
                 last_token: 0,
                 lookups: Arc::default(),
             };
+
             let thread =
                 thread::Builder::new().name(format!("{name}-{number}")).spawn(move || worker.run())?;
             Ok(Thread { inbox, handle: Some(thread) })
         };
+
         let named = |error: io::Error| io::Error::new(error.kind(), format!("start thread {name}: {error}"));
         Ok(Handshakes {
             threads: (0..threads).map(start).collect::<io::Result<_>>().map_err(named)?,
@@ -212,7 +222,9 @@ impl Handshakes {
 
     /// Evicts the oldest handshake of each thread as soon as its grace period is over.
     pub fn evict_oldest(&self) {
-        self.threads.iter().for_each(|thread| thread.inbox.put(|inbox| inbox.eviction_requested = true));
+        for thread in &self.threads {
+            thread.inbox.put(|inbox| inbox.eviction_requested = true);
+        }
     }
 }
 
@@ -283,19 +295,22 @@ impl Worker {
             {
                 panic!("poll failed despite valid arguments: {error}");
             }
+
             for event in &events {
                 self.advance(event.token().0);
             }
+
             let capacity = self.in_flight_max.saturating_sub(self.in_flight.len()).min(STARTS_PER_POLL);
-            let (arrived, more_queued, stopping) = self.inbox.take(|inbox| {
+            let Intake { arrived, more_queued, stopping } = self.inbox.take(|inbox| {
                 let arrived: Vec<_> =
                     inbox.handshakes.drain(..capacity.min(inbox.handshakes.len())).collect();
                 self.eviction_requested |= std::mem::take(&mut inbox.eviction_requested);
-                (arrived, !inbox.handshakes.is_empty(), inbox.stopping)
+                Intake { arrived, more_queued: !inbox.handshakes.is_empty(), stopping: inbox.stopping }
             });
             if stopping {
                 return;
             }
+
             for handshake in arrived {
                 self.begin(handshake);
             }
@@ -314,6 +329,7 @@ impl Worker {
             let ended = matches!(in_flight.phase, Phase::FirstByte);
             self.fail(in_flight, Failure { error: "i/o timeout".into(), ended, ..Failure::default() });
         }
+
         if (self.has_backlog || self.eviction_requested)
             && let Some(oldest) = self.in_flight.first_entry()
             && oldest.get().started_at() + self.grace_period <= now
@@ -328,6 +344,7 @@ impl Worker {
         if !idle {
             return Some(Duration::ZERO);
         }
+
         let (_, oldest) = self.in_flight.first_key_value()?;
         let until = if self.has_backlog || self.eviction_requested {
             oldest.started_at() + self.grace_period
@@ -349,19 +366,22 @@ impl Worker {
                 session::new_client(connector, host).map(Phase::Handshaking).map_err(Failure::from)
             }
         };
+
         let deadline = Instant::now() + TIMEOUT;
         let mut in_flight =
             InFlight { handshake, phase: Phase::FirstByte, deadline, server_name: String::new(), pass };
         self.last_token += 1;
         let registered = in_flight.handshake.stream.register(self.poll.registry(), Token(self.last_token));
-        match phase.and_then(|phase| Ok((phase, registered?))) {
-            Ok((phase, ())) => {
+
+        match (phase, registered) {
+            (Ok(phase), Ok(())) => {
                 in_flight.phase = phase;
                 self.in_flight.insert(self.last_token, in_flight);
                 // Do not wait for an event: as the client we must write first, and the socket may be ready already.
                 self.advance(self.last_token);
             }
-            Err(failure) => self.fail(in_flight, failure),
+            (Err(failure), _) => self.fail(in_flight, failure),
+            (Ok(_), Err(error)) => self.fail(in_flight, error.into()),
         }
     }
 
@@ -371,6 +391,7 @@ impl Worker {
         if matches!(step, Ok(Step::Pending)) {
             return;
         }
+
         let Some(mut in_flight) = self.in_flight.remove(&token) else { return };
         in_flight.handshake.stream.deregister(self.poll.registry());
         match step {
@@ -387,6 +408,7 @@ impl Worker {
             handshake: Handshake { stream, remote, side, done }, phase, server_name, pass, ..
         } = in_flight;
         let Phase::Handshaking(connection) = phase else { unreachable!("nothing else becomes secure") };
+
         let origin = match &side {
             Side::Accept { acceptor, .. } if acceptor.checks_origin() => {
                 let leaf = connection.peer_certificates().and_then(|chain| chain.first());
@@ -395,20 +417,27 @@ impl Worker {
             }
             _ => Origin::Match,
         };
+
         let stream = stream.secured(Session::new(*connection, more, pass));
         let (subject, remote) = match (origin, remote) {
             (Origin::Mismatch(subject, error), _) => {
                 let subject = Some(Box::new(subject));
-                return done.call(Err(Failure { error, ended: false, is_tls: false, server_name, subject }));
+                done.call(Err(Failure { error, ended: false, is_tls: false, server_name, subject }));
+                return;
             }
             (Origin::NeedsLookup(subject), Some(remote)) => (subject, remote),
             (Origin::Match | Origin::NeedsLookup(_), _) => return done.call(Ok(stream)),
         };
+
         let lookups = self.lookups.clone();
         if lookups.fetch_add(1, Relaxed) >= LOOKUPS_MAX {
             lookups.fetch_sub(1, Relaxed);
-            return done.call(Err("too many names of certificates to look up".to_owned().into()));
+            done.call(Err("too many names of certificates to look up".to_owned().into()));
+            return;
         }
+
+        // A DNS lookup blocks, so it gets its own thread. If that thread cannot start, dropping `done` reports a
+        // failure.
         let look_up = move || {
             let found = subject.resolves_to(remote.ip());
             lookups.fetch_sub(1, Relaxed);
@@ -460,6 +489,7 @@ impl InFlight {
                         Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Step::Pending),
                         Err(error) => return Err(error.into()),
                     }
+
                     let accepted = match acceptor.accept() {
                         Ok(None) => continue,
                         Ok(Some(accepted)) => accepted,
@@ -468,6 +498,7 @@ impl InFlight {
                             return Err(error.into());
                         }
                     };
+
                     let hello = accepted.client_hello();
                     self.server_name = hello.server_name().unwrap_or_default().to_owned();
                     let config = settings.config(&hello);

@@ -143,6 +143,7 @@ pub fn bind_port(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListene
         false => open(address),
     };
     let (socket, address) = opened?;
+
     socket.set_reuse_address(true)?;
     if reuse_port {
         socket.set_reuse_port(true)?;
@@ -151,6 +152,7 @@ pub fn bind_port(address: SocketAddr, reuse_port: bool) -> io::Result<TcpListene
         socket.set_only_v6(!wildcard)?;
     }
     socket.set_nonblocking(true)?;
+
     socket.bind(&address.into())?;
     socket.listen(BACKLOG)?;
     Ok(socket.into())

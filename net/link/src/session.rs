@@ -40,7 +40,7 @@ impl<'a, S> Metered<'a, S> {
 impl<S: Read> Read for Metered<'_, S> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let length = self.socket.read(buffer)?;
-        self.bytes = self.bytes + length;
+        self.bytes += length;
         self.is_drained = length < buffer.len();
         Ok(length)
     }
@@ -85,12 +85,14 @@ impl Session {
         if self.pass.as_ref().is_some_and(Pass::is_shut_out) {
             return Err(ErrorKind::PermissionDenied.into());
         }
+
         self.more = false;
         let socket = &mut Metered::new(socket);
         let mut filled = 0;
         while filled < buffer.len() {
             match self.read_plaintext(&mut buffer[filled..]) {
                 Ok(0) => {
+                    // This read returns the data, so the caller must read again to see the EOF.
                     self.more = filled > 0;
                     break;
                 }
@@ -102,7 +104,8 @@ impl Session {
                     }
                 }
                 Err(error) if error.kind() != ErrorKind::WouldBlock => return Err(error),
-                // Without plaintext the caller would not come back, even if it knows that EOF follows.
+                // Skip the read of a drained socket only if there is plaintext to return. After `WouldBlock`, the
+                // caller does not read again, even if it knows that EOF follows.
                 Err(_) if filled > 0 && socket.is_drained => break,
                 Err(_) => match self.read_records(socket) {
                     Err(error) if error.kind() == ErrorKind::WouldBlock && filled > 0 => break,
@@ -143,6 +146,7 @@ impl Session {
     fn read_records(&mut self, socket: &mut Metered<'_, impl Read + Write>) -> io::Result<()> {
         self.connection.read_tls(socket)?;
         let processed = self.connection.process_new_packets();
+
         // TLS may have its own message to send, such as a key update or an alert. If the socket would block, the
         // next write sends it.
         if self.connection.wants_write()
@@ -151,11 +155,13 @@ impl Session {
         {
             return Err(error);
         }
+
         processed.map(drop).map_err(|error| io::Error::new(ErrorKind::InvalidData, tls::error_text(&error)))
     }
 
     /// Reports bytes as written only when the socket has accepted all of their ciphertext.
     pub(crate) fn write(&mut self, socket: &mut impl Write, bytes: &[u8]) -> io::Result<usize> {
+        // After `WouldBlock` the caller repeats its bytes, which must not be encrypted twice.
         if self.unflushed == 0 {
             self.unflushed = self.connection.writer().write(bytes)?;
         }
@@ -241,15 +247,18 @@ pub(crate) fn advance_handshake(
                 Err(error) => return Err(error.into()),
             }
         }
+
         if !connection.is_handshaking() {
             return Ok(Progress::Secure { more });
         }
+
         match connection.read_tls(socket) {
             Ok(0) => return Err(HandshakeError::Eof),
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(Progress::Pending),
             Err(error) => return Err(error.into()),
         }
+
         match connection.process_new_packets() {
             Ok(state) => more = state.plaintext_bytes_to_read() > 0 || state.peer_has_closed(),
             Err(error) => {

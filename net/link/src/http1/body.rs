@@ -86,7 +86,8 @@ impl Body {
                 }
                 Next::ChunkSize => {
                     let Some(size) = line(input, chunk_size)? else { return Ok(()) };
-                    self.next = if size? == 0 { Next::Trailers(0) } else { Next::Chunk(size?) };
+                    let size = size?;
+                    self.next = if size == 0 { Next::Trailers(0) } else { Next::Chunk(size) };
                 }
                 Next::ChunkEnd => {
                     let Some(empty) = line(input, <[u8]>::is_empty)? else { return Ok(()) };
@@ -121,6 +122,7 @@ fn line<T>(input: &mut BytesMut, read: impl FnOnce(&[u8]) -> T) -> Result<Option
     let Some(end) = input.iter().take(LINE_BYTES_MAX).position(|&byte| byte == b'\n') else {
         return if input.len() < LINE_BYTES_MAX { Ok(None) } else { Err(ParseError::TooLarge) };
     };
+
     let line = input[..end].strip_suffix(b"\r").ok_or(ParseError::Malformed)?;
     let value = read(line);
     input.advance(end + 1);
@@ -133,6 +135,7 @@ fn chunk_size(line: &[u8]) -> Result<u64, ParseError> {
     if digits.is_empty() || digits.len() > 15 {
         return Err(ParseError::Malformed);
     }
+
     let add = |size: u64, digit: &u8| Some(size << 4 | u64::from(char::from(*digit).to_digit(16)?));
     digits.iter().try_fold(0, add).ok_or(ParseError::Malformed)
 }

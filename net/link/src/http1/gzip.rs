@@ -13,12 +13,14 @@ pub fn is_accepted<'a>(values: impl Iterator<Item = &'a [u8]>) -> bool {
         let coding = parts.next();
         let weight = parts.find_map(|part| part.strip_prefix("q="));
         let is_allowed = weight.is_none_or(|weight| weight.parse::<f32>().is_ok_and(|weight| weight > 0.0));
+
         match coding {
             Some("gzip") => named = Some(is_allowed),
             Some("*") => any = is_allowed,
             _ => {}
         }
     }
+
     named.unwrap_or(any)
 }
 

@@ -49,7 +49,7 @@ impl RequestHead {
     /// True if the number of `Host` headers is valid: exactly one for HTTP/1.1, at most one for HTTP/1.0.
     pub fn has_valid_host(&self) -> bool {
         let hosts = self.headers.iter().filter(|(name, _)| name.eq_ignore_ascii_case("host")).count();
-        hosts == 1 || hosts == 0 && self.response_mode.is_http10
+        hosts == 1 || (hosts == 0 && self.response_mode.is_http10)
     }
 
     pub fn into_request(self, body: Bytes) -> HttpRequest {
@@ -78,11 +78,13 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, ParseEr
     let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
     let mut parsed = httparse::Request::new(&mut space);
     let Some(length) = head_length(parsed.parse(input), input)? else { return Ok(None) };
-    let old = parsed.version == Some(0);
+
+    let is_http10 = parsed.version == Some(0);
     let mut fields = Fields::read(parsed.headers)?;
-    if old && fields.chunked {
+    if is_http10 && fields.chunked {
         return Err(ParseError::Unsupported);
     }
+
     let target = parsed.path.unwrap_or_default();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let path = fields.take_authority(path);
@@ -94,12 +96,13 @@ pub fn request_head(input: &mut BytesMut) -> Result<Option<RequestHead>, ParseEr
         framing: if fields.chunked { Framing::Chunked } else { Framing::Length(fields.length.unwrap_or(0)) },
         response_mode: ResponseMode {
             head_only: method == "HEAD",
-            close: fields.close || old && !fields.keep_alive,
-            is_http10: old,
+            close: fields.closes_connection(is_http10),
+            is_http10,
         },
         expects_continue: fields.expects_continue,
         headers: fields.headers,
     };
+
     input.advance(length);
     Ok(Some(head))
 }
@@ -110,20 +113,22 @@ pub fn response_head(input: &mut BytesMut) -> Result<Option<ResponseHead>, Parse
         let mut space = [httparse::EMPTY_HEADER; HEADERS_MAX];
         let mut parsed = httparse::Response::new(&mut space);
         let Some(length) = head_length(parsed.parse(input), input)? else { return Ok(None) };
-        let old = parsed.version == Some(0);
+
+        let is_http10 = parsed.version == Some(0);
         let status = parsed.code.ok_or(ParseError::Malformed)?;
         let fields = Fields::read(parsed.headers)?;
         input.advance(length);
         if status < 200 {
             continue;
         }
+
         let framing = match (status, fields.chunked, fields.length) {
             (204 | 304, ..) => Framing::Length(0),
             (_, true, _) => Framing::Chunked,
             (_, false, Some(length)) => Framing::Length(length),
             (_, false, None) => Framing::UntilClose,
         };
-        let close = fields.close || old && !fields.keep_alive || framing == Framing::UntilClose;
+        let close = fields.closes_connection(is_http10) || framing == Framing::UntilClose;
         return Ok(Some(ResponseHead { status, headers: fields.headers, framing, close }));
     }
 }
@@ -152,12 +157,19 @@ struct Fields {
 }
 
 impl Fields {
+    /// An HTTP/1.0 connection stays open only on request.
+    fn closes_connection(&self, is_http10: bool) -> bool {
+        self.close || (is_http10 && !self.keep_alive)
+    }
+
     /// Returns the path of a request target. The host of an absolute URL overrides the `Host` header (RFC 9112, section
     /// 3.2.2).
     fn take_authority<'a>(&mut self, target: &'a str) -> &'a str {
-        let Some((_, rest)) = target.split_once("://").filter(|_| !target.starts_with('/')) else {
+        if target.starts_with('/') {
             return target;
-        };
+        }
+        let Some((_, rest)) = target.split_once("://") else { return target };
+
         let (authority, path) = rest.find('/').map_or((rest, "/"), |at| rest.split_at(at));
         for (_, value) in self.headers.iter_mut().filter(|(name, _)| name.eq_ignore_ascii_case("host")) {
             authority.rsplit('@').next().unwrap_or_default().clone_into(value);
@@ -189,6 +201,7 @@ impl Fields {
             }
             fields.headers.push((header.name.to_owned(), value));
         }
+
         if fields.chunked && fields.length.is_some() {
             return Err(ParseError::Malformed);
         }
@@ -197,8 +210,9 @@ impl Fields {
 }
 
 fn decimal(text: &str) -> Option<u64> {
+    // `parse` alone would accept a plus sign.
     let digits = !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit());
-    digits.then(|| text.parse().ok()).flatten()
+    if digits { text.parse().ok() } else { None }
 }
 
 /// Writes a request head. Each element of `headers` consists of complete lines, including their CRLF.
@@ -215,6 +229,7 @@ pub fn put_request(
     for lines in headers {
         out.extend_from_slice(lines.as_bytes());
     }
+
     match framing {
         Framing::Length(0) if method == "GET" => {}
         Framing::Length(length) => {
@@ -227,10 +242,10 @@ pub fn put_request(
 }
 
 /// Writes a whole response.
-pub fn put_response(out: &mut BytesMut, response: &HttpResponse, manner: ResponseMode) {
+pub fn put_response(out: &mut BytesMut, response: &HttpResponse, mode: ResponseMode) {
     let length = Framing::Length(response.body.len() as u64);
-    put_response_head(out, response.status, &response.headers, manner, length);
-    if !is_bodiless(response.status) && !manner.head_only {
+    put_response_head(out, response.status, &response.headers, mode, length);
+    if !is_bodiless(response.status) && !mode.head_only {
         out.extend_from_slice(&response.body);
     }
 }
@@ -240,20 +255,23 @@ pub fn put_response_head(
     out: &mut BytesMut,
     status: u16,
     headers: &[(&'static str, String)],
-    manner: ResponseMode,
+    mode: ResponseMode,
     framing: Framing,
 ) {
     let _ = write!(out, "HTTP/1.1 {status} {}\r\n", reason(status));
     for (name, value) in headers {
         out.extend_from_slice(name.as_bytes());
         out.extend_from_slice(b": ");
+        // A line break in a value would begin another header.
         out.extend(value.bytes().filter(|byte| !matches!(byte, b'\r' | b'\n')));
         out.extend_from_slice(b"\r\n");
     }
-    if manner.close || manner.is_http10 {
-        let value = if manner.close { "close" } else { "keep-alive" };
+
+    if mode.close || mode.is_http10 {
+        let value = if mode.close { "close" } else { "keep-alive" };
         let _ = write!(out, "Connection: {value}\r\n");
     }
+
     match framing {
         Framing::Length(length) if !is_bodiless(status) => {
             let _ = write!(out, "Content-Length: {length}\r\n");
