@@ -66,6 +66,21 @@ impl Turn {
     }
 }
 
+/// The part of a call that the metrics need when it ends.
+#[derive(Clone, Copy, Debug)]
+struct Announced {
+    method: usize,
+    /// `None` unless calls are timed.
+    began: Option<Instant>,
+}
+
+/// The size of a call's output that is not yet reported as sent, in both encodings.
+#[derive(Clone, Copy, Debug, Default)]
+struct Unsent {
+    json_bytes: usize,
+    protobuf_bytes: usize,
+}
+
 #[derive(Debug)]
 struct Call {
     /// The ID of the HTTP exchange that carries this call.
@@ -79,16 +94,15 @@ struct Call {
     admitted: bool,
     /// The request's metadata; `None` once the call is announced, that is, passed to the API in its first event.
     metadata: Option<Metadata>,
-    /// Set when the call is announced to the API: its method and, if calls are timed, its start time.
-    announced: Option<(usize, Option<Instant>)>,
+    /// Set when the call is announced to the API.
+    announced: Option<Announced>,
     /// When the `Grpc-Timeout` of the request runs out.
     deadline: Option<Instant>,
     /// The response has started.
     opened: bool,
     /// Translates a chunked unary response.
     printer: Option<Printer>,
-    /// Output not yet reported as sent: its size as JSON, and its size as protobuf.
-    sent: (usize, usize),
+    unsent: Unsent,
     /// The messages of a streaming response that are not translated yet.
     lines: Lines,
     /// The call is in [`Gateway::printable`].
@@ -148,8 +162,9 @@ impl Gateway {
         {
             if let Some(call) = self.calls.get_mut(&id) {
                 call.admitted = true;
-                self.admitted = self.admitted + 1;
+                self.admitted += 1;
                 let client = call.client;
+                // Parse the part of the body that has arrived while the call was queued.
                 self.feed(client, b"", false);
             }
         }
@@ -241,6 +256,7 @@ impl Gateway {
             self.feed(client, &text, false);
             self.feed(client, b"\n", false);
         }
+
         if received.closed && self.sockets.contains_key(&client) {
             self.on_closed(client);
             self.turn.responses.push((client, ResponsePart::HttpFinish));
@@ -284,6 +300,7 @@ impl Gateway {
         if method != "POST" {
             return refuse(code::UNIMPLEMENTED, "Method Not Allowed");
         }
+
         let route = route.clone();
         let metadata = Metadata { peer: origin.peer, ..headers::metadata(request)? };
         self.calls_created += 1;
@@ -298,13 +315,14 @@ impl Gateway {
             announced: None,
             opened: false,
             printer: None,
-            sent: (0, 0),
+            unsent: Unsent::default(),
             lines: Lines::default(),
             is_printable: false,
             outcome: None,
             silent_since: None,
             route,
         };
+
         self.waiting.insert(id);
         self.calls.insert(id, call);
         self.clients.insert(client, id);
@@ -316,18 +334,20 @@ impl Gateway {
     fn announce(&self, call: &mut Call) -> Result<(usize, Metadata), Status> {
         let method = call.route.method.clone()?;
         self.counts.started(method);
-        call.announced = Some((method, self.limits.timed.then(Instant::now)));
+        call.announced = Some(Announced { method, began: self.limits.timed.then(Instant::now) });
         Ok((method, call.metadata.take().unwrap_or_default()))
     }
 
     /// Removes a call and counts it as finished with the status `code`.
     fn remove(&mut self, id: CallId, code: u8) -> Option<Call> {
         let call = self.calls.remove(&id)?;
-        match call.admitted {
-            true => self.admitted -= 1,
-            false => drop(self.waiting.remove(&id)),
+        if call.admitted {
+            self.admitted -= 1;
+        } else {
+            self.waiting.remove(&id);
         }
-        if let Some((method, began)) = call.announced {
+
+        if let Some(Announced { method, began }) = call.announced {
             self.counts.handled(method, code, began);
         }
         Some(call)
@@ -336,22 +356,25 @@ impl Gateway {
     /// Handles more of a request body.
     fn feed(&mut self, client: CallId, bytes: &[u8], end: bool) {
         let Some(&id) = self.clients.get(&client) else { return };
+        // The call leaves the map meanwhile, because `messages` borrows both it and `self`.
         let Some(mut call) = self.calls.remove(&id) else { return };
         call.body_open &= !end;
+
         let fed = match call.input.take() {
             None => Ok(()),
             Some(mut input) => {
                 let bytes_max = self.limits.message_bytes_max;
-                match input.push(bytes, end, VALUE_FACTOR * bytes_max) {
-                    false => Err(too_large(input.waiting(), bytes_max)),
-                    true if call.admitted => self.messages(id, &mut call, input),
-                    true => {
-                        call.input = Some(input);
-                        Ok(())
-                    }
+                if !input.push(bytes, end, VALUE_FACTOR * bytes_max) {
+                    Err(too_large(input.waiting(), bytes_max))
+                } else if call.admitted {
+                    self.messages(id, &mut call, input)
+                } else {
+                    call.input = Some(input);
+                    Ok(())
                 }
             }
         };
+
         let announced = call.announced.is_some();
         self.calls.insert(id, call);
         if let Err(status) = fed {
@@ -368,6 +391,7 @@ impl Gateway {
             let (method, metadata) = self.announce(call)?;
             self.turn.events.push(Event::Open { id, method, metadata });
         }
+
         loop {
             match next(&mut input, &call.route, self.limits.message_bytes_max) {
                 Message::Incomplete => {
@@ -375,7 +399,7 @@ impl Gateway {
                     return Ok(());
                 }
                 Message::Complete(body) => match call.announced {
-                    Some((method, _)) => {
+                    Some(Announced { method, .. }) => {
                         self.counts.received(method, body.len());
                         self.turn.events.push(Event::Message { id, body });
                     }
@@ -410,15 +434,19 @@ impl Gateway {
         let Some(call) = self.calls.get(&id) else { return };
         let client = call.client;
         let opened = call.opened;
+
         // Once the call's deadline has passed, report DeadlineExceeded instead of Unavailable. Go does the same,
         // because its gateway is a gRPC client with its own deadline. The HTTP status is then 504; a 503 would invite
         // HTTP clients to try again.
         let expired =
             status.code == code::UNAVAILABLE && call.deadline.is_some_and(|at| at <= Instant::now());
         let status = if expired { &headers::deadline_exceeded() } else { status };
+
         if !call.route.server_stream && !opened {
-            return self.end(id, status.code, ResponsePart::Http(Box::new(response::failure(status))));
+            self.end(id, status.code, ResponsePart::Http(Box::new(response::failure(status))));
+            return;
         }
+
         let last = match opened {
             true => ResponsePart::HttpPart(response::failure_line(status).into()),
             false => ResponsePart::HttpOpen(Box::new(response::failed_opening(status))),
@@ -438,8 +466,10 @@ impl Gateway {
     /// Sends a response part, in WebSocket frames if the connection is upgraded.
     fn respond(&mut self, client: CallId, part: ResponsePart) {
         let Some(socket) = self.sockets.get_mut(&client) else {
-            return self.turn.responses.push((client, part));
+            self.turn.responses.push((client, part));
+            return;
         };
+
         let (lines, last) = match part {
             ResponsePart::Http(response) => (response.body, true),
             ResponsePart::HttpOpen(response) => (response.body, false),
@@ -448,6 +478,7 @@ impl Gateway {
         };
         socket.send(&lines, last);
         self.flush(client);
+
         if last {
             self.sockets.remove(&client);
             self.turn.responses.push((client, ResponsePart::HttpFinish));
@@ -456,8 +487,11 @@ impl Gateway {
 
     /// Moves a WebSocket's pending output to the batch.
     fn flush(&mut self, client: CallId) {
-        let output = self.sockets.get_mut(&client).map(Socket::output).filter(|output| !output.is_empty());
-        self.turn.responses.extend(output.map(|output| (client, ResponsePart::HttpPart(output))));
+        let Some(socket) = self.sockets.get_mut(&client) else { return };
+        let output = socket.output();
+        if !output.is_empty() {
+            self.turn.responses.push((client, ResponsePart::HttpPart(output)));
+        }
     }
 }
 
@@ -479,6 +513,7 @@ fn next(input: &mut Input, route: &Route, bytes_max: usize) -> Message {
         Next::Value(text) => json::parse(&text, &route.request),
         Next::Invalid(why) => Err(why),
     };
+
     match parsed {
         Ok(message) if message.len() > bytes_max => Message::Refused(too_large(message.len(), bytes_max)),
         Ok(message) => Message::Complete(message.into()),

@@ -50,6 +50,7 @@ pub(crate) fn metadata(request: &HttpRequest) -> Result<Metadata, Status> {
         if name == "authorization" {
             headers.push((Bytes::from_static(b"authorization"), value.clone()));
         }
+
         let name = match name.strip_prefix("grpc-metadata-") {
             Some(own) => own.to_owned(),
             None if STANDARD.contains(&name.as_str()) => format!("grpcgateway-{name}"),
@@ -59,6 +60,7 @@ pub(crate) fn metadata(request: &HttpRequest) -> Result<Metadata, Status> {
             headers.push((name.into(), value.clone()));
         }
     }
+
     let timeout = match header(request, "grpc-timeout") {
         Some(text) if !text.is_empty() => timeout(&String::from_utf8_lossy(text))?,
         _ => None,
@@ -80,6 +82,7 @@ fn timeout(text: &str) -> Result<Option<Duration>, Status> {
         "n" => Duration::from_nanos(1),
         _ => return Err(invalid()),
     };
+
     let number: i64 = number.parse().map_err(|_| invalid())?;
     let Ok(number) = u32::try_from(number) else {
         // A huge value counts as no timeout; a negative one has already expired.

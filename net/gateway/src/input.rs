@@ -65,6 +65,7 @@ impl Input {
             Ok(None) if self.scanner.end() => self.text.len(),
             Ok(None) => return Next::Invalid("unexpected EOF".into()),
         };
+
         let value = self.text.split_to(end).freeze();
         self.charge.set(self.text.len());
         self.scanner = Scanner::default();

@@ -53,6 +53,7 @@ pub(crate) fn routes(served: &[Method]) -> Routes {
             server_stream: described.server_stream,
         }))
     };
+
     paths().map(|(path, rpc)| (path, route(rpc).expect("a method of etcd"))).collect()
 }
 
@@ -61,6 +62,7 @@ fn find(served: &[Method], service: &str, name: &str) -> Result<usize, Status> {
     if let Some(at) = served.iter().position(|method| parts(method) == (service, name)) {
         return Ok(at);
     }
+
     let message = match served.iter().any(|method| parts(method).0 == service) {
         true => format!("unknown method {name} for service {service}"),
         false => format!("unknown service {service}"),

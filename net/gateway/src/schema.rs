@@ -196,6 +196,8 @@ impl Schema {
                     .push(ServiceProto { name: format!("{}.{}", file.package, service.name), ..service });
             }
         }
+
+        // A field may refer to a type that is declared later, so fields are resolved once all types are known.
         let resolve = |message: &MessageProto| {
             message.fields.iter().filter_map(|field| schema.resolve(field)).collect()
         };
@@ -207,6 +209,7 @@ impl Schema {
         for known in enums {
             self.enums.push(EnumProto { name: format!("{scope}.{}", known.name), ..known });
         }
+
         for mut message in messages {
             message.name = format!("{scope}.{}", message.name);
             self.add(
@@ -238,10 +241,15 @@ impl Schema {
             }
             _ => return None,
         };
-        let name = field.name.clone();
-        let json_name = field.json_name.clone();
-        let is_list = field.label == REPEATED;
-        Some(FieldDescriptor { name, json_name, number: field.number, kind, is_list, oneof: field.oneof })
+
+        Some(FieldDescriptor {
+            name: field.name.clone(),
+            json_name: field.json_name.clone(),
+            number: field.number,
+            kind,
+            is_list: field.label == REPEATED,
+            oneof: field.oneof,
+        })
     }
 }
 

@@ -68,6 +68,7 @@ pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse
         refusal.headers.push(("Sec-Websocket-Version", "13".to_owned()));
         Err(refusal)
     };
+
     if request.method != "GET" {
         return refuse(405, "Method Not Allowed");
     }
@@ -76,6 +77,7 @@ pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse
     if !valid || !header_contains(request, "sec-websocket-version", "13") {
         return refuse(400, "Bad Request");
     }
+
     let accept = STANDARD.encode(Sha1::new().chain_update(&key).chain_update(GUID).finalize());
     let mut headers = vec![
         ("Upgrade", "websocket".to_owned()),
@@ -93,11 +95,15 @@ pub(crate) fn accept(request: &HttpRequest) -> Result<HttpResponse, HttpResponse
 pub(crate) fn inner_request(request: &HttpRequest) -> HttpRequest {
     let kept = |name: &str| name.eq_ignore_ascii_case("origin") || name.eq_ignore_ascii_case("referer");
     let mut headers: Vec<_> = request.headers.iter().filter(|(name, _)| kept(name)).cloned().collect();
+
     let token = cookie(request, "token").or_else(|| {
         let offered = String::from_utf8_lossy(header(request, "sec-websocket-protocol")?).into_owned();
         Some(offered.split_once("Bearer,")?.1.trim_matches(' ').to_owned())
     });
-    headers.extend(token.map(|token| ("Authorization".to_owned(), format!("Bearer {token}").into())));
+    if let Some(token) = token {
+        headers.push(("Authorization".to_owned(), format!("Bearer {token}").into()));
+    }
+
     HttpRequest { method: "POST".to_owned(), headers, body: Bytes::new(), ..request.clone() }
 }
 
@@ -127,6 +133,7 @@ impl Socket {
     pub(crate) fn receive(&mut self, bytes: &[u8]) -> Received {
         self.pipe.received.extend_from_slice(bytes);
         self.partial_bytes += bytes.len();
+
         let mut received = Received::default();
         loop {
             match self.context.read(&mut self.pipe) {
@@ -144,12 +151,14 @@ impl Socket {
                 }
             }
         }
+
         if !received.texts.is_empty() {
             // A message is complete, so reset the count of buffered bytes. The start of the next message may already be
             // buffered; those bytes are not counted.
             self.partial_bytes = 0;
         }
         received.closed |= !self.charge.set(self.partial_bytes);
+
         // Send the replies to Ping and Close frames.
         let _ = self.context.flush(&mut self.pipe);
         received
@@ -173,8 +182,9 @@ impl Socket {
     }
 
     fn send_part(&mut self, part: &[u8], ends: bool) {
+        let is_empty_message = part.is_empty() && !self.open_text;
         // No message may follow a Close frame.
-        if part.is_empty() && !self.open_text || !self.context.can_write() {
+        if is_empty_message || !self.context.can_write() {
             return;
         }
 

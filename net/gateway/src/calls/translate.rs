@@ -1,11 +1,11 @@
 //! Translates the API's responses to JSON. Streams take turns, and each gets only a little more than its client has read.
 
-use super::Gateway;
+use super::{Announced, Gateway, Unsent};
 use crate::{
     json::{Escape, Printer},
     response,
 };
-use call::{Batch, CallId, Event, ResponsePart, SENT_REPORT_BYTES, SharedBytes};
+use call::{Batch, CallId, Event, ResponsePart, SENT_REPORT_BYTES, SharedBytes, code};
 
 /// Limit on a stream's unsent JSON in bytes. It covers the round trip through the main loop and a connection worker.
 const UNSENT_BYTES_MAX: usize = 256 << 10;
@@ -33,10 +33,12 @@ impl Gateway {
         let Some(&id) = self.clients.get(&client) else { return };
         let Some(call) = self.calls.get_mut(&id) else { return };
 
-        let (text, messages) = call.sent;
-        let bytes = bytes.min(text);
-        let sent_bytes = if bytes == text { messages } else { messages * bytes / text };
-        call.sent = (text - bytes, messages - sent_bytes);
+        let Unsent { json_bytes, protobuf_bytes } = call.unsent;
+        let bytes = bytes.min(json_bytes);
+        let sent_bytes =
+            if bytes == json_bytes { protobuf_bytes } else { protobuf_bytes * bytes / json_bytes };
+        call.unsent.json_bytes -= bytes;
+        call.unsent.protobuf_bytes -= sent_bytes;
         self.turn.events.push(Event::Sent { id, bytes: sent_bytes });
 
         if !call.lines.is_empty() {
@@ -46,7 +48,7 @@ impl Gateway {
 
     fn translate(&mut self, id: CallId, part: ResponsePart, message: &[u8]) {
         let Some(call) = self.calls.get_mut(&id) else { return };
-        let Some((method, _)) = call.announced else { return };
+        let Some(Announced { method, .. }) = call.announced else { return };
         let mut begin_line = |remaining| {
             self.counts.sent(method, message.len() + remaining);
             call.lines.begin_message(SharedBytes::new(message.to_vec(), &self.limits.budget), remaining);
@@ -56,9 +58,13 @@ impl Gateway {
             ResponsePart::Reply { .. } => {
                 self.counts.sent(method, message.len());
                 let response = response::reply(&call.route.response, message);
-                return self.end(id, 0, ResponsePart::Http(Box::new(response)));
+                self.end(id, code::OK, ResponsePart::Http(Box::new(response)));
+                return;
             }
-            ResponsePart::Chunk { remaining, .. } => return self.translate_chunk(id, message, remaining),
+            ResponsePart::Chunk { remaining, .. } => {
+                self.translate_chunk(id, message, remaining);
+                return;
+            }
             ResponsePart::Message { .. } => begin_line(0),
             ResponsePart::Head { remaining, .. } => begin_line(remaining),
             ResponsePart::Shared(bytes) => call.lines.continue_message(bytes),
@@ -77,7 +83,10 @@ impl Gateway {
     fn translate_chunk(&mut self, id: CallId, message: &[u8], remaining: usize) {
         let Some(call) = self.calls.get_mut(&id) else { return };
         let length = message.len() + remaining;
-        if let (None, Some((method, _))) = (&call.printer, call.announced) {
+        // The metrics count the whole message with its first chunk.
+        if call.printer.is_none()
+            && let Some(Announced { method, .. }) = call.announced
+        {
             self.counts.sent(method, length);
         }
 
@@ -87,12 +96,13 @@ impl Gateway {
         printer.push(message, &mut text);
         call.printer = Some(printer);
 
-        call.sent = (call.sent.0 + text.len(), call.sent.1 + message.len());
+        call.unsent.json_bytes += text.len();
+        call.unsent.protobuf_bytes += message.len();
         if !text.is_empty() {
             self.send(id, text);
         }
         if remaining == 0 {
-            self.end(id, 0, ResponsePart::HttpFinish);
+            self.end(id, code::OK, ResponsePart::HttpFinish);
         }
     }
 
@@ -112,13 +122,14 @@ impl Gateway {
         {
             while let Some(call) = self.calls.get_mut(&id) {
                 call.is_printable = false;
-                if call.lines.is_empty() || call.sent.0 >= unsent_max {
+                if call.lines.is_empty() || call.unsent.json_bytes >= unsent_max {
                     break;
                 }
 
-                let bytes_max = (unsent_max - call.sent.0).max(SENT_REPORT_BYTES);
+                let bytes_max = (unsent_max - call.unsent.json_bytes).max(SENT_REPORT_BYTES);
                 let (text, consumed) = call.lines.print(&call.route.response, bytes_max);
-                call.sent = (call.sent.0 + text.len(), call.sent.1 + consumed);
+                call.unsent.json_bytes += text.len();
+                call.unsent.protobuf_bytes += consumed;
                 printed += text.len();
                 self.send(id, text);
             }
@@ -136,7 +147,7 @@ impl Gateway {
                 if !call.opened {
                     self.send(id, Vec::new());
                 }
-                self.end(id, 0, ResponsePart::HttpFinish);
+                self.end(id, code::OK, ResponsePart::HttpFinish);
             }
         }
     }

@@ -26,6 +26,7 @@ impl<'a> Parser<'a> {
             return Err(self.unexpected()?);
         }
         self.at += 1;
+
         let mut fields = 0;
         let mut oneofs = 0;
         while self.peek() != b'}' {
@@ -33,8 +34,8 @@ impl<'a> Parser<'a> {
             let name = self.string()?;
             let raw = &self.text[start..self.at];
             self.skip_separator(b':');
-            let field = message.field_by_name(&name);
-            let Some(field) = field else {
+
+            let Some(field) = message.field_by_name(&name) else {
                 self.skip()?;
                 self.skip_separator(b',');
                 continue;
@@ -42,8 +43,10 @@ impl<'a> Parser<'a> {
             if is_repeated(&mut fields, field.number) {
                 return Err(self.error(start, &format!("duplicate field {}", shown(raw))));
             }
+
             if self.peek() == b'n' {
-                self.at += 4;
+                // In valid JSON, only `null` begins with this letter. It leaves the field unset.
+                self.at += "null".len();
             } else if field.is_list {
                 self.list(field)?;
             } else {
@@ -61,6 +64,7 @@ impl<'a> Parser<'a> {
             }
             self.skip_separator(b',');
         }
+
         self.at += 1;
         Ok(())
     }
@@ -70,6 +74,7 @@ impl<'a> Parser<'a> {
             return Err(self.unexpected()?);
         }
         self.at += 1;
+
         while self.peek() != b']' {
             self.value(field)?;
             self.skip_separator(b',');
@@ -85,6 +90,7 @@ impl<'a> Parser<'a> {
             self.out.end(&begun);
             return Ok(());
         }
+
         self.peek();
         let start = self.at;
         let number = field.number;
@@ -92,6 +98,8 @@ impl<'a> Parser<'a> {
             b'"' => Token::Text(self.string()?),
             _ => Token::Bare(std::str::from_utf8(self.token()).unwrap_or_default()),
         };
+
+        // Protobuf omits a default value, except in a list or a oneof.
         let kept = field.is_list || field.oneof.is_some();
         match scalar::read(&field.kind, token) {
             Some(Scalar::Bytes(bytes)) if kept || !bytes.is_empty() => self.out.put(number, &bytes),
@@ -124,6 +132,7 @@ impl<'a> Parser<'a> {
                     self.at -= 1;
                 }
             }
+
             self.at += 1;
             if open == 0 {
                 return Ok(());
@@ -153,6 +162,7 @@ impl<'a> Parser<'a> {
             end += if self.text[end] == b'\\' { 2 } else { 1 };
         }
         self.at = end + 1;
+
         scalar::unescape(&self.text[start + 1..end], &self.text[end..]).map_err(|why| match why.as_str() {
             "unexpected EOF" => format!("{PREFIX}{why}"),
             _ => self.located("syntax error ", start, &why),

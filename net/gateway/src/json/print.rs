@@ -29,8 +29,14 @@ struct Open {
     message: MessageDescriptor,
     /// Bytes of the message still to be read.
     left: usize,
-    /// The number of the last field that was printed, and whether it is a list.
-    last: Option<(u32, bool)>,
+    last: Option<PrintedField>,
+}
+
+/// The last printed field of a message, which decides on the next separator.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct PrintedField {
+    number: u32,
+    is_list: bool,
 }
 
 impl Printer {
@@ -74,7 +80,9 @@ impl Printer {
         let ends = bytes.len() >= self.value_left;
         let (content, rest) = bytes.split_at(if ends { self.value_left } else { bytes.len() / 3 * 3 });
         put_base64(content, out);
-        out.extend(ends.then_some(b'"'));
+        if ends {
+            out.push(b'"');
+        }
 
         self.value_left -= content.len();
         *bytes = rest;
@@ -89,7 +97,7 @@ impl Printer {
     /// Closes the completed messages. Returns false if none remains open.
     fn end(&mut self, out: &mut Vec<u8>) -> bool {
         while let Some(Open { last, .. }) = self.open.pop_if(|open| open.left == 0) {
-            out.extend_from_slice(if let Some((_, true)) = last { b"]}" } else { b"}" });
+            out.extend_from_slice(if last.is_some_and(|last| last.is_list) { b"]}" } else { b"}" });
         }
         !self.open.is_empty()
     }
@@ -100,6 +108,7 @@ impl Printer {
         let mut rest = bytes;
         let (number, value) = next(&mut rest)?;
         let field = open.message.field_by_number(number);
+
         if let (Some(Kind::Message(message)), Value::Bytes(length)) = (field.map(|f| f.kind), value) {
             open.left = open.left.checked_sub(bytes.len() - rest.len() + length)?;
             open.name(field?, out);
@@ -117,11 +126,13 @@ impl Printer {
         let value_bytes = if let Value::Bytes(length) = value { length } else { 0 };
         let (content, rest) = rest.split_at_checked(value_bytes)?;
         open.left = open.left.checked_sub(bytes.len() - rest.len())?;
+
         let Some(field) = field else { return Some(rest) };
         let zero = matches!(value, Value::Varint(0) | Value::Bytes(0));
         if zero && !field.is_list && field.oneof.is_none() {
             return Some(rest);
         }
+
         open.name(field, out);
         match (field.kind, value) {
             (Kind::String, Value::Bytes(_)) => put_text(&String::from_utf8_lossy(content), self.escape, out),
@@ -135,15 +146,17 @@ impl Printer {
 impl Open {
     /// Appends the separator and field name before a value, or only a comma within a list.
     fn name(&mut self, field: &FieldDescriptor, out: &mut Vec<u8>) {
-        let now = (field.number, field.is_list);
+        let now = PrintedField { number: field.number, is_list: field.is_list };
         let last = self.last.replace(now);
         if last == Some(now) && field.is_list {
-            return out.push(b',');
+            out.push(b',');
+            return;
         }
+
         out.extend_from_slice(match last {
             None => b"\"",
-            Some((_, false)) => b",\"",
-            Some((_, true)) => b"],\"",
+            Some(PrintedField { is_list: false, .. }) => b",\"",
+            Some(PrintedField { is_list: true, .. }) => b"],\"",
         });
         out.extend_from_slice(field.name.as_bytes());
         out.extend_from_slice(if field.is_list { b"\":[" } else { b"\":" });
@@ -161,8 +174,10 @@ fn put_number(kind: &Kind, number: u64, out: &mut Vec<u8>) {
     if let Kind::Enum(known) = kind
         && let Some(name) = known.name_of(number as i32)
     {
-        return put_text(name, Escape::Needed, out);
+        put_text(name, Escape::Needed, out);
+        return;
     }
+
     let written = match kind {
         Kind::Bool => write!(out, "{}", number != 0),
         Kind::Int64 => write!(out, "\"{}\"", number as i64),

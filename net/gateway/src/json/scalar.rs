@@ -40,6 +40,7 @@ pub(super) fn read(kind: &Kind, token: Token) -> Option<Scalar> {
         Token::Text(text) => quoted_integer(text),
         Token::Bare(word) => integer(word),
     };
+
     Some(match (kind, &token) {
         (Kind::Bytes, Token::Text(text)) => Scalar::Bytes(bytes(text)?),
         (Kind::Bool, Token::Bare("true")) => Scalar::Number(1),
@@ -88,19 +89,24 @@ pub(super) fn integer(text: &str) -> Option<i128> {
         Some((mantissa, exponent)) => (mantissa, Some(exponent)),
         None => (text, None),
     };
+
     let (whole, fraction) = match mantissa.split_once('.') {
         Some((whole, fraction)) if is_digits(fraction) => (whole, fraction.trim_end_matches('0')),
         Some(_) => return None,
         None => (mantissa, ""),
     };
-    if !is_digits(whole) || whole.len() > 1 && whole.starts_with('0') {
+    let has_leading_zero = whole.len() > 1 && whole.starts_with('0');
+    if !is_digits(whole) || has_leading_zero {
         return None;
     }
+
     let exponent = match exponent {
         Some(text) if is_digits(text.trim_start_matches(['+', '-'])) => text.parse::<i32>().ok(),
         Some(_) => return None,
         None => Some(0),
     };
+
+    // Zero is valid even with an exponent that overflows.
     if whole == "0" && fraction.is_empty() {
         return Some(0);
     }
@@ -122,6 +128,7 @@ fn shift(whole: &str, fraction: &str, exponent: i32) -> Option<String> {
         }
         return Some(format!("{whole}{fraction}{}", "0".repeat(places - fraction.len())));
     }
+
     let (kept, dropped) = whole.split_at(whole.len().checked_sub(places)?);
     (fraction.is_empty() && dropped.bytes().all(|byte| byte == b'0')).then(|| kept.to_owned())
 }
@@ -132,6 +139,7 @@ pub(super) fn unescape(inner: &[u8], rest: &[u8]) -> Result<String, String> {
     if !inner.contains(&b'\\') {
         return text.map(str::to_owned);
     }
+
     let mut out = String::with_capacity(inner.len());
     let mut at = 0;
     while at < inner.len() {
@@ -139,6 +147,7 @@ pub(super) fn unescape(inner: &[u8], rest: &[u8]) -> Result<String, String> {
         let plain = std::str::from_utf8(&inner[at..at + length]);
         out.push_str(plain.map_err(|_| "invalid UTF-8 in string".to_owned())?);
         at += length;
+
         let Some(&escape) = inner.get(at + 1) else { break };
         at += 2;
         out.push(match escape {
@@ -164,10 +173,13 @@ fn unicode(escape: &[u8], rest: &[u8]) -> Result<(char, usize), String> {
         let digits = escape.get(at..at + 6)?.strip_prefix(b"\\u")?;
         u32::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok()
     };
+
     let first = unit(0).unwrap_or_default();
     if let Some(c) = char::from_u32(first) {
         return Ok((c, 6));
     }
+
+    // `first` is a surrogate. It must be a high one, and a low one must follow.
     let pair = unit(6).filter(|second| first < 0xdc00 && (0xdc00..0xe000).contains(second));
     let c = pair.and_then(|second| char::from_u32(0x1_0000 + ((first - 0xd800) << 10) + (second - 0xdc00)));
     c.map(|c| (c, 12)).ok_or_else(|| {

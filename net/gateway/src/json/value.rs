@@ -91,6 +91,7 @@ impl Scanner {
     fn step(&mut self, byte: u8) -> Result<bool, String> {
         let refused = |context: &str| Err(error(byte, context));
         let space = matches!(byte, b' ' | b'\t' | b'\r' | b'\n');
+
         match self.state {
             State::Value { .. } | State::Key { .. } | State::After if space => {}
             State::Value { or_end: true } if byte == b']' => return Ok(self.close()),
@@ -209,10 +210,12 @@ impl Scanner {
                 return Err(error(byte, "in exponent of numeric literal"));
             }
             _ => {
+                // The number has ended, and this byte belongs to the text after it.
                 self.state = State::After;
                 return if self.at_end() { Ok(false) } else { self.step(byte) };
             }
         };
+
         self.state = State::Number(next);
         Ok(false)
     }

@@ -70,6 +70,7 @@ impl Writer {
         if self.lengths.is_empty() {
             return self.bytes;
         }
+
         let mut whole = Vec::with_capacity(self.bytes.len() + self.added);
         let mut at = 0;
         for (start, length) in self.lengths {
