@@ -31,11 +31,12 @@ impl Discovery {
     /// # Errors
     /// The SRV lookup failed.
     pub async fn endpoints(&self) -> Result<Vec<(String, Target)>, Failure> {
-        let domain = self.domain.clone();
-        let name = self.service_name.clone();
-        if domain.is_empty() {
+        if self.domain.is_empty() {
             return Ok(Vec::new());
         }
+
+        let domain = self.domain.clone();
+        let name = self.service_name.clone();
         let found = tokio::task::spawn_blocking(move || srv::client_endpoints(&domain, &name)).await;
         let found = found.map_err(Failure::error)?.map_err(Failure::error)?;
         log::info!("srv-server" = self.domain.as_str(), endpoints:serde = urls(&found);
@@ -43,6 +44,7 @@ impl Discovery {
         if self.insecure {
             return Ok(found);
         }
+
         log::info!("srv-server" = self.domain.as_str(), endpoints:serde = urls(&found);
             "validating discovered SRV endpoints");
         let (valid, errors) = self.validate(found).await;
@@ -66,6 +68,7 @@ impl Discovery {
             Ok(connector) => connector,
             Err(error) => return (Vec::new(), vec![error]),
         };
+
         let mut valid = Vec::new();
         let mut errors = Vec::new();
         for (url, target) in found {

@@ -90,6 +90,7 @@ pub fn read(arguments: &[String]) -> Result<Parsed, Failure> {
                     let error = format!("invalid argument \"{streams}\" for \"--{STREAMS}\" flag: {reason}");
                     return Err(usage_error(&path, &error));
                 }
+
                 let debug = flags.bool("debug");
                 Ok(Parsed::GrpcProxy { settings: Box::new(grpc_proxy(&flags)?), debug })
             }
@@ -247,6 +248,7 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
         certificate: text(certificate),
         key: text(key),
     };
+
     // Client pings are not rate-limited, so a limit stricter than the default cannot be honoured.
     if flags.duration("grpc-keepalive-min-time") > MIN_PING_TIME {
         return Err(unsupported("grpc-keepalive-min-time"));
@@ -256,6 +258,7 @@ fn grpc_proxy(flags: &Flags) -> Result<l7::Settings, Failure> {
             return Err(unsupported(name));
         }
     }
+
     Ok(l7::Settings {
         listen_addr: text("listen-addr"),
         metrics_addr: text("metrics-addr"),

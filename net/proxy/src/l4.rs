@@ -35,8 +35,10 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
     if targets.is_empty() {
         return Err(Failure::line("no endpoints found"));
     }
+
     let listener = crate::serve::listen(&settings.listen)?;
     ready();
+
     let retry_delay = if settings.retry_delay.0 == 0 { RETRY_DELAY } else { settings.retry_delay };
     let remotes = Arc::new(Remotes::new(targets.into_iter().map(Remote::new).collect(), retry_delay));
     log::info!(endpoints:serde = remotes.addresses(); "ready to proxy client requests");
@@ -52,6 +54,7 @@ fn target(endpoint: &str) -> Result<Target, Failure> {
     let Some((host, port)) = split_host_port(&endpoint) else {
         return Err(Failure::Out(format!("error parsing endpoint {}", quote(&endpoint))));
     };
+
     // As with Go's `Sscanf`, an invalid port becomes 0.
     let port = port.parse().unwrap_or(0);
     Ok(Target { priority: 0, weight: 0, host: host.to_owned(), port })
@@ -63,6 +66,7 @@ fn check_for_loop(listen: &str, targets: &[Target]) -> Result<(), Failure> {
     let (host, port) =
         split_host_port(listen).ok_or_else(|| refused("failed to validate listen address", listen))?;
     let own = addresses(host).ok_or_else(|| refused("failed to resolve listen host", host))?;
+
     for target in targets {
         let theirs = addresses(&target.host)
             .ok_or_else(|| refused("failed to resolve endpoint host", &target.host))?;
@@ -80,7 +84,10 @@ fn check_for_loop(listen: &str, targets: &[Target]) -> Result<(), Failure> {
 
 fn addresses(host: &str) -> Option<HashSet<IpAddr>> {
     let found = (host, 0).to_socket_addrs().ok()?;
-    Some(found.map(|address| address.ip()).collect()).filter(|_| !host.is_empty())
+    if host.is_empty() {
+        return None;
+    }
+    Some(found.map(|address| address.ip()).collect())
 }
 
 #[cfg(test)]

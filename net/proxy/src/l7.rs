@@ -55,6 +55,7 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
         log::error!(error = error; "failed to create TLS listener");
         Failure::Logged
     })?;
+
     let listener = serve::listen(&settings.listen_addr)?;
     log::info!(address = settings.listen_addr.as_str(); "listening for gRPC proxy client requests");
     let options = ConnectionOptions {
@@ -63,10 +64,12 @@ pub async fn run(settings: Settings, ready: fn()) -> Result<(), Failure> {
         ping_every: Some(settings.keepalive_interval.to_std()).filter(|interval| !interval.is_zero()),
         ping_timeout: settings.keepalive_timeout.to_std(),
     };
+
     let services = services(&settings, client_tls).await?;
     if !settings.metrics_addr.is_empty() {
         serve_metrics(&settings.metrics_addr, options.clone(), Arc::clone(&services)).await?;
     }
+
     log::info!(address = settings.listen_addr.as_str(); "started gRPC proxy");
     ready();
     serve::serve(listener, options, Arc::new(move |request| Box::pin(Arc::clone(&services).handle(request))))
@@ -80,6 +83,7 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
         true => settings.endpoints.clone(),
         false => discovered.into_iter().map(|(endpoint, _)| endpoint).collect(),
     };
+
     let config = settings.for_members(endpoints.clone())?;
     if settings.insecure_skip_tls_verify {
         log::warn!(
@@ -89,10 +93,12 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
     if config.tls.is_some() {
         log::info!("tls-info" = settings::describe(&settings.members_tls()?); "gRPC proxy client TLS");
     }
+
     let upstream = Upstream::new(config).await.map_err(Failure::error)?;
     if settings.auto_sync_interval.0 > 0 {
         crate::task::spawn(Arc::clone(&upstream).keep_in_sync(settings.auto_sync_interval.to_std()));
     }
+
     let newest = match settings.serializable_ordering {
         true => Some(AtomicI64::new(newest_revision(&upstream).await)),
         false => None,
@@ -101,6 +107,7 @@ async fn services(settings: &Settings, client_tls: Option<tls::Settings>) -> Res
     let store = Arc::new(Store { upstream: Arc::clone(&upstream), namespace: namespace.clone(), newest });
     let prefix = settings.leasing_prefix.clone();
     let leasing = (!prefix.is_empty()).then(|| Leasing::start(Arc::clone(&store), prefix));
+
     let web = Web {
         upstream: Arc::clone(&upstream),
         own: own_client(settings, client_tls).await?,
@@ -135,6 +142,7 @@ fn cluster(settings: &Settings, store: Arc<Store>) -> Option<Cluster> {
     if advertised.is_empty() {
         return None;
     }
+
     let prefix = settings.resolver_prefix.clone();
     let registry = (!prefix.is_empty()).then(|| Arc::new(Registry::new(store, prefix)));
     if let Some(registry) = &registry {
@@ -150,6 +158,7 @@ async fn own_client(settings: &Settings, tls: Option<tls::Settings>) -> Result<O
     if url.is_empty() {
         return Ok(None);
     }
+
     let tls = tls.map(Tls::new).transpose().map_err(Failure::error)?;
     let config = Config {
         endpoints: vec![url.clone()],
@@ -159,6 +168,7 @@ async fn own_client(settings: &Settings, tls: Option<tls::Settings>) -> Result<O
         logger: "client",
         ..Config::default()
     };
+
     let client = Client::connect(config).await.map_err(Failure::error)?;
     log::info!(grpcProxyAdvertiseClientURL = url; "create proxy client");
     Ok(Some(client))
@@ -172,14 +182,17 @@ async fn serve_metrics(
 ) -> Result<(), Failure> {
     let parts =
         UrlParts::parse(url).map_err(|_| Failure::Err(format!("cannot parse {}", notation::quote(url))))?;
-    let tls = options.tls.filter(|_| parts.scheme == "https");
-    if parts.scheme == "https" && tls.is_none() {
+    let is_https = parts.scheme == "https";
+    let tls = if is_https { options.tls } else { None };
+    if is_https && tls.is_none() {
         let text = "KeyFile and CertFile are not presented";
         return Err(Failure::error(format!("cannot listen on TLS for {}: {text}", parts.host)));
     }
+
     let listener = serve::listen(&parts.host)?;
     log::info!(address = url; "gRPC proxy listening for metrics");
     log::info!("gRPC proxy server metrics URL serving");
+
     let handle: serve::Handler = Arc::new(move |request| {
         let services = Arc::clone(&services);
         Box::pin(async move {

@@ -53,6 +53,7 @@ pub fn run(arguments: &[String], process: Process) -> ExitCode {
         }
         Err(failure) => Err(failure),
     };
+
     match outcome {
         Ok(()) => return ExitCode::SUCCESS,
         Err(Failure::Out(text)) => print(&mut io::stdout(), &text),

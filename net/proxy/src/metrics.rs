@@ -82,10 +82,11 @@ impl Call {
 
     fn count(&self, change: impl FnOnce(&mut Calls)) {
         let mut all = CALLS.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(calls) = all.get_mut(&self.method) {
-            return change(calls);
+        // Clone the key only for a method's first call.
+        match all.get_mut(&self.method) {
+            Some(calls) => change(calls),
+            None => change(all.entry(self.method.clone()).or_default()),
         }
-        change(all.entry(self.method.clone()).or_default());
     }
 }
 
@@ -103,6 +104,7 @@ pub fn include_metrics(render: fn() -> String) {
 /// Renders all metrics in the Prometheus text format.
 pub fn text() -> String {
     let mut text = PROCESS_FAMILIES.get().map_or_else(String::new, |render| render());
+
     let own = [
         ("cache_hits_total", "gauge", "Total number of cache hits", &CACHE_HITS),
         ("cache_keys_total", "gauge", "Total number of keys/ranges cached", &CACHE_KEYS),
@@ -120,10 +122,12 @@ pub fn text() -> String {
         head(&mut text, &name, help, kind);
         sample(&mut text, &name, "", number.0.load(Relaxed));
     }
+
     let calls = CALLS.lock().unwrap_or_else(PoisonError::into_inner);
     if calls.is_empty() {
         return text;
     }
+
     let name = "grpc_server_handled_total";
     let help = "Total number of RPCs completed on the server, regardless of success or failure.";
     head(&mut text, name, help, "counter");
@@ -133,6 +137,7 @@ pub fn text() -> String {
             sample(&mut text, name, &labels, count);
         }
     }
+
     type Column = (&'static str, &'static str, fn(&Calls) -> u64);
     let columns: [Column; 3] = [
         ("msg_received", "Total number of RPC stream messages received on the server.", |calls| {

@@ -91,6 +91,7 @@ pub async fn serve(listener: TcpListener, options: ConnectionOptions, handler: H
         let stream = accept(&listener).await;
         let options = Arc::clone(&options);
         let handler = handler.clone();
+
         task::spawn(async move {
             let _ = stream.set_nodelay(true);
             match &options.tls {
@@ -126,6 +127,7 @@ async fn serve_connection(stream: Box<dyn Transport>, options: &ConnectionOption
         .max_concurrent_streams(options.streams_max)
         .keep_alive_interval(options.ping_every)
         .keep_alive_timeout(options.ping_timeout);
+
     let service = service_fn(move |request| {
         let response = handler(request);
         async move { Ok::<_, Infallible>(response.await) }

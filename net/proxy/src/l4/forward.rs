@@ -21,9 +21,11 @@ pub async fn serve(listener: TcpListener, remotes: Arc<Remotes>) {
 /// Copies bytes both ways. As in etcd's gateway, both connections close when either side reaches end of stream.
 async fn forward(client: TcpStream, remotes: Arc<Remotes>) {
     let Some(member) = remotes.connect().await else { return };
+
     // Disable Nagle's algorithm, so that small messages are not delayed.
     let _ = client.set_nodelay(true);
     let _ = member.set_nodelay(true);
+
     let (from_client, to_client) = client.into_split();
     let (from_member, to_member) = member.into_split();
     tokio::select! {

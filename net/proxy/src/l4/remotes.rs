@@ -115,12 +115,14 @@ impl Remotes {
         let (weighted, unweighted): (Vec<&Remote>, Vec<&Remote>) = active()
             .filter(|remote| remote.target.priority == best)
             .partition(|remote| remote.target.weight > 0);
-        let sum = weighted.iter().map(|remote| usize::from(remote.target.weight)).sum();
+
         // If there are weighted members, the unweighted ones share 1 % of the connections.
         if weighted.is_empty() || (!unweighted.is_empty() && random_below(100) == 1) {
             let turn = self.turns.fetch_add(1, Ordering::Relaxed);
             return unweighted.get(turn % unweighted.len()).copied();
         }
+
+        let sum = weighted.iter().map(|remote| usize::from(remote.target.weight)).sum();
         let mut left = random_below(sum);
         weighted.into_iter().find(|remote| {
             let weight = usize::from(remote.target.weight);

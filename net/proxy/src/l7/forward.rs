@@ -32,11 +32,13 @@ pub async fn handle(upstream: &Arc<Upstream>, rpc: Rpc, request: Request) -> Res
         };
         return grpc::streaming(request, rpc.kind().label(), work).await;
     }
+
     let to_status: fn(&Error) -> Status = match rpc {
         // For these methods, Go's proxy reports etcd's errors with the code `UNKNOWN`.
         Rpc::LeaseRevoke | Rpc::LeaseLeases => clientv3_status,
         _ => upstream_status,
     };
+
     let method = &Unary::<Raw, Raw>::of(rpc);
     let handle = |caller: Caller, message: Raw| async move {
         upstream.call(&caller, method, message).await.map_err(|error| to_status(&error))
@@ -54,6 +56,7 @@ async fn forward_stream(
     let message = requests.next().await?.ok_or_else(|| Status::internal("Missing request message."))?;
     let opened = ServerStream::open(&upstream.client_of(&caller), method, caller.call, message).await;
     let mut stream = opened.map_err(|error| upstream_status(&error))?;
+
     while let Some(response) = stream.next().await.map_err(|error| upstream_status(&error))? {
         responses.send(response).await;
     }

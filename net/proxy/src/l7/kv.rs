@@ -36,21 +36,24 @@ impl Kv {
         if request.serializable {
             match self.cache.get(&query) {
                 Lookup::Miss => metrics::CACHE_MISSES.add(1),
-                found => {
+                Lookup::Hit(cached) => {
                     metrics::CACHE_HITS.add(1);
-                    return match found {
-                        Lookup::Hit(cached) => Ok(Raw(cached)),
-                        _ => Err(Status::out_of_range(EtcdError::Compacted.message())),
-                    };
+                    return Ok(Raw(cached));
+                }
+                Lookup::Compacted => {
+                    metrics::CACHE_HITS.add(1);
+                    return Err(Status::out_of_range(EtcdError::Compacted.message()));
                 }
             }
         }
+
         let sent_at = self.cache.generation();
         let response = match &self.leasing {
             Some(leasing) => leasing.range(&caller, request).await,
             None => self.store.range(&caller, request).await,
         };
         let response = response.map_err(|error| clientv3_status(&error))?;
+
         let cached = Bytes::from(response.encode_to_vec());
         self.cache.add(query, cached.clone(), sent_at);
         self.update_metric();
@@ -84,6 +87,7 @@ impl Kv {
         for compare in &request.compare {
             self.cache.invalidate(Keys::of(&compare.key, &compare.range_end));
         }
+
         let _written = self.begin_write(Keys::written_by(&request));
         let sent_at = self.cache.generation();
         let response = match &self.leasing {
@@ -91,6 +95,7 @@ impl Kv {
             None => self.store.txn(&caller, request.clone()).await,
         };
         let response = response.map_err(|error| clientv3_status(&error))?;
+
         self.cache_reads(&caller, &request, &response, sent_at);
         Ok(response)
     }
@@ -129,7 +134,9 @@ impl Kv {
 
     /// Invalidates `keys` now and again when the guard is dropped, since reads during the write may cache old values.
     fn begin_write(&self, keys: Vec<Keys>) -> WriteGuard<'_> {
-        keys.iter().for_each(|keys| self.cache.invalidate(keys.clone()));
+        for range in &keys {
+            self.cache.invalidate(range.clone());
+        }
         WriteGuard { kv: self, keys }
     }
 
@@ -146,7 +153,9 @@ struct WriteGuard<'a> {
 
 impl Drop for WriteGuard<'_> {
     fn drop(&mut self) {
-        self.keys.drain(..).for_each(|keys| self.kv.cache.invalidate(keys));
+        for range in self.keys.drain(..) {
+            self.kv.cache.invalidate(range);
+        }
         self.kv.update_metric();
     }
 }
@@ -154,6 +163,7 @@ impl Drop for WriteGuard<'_> {
 /// Builds the cache query. It ignores `serializable`, so that a linearizable read fills the cache too.
 fn query(caller: &Caller, request: &RangeRequest) -> Query {
     let mut id = caller.token.as_ref().map_or_else(Vec::new, |token| token.as_bytes().to_vec());
+    // A header value has no zero byte, so this separates the token from the request.
     id.push(0);
     let stale = RangeRequest { serializable: true, ..request.clone() };
     stale.encode(&mut id).expect("a vector has room");

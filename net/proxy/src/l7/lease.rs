@@ -64,18 +64,22 @@ impl Leases {
         // Permissions depend on the token, so an authenticated client gets its own upstream stream.
         let own = caller.token.clone().map(|token| Renewals::new(Arc::clone(&self.upstream), Some(token)));
         let renewals = own.as_ref().unwrap_or(&self.renewals);
+
         let mut in_flight = JoinSet::new();
         loop {
             tokio::select! {
                 request = requests.next(), if in_flight.len() < IN_FLIGHT_MAX => {
                     let Some(LeaseKeepAliveRequest { id }) = request? else { break };
                     let renewed = renewals.renew(id);
-                    let (upstream, caller) = (Arc::clone(&self.upstream), caller.clone());
+                    let upstream = Arc::clone(&self.upstream);
+                    let caller = caller.clone();
                     in_flight.spawn(async move { keep_alive_response(&upstream, &caller, id, renewed.await).await });
                 }
                 Some(renewed) = in_flight.join_next() => send(renewed, &outbox).await?,
             }
         }
+
+        // The client has half-closed its stream, but still gets the responses in flight.
         while let Some(renewed) = in_flight.join_next().await {
             send(renewed, &outbox).await?;
         }
@@ -102,6 +106,7 @@ async fn keep_alive_response(
     if let Some(renewed) = renewed.filter(|renewed| renewed.ttl > 0) {
         return Ok(renewed);
     }
+
     let request = LeaseTimeToLiveRequest { id, keys: false };
     let lease = upstream.call(caller, &method::LEASE_TIME_TO_LIVE, request).await?;
     Ok(LeaseKeepAliveResponse { header: lease.header, id: lease.id, ttl: lease.ttl })

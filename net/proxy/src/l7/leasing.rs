@@ -52,14 +52,18 @@ impl Leasing {
 
     pub async fn range(&self, caller: &Caller, request: RangeRequest) -> Result<RangeResponse, Error> {
         let lease = *self.session.borrow();
-        let Some(lease) = lease.filter(|_| request.range_end.is_empty() && request.revision <= 0) else {
-            return self.store.range(caller, request).await;
+        let reads_one_current_key = request.range_end.is_empty() && request.revision <= 0;
+        let lease = match lease {
+            Some(lease) if reads_one_current_key => lease,
+            _ => return self.store.range(caller, request).await,
         };
+
         let fill = match self.owned.read(&request.key, &caller.token) {
             Read::Cached(response) => return Ok(select(response, &request)),
             Read::Fill(fill) if !request.serializable && !request.key.is_empty() => fill,
             _ => return self.store.range(caller, request).await,
         };
+
         let (response, owned) = self.acquire(caller, &request.key, lease).await?;
         // Do not cache a key that has a lease: the cached value would not be evicted when the lease expires.
         if owned && response.kvs.iter().all(|kv| kv.lease == 0) {
@@ -87,6 +91,7 @@ impl Leasing {
             success: vec![op(read.clone()), op(Request::RequestPut(claim))],
             failure: vec![op(read), op(Request::RequestRange(look))],
         };
+
         let response = self.store.txn(caller, request).await?;
         let header = response.header;
         let revision = header.map_or(0, |header| header.revision);
@@ -95,6 +100,8 @@ impl Leasing {
             return Err(Error::UnexpectedEof);
         };
         read.header = header;
+
+        // The comparisons also fail if this proxy has claimed the key earlier. That claim holds unless it is revoked.
         let owner = match parts.next() {
             Some(Some(Response::ResponseRange(owner))) => owner
                 .kvs
@@ -103,8 +110,11 @@ impl Leasing {
                 .map(|kv| kv.create_revision),
             _ => Some(revision),
         };
+
         // The claim is void if the session has ended in the meantime.
-        if let Some(revision) = owner.filter(|_| *self.session.borrow() == Some(lease)) {
+        if let Some(revision) = owner
+            && *self.session.borrow() == Some(lease)
+        {
             self.owned.own(key.clone(), revision);
             return Ok((read, true));
         }
@@ -138,6 +148,7 @@ impl Leasing {
         if keys.is_empty() {
             return self.store.txn(caller, request).await;
         }
+
         match self.write(caller, keys, Request::RequestTxn(request)).await? {
             (header, Response::ResponseTxn(response)) => Ok(TxnResponse { header, ..response }),
             _ => Err(Error::UnexpectedEof),
@@ -153,6 +164,7 @@ impl Leasing {
     ) -> Result<(Option<ResponseHeader>, Response), Error> {
         let _writing = self.owned.write(keys.clone());
         loop {
+            // The write succeeds only if no ownership key is newer than this proxy's own claims.
             let mut txn = TxnRequest { success: vec![op(request.clone())], ..TxnRequest::default() };
             for keys in &keys {
                 let newest = match keys.end.is_empty() {
@@ -167,11 +179,13 @@ impl Leasing {
                     TargetUnion::CreateRevision(newest + 1),
                 ));
             }
+
             let response = self.store.txn(caller, txn).await?;
             let mut parts = response.responses.into_iter().filter_map(|op| op.response);
             if response.succeeded {
                 return Ok((response.header, parts.next().ok_or(Error::UnexpectedEof)?));
             }
+
             for op in parts {
                 if let Response::ResponseRange(owners) = op {
                     self.revoke(caller, owners.kvs).await?;
@@ -217,16 +231,20 @@ impl Leasing {
             success: vec![op(Request::RequestPut(revoke))],
             failure: vec![],
         };
+
         let response = self.store.txn(caller, request).await?;
         if !response.succeeded {
+            // The owner has released the key already.
             return Ok(());
         }
+
         let mut key = owner.key;
         let mut range_end = Bytes::new();
         self.store.namespace.add_prefix(&mut key, &mut range_end);
         let start_revision = response.header.map_or(0, |header| header.revision) + 1;
         let mut watcher = Watcher::without_leader(&self.store.upstream.client_of(caller));
         watcher.create(WatchCreateRequest { key, start_revision, ..WatchCreateRequest::default() }).await?;
+
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {
                 return Err(error);
@@ -235,6 +253,7 @@ impl Leasing {
                 return Ok(());
             }
         }
+
         // The watch ended before the owner released the key. The owner may still answer reads from its cache, so the
         // write must not go ahead.
         Err(Error::Status {
@@ -264,8 +283,11 @@ fn select(mut response: RangeResponse, request: &RangeRequest) -> RangeResponse 
             && within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)
             && within(kv.create_revision, request.min_create_revision, request.max_create_revision)
     });
+
     if request.keys_only {
-        response.kvs.iter_mut().for_each(|kv| kv.value.clear());
+        for kv in &mut response.kvs {
+            kv.value.clear();
+        }
     }
     response
 }
@@ -287,6 +309,7 @@ fn compare(keys: Keys, result: CompareResult, with: TargetUnion) -> Compare {
         TargetUnion::Value(_) => CompareTarget::Value,
         TargetUnion::Lease(_) => CompareTarget::Lease,
     };
+
     Compare {
         result: result as i32,
         target: target as i32,

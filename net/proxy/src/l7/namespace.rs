@@ -27,6 +27,7 @@ impl Namespace {
         if self.is_empty() {
             return;
         }
+
         *key = self.prefixed(key);
         match end.as_ref() {
             b"" => {}
@@ -96,7 +97,9 @@ impl Namespace {
     /// Strips the prefix from a lease's keys, and hides the keys outside the namespace.
     pub fn strip_lease(&self, lease: &mut LeaseTimeToLiveResponse) {
         lease.keys.retain(|key| key.starts_with(&self.0));
-        lease.keys.iter_mut().for_each(|key| self.strip_key(key));
+        for key in &mut lease.keys {
+            self.strip_key(key);
+        }
     }
 }
 

@@ -28,6 +28,7 @@ impl Services {
         if request.version() != Version::HTTP_2 {
             return self.web.handle(request.method(), request.uri().path(), request.headers()).await;
         }
+
         let content_type = request.headers().get(CONTENT_TYPE);
         let content_type = content_type.and_then(|value| value.to_str().ok()).unwrap_or_default();
         if !content_type.starts_with("application/grpc") {
@@ -36,6 +37,7 @@ impl Services {
             *response.status_mut() = StatusCode::UNSUPPORTED_MEDIA_TYPE;
             return response;
         }
+
         self.call(request).await
     }
 
@@ -44,6 +46,7 @@ impl Services {
         let Some(rpc) = Rpc::with_path(request.uri().path()) else {
             return unknown(request.uri().path()).into_http();
         };
+
         match rpc {
             Rpc::Range => grpc::unary(request, |caller, range| services.kv.range(caller, range)).await,
             Rpc::Put => grpc::unary(request, |caller, put| services.kv.put(caller, put)).await,

@@ -95,6 +95,7 @@ impl Settings {
         if !prefix.is_empty() && self.advertise_client_url.is_empty() {
             return refused("advertise-client-url", "\"\"");
         }
+
         if self.auto_tls && self.self_signed_cert_validity == 0 {
             return Err(Failure::error("selfSignedCertValidity is invalid,it should be greater than 0"));
         }
@@ -112,6 +113,7 @@ impl Settings {
                 ));
             }
         }
+
         if min == TLS13 && max == "TLS1.2" {
             return Err(format!("min version ({min}) is greater than max version ({max})"));
         }
@@ -136,15 +138,18 @@ impl Settings {
             }
             (true, false) => return Ok(None),
         };
+
         let insecure = tls::check_cipher_suites(&self.listen_cipher_suites).map_err(Failure::error)?;
         if !insecure.is_empty() {
             log::warn!("cipher-suites":serde = insecure; "cipher suites without forward secrecy, or broken ones, are left out");
         }
+
         settings.cipher_suites = self.listen_cipher_suites.clone();
         settings.versions = Versions {
             tls12_only: self.tls_max_version == "TLS1.2",
             tls13_only: self.tls_min_version == TLS13,
         };
+
         log::info!("tls-info" = describe(&settings); "gRPC proxy server TLS");
         settings.crl_file = file(&self.client_crl_file);
         Ok(Some(settings))
@@ -160,6 +165,7 @@ impl Settings {
             true => Some(Tls::new(self.members_tls()?).map_err(Failure::error)?),
             false => None,
         };
+
         Ok(Config {
             endpoints,
             dial_timeout: Duration::from_secs(5),
@@ -182,6 +188,7 @@ impl Settings {
     pub fn members_tls(&self) -> Result<tls::Settings, Failure> {
         let settings =
             tls::Settings { insecure_skip_verify: self.insecure_skip_tls_verify, ..self.members.settings() };
+
         if let Some(KeyPairFiles { certificate, .. }) = &settings.certificate {
             let name = common_name(certificate);
             if !name.is_empty() {

@@ -38,6 +38,7 @@ impl Store {
             let response = self.upstream.call(caller, &method::RANGE, request).await?;
             return Ok(self.namespace.strip_range(response));
         };
+
         let client = self.upstream.client_of(caller);
         let seen = newest.load(Relaxed);
         for _ in 0..ROUNDS_MAX * client.endpoints().len() {

@@ -73,11 +73,14 @@ impl Upstream {
             .call(&method::MEMBER_LIST, CallOptions::with_timeout(SYNC_TIMEOUT), request)
             .await?
             .members;
+
+        // A member without a name has not started yet.
         let voters = members.into_iter().filter(|member| !member.name.is_empty() && !member.is_learner);
         let endpoints: Vec<String> = voters.flat_map(|member| member.client_ur_ls).collect();
         if endpoints.is_empty() || endpoints == client.endpoints() {
             return Ok(());
         }
+
         log::info!(endpoints:serde = endpoints; "set etcd endpoints by autoSync");
         let client = Client::connect(Config { endpoints, ..self.config.clone() }).await?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = client;

@@ -56,6 +56,7 @@ impl Watches {
             },
             next_id: 0,
         };
+
         tokio::select! {
             () = session.read(requests) => {}
             () = stream.timed_out() => {}
@@ -126,14 +127,18 @@ impl Session<'_> {
         if request.start_revision < 0 {
             return self.refuse(EtcdError::Compacted.message()).await;
         }
+
         let range = (request.key.clone(), request.range_end.clone());
         if let Err(error) = self.watches.check_permission(&self.caller, &range).await {
             return self.refuse(&error.to_string()).await;
         }
+
         let (key, end) = &range;
-        if !end.is_empty() && end <= key && end.as_ref() != b"\0" {
+        let is_empty_range = !end.is_empty() && end <= key && end.as_ref() != b"\0";
+        if is_empty_range {
             return self.refuse("").await;
         }
+
         let watcher = Watcher::new(Arc::clone(&self.stream), self.next_id, &request);
         self.registrations.ranges.insert(self.next_id, range.clone());
         self.next_id += 1;

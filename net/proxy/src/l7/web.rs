@@ -64,6 +64,7 @@ impl Web {
     async fn own_health(&self) -> Result<(), String> {
         let client = self.own.as_ref().ok_or("no connection to proxy")?;
         get(client).await?;
+
         let mut watcher = Watcher::without_leader(client).with_created_notify();
         let created = async {
             let request = WatchCreateRequest { key: "a".into(), ..WatchCreateRequest::default() };
@@ -78,6 +79,7 @@ async fn metrics_page(content_type: &'static str, text: String, headers: &Header
     if !gzip::is_accepted(headers.get_all(ACCEPT_ENCODING).iter().map(HeaderValue::as_bytes)) {
         return respond(StatusCode::OK, content_type, text);
     }
+
     let Ok(packed) = spawn_blocking(move || gzip::compress(text.as_bytes())).await else {
         return error(StatusCode::INTERNAL_SERVER_ERROR, "Internal server error");
     };
@@ -102,6 +104,7 @@ async fn health(method: &Method, check: impl Future<Output = Result<(), String>>
         response.headers_mut().insert(ALLOW, HeaderValue::from_static("GET"));
         return response;
     }
+
     match check.await {
         Ok(()) => respond(StatusCode::OK, TEXT, "{\"health\":\"true\",\"reason\":\"\"}"),
         Err(reason) => {

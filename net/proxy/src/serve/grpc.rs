@@ -47,7 +47,11 @@ impl Caller {
 /// Parses a `grpc-timeout` value: at most eight digits and a unit, such as `5S` or `100m`.
 fn timeout(text: &str) -> Option<Duration> {
     let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
-    let number: u64 = digits.parse().ok().filter(|_| digits.len() <= 8)?;
+    if digits.len() > 8 {
+        return None;
+    }
+
+    let number: u64 = digits.parse().ok()?;
     match unit {
         "H" => Some(Duration::from_secs(number * 3600)),
         "M" => Some(Duration::from_secs(number * 60)),
@@ -101,6 +105,7 @@ async fn unary_encoded<'a>(
         counted.received();
         let caller = Caller::of(request.metadata());
         let response = handler(caller, request.into_inner());
+
         async move {
             let result = response.await;
             match &result {
@@ -113,6 +118,7 @@ async fn unary_encoded<'a>(
             result.map(tonic::Response::new)
         }
     });
+
     let mut grpc = framing::<Raw, Raw>(&request);
     translate_size_error(grpc.unary(service, request).await)
 }
@@ -136,9 +142,12 @@ where
         let requests = Requests { stream: request.into_inner(), call: Arc::clone(&call) };
         let work = work.take().expect("a service is called once");
         crate::task::spawn(run(work(caller, requests, outbox.clone()), outbox));
+
+        // Dropping a response's permit frees its bytes in the outbox.
         let responses = ReceiverStream::new(responses).map(|(response, _)| response);
         async move { Ok::<_, Status>(tonic::Response::new(responses)) }
     });
+
     let mut grpc = framing::<Req, Resp>(&request);
     translate_size_error(grpc.streaming(service, request).await)
 }
@@ -148,6 +157,7 @@ async fn run<T: Message>(work: impl Future<Output = Result<(), Status>>, outbox:
         () = outbox.queue.closed() => return,
         ended = work => ended,
     };
+
     outbox.call.ended(ended.as_ref().map_or_else(Status::code, |()| Code::Ok));
     if let Err(status) = ended {
         let _gone = outbox.queue.send((Err(status), None)).await;

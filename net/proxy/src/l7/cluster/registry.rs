@@ -58,6 +58,7 @@ impl Registry {
         let client = self.upstream().client();
         let grant = LeaseGrantRequest { ttl, id: 0 };
         let lease = client.call(&method::LEASE_GRANT, CallOptions::default(), grant).await?.id;
+
         let mut key = Bytes::from(format!("{}/{url}", self.prefix));
         let mut end = Bytes::new();
         self.store.namespace.add_prefix(&mut key, &mut end);
@@ -82,25 +83,33 @@ impl Registry {
         let mut key = Bytes::from(format!("{}/", self.prefix));
         let mut range_end = Bytes::from(prefix_range_end(&key));
         self.store.namespace.add_prefix(&mut key, &mut range_end);
+
         let all = RangeRequest { key: key.clone(), range_end: range_end.clone(), ..RangeRequest::default() };
         let found = client.call(&method::RANGE, CallOptions::default(), all).await?;
         let known = found.kvs.iter().filter_map(entry).take(PROXIES_MAX).collect();
         *self.known() = known;
+
         let start_revision = found.header.map_or(0, |header| header.revision) + 1;
         let mut watcher = Watcher::without_leader(&client);
         watcher
             .create(WatchCreateRequest { key, range_end, start_revision, ..WatchCreateRequest::default() })
             .await?;
+
         while let Some((_, notification)) = watcher.next().await {
             if let Some(error) = notification.error() {
                 return Err(error);
             }
+
             for event in notification.events {
                 let Some(kv) = event.kv else { continue };
                 let mut known = self.known();
-                match entry(&kv).filter(|_| event.r#type == EventType::Put as i32) {
-                    Some((key, member)) if known.len() < PROXIES_MAX => drop(known.insert(key, member)),
-                    _ => drop(known.remove(&kv.key)),
+                if event.r#type == EventType::Put as i32
+                    && known.len() < PROXIES_MAX
+                    && let Some((key, member)) = entry(&kv)
+                {
+                    known.insert(key, member);
+                } else {
+                    known.remove(&kv.key);
                 }
             }
         }

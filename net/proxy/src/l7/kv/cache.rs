@@ -92,9 +92,11 @@ impl Cache {
         let mut inner = self.lock();
         let compacted = query.revision > 0 && query.revision < inner.compacted;
         let changed = query.revision <= 0 && inner.changed_since(sent_at, &query.keys);
-        if compacted || changed || cached.len() > BYTES_MAX || query.id.len() > KEY_BYTES_MAX {
+        let too_large = cached.len() > BYTES_MAX || query.id.len() > KEY_BYTES_MAX;
+        if compacted || changed || too_large {
             return;
         }
+
         inner.remove(&query.id);
         inner.bytes += cached.len();
         inner.uses_total += 1;
@@ -102,6 +104,7 @@ impl Cache {
         inner.uses.insert(used, query.id.clone());
         let Query { id, keys, revision } = query;
         inner.entries.insert(id, Entry { cached, keys: keys.detached(), revision, used });
+
         while inner.entries.len() > ENTRIES_MAX || inner.bytes > BYTES_MAX {
             let Some((_, oldest)) = inner.uses.pop_first() else { break };
             inner.remove(&oldest);
@@ -114,12 +117,16 @@ impl Cache {
         let gone = |entry: &Entry| entry.revision <= 0 && entry.keys.overlap(&keys);
         let stale: Vec<Vec<u8>> =
             inner.entries.iter().filter(|(_, entry)| gone(entry)).map(|(id, _)| id.clone()).collect();
-        stale.iter().for_each(|id| inner.remove(id));
+        for id in &stale {
+            inner.remove(id);
+        }
+
         inner.changes_total += 1;
         if keys.key.len() + keys.end.len() > KEY_BYTES_MAX {
             // The range is too long to remember. Forget all others too: `changed_since` then reports a change for every
             // read now in flight.
-            return inner.changes.clear();
+            inner.changes.clear();
+            return;
         }
         inner.changes.push_back(keys.detached());
         if inner.changes.len() > CHANGES_MAX {

@@ -36,6 +36,7 @@ impl Renewals {
         let queue = self.queue.clone();
         async move {
             let (waiter, response) = oneshot::channel();
+            // If the worker has ended, `waiter` is dropped, and the result is `None`.
             let _ended = queue.send((id, waiter)).await;
             response.await.ok()
         }
@@ -54,8 +55,8 @@ impl Worker {
     /// Runs until the [`Renewals`] is dropped and no caller waits for a renewal.
     async fn run(mut self) {
         while self.wait_for_request().await {
-            if let Some(stream) = self.open().await {
-                self.serve(stream).await;
+            if let Some((sender, receiver)) = self.open().await {
+                self.serve(sender, receiver).await;
             }
             if !self.pending.is_empty() {
                 tokio::time::sleep(PAUSE).await;
@@ -68,6 +69,7 @@ impl Worker {
             waiters.retain(|waiter| !waiter.is_closed());
             !waiters.is_empty()
         });
+
         if self.pending.is_empty() {
             let Some((id, waiter)) = self.incoming.recv().await else { return false };
             self.pending.insert(id, vec![waiter]);
@@ -79,13 +81,14 @@ impl Worker {
     async fn open(&mut self) -> Option<Stream> {
         let mut requests = self.pending.keys().map(|id| LeaseKeepAliveRequest { id: *id });
         let first = requests.next()?;
+
         let client = self.upstream.client().with_token(self.token.clone());
         match client.duplex(&method::LEASE_KEEP_ALIVE, CallOptions::default(), first).await {
-            Ok(stream) => {
+            Ok((sender, receiver)) => {
                 for request in requests {
-                    stream.0.send(request).await;
+                    sender.send(request).await;
                 }
-                Some(stream)
+                Some((sender, receiver))
             }
             Err(error) => {
                 self.handle_error(&error);
@@ -101,14 +104,21 @@ impl Worker {
         }
     }
 
-    async fn serve(&mut self, (sender, mut receiver): Stream) {
+    async fn serve(
+        &mut self,
+        sender: Sender<LeaseKeepAliveRequest>,
+        mut receiver: Receiver<LeaseKeepAliveResponse>,
+    ) {
         loop {
             tokio::select! {
                 response = receiver.next() => {
                     let response = match response {
                         Ok(Some(response)) => response,
                         Ok(None) => return,
-                        Err(error) => return self.handle_error(&error),
+                        Err(error) => {
+                            self.handle_error(&error);
+                            return;
+                        }
                     };
                     for waiter in self.pending.remove(&response.id).unwrap_or_default() {
                         let _gone = waiter.send(response);

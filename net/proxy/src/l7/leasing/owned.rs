@@ -76,6 +76,7 @@ impl Owned {
             Some(_) => return Read::Forward,
             None => {}
         }
+
         let now = Instant::now();
         inner.released.retain(|_, since| now.duration_since(*since) < PAUSE);
         let keys = Keys::one(key);
@@ -84,6 +85,7 @@ impl Owned {
         if written || full || inner.released.contains_key(key) {
             return Read::Forward;
         }
+
         let number = inner.number();
         inner.values.insert(key.clone(), Value::Pending(number));
         Read::Fill(CacheFill { owned: self, key: key.clone(), token: token.clone(), number })
@@ -144,10 +146,14 @@ impl Inner {
                 *bytes -= held;
             }
         };
+
         if keys.end.is_empty() {
-            self.values.remove(&keys.key).iter().for_each(gone);
+            if let Some(value) = self.values.remove(&keys.key) {
+                gone(&value);
+            }
             return;
         }
+
         self.values.retain(|key, value| {
             let stays = !keys.overlap(&Keys::one(key));
             if !stays {

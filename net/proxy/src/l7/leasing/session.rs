@@ -40,10 +40,12 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
     let granted = client.call(&method::LEASE_GRANT, CallOptions::with_timeout(CALL_TIMEOUT), grant).await?;
     let lease = granted.id;
     let revision = granted.header.map_or(0, |header| header.revision);
+
     let mut keep_alive = KeepAlive::new(&client, lease);
     let mut watcher = Watcher::without_leader(&client);
     watcher.create(ownership_watch(leasing, revision + 1)).await?;
     leasing.session.send_replace(Some(lease));
+
     let ended = loop {
         tokio::select! {
             alive = keep_alive.next() => match alive {
@@ -61,10 +63,12 @@ async fn run(leasing: &Leasing) -> Result<(), Error> {
             }
         }
     };
+
     // Stop serving cached values before revoking the lease, which lets other proxies claim the keys.
     leasing.session.send_replace(None);
     leasing.owned.clear();
     let revoke = LeaseRevokeRequest { id: lease };
+    // If this call fails, the lease expires after its TTL.
     let _expires = client.call(&method::LEASE_REVOKE, CallOptions::with_timeout(CALL_TIMEOUT), revoke).await;
     ended
 }
@@ -83,13 +87,18 @@ async fn handle_revocations(leasing: &Leasing, lease: i64, events: Vec<Event>) -
     let client = leasing.store.upstream.client();
     for event in events {
         let Some(kv) = event.kv else { continue };
-        if event.r#type != EventType::Put as i32 || kv.lease != lease || kv.value != REVOKE {
+        let revokes_own_claim =
+            event.r#type == EventType::Put as i32 && kv.lease == lease && kv.value == REVOKE;
+        if !revokes_own_claim {
             continue;
         }
+
+        // Evict the cached value first: the other proxy writes as soon as the ownership key is deleted.
         let mut key = kv.key.clone();
         leasing.store.namespace.strip_key(&mut key);
         leasing.prefix.strip_key(&mut key);
         leasing.owned.release(&key);
+
         let delete = DeleteRangeRequest { key: kv.key.clone(), ..DeleteRangeRequest::default() };
         let same = TargetUnion::ModRevision(kv.mod_revision);
         let request = TxnRequest {

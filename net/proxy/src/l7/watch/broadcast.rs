@@ -79,14 +79,17 @@ impl Broadcasts {
             let shared = Arc::clone(self.ranges().entry(range.clone()).or_default());
             let mut group = shared.lock().await;
             if group.removed {
+                // The group has left the map while this task waited for its lock.
                 continue;
             }
             let Some(watcher) = group.join(watcher).await else { return };
+
             let number = self.next.fetch_add(1, Ordering::Relaxed);
             let next_revision = watcher.next_revision;
             let client = self.upstream.client_of(caller);
             let run = Arc::clone(self).run(client, range, Arc::clone(&shared), number, next_revision);
             let task = Some(crate::task::spawn(run).abort_handle());
+
             group.by_revision.insert((next_revision, number));
             group
                 .broadcasts
@@ -120,6 +123,8 @@ impl Broadcasts {
             key,
             range_end,
             start_revision,
+            // Any watcher may join later, so the upstream watch requests both options. Each watcher filters for
+            // itself.
             progress_notify: true,
             prev_kv: true,
             ..WatchCreateRequest::default()
@@ -127,6 +132,7 @@ impl Broadcasts {
         if let Err(error) = watch.create(request).await {
             log::warn!(error:% = error; "failed to watch");
         }
+
         while let Some((_, mut notification)) = watch.next().await {
             for event in &mut notification.events {
                 self.namespace.strip_pairs(event.kv.iter_mut().chain(&mut event.prev_kv));
@@ -136,6 +142,7 @@ impl Broadcasts {
             if let Some(last) = notification.events.last().and_then(|event| event.kv.as_ref()) {
                 notification.header.revision = last.mod_revision;
             }
+
             let mut group = shared.lock().await;
             if !group.deliver(number, &notification).await {
                 return;
@@ -143,9 +150,11 @@ impl Broadcasts {
             if notification.canceled {
                 // Keep the lock: a watcher that joined now would miss the cancellation.
                 group.end(number, true).await;
-                return self.remove_if_empty(&range, &mut group);
+                self.remove_if_empty(&range, &mut group);
+                return;
             }
         }
+
         // The upstream watch has ended, so cancel the remaining watchers.
         let mut group = shared.lock().await;
         group.end(number, false).await;
@@ -172,6 +181,7 @@ impl Group {
         // A `next_revision` of 0 stands for the current revision, which is not known yet.
         let fitting = self.by_revision.range((first.min(1), 0)..=(first, u64::MAX)).next_back();
         let Some(&(_, number)) = fitting else { return Some(watcher) };
+
         // The upstream `created` response has already been delivered, so synthesize one for this watcher.
         if self.broadcasts[&number].started {
             let created = WatchResponse {
@@ -182,6 +192,7 @@ impl Group {
             };
             watcher.stream.send(created).await;
         }
+
         self.attach(number, watcher);
         self.update_metric();
         None
@@ -225,6 +236,7 @@ impl Group {
             self.by_revision.insert((broadcast.next_revision, number));
         }
         broadcast.started = true;
+
         for watcher in broadcast.watchers.values_mut() {
             watcher.deliver(notification).await;
         }
@@ -239,11 +251,15 @@ impl Group {
         if source.watchers.len() >= UNMERGED_WATCHERS_MIN {
             return false;
         }
+
         let mut earlier = self.by_revision.range(..=(source.next_revision, u64::MAX)).rev();
         let target = earlier.find(|(_, other)| *other != number && self.broadcasts[other].started);
         let Some(&(_, target)) = target else { return false };
+
         let source = self.take_broadcast(number).expect("the broadcast exists");
-        source.watchers.into_values().for_each(|watcher| self.attach(target, watcher));
+        for watcher in source.watchers.into_values() {
+            self.attach(target, watcher);
+        }
         self.update_metric();
         true
     }

@@ -43,6 +43,7 @@ impl Stream {
         if self.has_gap.load(Ordering::Relaxed) {
             return false;
         }
+
         let sent = timeout(SEND_TIMEOUT, self.outbox.send(response)).await.is_ok();
         if !sent {
             self.has_gap.store(true, Ordering::Relaxed);
@@ -96,9 +97,12 @@ impl Watcher {
     fn select(&mut self, notification: &Notification) -> Option<WatchResponse> {
         let Notification { header, events, created, canceled, compact_revision, .. } = notification;
         let progress = notification.is_progress();
-        if (progress && !self.progress) || (!events.is_empty() && self.next_revision > header.revision) {
+        let is_unwanted_progress = progress && !self.progress;
+        let has_only_old_events = !events.is_empty() && self.next_revision > header.revision;
+        if is_unwanted_progress || has_only_old_events {
             return None;
         }
+
         if self.next_revision == 0 {
             self.next_revision = header.revision + 1;
         }
@@ -108,9 +112,12 @@ impl Watcher {
         let events: Vec<Event> = wanted.map(|event| self.copy_for_client(event)).collect();
         // Advance only after filtering, because a revision may have several events.
         self.next_revision = new.map(revision).last().map_or(self.next_revision, |last| last + 1);
-        if !progress && !created && !canceled && events.is_empty() && *compact_revision == 0 {
+
+        let reports_status = progress || *created || *canceled || *compact_revision != 0;
+        if events.is_empty() && !reports_status {
             return None;
         }
+
         self.last_header = Some(*header);
         Some(WatchResponse {
             header: Some(*header),
@@ -125,7 +132,7 @@ impl Watcher {
 
     /// Copies an event, dropping `prev_kv` unless the client requested it. The upstream watch always requests it.
     fn copy_for_client(&self, event: &Event) -> Event {
-        let prev_kv = event.prev_kv.clone().filter(|_| self.prev_kv);
+        let prev_kv = if self.prev_kv { event.prev_kv.clone() } else { None };
         Event { prev_kv, ..event.clone() }
     }
 }
