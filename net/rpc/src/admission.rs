@@ -61,6 +61,7 @@ impl Admission {
             Security::Either(acceptor) => (acceptor, true),
         };
         let handshakes = self.handshakes.as_ref().expect("prepared with the listener");
+
         let Accepted { stream, peer, protocols, listener_tag } = accepted;
         let secured = self.secured.clone();
         let service = self.service.clone();
@@ -79,6 +80,7 @@ impl Admission {
                 }
             }
         };
+
         let side = Side::Accept { acceptor: acceptor.clone(), plain };
         handshakes.begin(Handshake { stream, remote: peer, side, done: HandshakeCallback::new(done) });
         None

@@ -173,7 +173,8 @@ impl Connection {
     pub(crate) fn unread_since(&mut self) -> Option<Instant> {
         let stream =
             if let Protocol::Grpc(session) = &mut self.protocol { session.unread_since() } else { None };
-        stream.into_iter().chain(self.holdings.waiting_since.filter(|_| self.waits_for_client())).min()
+        let connection = if self.waits_for_client() { self.holdings.waiting_since } else { None };
+        stream.into_iter().chain(connection).min()
     }
 
     /// Resets the streams whose windows have been closed for `patience`. Returns the bytes that they had queued.
@@ -191,7 +192,7 @@ impl Connection {
 
     /// Whether the worker should read this connection: input is waiting, and no full buffer blocks its handling.
     pub(crate) fn due(&self, limits: &Limits) -> bool {
-        !self.full(limits) && (self.flags.stalled || self.flags.readable && !self.pipelined())
+        !self.full(limits) && (self.flags.stalled || (self.flags.readable && !self.pipelined()))
     }
 
     /// Whether the buffer for pipelined HTTP/1.1 requests is full.
@@ -207,8 +208,10 @@ impl Connection {
         }
         if let Protocol::Unknown = self.protocol {
             self.tail.extend_from_slice(bytes);
-            return self.sniff(cx);
+            self.sniff(cx);
+            return;
         }
+
         match &mut self.protocol {
             Protocol::Lingering | Protocol::Unknown => {}
             Protocol::Http(_) => {
@@ -246,10 +249,12 @@ impl Connection {
         // With TLS, HTTP/2 is allowed even on a listener that does not serve gRPC. Once a client has negotiated HTTP/2
         // with ALPN, it sends plain HTTP requests over HTTP/2 too.
         let secure = self.stream.is_secure();
-        let http2 = (self.protocols != Protocols::Http || secure) && self.tail[..length] == PREFACE[..length];
+        let allows_http2 = self.protocols != Protocols::Http || secure;
+        let http2 = allows_http2 && self.tail[..length] == PREFACE[..length];
         if http2 && length < PREFACE.len() {
             return;
         }
+
         if http2 {
             let input = std::mem::take(&mut self.tail).freeze().slice(PREFACE.len()..);
             let plain_http = match self.protocols {
@@ -260,12 +265,15 @@ impl Connection {
             let mut session = Session::new(cx.limits, cx.counts.clone(), plain_http, cx.now, &mut self.out);
             session.origin = self.origin(cx.limits);
             self.protocol = Protocol::Grpc(Box::new(session));
-            return self.grpc(Input::new(input), cx);
+            self.grpc(Input::new(input), cx);
+            return;
         }
+
         if self.protocols == Protocols::Grpc || self.stream.agreed_on_http2() {
             self.flags.dead = true;
             return;
         }
+
         self.protocol = Protocol::Http(Box::new(Exchange::new(
             cx.limits.message_bytes_max * HTTP_BODY_FACTOR,
             cx.limits.streaming_paths,
@@ -293,15 +301,19 @@ impl Connection {
         let id = CallId { connection: self.id, stream: 0 };
         let has_request = exchange.has_request();
         let was_in_body = exchange.in_body();
+
         let mut progress = exchange.receive(&mut self.tail, &mut self.out);
         if exchange.buffered_bytes() > SMALL_BODY_BYTES && cx.limits.budget.remaining() == 0 {
             progress = exchange.refuse(503, &mut self.out);
         }
+
         match progress {
             Progress::Wait if exchange.in_body() && !was_in_body => self.since = cx.now,
             Progress::Wait => {}
             Progress::Close => {
-                cx.events.extend(has_request.then_some(Event::Closed { id }));
+                if has_request {
+                    cx.events.push(Event::Closed { id });
+                }
                 self.close_soon(cx.now);
             }
             Progress::Request(request) => {
@@ -315,12 +327,12 @@ impl Connection {
     }
 
     fn origin(&self, limits: &Limits) -> Origin {
-        let named = self.stream.common_name().filter(|_| limits.certificates_name_clients);
+        let common_name = if limits.certificates_name_clients { self.stream.common_name() } else { None };
         Origin {
             listener_tag: self.listener_tag,
             secure: self.stream.is_secure(),
             peer: self.peer,
-            common_name: named.map(Arc::from),
+            common_name: common_name.map(Arc::from),
         }
     }
 
@@ -401,7 +413,7 @@ impl Connection {
 
     /// True if a full socket or flow control holds back any output that there is.
     pub(crate) fn waits_for_client(&self) -> bool {
-        self.flags.blocked || self.out.is_empty() && !self.flags.dirty
+        self.flags.blocked || (self.out.is_empty() && !self.flags.dirty)
     }
 
     /// Checks the connection's timeouts, and whether its client is still trusted.
@@ -422,13 +434,16 @@ impl Connection {
             Standing::Withdrawn => self.drain(now),
             Standing::Ended => return Disposition::Close,
         }
+
         let age = now.saturating_duration_since(self.since);
         let late = match &mut self.protocol {
             _ if self.flags.closing => age >= FINAL_FLUSH_TIMEOUT,
             Protocol::Grpc(session) => session.tick(now, &mut self.out) == Keepalive::Dead,
             Protocol::Unknown => age >= REQUEST_TIMEOUT,
             Protocol::Http(exchange) => {
-                let begun = exchange.in_body() || !exchange.has_request() && !self.tail.is_empty();
+                // Only a request that has arrived in part can time out, not an idle connection or a slow response.
+                let is_in_head = !exchange.has_request() && !self.tail.is_empty();
+                let begun = exchange.in_body() || is_in_head;
                 if !begun {
                     self.since = now;
                 }

@@ -82,7 +82,9 @@ impl Counts {
     /// Counts a finished call. `began` is `None` unless calls are timed.
     pub fn handled(&self, method: usize, code: u8, began: Option<Instant>) {
         let counters = &self.methods[method];
-        count(counters.handled.get(usize::from(code)).unwrap_or(&counters.handled[2]));
+        count(
+            counters.handled.get(usize::from(code)).unwrap_or(&counters.handled[usize::from(code::UNKNOWN)]),
+        );
         if let Some(took) = began.map(|began| began.elapsed()) {
             count(&counters.times[TIME_BOUNDS.partition_point(|bound| *bound < took.as_secs_f64())]);
             counters.time.store(counters.time.load(Relaxed) + took.as_nanos() as u64, Relaxed);
@@ -96,6 +98,7 @@ impl Counts {
         totals.sent += counters.sent.load(Relaxed);
         totals.received_bytes += counters.received_bytes.load(Relaxed);
         totals.sent_bytes += counters.sent_bytes.load(Relaxed);
+
         for (total, count) in totals.handled.iter_mut().zip(&counters.handled) {
             *total += count.load(Relaxed);
         }

@@ -64,6 +64,7 @@ pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String
     let counts = Arc::new(Counts::new(methods.len()));
     let mut out = BytesMut::new();
     let mut session = Session::new(&limits, counts.clone(), plain_http, now, &mut out);
+
     let mut tail = BytesMut::new();
     let mut log = String::new();
     let mut open = HashSet::new();
@@ -80,6 +81,7 @@ pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String
             now,
             events: &mut events,
         };
+
         let result = session.receive(&mut input, &mut cx, &mut out);
         if result.is_err() {
             let mut abandoned = Vec::new();
@@ -87,6 +89,7 @@ pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String
             events.extend(abandoned.into_iter().map(|id| Event::Closed { id }));
         }
         tail.extend_from_slice(input.rest());
+
         for event in &events {
             let _ = writeln!(log, "{event:?}");
             track(event, &mut open);
@@ -94,6 +97,7 @@ pub fn run(chunks: &[&[u8]], service: Service, plain_http: PlainHttp) -> (String
         for event in &events {
             respond(event, service, &mut session, &mut out, &mut open);
         }
+
         if let Err(fatal) = result {
             assert!(open.is_empty(), "calls left over: {open:?}");
             let _ = write!(log, "{fatal:?}");
@@ -161,6 +165,7 @@ pub fn http1(chunks: &[&[u8]]) -> (String, Vec<u8>) {
     let mut input = BytesMut::new();
     let mut out = BytesMut::new();
     let mut log = String::new();
+
     for chunk in chunks {
         input.extend_from_slice(chunk);
         loop {

@@ -53,7 +53,9 @@ impl Holdings {
         }
 
         let is_congested = output.all.own - output.blocked.own > CONGESTED_BYTES;
-        (std::mem::replace(&mut self.is_congested, is_congested) != is_congested).then_some(is_congested)
+        let has_changed = self.is_congested != is_congested;
+        self.is_congested = is_congested;
+        has_changed.then_some(is_congested)
     }
 
     pub(crate) fn on_sweep(&mut self) {

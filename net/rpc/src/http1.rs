@@ -100,9 +100,9 @@ impl Exchange {
     pub(crate) fn close_after(&mut self) {
         match &mut self.state {
             State::Idle => self.state = State::Closed,
-            State::Body { head: RequestHead { response_mode: manner, .. }, .. }
-            | State::AwaitingResponse(manner)
-            | State::Streaming(manner) => manner.close = true,
+            State::Body { head: RequestHead { response_mode: mode, .. }, .. }
+            | State::AwaitingResponse(mode)
+            | State::Streaming(mode) => mode.close = true,
             State::Tunnel | State::Closed => {}
         }
     }
@@ -126,6 +126,7 @@ impl Exchange {
                 Ok(self.continue_body(buffer))
             }
         };
+
         progress.unwrap_or_else(|status| self.refuse(status, out))
     }
 
@@ -136,6 +137,7 @@ impl Exchange {
             self.state = State::Closed;
             return Progress::Close;
         }
+
         let end = self.open_body.take_if(|body| body.is_done()).is_some();
         if bytes.is_empty() && !end { Progress::Wait } else { Progress::Bytes { bytes: bytes.freeze(), end } }
     }
@@ -153,12 +155,14 @@ impl Exchange {
             self.state = State::Idle;
             return Ok(Progress::Wait);
         };
+
         if !head.has_valid_host() {
             return Err(400);
         }
         if matches!(head.framing, Framing::Length(length) if length > self.body_bytes_max as u64) {
             return Err(413);
         }
+
         let body = Body::new(head.framing);
         if head.expects_continue && buffer.is_empty() && !body.is_done() {
             out.extend_from_slice(b"HTTP/1.1 100 Continue\r\n\r\n");
@@ -178,6 +182,7 @@ impl Exchange {
             return Err(413);
         }
         result.map_err(|_| 400u16)?;
+
         if !body.is_done() {
             // Pass a body on as it arrives only if it may be endless. Buffer any other body until it is complete: its
             // client expects to reuse the connection, and a response that ends before the body would close it.
@@ -188,25 +193,27 @@ impl Exchange {
             }
             self.open_body = Some(body);
         }
+
         self.state = State::AwaitingResponse(head.response_mode);
         Ok(Progress::Request(head.into_request(bytes.freeze())))
     }
 
     /// Responds to the current request, if there is one.
     pub(crate) fn reply(&mut self, response: &HttpResponse, out: &mut BytesMut) {
-        if let State::AwaitingResponse(manner) = self.state {
-            let manner = if self.has_open_body() { manner.with_close() } else { manner };
-            put_response(out, response, manner);
-            self.state = if manner.close { State::Closed } else { State::Idle };
+        if let State::AwaitingResponse(mode) = self.state {
+            // The unread rest of the request body would be parsed as the next request.
+            let mode = if self.has_open_body() { mode.with_close() } else { mode };
+            put_response(out, response, mode);
+            self.state = if mode.close { State::Closed } else { State::Idle };
         }
     }
 
     /// Starts a streaming response with `response.body` as its first chunk.
     pub(crate) fn open(&mut self, response: &HttpResponse, out: &mut BytesMut) {
-        if let State::AwaitingResponse(manner) = self.state {
-            let framing = if manner.is_http10 { Framing::UntilClose } else { Framing::Chunked };
-            put_response_head(out, response.status, &response.headers, manner, framing);
-            self.state = State::Streaming(manner);
+        if let State::AwaitingResponse(mode) = self.state {
+            let framing = if mode.is_http10 { Framing::UntilClose } else { Framing::Chunked };
+            put_response_head(out, response.status, &response.headers, mode, framing);
+            self.state = State::Streaming(mode);
             self.sent_bytes = SentBytes::default();
             self.send(&response.body, out);
         }
@@ -215,27 +222,29 @@ impl Exchange {
     /// Sends the response head and turns the connection into a raw tunnel.
     pub(crate) fn upgrade(&mut self, response: &HttpResponse, out: &mut BytesMut) {
         if let State::AwaitingResponse(_) = self.state {
-            let manner = ResponseMode::default();
-            put_response_head(out, response.status, &response.headers, manner, Framing::UntilClose);
+            let mode = ResponseMode::default();
+            put_response_head(out, response.status, &response.headers, mode, Framing::UntilClose);
             self.state = State::Tunnel;
             self.sent_bytes = SentBytes::default();
         }
     }
 
     pub(crate) fn send(&mut self, part: &[u8], out: &mut BytesMut) {
-        let manner = match self.state {
-            State::Streaming(manner) => Some(manner),
+        let mode = match self.state {
+            State::Streaming(mode) => Some(mode),
             State::Tunnel => None,
             _ => return,
         };
-        if part.is_empty() || manner.is_some_and(|manner| manner.head_only) {
+        if part.is_empty() || mode.is_some_and(|mode| mode.head_only) {
             return;
         }
+
         self.sent_bytes.sent(part.len());
-        if manner.is_none_or(|manner| manner.is_http10) {
+        if mode.is_none_or(|mode| mode.is_http10) {
             out.extend_from_slice(part);
             return;
         }
+
         out.extend_from_slice(format!("{:x}\r\n", part.len()).as_bytes());
         out.extend_from_slice(part);
         out.extend_from_slice(b"\r\n");
@@ -245,14 +254,14 @@ impl Exchange {
         if let State::Tunnel = self.state {
             self.state = State::Closed;
         }
-        let State::Streaming(manner) = self.state else { return };
-        if !manner.is_http10 && !manner.head_only {
+
+        let State::Streaming(mode) = self.state else { return };
+        if !mode.is_http10 && !mode.head_only {
             out.extend_from_slice(b"0\r\n\r\n");
         }
-        self.state = if manner.close || manner.is_http10 || self.has_open_body() {
-            State::Closed
-        } else {
-            State::Idle
-        };
+
+        // Without chunked encoding, only the end of the connection ends an HTTP/1.0 response.
+        self.state =
+            if mode.close || mode.is_http10 || self.has_open_body() { State::Closed } else { State::Idle };
     }
 }

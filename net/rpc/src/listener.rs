@@ -114,15 +114,20 @@ impl Listener {
             return None;
         }
         self.paused_until = None;
+
         for _ in 0..ACCEPT_ERRORS_MAX {
             let error = match self.socket.accept() {
                 Ok((stream, peer)) => {
-                    let protocols = self.protocols;
-                    let listener_tag = self.listener_tag;
-                    return Some(Accepted { stream, peer, protocols, listener_tag });
+                    return Some(Accepted {
+                        stream,
+                        peer,
+                        protocols: self.protocols,
+                        listener_tag: self.listener_tag,
+                    });
                 }
                 Err(error) => error,
             };
+
             match error.raw_os_error() {
                 _ if error.kind() == io::ErrorKind::WouldBlock => {
                     self.ready = false;
@@ -150,6 +155,6 @@ impl Listener {
 
     /// When a paused listener is to be tried again.
     pub(crate) fn resumes(&self) -> Option<Instant> {
-        self.paused_until.filter(|_| self.ready)
+        if self.ready { self.paused_until } else { None }
     }
 }

@@ -85,6 +85,14 @@ impl Commands {
     }
 }
 
+/// The commands that a worker has taken for one turn, apart from the batches.
+struct TakenCommands {
+    accepted: Vec<Accepted>,
+    drains: bool,
+    stops: bool,
+    charge: Option<Charge>,
+}
+
 /// The main loop's handle to a worker thread.
 #[derive(Debug)]
 struct WorkerHandle {
@@ -121,6 +129,7 @@ impl WorkerPool {
             service: service.clone(),
             draining: false,
         };
+
         for number in 1..=threads {
             let worker = ConnectionWorker::new(number, service.clone())?;
             let waker = Arc::new(
@@ -130,6 +139,7 @@ impl WorkerPool {
             let commands = Arc::new(Mailbox::new(waker));
             let counts = worker.counts.clone();
             let drained = Arc::new(AtomicBool::new(false));
+
             let work = WorkerThread {
                 worker,
                 event_queue: pool.event_queue.clone(),
@@ -168,10 +178,12 @@ impl WorkerPool {
         if self.handles.is_empty() {
             return Ok(());
         }
+
         let taken = &mut self.taken;
-        let (reads_paused, failed) = self.event_queue.take(|event_queue| {
+        let (may_resume, failed) = self.event_queue.take(|event_queue| {
             event_queue.spare.append(taken);
             event_queue.spare.truncate(SPARE_BATCHES);
+
             let mut count = 0;
             while let Some(batch) = event_queue.next(count) {
                 count += batch.len();
@@ -179,9 +191,14 @@ impl WorkerPool {
             }
             (event_queue.reads_paused && !event_queue.is_full(), event_queue.failed.take())
         });
-        taken.iter_mut().for_each(|batch| append_events(events, batch));
-        if reads_paused {
-            self.handles.iter().for_each(|handle| handle.commands.wake());
+
+        for batch in taken {
+            append_events(events, batch);
+        }
+        if may_resume {
+            for handle in &self.handles {
+                handle.commands.wake();
+            }
         }
         failed.map_or(Ok(()), Err)
     }
@@ -207,7 +224,9 @@ impl WorkerPool {
     /// Starts a graceful shutdown of the workers' connections. Returns true once they have no open call.
     pub(crate) fn drain(&mut self) -> bool {
         if !mem::replace(&mut self.draining, true) {
-            self.handles.iter().for_each(|handle| handle.commands.put(|commands| commands.drains = true));
+            for handle in &self.handles {
+                handle.commands.put(|commands| commands.drains = true);
+            }
         }
         self.handles.iter().all(|handle| handle.drained.load(Relaxed))
     }
@@ -249,11 +268,14 @@ impl WorkerThread {
             let full = !self.worker.service.has_room();
             let timeout = if self.commands.sleep(Commands::is_empty) { None } else { Some(Duration::ZERO) };
             let now = self.worker.poll(timeout, !paused, |_| {})?;
+
             // Send the events first, so that the main loop handles them while this thread writes.
             paused = self.send_events(paused);
             if full && self.worker.service.has_room() {
+                // Wake the main loop, which can accept again.
                 self.event_queue.put(|_| ());
             }
+
             if self.take(now) {
                 return Ok(());
             }
@@ -265,10 +287,12 @@ impl WorkerThread {
         if self.worker.events.is_empty() {
             return paused && self.event_queue.inspect(EventQueue::is_full);
         }
+
         let events = mem::take(&mut self.worker.events);
         // A large request has taken many turns to read, and a small one keeps its whole read buffer alive.
         let bytes = self.worker.read_bytes.max(events.iter().map(Event::bytes).sum());
         let charge = self.worker.service.limits.budget.charge(bytes);
+
         let (spare, paused) = self.event_queue.put(|event_queue| {
             event_queue.events += events.len();
             event_queue.bytes += bytes;
@@ -283,30 +307,34 @@ impl WorkerThread {
     fn take(&mut self, now: Instant) -> bool {
         let batches = &mut self.batches;
         // The charge lasts until the flush has charged the connections for what is left.
-        let (accepted, drains, stops, _charge) = self.commands.take(|commands| {
+        let TakenCommands { accepted, drains, stops, charge: _charge } = self.commands.take(|commands| {
             commands.spare.append(batches);
             commands.spare.truncate(SPARE_BATCHES);
             mem::swap(&mut commands.batches, batches);
-            (
-                mem::take(&mut commands.accepted),
-                mem::take(&mut commands.drains),
-                commands.stops,
-                commands.charge.take(),
-            )
+            TakenCommands {
+                accepted: mem::take(&mut commands.accepted),
+                drains: mem::take(&mut commands.drains),
+                stops: commands.stops,
+                charge: commands.charge.take(),
+            }
         });
+
         for accepted in accepted {
             self.worker.add(accepted, now);
         }
         for batch in &mut self.batches {
             self.worker.deliver(batch);
         }
+
         self.drains |= drains;
         if self.drains {
             let drained = self.worker.drain();
             if self.drained.swap(drained, Relaxed) != drained {
+                // Wake the main loop, so that it sees the change.
                 self.event_queue.put(|_| ());
             }
         }
+
         self.worker.flush();
         stops
     }

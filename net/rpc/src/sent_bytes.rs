@@ -15,10 +15,11 @@ impl SentBytes {
     /// bytes that are still queued, which do not count as sent.
     pub(crate) fn report(&mut self, waiting: usize) -> Option<usize> {
         let report = self.0.saturating_sub(waiting);
-        (report >= SENT_REPORT_BYTES).then(|| {
-            self.0 -= report;
-            report
-        })
+        if report < SENT_REPORT_BYTES {
+            return None;
+        }
+        self.0 -= report;
+        Some(report)
     }
 }
 

@@ -59,20 +59,17 @@ impl Server {
         );
         let pool = WorkerPool::start(threads, &service, &waker)?;
         let admission = Admission::new(service.clone(), waker.clone());
-        let counts = Vec::new();
-        let listeners = Vec::new();
-        let accepting = false;
-        let draining = false;
+
         Ok(Server {
             worker,
             pool,
-            counts,
+            counts: Vec::new(),
             admission,
             service,
             waker,
-            listeners,
-            accepting,
-            draining,
+            listeners: Vec::new(),
+            accepting: false,
+            draining: false,
             external_ready: false,
         })
     }
@@ -104,6 +101,7 @@ impl Server {
         if self.accepting || at_once {
             listener.register(self.worker.registry(), listener_token(self.listeners.len()))?;
         }
+
         let bound = listener.address().clone();
         self.listeners.push(listener);
         Ok(bound)
@@ -155,15 +153,20 @@ impl Server {
         let mut totals = MethodTotals::default();
         self.worker.counts.add_to(&mut totals, method);
         let others = self.pool.counts().chain(self.counts.iter().map(|counts| &**counts));
-        others.for_each(|counts| counts.add_to(&mut totals, method));
+        for counts in others {
+            counts.add_to(&mut totals, method);
+        }
         totals
     }
 
     /// Waits for at most `timeout` (`None`: no limit), reads the available input, and appends its events. May return
     /// early without events: after any readiness, and at least once a second while connections are open.
     pub fn poll(&mut self, timeout: Option<Duration>, events: &mut Vec<Event>) -> io::Result<()> {
-        let asleep = self.pool.sleep() & self.admission.sleep();
-        let timeout = if asleep { self.timeout(timeout) } else { Some(Duration::ZERO) };
+        let pool_is_idle = self.pool.sleep();
+        let admission_is_idle = self.admission.sleep();
+        let timeout =
+            if pool_is_idle && admission_is_idle { self.timeout(timeout) } else { Some(Duration::ZERO) };
+
         let listeners = &mut self.listeners;
         let mut woken = false;
         let now = self.worker.poll(timeout, true, |token| match token {
@@ -175,9 +178,13 @@ impl Server {
                 }
             }
         })?;
+
         append_events(events, &mut self.worker.events);
         self.pool.take(events)?;
-        events.extend(woken.then_some(Event::Woken));
+        if woken {
+            events.push(Event::Woken);
+        }
+
         // Accept last, because connections closed above may have made room.
         self.accept_ready(now);
         for accepted in self.admission.take() {
@@ -199,8 +206,10 @@ impl Server {
 
     fn accept_ready(&mut self, now: Instant) {
         if !self.service.has_room() && self.listeners.iter().any(Listener::acceptable) {
-            return self.admission.make_room();
+            self.admission.make_room();
+            return;
         }
+
         for listener in &mut self.listeners {
             for _ in 0..ACCEPTS_PER_TURN {
                 if !listener.ready || !self.service.has_room() {
@@ -241,6 +250,7 @@ impl Server {
             self.accepting = false;
             self.listeners.clear();
         }
+
         let here = self.worker.drain();
         self.pool.drain() && here
     }

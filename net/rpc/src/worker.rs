@@ -173,6 +173,7 @@ impl ConnectionWorker {
         {
             return Err(error);
         }
+
         let now = Instant::now();
         self.take_readiness(&mut other);
         self.evict_excess(now);
@@ -188,6 +189,7 @@ impl ConnectionWorker {
             let Some(slot) = self.ready.pop_front() else { break };
             self.read(slot, now);
         }
+
         if self.sweep_timer.take_due(now) {
             self.sweep(now);
         }
@@ -207,7 +209,8 @@ impl ConnectionWorker {
 
     fn timeout(&self, wanted: Option<Duration>, reads: bool) -> Option<Duration> {
         let has_input = !self.ready.is_empty() || !self.abandoned.is_empty();
-        if reads && has_input || !self.dirty.is_empty() || !self.events.is_empty() {
+        let has_output = !self.dirty.is_empty() || !self.events.is_empty();
+        if (reads && has_input) || has_output {
             return Some(Duration::ZERO);
         }
         if self.connections.is_empty() {
@@ -225,6 +228,7 @@ impl ConnectionWorker {
                 other(token);
                 continue;
             }
+
             let slot = token.0;
             let Some(connection) = self.connections.get_mut(slot) else { continue };
             let flags = &mut connection.flags;
@@ -236,6 +240,7 @@ impl ConnectionWorker {
                     self.ready.push_back(slot);
                 }
             }
+
             if event.is_writable() && flags.blocked {
                 flags.blocked = false;
                 self.schedule(slot);
@@ -255,7 +260,9 @@ impl ConnectionWorker {
             self.service.closed_by(self.ids.worker as usize);
             return;
         }
+
         if connection.stream.has_more() {
+            // Input that arrived with the end of the TLS handshake causes no readiness event.
             self.enqueue(slot);
         }
         if self.draining_since.is_some() {
@@ -268,8 +275,10 @@ impl ConnectionWorker {
         let Some(connection) = self.connections.get_mut(slot) else { return };
         connection.flags.queued = false;
         if connection.flags.dead {
-            return self.close_slot(slot);
+            self.close_slot(slot);
+            return;
         }
+
         let limits = &self.service.limits;
         let mut cx = context(connection, &self.service, &self.counts, now, &mut self.events);
         if connection.full(limits) {
@@ -277,15 +286,18 @@ impl ConnectionWorker {
         } else {
             connection.resume(&mut cx);
         }
+
         let mut disposition = Disposition::Keep;
         if connection.flags.readable && !connection.full(limits) && !connection.pipelined() {
             disposition = match connection.stream.read(&mut self.scratch) {
                 Ok(0) => connection.end_of_input(cx.events),
                 Ok(length) => {
-                    let more = length == self.scratch.len()
+                    // No further readiness event announces the rest of the input, a pending EOF, or bytes that TLS has
+                    // buffered.
+                    connection.flags.readable = length == self.scratch.len()
                         || connection.flags.hangup
                         || connection.stream.has_more();
-                    connection.flags.readable = more;
+
                     if connection.out.capacity() == 0 {
                         connection.out = self.spare.pop().unwrap_or_default();
                     }
@@ -301,8 +313,10 @@ impl ConnectionWorker {
                 Err(_) => Disposition::Close,
             };
         }
+
         if disposition == Disposition::Close || connection.flags.dead {
-            return self.close_slot(slot);
+            self.close_slot(slot);
+            return;
         }
         if connection.flags.closing {
             connection.abandon_streams(&mut self.abandoned);
@@ -328,6 +342,7 @@ impl ConnectionWorker {
         if connection.flags.dead || connection.due(&self.service.limits) {
             self.enqueue(slot);
         }
+
         let connection = &mut self.connections[slot];
         let due = connection.can_write() || connection.flags.closing || connection.finished();
         if due && !connection.flags.dirty && !connection.flags.blocked {
@@ -347,10 +362,13 @@ impl ConnectionWorker {
     fn close_slot(&mut self, slot: usize) {
         let mut connection = self.connections.remove(slot);
         connection.abandon_streams(&mut self.abandoned);
-        self.events.extend(connection.open_request().map(|id| Event::Closed { id }));
+        if let Some(id) = connection.open_request() {
+            self.events.push(Event::Closed { id });
+        }
         connection.release_holdings(&mut self.events);
         connection.stream.deregister(self.poll.registry());
         self.recycle(std::mem::take(&mut connection.out));
+
         // Close the socket before lowering the count, so that the next accept has a free file descriptor.
         drop(connection);
         self.service.closed_by(self.ids.worker as usize);
@@ -388,11 +406,11 @@ impl ConnectionWorker {
                 self.schedule(slot);
             }
         }
+
         let is_early = self.draining_since.is_some_and(|since| now < since + GOAWAY_WAIT);
-        !self
-            .connections
-            .iter()
-            .any(|(_, connection)| connection.calls() > 0 || is_early && connection.may_get_calls())
+        let is_busy =
+            |connection: &Connection| connection.calls() > 0 || (is_early && connection.may_get_calls());
+        !self.connections.iter().any(|(_, connection)| is_busy(connection))
     }
 
     /// Writes the pending output of the connections in `dirty`; call once per turn. After [`BYTES_PER_FLUSH`] bytes,
@@ -420,6 +438,7 @@ impl ConnectionWorker {
             }
             waits
         });
+
         // Keep the skipped connections at the front of the list, so that the next flush writes them first.
         dirty.append(&mut self.dirty);
         self.dirty = dirty;
@@ -446,6 +465,7 @@ impl ConnectionWorker {
             if connection.out.is_empty() {
                 break;
             }
+
             while !connection.out.is_empty() && !connection.flags.blocked && !connection.flags.dead {
                 written += write_once(connection);
             }
@@ -453,9 +473,11 @@ impl ConnectionWorker {
 
         if let Protocol::Http(exchange) = &mut connection.protocol {
             let id = CallId { connection: connection.id, stream: 0 };
-            let sent = exchange.report_sent(connection.out.len());
-            self.events.extend(sent.map(|bytes| Event::Sent { id, bytes }));
+            if let Some(bytes) = exchange.report_sent(connection.out.len()) {
+                self.events.push(Event::Sent { id, bytes });
+            }
         }
+
         if connection.out.is_empty() && !connection.flags.dead {
             let last = connection.flags.closing || connection.finished();
             if last && connection.linger(Instant::now()) == Disposition::Close {
@@ -464,6 +486,7 @@ impl ConnectionWorker {
             let buffer = std::mem::take(&mut connection.out);
             self.recycle(buffer);
         }
+
         self.schedule(slot);
         written
     }

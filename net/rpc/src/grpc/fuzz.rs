@@ -33,6 +33,7 @@ fn block(choice: u8, value: u8) -> Vec<u8> {
         let content_type = literal(&[0x0f, 16], b"", b"application/grpc");
         [vec![0x83, 0x86], literal(&[0x04], b"", path), content_type].concat()
     };
+
     let timeout = [b'0' + value % 10, b'S'];
     match choice % 32 {
         8..20 => base(b"/a.A/One"),

@@ -49,6 +49,7 @@ fn rejections_respect_the_output_limit() {
     let mut out = BytesMut::new();
     let counts = Arc::new(Counts::new(0));
     let mut session = Session::new(&limits, counts.clone(), PlainHttp::Never, now, &mut out);
+
     let mut bytes = BytesMut::from(&b"\0\0\0\x04\0\0\0\0\0"[..]);
     let path = format!("/{}/x", "x".repeat(3000));
     let content_type = b"\x0f\x10\x10application/grpc";
@@ -58,6 +59,7 @@ fn rejections_respect_the_output_limit() {
     for call in 1..CALLS {
         headers(&mut bytes, 2 * call + 1, &[b"\x83\x86\xbe", &content_type[..]].concat());
     }
+
     let mut input = Input::new(bytes.freeze());
     let mut rejected = 0;
     while !input.rest().is_empty() {
@@ -90,6 +92,7 @@ fn an_exhausted_budget_limits_incomplete_messages() {
     let now = Instant::now();
     let mut out = BytesMut::new();
     let mut session = Session::new(&limits, counts.clone(), PlainHttp::Never, now, &mut out);
+
     let mut rejections = |first: &[u8], stream: u32| {
         let mut bytes = BytesMut::from(first);
         let block = b"\x83\x86\x04\x08/a.A/One\x0f\x10\x10application/grpc";
@@ -104,6 +107,7 @@ fn an_exhausted_budget_limits_incomplete_messages() {
             bytes.put_slice(if frame == 0 { &[0, 0, 0x1f, 0, 0] } else { &[] });
             bytes.resize(start + 0x4000, 7);
         }
+
         let mut events = Vec::new();
         let mut cx = Context {
             methods: &methods,
@@ -118,6 +122,7 @@ fn an_exhausted_budget_limits_incomplete_messages() {
         session.receive(&mut Input::new(bytes.freeze()), &mut cx, &mut out).unwrap();
         out.windows(12).filter(|text| text == b"grpc-message").count()
     };
+
     assert_eq!(rejections(b"\0\0\0\x04\0\0\0\0\0", 1), 0);
     assert_eq!(rejections(b"", 3), 0);
     let _others = budget.charge(1000);

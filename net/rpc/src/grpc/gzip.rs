@@ -15,6 +15,7 @@ pub(super) enum InflateError {
 /// Decompresses `text`. Fails if the result is larger than `limit` bytes.
 pub(super) fn inflate(text: &[u8], limit: usize) -> Result<Vec<u8>, InflateError> {
     let mut out = Vec::new();
+    // One byte more than the limit tells a message that fits exactly from one that is too large.
     let mut decoder = MultiGzDecoder::new(text).take(limit as u64 + 1);
     if let Err(error) = decoder.read_to_end(&mut out) {
         let cut = error.kind() == io::ErrorKind::UnexpectedEof;
@@ -24,6 +25,7 @@ pub(super) fn inflate(text: &[u8], limit: usize) -> Result<Vec<u8>, InflateError
             Some(_) => InflateError::Body(if cut { "unexpected EOF" } else { "gzip: invalid checksum" }),
         });
     }
+
     if out.len() > limit {
         return Err(InflateError::TooLarge);
     }

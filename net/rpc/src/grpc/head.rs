@@ -55,9 +55,17 @@ struct RawHead<'a> {
     timeout: Option<&'a [u8]>,
     /// The number of `host` headers.
     hosts: usize,
-    /// The name, value and error offset of the last `-bin` header that is not valid base64.
-    bad_binary: Option<(&'a [u8], &'a [u8], usize)>,
+    /// The last `-bin` header that is not valid base64.
+    bad_binary: Option<BadBinary<'a>>,
     headers: Vec<Header>,
+}
+
+#[derive(Clone, Copy)]
+struct BadBinary<'a> {
+    name: &'a [u8],
+    value: &'a [u8],
+    /// The position of the error in `value`.
+    offset: usize,
 }
 
 pub(super) fn interpret(fields: &Fields, methods: &Methods, plain_http: PlainHttp) -> Head {
@@ -65,6 +73,7 @@ pub(super) fn interpret(fields: &Fields, methods: &Methods, plain_http: PlainHtt
     if plain_http.takes(raw.content_type) {
         return Head::Web(Box::new(web::request(fields)));
     }
+
     let subtype = subtype(raw.content_type);
     match validate(&raw, subtype, methods) {
         Ok(call) => Head::Call(call),
@@ -89,7 +98,7 @@ fn collect<'a>(fields: &'a Fields) -> RawHead<'a> {
                 if name.ends_with(b"-bin")
                     && let Some(offset) = metadata::base64_error(value)
                 {
-                    raw.bad_binary = Some((name, value, offset));
+                    raw.bad_binary = Some(BadBinary { name, value, offset });
                 }
                 raw.headers.push((known_name(name), Bytes::copy_from_slice(value)));
             }
@@ -101,6 +110,7 @@ fn collect<'a>(fields: &'a Fields) -> RawHead<'a> {
 /// Runs grpc-go's checks in grpc-go's order. The error holds the HTTP status and the gRPC status.
 fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<CallHead, (u16, Status)> {
     let refuse = |http, code, message| Err((http, Status { code, message }));
+
     if raw.hosts > 1 {
         let hosts = raw.hosts;
         let message = format!(
@@ -108,11 +118,13 @@ fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<
         );
         return refuse(400, code::INTERNAL, message);
     }
+
     let Some(subtype) = subtype else {
         let quoted = quote(raw.content_type);
         return refuse(415, code::INVALID_ARGUMENT, format!("invalid gRPC request content-type {quoted}"));
     };
-    if let Some((name, value, offset)) = raw.bad_binary {
+
+    if let Some(BadBinary { name, value, offset }) = raw.bad_binary {
         let name = quote(name);
         let value = quote(value);
         let message = format!(
@@ -120,11 +132,13 @@ fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<
         );
         return refuse(400, code::INTERNAL, message);
     }
+
     if raw.method != b"POST" {
         let method = quote(raw.method);
         let message = format!("Received a HEADERS frame with :method {method} which should be POST");
         return refuse(405, code::INTERNAL, message);
     }
+
     let Some(method) = methods.find(raw.path) else {
         return refuse(200, code::UNIMPLEMENTED, unknown(raw.path, methods));
     };
@@ -133,6 +147,7 @@ fn validate(raw: &RawHead, subtype: Option<&[u8]>, methods: &Methods) -> Result<
         b"gzip" => Encoding::Gzip,
         other => return Err((200, no_decompressor(other))),
     };
+
     let plain = subtype.is_empty() && encoding == Encoding::Identity;
     let response_headers = (!plain).then(|| {
         let block = status::response_headers(subtype, encoding == Encoding::Gzip);
@@ -156,6 +171,7 @@ pub(super) fn timeout_of(
         let subtype = response_headers.map_or(&[][..], |response_headers| &response_headers.subtype);
         Err(status::trailers_only(http, subtype, &Status { code, message }))
     };
+
     match timeout::parse(text) {
         Ok(Duration::ZERO) => refuse(200, code::DEADLINE_EXCEEDED, "context deadline exceeded".into()),
         Ok(timeout) => Ok(timeout),

@@ -40,6 +40,7 @@ pub(super) fn next(
             return decoded(flags, message, encoding, bytes_max).map(Some);
         }
     }
+
     if fresh.is_empty() {
         return Ok(None);
     }
@@ -61,13 +62,16 @@ fn assemble(
         let missing = length.saturating_sub(partial.len()).min(fresh.len());
         partial.extend_from_slice(&fresh.split_to(missing));
     };
+
     fill(partial, PREFIX_BYTES);
     let Some((flags, length)) = prefix(partial) else { return Ok(None) };
     check_length(length, bytes_max)?;
+
     fill(partial, PREFIX_BYTES + length);
     if partial.len() < PREFIX_BYTES + length {
         return Ok(None);
     }
+
     let mut message = std::mem::take(partial).freeze();
     message.advance(PREFIX_BYTES);
     Ok(Some((flags, message)))
@@ -121,7 +125,8 @@ pub(super) fn write(out: &mut BytesMut, message: &[u8]) {
 /// Like [`write()`], but compresses a non-empty message.
 pub(super) fn write_gzip(out: &mut BytesMut, message: &[u8]) {
     if message.is_empty() {
-        return write(out, message);
+        write(out, message);
+        return;
     }
     let compressed = gzip::deflate(message);
     put_prefix(out, 1, compressed.len());

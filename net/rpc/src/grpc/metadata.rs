@@ -27,9 +27,12 @@ pub(super) fn base64_error(value: &[u8]) -> Option<usize> {
         // A single trailing symbol does not encode a full byte.
         return (value.len() % 4 == 1).then(|| value.len() - 1);
     };
+
+    // Padding may fill only the last one or two places of a group of four.
     if !padded || value[end] != b'=' || end % 4 < 2 {
         return Some(end);
     }
+
     let pads = 4 - end % 4;
     if pads == 2 && value[end + 1] != b'=' {
         return Some(end);

@@ -170,6 +170,7 @@ impl Session {
             queued_bytes_max: limits.budget.response_bytes_max(),
             output_bytes_max: limits.output_bytes_max,
         };
+
         Session {
             http2: Connection::new(&settings, now, out),
             plain_http,
@@ -216,30 +217,36 @@ impl Session {
                 &fresh
             }
         };
+
         let head = match head {
             Head::Refusal(block) => return self.http2.refuse(stream, block, !end, out),
             Head::Call(head) => head,
             Head::Web(request) => {
                 let exchange = Box::new(Exchange::new(request));
                 let key = self.http2.open(stream, end, Stream::Web(exchange));
-                return self.begin_web(key, end, cx);
+                self.begin_web(key, end, cx);
+                return;
             }
         };
-        let known = matches!(block, Block::Cached(_));
-        let own = if known { self.http2.volatile() } else { None };
-        let timeout = own.or(head.timeout.as_deref());
+
+        // A cached head has the timeout of the call that filled the cache, so this call's own value takes precedence.
+        let own_timeout = if let Block::Cached(_) = block { self.http2.volatile() } else { None };
+        let timeout = own_timeout.or(head.timeout.as_deref());
         let timeout =
             match timeout.map(|text| head::timeout_of(text, head.response_headers.as_deref())).transpose() {
                 Ok(timeout) => timeout,
                 Err(block) => return self.http2.refuse(stream, &block, !end, out),
             };
+
         let began = cx.limits.timed.then_some(cx.now);
         let mut call = Call::new(head, timeout, cx.methods.client_stream(head.method), began);
         self.counts.started(call.method);
         if call.client_stream {
+            // Any other call is announced together with its only request message.
             let metadata = call.announce(cx.peer, &self.origin.common_name);
             cx.events.push(Event::Open { id: cx.id(stream), method: call.method, metadata });
         }
+
         let key = self.http2.open(stream, end, Stream::Call(call));
         if end {
             self.on_half_close(key, cx, out);
@@ -264,6 +271,7 @@ impl Session {
             // This method takes one request message; ignore any others.
             return;
         }
+
         let buffered_bytes = call.buffered_bytes();
         let bytes_max = cx.limits.message_bytes_max;
         let failure = loop {
@@ -283,11 +291,13 @@ impl Session {
                 }
             }
         };
+
         self.partial_bytes = self.partial_bytes - buffered_bytes + call.buffered_bytes();
-        let failure =
-            failure.or_else(|| self.exceeds_partial_limit(&cx.limits.budget).then(too_many_partial));
         match failure {
             Some(status) => self.reject(key, &status, cx, out),
+            None if self.exceeds_partial_limit(&cx.limits.budget) => {
+                self.reject(key, &too_many_partial(), cx, out)
+            }
             None if end => self.on_half_close(key, cx, out),
             None => {}
         }
@@ -295,7 +305,7 @@ impl Session {
 
     fn exceeds_partial_limit(&self, budget: &Budget) -> bool {
         self.partial_bytes > PARTIAL_BYTES_MAX
-            || self.partial_bytes > PARTIAL_BYTES_MIN && budget.remaining() == 0
+            || (self.partial_bytes > PARTIAL_BYTES_MIN && budget.remaining() == 0)
     }
 
     /// Bytes of incomplete requests.
@@ -328,6 +338,7 @@ impl Session {
     fn on_half_close(&mut self, key: Key, cx: &mut Context, out: &mut BytesMut) {
         let stream = self.http2.stream_id(key);
         let Some(call) = self.call(key) else { return };
+
         // As in grpc-go, a message counts as truncated only if its whole length prefix has arrived. A partial prefix is
         // ignored.
         let cut = call.buffered_bytes() >= message::PREFIX_BYTES;
@@ -377,7 +388,7 @@ impl Session {
     /// Sends a unary response and ends the call.
     pub(crate) fn reply(&mut self, stream: u32, message: &[u8], out: &mut BytesMut) {
         if let Some(key) = self.message(stream, message, false, out) {
-            self.finish_at(key, 0, status::OK, out);
+            self.finish_at(key, code::OK, status::OK, out);
         }
     }
 
@@ -429,6 +440,7 @@ impl Session {
         let method = call.method;
         let begins = !call.opened;
         self.open_response(key, out)?;
+
         let length = chunk.len() + remaining;
         if begins {
             self.counts.sent(method, length);
@@ -439,10 +451,12 @@ impl Session {
             }
             out.extend_from_slice(chunk);
         });
+
         if remaining == 0 {
-            self.finish_at(key, 0, status::OK, out);
+            self.finish_at(key, code::OK, status::OK, out);
             return None;
         }
+
         let queued = self.http2.queued(key);
         let call = self.call(key)?;
         call.sent_bytes.sent(chunk.len());
@@ -455,6 +469,7 @@ impl Session {
         if let Some(Stream::Call(call)) = self.http2.state(key) {
             self.counts.sent(call.method, message.len());
         }
+
         self.payload(key, must_queue, out, |out| {
             if gzip { message::write_gzip(out, message) } else { message::write(out, message) }
         });
@@ -476,12 +491,14 @@ impl Session {
         let Some(key) = self.http2.find(stream) else { return };
         let Some(call) = self.call(key) else { return };
         if call.opened {
-            return self.finish_at(key, 0, status::OK, out);
+            self.finish_at(key, code::OK, status::OK, out);
+            return;
         }
+
         let subtype =
             call.response_headers.as_ref().map_or(&[][..], |response_headers| &response_headers.subtype);
         let block = status::trailers_only(200, subtype, &Status { code: code::OK, message: String::new() });
-        self.finish_at(key, 0, &block, out);
+        self.finish_at(key, code::OK, &block, out);
     }
 
     pub(crate) fn fail(&mut self, stream: u32, status: &Status, out: &mut BytesMut) {

@@ -95,6 +95,7 @@ fn put_string(block: &mut Vec<u8>, text: &[u8]) {
         }
         block.push(rest as u8);
     }
+
     block.extend_from_slice(text);
 }
 

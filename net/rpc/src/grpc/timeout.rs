@@ -12,6 +12,7 @@ pub(super) fn parse(text: &[u8]) -> Result<Duration, String> {
     if text.len() > 9 {
         return Err(format!("transport: timeout string is too long: {}", quoted()));
     }
+
     let (digits, unit) = text.split_at(text.len() - 1);
     let nanos: u64 = match unit[0] {
         b'H' => 3_600_000_000_000,
@@ -22,6 +23,7 @@ pub(super) fn parse(text: &[u8]) -> Result<Duration, String> {
         b'n' => 1,
         _ => return Err(format!("transport: timeout unit is not recognized: {}", quoted())),
     };
+
     if !digits.iter().all(u8::is_ascii_digit) {
         return Err(format!("strconv.ParseUint: parsing {}: invalid syntax", quote(digits)));
     }

@@ -67,6 +67,7 @@ pub(super) fn request(fields: &Fields) -> HttpRequest {
         headers: Vec::new(),
         body: Bytes::new(),
     };
+
     for (name, value) in fields.iter() {
         match name {
             b":method" => request.method = text(value),

@@ -194,7 +194,9 @@ impl<T> Connection<T> {
             announced_settings.push((setting::MAX_CONCURRENT_STREAMS, settings.streams_max));
         }
         frame::put_settings(out, &announced_settings);
+        // SETTINGS_INITIAL_WINDOW_SIZE applies only to streams. The connection's window needs a WINDOW_UPDATE.
         frame::put_window_update(out, 0, CONNECTION_WINDOW - WINDOW_DEFAULT);
+
         Connection {
             decoder: Decoder::new(),
             streams: Streams::new(),
@@ -253,6 +255,7 @@ impl<T> Connection<T> {
             if !self.peer.received && header.kind != kind::SETTINGS {
                 return Err(Fatal::new(Code::Protocol, "first frame is not SETTINGS"));
             }
+
             let start = input.at + HEADER_BYTES;
             input.at = start + header.length;
             let payload = Payload { bytes: &input.bytes, start, end: input.at };
@@ -319,6 +322,7 @@ impl<T> Connection<T> {
         {
             self.finish_draining(out);
         }
+
         let keepalive = self.pings.check(now);
         if keepalive == Keepalive::Ping {
             frame::put(out, kind::PING, 0, 0, &KEEPALIVE_PING);

@@ -62,8 +62,9 @@ impl Budget {
             self.left = self.burst.min(elapsed.as_millis() as u64 * REFILL_PER_SECOND / 1000);
             self.refilled = now;
         }
-        let some = self.left > 0;
+
+        let has_token = self.left > 0;
         self.left = self.left.saturating_sub(1);
-        some
+        has_token
     }
 }

@@ -63,6 +63,7 @@ impl Pings {
             self.strikes = 0;
             return true;
         }
+
         let least = if streams_open { interval_min } else { IDLE_INTERVAL_MIN };
         if last.is_some_and(|last| now.saturating_duration_since(last) < least) {
             self.strikes += 1;

@@ -16,10 +16,12 @@ pub(super) fn check(fields: &Fields) -> Option<Body> {
     let mut authority = false;
     let mut regular = false;
     let mut content_length = None;
+
     for (name, value) in fields.iter() {
-        if !is_value(value) || name == b":path" && value.is_empty() {
+        if !is_value(value) || (name == b":path" && value.is_empty()) {
             return None;
         }
+
         if name.first() == Some(&b':') {
             let seen = match name {
                 b":method" => &mut method,
@@ -28,11 +30,13 @@ pub(super) fn check(fields: &Fields) -> Option<Body> {
                 b":authority" => &mut authority,
                 _ => return None,
             };
+            // A pseudo-header may appear only once, and only before all regular fields.
             if regular || std::mem::replace(seen, true) {
                 return None;
             }
             continue;
         }
+
         regular = true;
         if name.is_empty() || !name.iter().all(|&byte| is_name(byte)) || is_connection_specific(name, value) {
             return None;
@@ -44,6 +48,7 @@ pub(super) fn check(fields: &Fields) -> Option<Body> {
             }
         }
     }
+
     (method && scheme && path).then_some(Body { content_length })
 }
 

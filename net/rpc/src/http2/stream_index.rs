@@ -9,24 +9,30 @@ const ENDED: u32 = u32::MAX;
 /// Extra entries of ended streams, which make compactions rare while few streams are open.
 const ENDED_SLACK: usize = 32;
 
+#[derive(Clone, Copy, Debug)]
+struct Entry {
+    id: u32,
+    slot: u32,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct StreamIndex {
-    /// Pairs of stream ID and slot, ascending by ID.
-    entries: Vec<(u32, u32)>,
+    /// Ascending by stream ID.
+    entries: Vec<Entry>,
     open_count: usize,
 }
 
 impl StreamIndex {
     #[inline]
     pub(super) fn push(&mut self, id: u32, slot: usize) {
-        assert!(self.entries.last().is_none_or(|(last, _)| *last < id), "stream IDs ascend");
-        self.entries.push((id, slot as u32));
+        assert!(self.entries.last().is_none_or(|last| last.id < id), "stream IDs ascend");
+        self.entries.push(Entry { id, slot: slot as u32 });
         self.open_count += 1;
     }
 
     #[inline]
     pub(super) fn get(&self, id: u32) -> Option<usize> {
-        let (_, slot) = self.entries[self.position(id)?];
+        let slot = self.entries[self.position(id)?].slot;
         (slot != ENDED).then_some(slot as usize)
     }
 
@@ -35,24 +41,26 @@ impl StreamIndex {
     pub(super) fn remove(&mut self, id: u32) {
         self.open_count -= 1;
         if self.open_count == 0 {
-            return self.entries.clear();
+            self.entries.clear();
+            return;
         }
+
         let position = self.position(id).expect("an open stream has an entry");
-        self.entries[position].1 = ENDED;
+        self.entries[position].slot = ENDED;
         if self.entries.len() > 2 * self.open_count + ENDED_SLACK {
-            self.entries.retain(|(_, slot)| *slot != ENDED);
+            self.entries.retain(|entry| entry.slot != ENDED);
         }
     }
 
     #[inline]
     fn position(&self, id: u32) -> Option<usize> {
         // Clients normally use every odd number, so the ID of a recent stream gives its distance from the end.
-        let (last, _) = self.entries.last()?;
+        let last = self.entries.last()?.id;
         let guess = (self.entries.len() - 1).wrapping_sub((last.wrapping_sub(id) / 2) as usize);
-        if self.entries.get(guess).is_some_and(|(found, _)| *found == id) {
+        if self.entries.get(guess).is_some_and(|entry| entry.id == id) {
             return Some(guess);
         }
-        self.entries.binary_search_by_key(&id, |(id, _)| *id).ok()
+        self.entries.binary_search_by_key(&id, |entry| entry.id).ok()
     }
 }
 

@@ -59,13 +59,24 @@ impl<T> Stream<T> {
 pub(super) struct Streams<T> {
     slots: Slab<Stream<T>>,
     index: StreamIndex,
-    /// The ID and slot of the last lookup. Consecutive frames often belong to one stream.
-    recent: (u32, usize),
+    /// The last lookup. Consecutive frames often belong to one stream.
+    recent: Lookup,
+}
+
+#[derive(Debug)]
+struct Lookup {
+    id: u32,
+    slot: usize,
+}
+
+impl Lookup {
+    /// No stream has the ID 0.
+    const NONE: Lookup = Lookup { id: 0, slot: 0 };
 }
 
 impl<T> Streams<T> {
     pub(super) fn new() -> Streams<T> {
-        Streams { slots: Slab::new(), index: StreamIndex::default(), recent: (0, 0) }
+        Streams { slots: Slab::new(), index: StreamIndex::default(), recent: Lookup::NONE }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -73,10 +84,10 @@ impl<T> Streams<T> {
     }
 
     pub(super) fn find(&mut self, id: u32) -> Option<Key> {
-        if self.recent.0 != id {
-            self.recent = (id, self.index.get(id)?);
+        if self.recent.id != id {
+            self.recent = Lookup { id, slot: self.index.get(id)? };
         }
-        Some(Key(self.recent.1))
+        Some(Key(self.recent.slot))
     }
 
     pub(super) fn get(&self, key: Key) -> &Stream<T> {
@@ -91,14 +102,15 @@ impl<T> Streams<T> {
         let id = stream.id;
         let slot = self.slots.insert(stream);
         self.index.push(id, slot);
-        self.recent = (id, slot);
+        self.recent = Lookup { id, slot };
         Key(slot)
     }
 
     pub(super) fn remove(&mut self, key: Key) -> Stream<T> {
         let stream = self.slots.remove(key.0);
         self.index.remove(stream.id);
-        self.recent = (0, 0);
+        self.recent = Lookup::NONE;
+
         if self.slots.is_empty() && self.slots.capacity() > SLOTS_KEPT {
             self.slots = Slab::new();
             self.index = StreamIndex::default();
@@ -108,7 +120,7 @@ impl<T> Streams<T> {
 
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Stream<T>> + '_ {
         self.index = StreamIndex::default();
-        self.recent = (0, 0);
+        self.recent = Lookup::NONE;
         self.slots.drain()
     }
 }

@@ -122,16 +122,19 @@ fn a_long_message_waits_in_one_buffer() {
     let first = peer.open();
     let second = peer.open();
     peer.send(first, 10);
+
     let message: Vec<u8> = (0..LENGTH).map(|at| (at / 251) as u8).collect();
     peer.connection.data(second, &mut peer.out, |out| out.put_slice(&message));
     assert_eq!(peer.connection.queued(second), LENGTH);
     assert!(peer.out.capacity() < LENGTH / 2);
     assert_eq!(peer.sent(), [(1, 10)].into());
+
     peer.feed(|out| {
         frame::put_window_update(out, 0, LENGTH as u32);
         frame::put_window_update(out, 3, LENGTH as u32);
     })
     .unwrap();
+
     let mut got = Vec::new();
     while peer.connection.queued(second) > 0 {
         peer.connection.pump(&mut peer.out, |_, _, _| {});
@@ -223,7 +226,8 @@ proptest! {
     fn sending_follows_the_windows(steps in prop::collection::vec(step(), 1..120)) {
         let mut peer = Peer::new();
         let mut streams: BTreeMap<u32, ModelStream> = BTreeMap::new();
-        let (mut all, mut initial) = (65_535, 65_535);
+        let mut all = 65_535;
+        let mut initial = 65_535;
         // Use up most of the connection's window, so that it limits sending too.
         let key = peer.open();
         peer.send(key, 65_000);

@@ -46,6 +46,7 @@ impl ConnectionWorker {
             response.headers.push(("Date", httpdate::fmt_http_date(SystemTime::now())));
         }
 
+        // An HTTP/1.1 exchange has stream 0. Any other stream belongs to an HTTP/2 session.
         match part {
             ResponsePart::HttpOpen(response) if id.stream > 0 => {
                 self.stream(id, |session, out| session.open(id.stream, &response, out));
@@ -94,11 +95,12 @@ impl ConnectionWorker {
         if connection.out.capacity() == 0 {
             connection.out = self.spare.pop().unwrap_or_default();
         }
+
         if let Protocol::Grpc(session) = &mut connection.protocol {
             session.is_socket_full = connection.flags.blocked;
             act(session, &mut connection.out);
             if connection.flags.blocked {
-                // No flush will do this.
+                // A blocked connection is not flushed, so its new output must be charged here.
                 connection.update_holdings(&mut self.events);
             } else if !connection.flags.dirty {
                 connection.flags.dirty = true;
@@ -113,6 +115,7 @@ impl ConnectionWorker {
         if let Protocol::Http(exchange) = &mut connection.protocol {
             act(exchange, &mut connection.out);
             if !exchange.has_request() {
+                // A pipelined request may wait in the input buffer.
                 self.enqueue(slot);
             }
             self.schedule(slot);

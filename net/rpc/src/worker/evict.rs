@@ -74,10 +74,11 @@ impl ConnectionWorker {
                 break;
             }
 
-            // The age may be that of some streams only.
+            // The age may belong to single streams rather than to the connection. Then only those are reset.
             if self.evict_streams(slot, age, now) {
                 continue;
             }
+
             let unsent = self.connections[slot].unsent();
             if unsent.blocked.total > unsent.sendable() {
                 self.evict_streams(slot, Duration::ZERO, now);
@@ -133,6 +134,7 @@ impl ConnectionWorker {
             if held <= reserve || self.service.limits.budget.remaining() >= reserve {
                 break;
             }
+
             held -= self.connections[slot].incomplete_bytes();
             self.with_context(slot, now, |connection, cx| connection.drop_incomplete(stream, cx));
             held += self.connections[slot].incomplete_bytes();

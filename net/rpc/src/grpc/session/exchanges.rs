@@ -21,8 +21,10 @@ impl Session {
         let Some(Stream::Web(exchange)) = self.http2.state(key) else { return };
         if exchange.announced() {
             let id = cx.id(self.http2.stream_id(key));
-            return cx.events.push(Event::HttpBody { id, bytes: payload.clone(), end });
+            cx.events.push(Event::HttpBody { id, bytes: payload.clone(), end });
+            return;
         }
+
         exchange.body.extend_from_slice(payload);
         let too_large = exchange.body.len() > cx.limits.message_bytes_max * BODY_FACTOR;
         self.partial_bytes += payload.len();
@@ -71,8 +73,10 @@ impl Session {
         if !matches!(response.status, 204 | 304) {
             status::put_field(&mut block, b"content-length", response.body.len().to_string().as_bytes());
         }
+
         if bodiless {
-            return self.end_web(key, &block, out);
+            self.end_web(key, &block, out);
+            return;
         }
         self.http2.headers(key, &block, out);
         self.http2.data(key, out, |out| out.extend_from_slice(&response.body));
@@ -97,6 +101,7 @@ impl Session {
             }
             _ => return None,
         }
+
         self.payload(key, self.is_socket_full, out, |out| out.extend_from_slice(part));
         let queued = self.http2.queued(key);
         self.http2.state(key)?.sent_bytes().report(queued)

@@ -33,6 +33,7 @@ impl<T> Connection<T> {
         if self.partial_block.is_some() && header.kind != kind::CONTINUATION {
             return Err(Fatal::new(Code::Protocol, "header block interrupted"));
         }
+
         match header.kind {
             kind::HEADERS => return self.on_headers(header, payload, now, out),
             kind::DATA => return self.on_data(header, payload, now, out),
@@ -41,6 +42,7 @@ impl<T> Connection<T> {
             kind::PUSH_PROMISE => return Err(Fatal::new(Code::Protocol, "PUSH_PROMISE from a client")),
             _ => {}
         }
+
         self.spend_control(now)?;
         match header.kind {
             kind::WINDOW_UPDATE => self.window_update(header, payload, now, out),
@@ -75,9 +77,11 @@ impl<T> Connection<T> {
         let Some(range) = frame::unpadded(header, payload) else {
             return Err(Fatal::new(Code::Protocol, "padding longer than the frame"));
         };
+        // The five bytes of the priority fields precede the header block.
         if header.has(flag::PRIORITY) && depends_on_itself(header, &payload[range.start - 5..]) {
             return Err(Fatal::new(Code::Protocol, "a stream that depends on itself"));
         }
+
         let block = &payload[range];
         let end = header.has(flag::END_STREAM);
         if header.has(flag::END_HEADERS) {
@@ -99,11 +103,13 @@ impl<T> Connection<T> {
         else {
             return Err(Fatal::new(Code::Protocol, "CONTINUATION out of place"));
         };
+
         partial_block.frames += 1;
         partial_block.block.extend_from_slice(payload);
         if partial_block.frames > CONTINUATIONS_MAX || partial_block.block.len() > BLOCK_BYTES_MAX {
             return Err(Fatal::new(Code::EnhanceYourCalm, "header block too large"));
         }
+
         if !header.has(flag::END_HEADERS) {
             return Ok(None);
         }
@@ -120,9 +126,11 @@ impl<T> Connection<T> {
         now: Instant,
         out: &mut BytesMut,
     ) -> Outcome<T> {
+        // Decode even a block whose stream is refused or ignored, because it may change the dynamic table.
         let Ok(kind) = self.decoder.decode(block) else {
             return Err(Fatal::new(Code::Compression, "header block does not decode"));
         };
+
         if let Some(key) = self.streams.find(stream) {
             return self.trailers(key, end, kind, now, out);
         }
@@ -132,6 +140,7 @@ impl<T> Connection<T> {
             }
             return Err(Fatal::new(Code::StreamClosed, "HEADERS on a closed stream"));
         }
+
         self.last_stream = stream;
         self.content_length = None;
         if let Draining::Final(_) = self.draining {
@@ -140,6 +149,7 @@ impl<T> Connection<T> {
         if self.streams.len() >= self.streams_max || self.backlog.is_full() {
             return self.stream_error(stream, Code::RefusedStream, now, out);
         }
+
         let kind = match kind {
             Block::TooLarge => return self.stream_error(stream, Code::FrameSize, now, out),
             Block::Cached(_) if !self.decoder.volatile().is_none_or(request::is_value) => {
@@ -150,11 +160,13 @@ impl<T> Connection<T> {
                 None => return self.stream_error(stream, Code::Protocol, now, out),
                 Some(request::Body { content_length: None }) => kind,
                 Some(request::Body { content_length }) => {
+                    // A cache hit skips this check, and would lose the length.
                     self.content_length = content_length;
                     Block::Uncacheable
                 }
             },
         };
+
         if end && self.content_length.is_some_and(|bytes| bytes > 0) {
             return self.stream_error(stream, Code::Protocol, now, out);
         }
@@ -167,12 +179,13 @@ impl<T> Connection<T> {
     fn trailers(&mut self, key: Key, end: bool, kind: Block, now: Instant, out: &mut BytesMut) -> Outcome<T> {
         let stream = self.streams.get(key);
         let id = stream.id;
-        let closed = stream.remote_closed;
-        if closed {
+        if stream.remote_closed {
             return self.stream_error(id, Code::StreamClosed, now, out);
         }
-        let known = matches!(kind, Block::Cached(_));
-        if !end || known || self.decoder.fields().iter().any(|(name, _)| name.starts_with(b":")) {
+
+        // Trailers must end the stream, and have no pseudo-header. A cached block has some, since it is a request's.
+        let is_cached = matches!(kind, Block::Cached(_));
+        if !end || is_cached || self.decoder.fields().iter().any(|(name, _)| name.starts_with(b":")) {
             return self.stream_error(id, Code::Protocol, now, out);
         }
         self.body(key, Bytes::new(), true, now, out)
@@ -205,12 +218,15 @@ impl<T> Connection<T> {
         if header.stream == 0 || header.stream > self.last_stream {
             return Err(Fatal::new(Code::Protocol, "DATA on an idle stream"));
         }
+
+        // The frame counts against the connection's window even if its stream is closed.
         if !self.inbound.take(header.length) {
             return Err(Fatal::new(Code::FlowControl, "connection window exceeded"));
         }
         if let Some(increment) = self.inbound.refill(CONNECTION_WINDOW) {
             frame::put_window_update(out, 0, increment);
         }
+
         let Some(range) = frame::unpadded(header, payload) else {
             return Err(Fatal::new(Code::Protocol, "padding longer than the frame"));
         };
@@ -223,9 +239,11 @@ impl<T> Connection<T> {
             }
             return self.spend_control(now).map(|()| None);
         };
+
         if range.is_empty() && !end {
             self.spend_control(now)?;
         }
+
         let stream = self.streams.get_mut(key);
         if stream.remote_closed {
             return self.stream_error(header.stream, Code::StreamClosed, now, out);
@@ -236,6 +254,7 @@ impl<T> Connection<T> {
         if !end && let Some(increment) = stream.inbound.refill(STREAM_WINDOW) {
             frame::put_window_update(out, header.stream, increment);
         }
+
         let body = payload.bytes.slice(payload.start + range.start..payload.start + range.end);
         self.body(key, body, end, now, out)
     }
@@ -248,11 +267,12 @@ impl<T> Connection<T> {
         {
             let after = left.checked_sub(payload.len() as u64);
             extras.content_length = after;
-            if after.is_none() || end && after != Some(0) {
+            if after.is_none() || (end && after != Some(0)) {
                 let id = stream.id;
                 return self.stream_error(id, Code::Protocol, now, out);
             }
         }
+
         let silent = payload.is_empty() && !end;
         Ok((!silent).then_some(Event::Data { key, payload, end }))
     }
@@ -264,6 +284,7 @@ impl<T> Connection<T> {
         if header.stream == 0 || header.stream > self.last_stream {
             return Err(Fatal::new(Code::Protocol, "RST_STREAM on an idle stream"));
         }
+
         log::trace!("stream {} reset with code {}", header.stream, (&payload[..]).get_u32());
         let Some(key) = self.streams.find(header.stream) else {
             return self.spend_control(now).map(|()| None);
@@ -314,6 +335,7 @@ impl<T> Connection<T> {
         if header.length != 4 {
             return Err(Fatal::new(Code::FrameSize, "WINDOW_UPDATE of another length than 4"));
         }
+
         let increment = (&payload[..]).get_u32() & frame::STREAM_MAX;
         if header.stream == 0 {
             if increment == 0 {
@@ -324,6 +346,7 @@ impl<T> Connection<T> {
             }
             return Ok(None);
         }
+
         if header.stream > self.last_stream {
             return Err(Fatal::new(Code::Protocol, "WINDOW_UPDATE on an idle stream"));
         }
@@ -331,6 +354,7 @@ impl<T> Connection<T> {
         if increment == 0 {
             return self.stream_error(header.stream, Code::Protocol, now, out);
         }
+
         self.remove_from_blocked(key);
         if !self.streams.get_mut(key).outbound.add(increment, self.peer.initial_window) {
             return self.stream_error(header.stream, Code::FlowControl, now, out);
@@ -343,6 +367,7 @@ impl<T> Connection<T> {
         if header.stream != 0 {
             return Err(Fatal::new(Code::Protocol, "SETTINGS on a stream"));
         }
+
         if header.has(flag::ACK) {
             if header.length != 0 {
                 return Err(Fatal::new(Code::FrameSize, "SETTINGS acknowledgement with a payload"));
@@ -352,15 +377,16 @@ impl<T> Connection<T> {
             }
             return Ok(());
         }
+
         if !header.length.is_multiple_of(6) {
             return Err(Fatal::new(Code::FrameSize, "SETTINGS of a length no multiple of 6"));
         }
-        for entry in payload.chunks_exact(6) {
-            let mut entry = entry;
+        for mut entry in payload.chunks_exact(6) {
             let name = entry.get_u16();
             let value = entry.get_u32();
             self.setting(name, value)?;
         }
+
         self.peer.received = true;
         frame::put(out, kind::SETTINGS, flag::ACK, 0, &[]);
         Ok(())
@@ -401,10 +427,12 @@ impl<T> Connection<T> {
         if header.length != 8 {
             return Err(Fatal::new(Code::FrameSize, "PING of another length than 8"));
         }
+
         if header.has(flag::ACK) {
             self.on_ping_ack(payload, out);
             return Ok(());
         }
+
         frame::put(out, kind::PING, flag::ACK, 0, payload);
         if self.pings.peer_ping(now, self.streams.len() > 0) {
             return Ok(());

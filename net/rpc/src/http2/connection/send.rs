@@ -40,7 +40,9 @@ fn split_into_frames(
     let payload_bytes = out.len() - start - HEADER_BYTES;
     let frames = payload_bytes.div_ceil(frame_bytes);
     let length_of = move |frame: usize| frame_bytes.min(payload_bytes - frame * frame_bytes);
+
     out.resize(start + frames * HEADER_BYTES + payload_bytes, 0);
+    // Move the last frame first, so that none overwrites payload that has not moved yet.
     for frame in (0..frames).rev() {
         let from = start + HEADER_BYTES + frame * frame_bytes;
         let length = length_of(frame);
@@ -51,6 +53,7 @@ fn split_into_frames(
         out[to - HEADER_BYTES..to]
             .copy_from_slice(&Header { length, kind: kind::DATA, flags: 0, stream }.bytes());
     }
+
     (0..frames).map(length_of)
 }
 
@@ -77,25 +80,32 @@ impl<T> Connection<T> {
         let stream = self.streams.get_mut(key);
         assert!(stream.state.is_some(), "payload after the end");
         if stream.queued() > 0 {
-            return self.queue_data(key, encode);
+            self.queue_data(key, encode);
+            return;
         }
 
         let start = out.len();
         out.extend_from_slice(&[0; HEADER_BYTES]);
         encode(out);
         let length = out.len() - start - HEADER_BYTES;
+
         let window = self.window(key);
         let frame_bytes = self.peer.frame_bytes_max;
         let stream = self.streams.get_mut(key);
         if length <= window.min(frame_bytes) && start <= self.output_bytes_max {
             let header = Header { length, kind: kind::DATA, flags: 0, stream: stream.id };
             out[start..start + HEADER_BYTES].copy_from_slice(&header.bytes());
-            return self.sent(key, length);
+            self.sent(key, length);
+            return;
         }
+
         if length <= window.min(SPLIT_BYTES_MAX) && out.len() <= self.output_bytes_max {
-            let frames = split_into_frames(out, start, stream.id, frame_bytes);
-            return frames.for_each(|length| self.sent(key, length));
+            for length in split_into_frames(out, start, stream.id, frame_bytes) {
+                self.sent(key, length);
+            }
+            return;
         }
+
         let queue = &mut stream.extras().queue.own;
         if length > start.max(MOVED_BYTES_MIN) {
             // Move the buffer into the queue. With a copy, a client that does not read would tie up two large buffers.
@@ -106,6 +116,7 @@ impl<T> Connection<T> {
             queue.extend_from_slice(&out[start + HEADER_BYTES..]);
             out.truncate(start);
         }
+
         self.backlog.size += Size::own(length);
         self.schedule(key);
     }
@@ -193,7 +204,7 @@ impl<T> Connection<T> {
         }
     }
 
-    /// The time at which [`Connection::reset_unread`] first found the longest of the closed windows.
+    /// The earliest time at which [`Connection::reset_unread`] found the window of a blocked stream closed.
     pub(crate) fn unread_since(&mut self) -> Option<Instant> {
         let since = |(_, id): &(i64, u32)| {
             let key = self.streams.find(*id)?;
@@ -254,6 +265,7 @@ impl<T> Connection<T> {
         if let Some(state) = &mut stream.state {
             on_sent(id, state, queued);
         }
+
         self.sent(key, length);
         match ended {
             Some(block) => self.end(key, &block, out),
@@ -287,6 +299,7 @@ impl<T> Connection<T> {
         if stream.waiting || stream.queued() == 0 {
             return;
         }
+
         if stream.outbound.room(self.peer.initial_window) > 0 {
             stream.waiting = true;
             self.backlog.ready.push_back(stream.id);
@@ -313,22 +326,24 @@ impl<T> Connection<T> {
         } else {
             self.put_block(stream.id, flag::END_STREAM, block, out);
         }
+
         self.flood.resets.refund();
         if !stream.remote_closed {
+            // The response is complete, so ask the peer to stop sending its request.
             frame::put_reset(out, stream.id, Code::NoError);
             self.remember_reset(stream.id);
         }
     }
 
-    fn put_block(&mut self, stream: u32, flags: u8, block: &[u8], out: &mut BytesMut) {
+    fn put_block(&mut self, stream: u32, mut flags: u8, block: &[u8], out: &mut BytesMut) {
         self.pings.reset_strikes();
         if block.len() <= self.peer.frame_bytes_max {
             frame::put(out, kind::HEADERS, flags | flag::END_HEADERS, stream, block);
             return;
         }
+
         let mut chunks = block.chunks(self.peer.frame_bytes_max).peekable();
         let mut kind = kind::HEADERS;
-        let mut flags = flags;
         while let Some(chunk) = chunks.next() {
             let last = if chunks.peek().is_none() { flag::END_HEADERS } else { 0 };
             frame::put(out, kind, flags | last, stream, chunk);

@@ -9,7 +9,7 @@
 //! call with a timeout from grpc-go, which inserts the timeout in the middle of the block.
 
 use super::{
-    literal::{Literal, Text, integer},
+    literal::{Literal, Text, integer, is_indexed, is_size_update},
     tables::{ENTRY_OVERHEAD, Id, STATIC_ENTRIES, Tables},
 };
 
@@ -80,7 +80,8 @@ impl Indices<'_> {
     }
 
     fn is_volatile(&self, index: usize) -> Option<bool> {
-        Some(self.tables.get(self.before(index)?)?.0 == VOLATILE)
+        let (name, _) = self.tables.get(self.before(index)?)?;
+        Some(name == VOLATILE)
     }
 
     /// Records the insertion of the volatile field without decoding its value. Twice the encoded size is an upper bound
@@ -119,9 +120,10 @@ impl BlockCache {
         let mut indices = Indices { tables, left: None };
         // Only one timeout can be substituted in a cached block, so a block with two is not cached.
         let mut timeouts = 0;
+
         let mut rest = block;
         while let Some(&first) = rest.first() {
-            if first & 0x80 != 0 {
+            if is_indexed(first) {
                 let index = integer(&mut rest, 7).ok()?;
                 let Id(id) = indices.id(index)?;
                 timeouts += usize::from(indices.is_volatile(index)?);
@@ -129,9 +131,10 @@ impl BlockCache {
                 self.key.extend_from_slice(&id.to_le_bytes());
                 continue;
             }
-            if first & 0xe0 == 0x20 {
+            if is_size_update(first) {
                 return None;
             }
+
             let literal = Literal::parse(&mut rest).ok()?;
             if is_volatile(&literal, &indices)? {
                 timeouts += 1;
@@ -145,11 +148,13 @@ impl BlockCache {
                 self.key.push(VOLATILE_HERE);
                 continue;
             }
+
             if literal.insert {
                 return None;
             }
             self.push_literal(&literal, &indices)?;
         }
+
         (self.key.len() <= KEY_BYTES_MAX && timeouts <= 1).then_some(scan)
     }
 

@@ -5,7 +5,7 @@
 
 use super::{
     cache::{BlockCache, VOLATILE},
-    literal::{Corrupt, Literal, integer},
+    literal::{Corrupt, Literal, integer, is_indexed, is_size_update},
     tables::{ENTRY_OVERHEAD, Tables},
 };
 
@@ -62,6 +62,7 @@ impl Fields {
         if self.size > LIST_BYTES_MAX {
             return;
         }
+
         self.text.extend_from_slice(name);
         let middle = self.text.len();
         self.text.extend_from_slice(value);
@@ -109,6 +110,7 @@ impl Decoder {
             self.volatile = false;
             return Ok(Block::Cached(slot));
         }
+
         let scan = self.cache.scan(block, &self.tables);
         if let Some(scan) = &scan
             && let Some(slot) = self.cache.find()
@@ -118,6 +120,7 @@ impl Decoder {
                 None => self.cache.set_latest(block, slot, &self.tables),
                 Some(literal) => {
                     literal.value.decode(&mut self.value)?;
+                    // Even on a cache hit, the dynamic table must stay equal to the encoder's.
                     if literal.insert {
                         self.tables.insert(VOLATILE, &self.value);
                     }
@@ -125,6 +128,7 @@ impl Decoder {
             }
             return Ok(Block::Cached(slot));
         }
+
         let has_key = scan.is_some();
         self.fields.clear();
         self.decode_all(block)?;
@@ -132,6 +136,7 @@ impl Decoder {
             self.fields.clear();
             return Ok(Block::TooLarge);
         }
+
         let cacheable = has_key && self.fields.size <= CACHED_LIST_BYTES_MAX;
         Ok(if cacheable { Block::Cacheable(self.cache.next) } else { Block::Uncacheable })
     }
@@ -140,7 +145,8 @@ impl Decoder {
         let mut rest = block;
         let mut size_updates = 0;
         while let Some(&first) = rest.first() {
-            if first & 0xe0 == 0x20 {
+            if is_size_update(first) {
+                // Size updates are allowed only at the start of a block.
                 size_updates += 1;
                 if !self.fields.ends.is_empty() || size_updates > SIZE_UPDATES_MAX {
                     return Err(Corrupt);
@@ -161,20 +167,23 @@ impl Decoder {
     }
 
     fn field(&mut self, first: u8, rest: &mut &[u8]) -> Result<(), Corrupt> {
-        if first & 0x80 != 0 {
+        if is_indexed(first) {
             let index = integer(rest, 7)?;
             let (name, value) = self.tables.get(index).ok_or(Corrupt)?;
             self.fields.push(name, value);
             return Ok(());
         }
+
         let literal = Literal::parse(rest)?;
         if literal.name_index == 0 {
             literal.name.decode(&mut self.name)?;
         } else {
             self.name.clear();
-            self.name.extend_from_slice(self.tables.get(literal.name_index).ok_or(Corrupt)?.0);
+            let (name, _) = self.tables.get(literal.name_index).ok_or(Corrupt)?;
+            self.name.extend_from_slice(name);
         }
         literal.value.decode(&mut self.value)?;
+
         self.fields.push(&self.name, &self.value);
         if literal.insert {
             self.tables.insert(&self.name, &self.value);

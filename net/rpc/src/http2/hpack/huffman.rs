@@ -279,6 +279,7 @@ const fn tree() -> [[u16; 2]; STATES] {
     let mut nodes = [[u16::MAX; 2]; STATES];
     let mut used = 1;
     let mut symbol = 0;
+
     while symbol < 256 {
         let (code, length) = CODES[symbol];
         let mut node = 0;
@@ -292,6 +293,7 @@ const fn tree() -> [[u16; 2]; STATES] {
             }
             node = nodes[node][side] as usize;
         }
+
         nodes[node][(code & 1) as usize] = 256 + symbol as u16;
         symbol += 1;
     }
@@ -315,6 +317,7 @@ const fn accepting(nodes: &[[u16; 2]; STATES]) -> [bool; STATES] {
 const fn steps() -> [[Step; 16]; STATES] {
     let nodes = tree();
     let accept = accepting(&nodes);
+
     let mut steps = [[FAIL; 16]; STATES];
     let mut state = 0;
     while state < STATES {
@@ -345,6 +348,7 @@ const fn step(nodes: &[[u16; 2]; STATES], accept: &[bool; STATES], state: usize,
             node = next as usize;
         }
     }
+
     node as Step | emitted | if accept[node] { ACCEPT } else { 0 }
 }
 
@@ -365,6 +369,7 @@ pub(super) fn decode(text: &[u8], out: &mut Vec<u8>) -> bool {
             state = (last & 0xff) as usize;
         }
     }
+
     last & ACCEPT != 0
 }
 

@@ -2,6 +2,18 @@
 
 use super::huffman;
 
+/// True if a field that begins with this byte is only an index into the tables (RFC 7541, 6.1).
+#[inline]
+pub(super) fn is_indexed(first: u8) -> bool {
+    first & 0x80 != 0
+}
+
+/// True if this byte begins a dynamic table size update (RFC 7541, 6.3).
+#[inline]
+pub(super) fn is_size_update(first: u8) -> bool {
+    first & 0xe0 == 0x20
+}
+
 /// The header block cannot be decoded. Later blocks depend on its changes to the dynamic table, so the connection must
 /// end with COMPRESSION_ERROR.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,6 +74,8 @@ pub(super) fn integer(rest: &mut &[u8], bits: u32) -> Result<usize, Corrupt> {
     let mask = (1usize << bits) - 1;
     let (&first, mut tail) = rest.split_first().ok_or(Corrupt)?;
     let mut value = first as usize & mask;
+
+    // A prefix of all ones is continued by groups of seven bits, lowest first.
     if value == mask {
         for shift in [0, 7, 14, 21, 28] {
             let (&byte, after) = tail.split_first().ok_or(Corrupt)?;
@@ -75,6 +89,7 @@ pub(super) fn integer(rest: &mut &[u8], bits: u32) -> Result<usize, Corrupt> {
             }
         }
     }
+
     *rest = tail;
     Ok(value)
 }

@@ -14,6 +14,7 @@ fn reference(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
     let mut list = List::new();
     let mut size_updates = 0;
     let mut rest = block;
+
     while let Some(&first) = rest.first() {
         if first & 0x80 != 0 {
             let (name, value) = tables.get(integer(&mut rest, 7)?).ok_or(Corrupt)?;
@@ -32,6 +33,7 @@ fn reference(tables: &mut Tables, block: &[u8]) -> Result<List, Corrupt> {
                 index => name.extend_from_slice(tables.get(index).ok_or(Corrupt)?.0),
             }
             literal.value.decode(&mut value)?;
+
             if literal.insert {
                 tables.insert(&name, &value);
             }
@@ -50,13 +52,16 @@ impl CachedLists {
         let copy = |fields: &Fields| -> List {
             fields.iter().map(|(name, value)| (name.to_vec(), value.to_vec())).collect()
         };
+
         match decoder.decode(block)? {
             Block::Cached(slot) => {
                 let mut list = self.0[slot].clone();
                 if let Some(value) = decoder.volatile() {
-                    list.iter_mut()
-                        .filter(|field| field.0 == VOLATILE)
-                        .for_each(|field| field.1 = value.to_vec());
+                    for (name, cached) in &mut list {
+                        if name == VOLATILE {
+                            *cached = value.to_vec();
+                        }
+                    }
                 }
                 Ok(list)
             }
@@ -79,6 +84,7 @@ pub(crate) fn check<'a>(blocks: impl IntoIterator<Item = &'a [u8]>) {
     let mut tables = Tables::new();
     let mut decoder = Decoder::new();
     let mut lists = CachedLists::default();
+
     for block in blocks {
         let expected = reference(&mut tables, block);
         let decoded = lists.decode(&mut decoder, block);
