@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use call::{HttpRequest, Metadata, Status, code};
+use notation::split_grpc_timeout;
 use std::time::Duration;
 
 /// Standard HTTP headers, which become metadata with the prefix `grpcgateway-`.
@@ -72,18 +73,9 @@ pub(crate) fn metadata(request: &HttpRequest) -> Result<Metadata, Status> {
 fn timeout(text: &str) -> Result<Option<Duration>, Status> {
     let invalid =
         || Status { code: code::INVALID_ARGUMENT, message: format!("invalid grpc-timeout: {text}") };
-    let (number, unit) = text.split_at_checked(text.len() - 1).ok_or_else(invalid)?;
-    let unit = match unit {
-        "H" => Duration::from_secs(3600),
-        "M" => Duration::from_secs(60),
-        "S" => Duration::from_secs(1),
-        "m" => Duration::from_millis(1),
-        "u" => Duration::from_micros(1),
-        "n" => Duration::from_nanos(1),
-        _ => return Err(invalid()),
-    };
+    let (number, unit) = split_grpc_timeout(text.as_bytes()).ok_or_else(invalid)?;
+    let number: i64 = String::from_utf8_lossy(number).parse().map_err(|_| invalid())?;
 
-    let number: i64 = number.parse().map_err(|_| invalid())?;
     let Ok(number) = u32::try_from(number) else {
         // A huge value counts as no timeout; a negative one has already expired.
         return match number {

@@ -3,6 +3,7 @@
 use super::{Request, Response};
 use crate::metrics;
 use client::{CallOptions, Error, EtcdError, Raw};
+use notation::split_grpc_timeout;
 use prost::Message;
 use std::{pin::Pin, sync::Arc, time::Duration};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -46,21 +47,13 @@ impl Caller {
 
 /// Parses a `grpc-timeout` value: at most eight digits and a unit, such as `5S` or `100m`.
 fn timeout(text: &str) -> Option<Duration> {
-    let (digits, unit) = text.split_at_checked(text.len().checked_sub(1)?)?;
+    let (digits, unit) = split_grpc_timeout(text.as_bytes())?;
     if digits.len() > 8 {
         return None;
     }
 
-    let number: u64 = digits.parse().ok()?;
-    match unit {
-        "H" => Some(Duration::from_secs(number * 3600)),
-        "M" => Some(Duration::from_secs(number * 60)),
-        "S" => Some(Duration::from_secs(number)),
-        "m" => Some(Duration::from_millis(number)),
-        "u" => Some(Duration::from_micros(number)),
-        "n" => Some(Duration::from_nanos(number)),
-        _ => None,
-    }
+    let number: u32 = str::from_utf8(digits).ok()?.parse().ok()?;
+    Some(unit * number)
 }
 
 /// Returns the codec that frames the messages of this call. As in Go, responses are compressed only if the request was.

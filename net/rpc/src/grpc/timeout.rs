@@ -1,6 +1,6 @@
 //! Parses the `grpc-timeout` header: at most eight digits and a unit (`H M S m u n`).
 
-use notation::quote;
+use notation::{quote, split_grpc_timeout};
 use std::time::Duration;
 
 /// Parses a value such as `20m` (20 milliseconds). Error messages match grpc-go's.
@@ -13,22 +13,17 @@ pub(super) fn parse(text: &[u8]) -> Result<Duration, String> {
         return Err(format!("transport: timeout string is too long: {}", quoted()));
     }
 
-    let (digits, unit) = text.split_at(text.len() - 1);
-    let nanos: u64 = match unit[0] {
-        b'H' => 3_600_000_000_000,
-        b'M' => 60_000_000_000,
-        b'S' => 1_000_000_000,
-        b'm' => 1_000_000,
-        b'u' => 1_000,
-        b'n' => 1,
-        _ => return Err(format!("transport: timeout unit is not recognized: {}", quoted())),
+    let Some((digits, unit)) = split_grpc_timeout(text) else {
+        return Err(format!("transport: timeout unit is not recognized: {}", quoted()));
     };
-
     if !digits.iter().all(u8::is_ascii_digit) {
         return Err(format!("strconv.ParseUint: parsing {}: invalid syntax", quote(digits)));
     }
+
     let count = digits.iter().fold(0, |count, digit| count * 10 + u64::from(digit - b'0'));
-    Ok(Duration::from_nanos(count.saturating_mul(nanos).min(i64::MAX as u64)))
+    let nanos = count.saturating_mul(unit.as_nanos() as u64);
+    // A Go duration is a signed 64-bit count of nanoseconds.
+    Ok(Duration::from_nanos(nanos.min(i64::MAX as u64)))
 }
 
 #[cfg(test)]
