@@ -71,16 +71,22 @@ pub fn freed(address: usize) {
 #[cold]
 fn record(address: usize, size: usize) {
     BYTES_TO_NEXT_SAMPLE.set(draw_distance());
+
+    // The chance that an allocation of this size is sampled. Dividing by it accounts for those that were not.
     let probability = 1.0 - (-(size as f64) / MEAN_DISTANCE_BYTES).exp();
     with_table(|table| {
         let mut stack = Vec::new();
         let push = |frame: &backtrace::Frame| {
-            stack.extend(Some(frame.ip().addr()).filter(|address| *address != 0));
+            let return_address = frame.ip().addr();
+            if return_address != 0 {
+                stack.push(return_address);
+            }
             stack.len() < FRAMES_MAX
         };
         // SAFETY: the unwinder on Linux is thread-safe, so no lock is needed. The safe `backtrace::trace` takes a lock,
         // which another thread may hold for seconds while it resolves symbols.
         unsafe { backtrace::trace_unsynchronized(push) };
+
         if table.insert(address, Sample { stack, bytes: (size as f64 / probability) as usize }).is_none() {
             count(address).fetch_add(1, Relaxed);
         }
@@ -116,6 +122,7 @@ fn count(address: usize) -> &'static AtomicU32 {
 /// allocations escapes sampling.
 fn draw_distance() -> usize {
     RANDOM.set(RANDOM.get().wrapping_mul(SPREAD).wrapping_add(1));
+    // In (0, 1], so that the logarithm is finite.
     let uniform = ((RANDOM.get() >> 32) + 1) as f64 / (1_u64 << 32) as f64;
     (-uniform.ln() * MEAN_DISTANCE_BYTES) as usize
 }
