@@ -67,12 +67,14 @@ pub(crate) fn complete<A>(program: &Program<A>, words: &[Arg], described: bool) 
         }
         out.push('\n');
     }
+
     let (code, name) = match files {
         Files::Allowed => (0, "ShellCompDirectiveDefault"),
         Files::Forbidden => (4, "ShellCompDirectiveNoFileComp"),
         Files::Directories => (16, "ShellCompDirectiveFilterDirs"),
     };
     out.push_str(&format!(":{code}\n"));
+
     write_out(out.as_bytes())?;
     complain!("Completion ended with directive: {name}");
     Ok(())
@@ -87,6 +89,7 @@ pub fn candidates<A>(program: &Program<A>, words: &[Arg]) -> (Vec<Candidate>, Fi
     let Some((last, before)) = words.split_last() else { return (Vec::new(), Files::Forbidden) };
     let last = String::from_utf8_lossy(last).into_owned();
     let Ok((path, rest)) = find(program.root, before) else { return (Vec::new(), Files::Forbidden) };
+
     if let Some(flag) = rest.last().and_then(|word| flag_expecting_value(&path, word)) {
         return values(flag, &last);
     }
@@ -94,10 +97,13 @@ pub fn candidates<A>(program: &Program<A>, words: &[Arg]) -> (Vec<Candidate>, Fi
         let found = flags(&path).find(|flag| flag.name == name).map(|flag| values(flag, value));
         return found.unwrap_or((Vec::new(), Files::Allowed));
     }
+
     if last.starts_with('-') {
+        // A bare `-` or `--` offers only the command's own flags.
         let hides_global = program.flags_hint.is_some() && last.len() <= 2;
         return (flag_names(&path, &rest, &last, !hides_global), Files::Forbidden);
     }
+
     let command = path.command();
     if !command.children.is_empty() {
         let children = command.sorted_children().into_iter();
@@ -146,15 +152,21 @@ fn flag_names<A>(path: &Path<A>, rest: &[Arg], prefix: &str, global: bool) -> Ve
         let name = format!("--{}", flag.name);
         rest.iter().any(|word| word.split(|byte| *byte == b'=').next() == Some(name.as_bytes()))
     };
-    let mut names: Vec<(&Flag, Candidate)> = path
-        .local_flags()
-        .chain(path.inherited_flags().filter(|_| global))
+
+    let mut offered: Vec<&Flag> = path.local_flags().collect();
+    if global {
+        offered.extend(path.inherited_flags());
+    }
+    let mut names: Vec<(&Flag, Candidate)> = offered
+        .into_iter()
         .map(|flag| (flag, (format!("--{}", flag.name), flag.usage)))
         .filter(|(_, (name, _))| name.starts_with(prefix))
         .collect();
+
     if names.iter().any(|(flag, _)| flag.required && !given(flag)) {
         names.retain(|(flag, _)| flag.required && !given(flag));
     }
+
     let mut names: Vec<Candidate> = names.into_iter().map(|(_, candidate)| candidate).collect();
     names.sort();
     names

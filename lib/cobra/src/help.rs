@@ -37,6 +37,7 @@ pub fn topic<A>(program: &Program<A>, words: &[Arg]) -> Outcome {
         Err((_, error)) if program.root.strict => return Err(Failure::new(exit::ERROR, error.trim_end())),
         Err((root, _)) => root,
     };
+
     let words: Vec<String> =
         words.iter().map(|word| format!("`{}`", String::from_utf8_lossy(word))).collect();
     let flags = root.local_flags().filter(|flag| flag.name != HELP.name);
@@ -53,11 +54,13 @@ fn usage_with<A>(program: &Program<A>, path: &Path<A>, flags: impl Iterator<Item
     if !command.children.is_empty() {
         out.push_str(&format!("\n  {} [command]", path.text()));
     }
+
     if !command.example.is_empty() {
         let example = command.example.replace("PROGRAM", program.root.name());
         out.push_str(&format!("\n\nExamples:\n{example}"));
     }
     push_children(&mut out, program, path);
+
     // `shown` is the index of the first command in the path whose flags are listed. A program with a `flags_hint` omits
     // the flags of the root, which is at index 0.
     let shown = usize::from(program.flags_hint.is_some());
@@ -69,6 +72,7 @@ fn usage_with<A>(program: &Program<A>, path: &Path<A>, flags: impl Iterator<Item
             out.push_str(&format!("\n\nGlobal Flags:\n{}", flag_usages(inherited, command.name())));
         }
     }
+
     if !command.children.is_empty() {
         out.push_str(&format!(
             "\n\nUse \"{} [command] --help\" for more information about a command.",
@@ -94,18 +98,25 @@ fn push_children<A>(out: &mut String, program: &Program<A>, path: &Path<A>) {
     if children.is_empty() {
         return;
     }
+
     let width = children.iter().map(|child| child.name().len()).max().unwrap_or(0).max(MIN_NAME_WIDTH);
     let push = |out: &mut String, child: &Command<A>| {
         out.push_str(&format!("\n  {:width$} {}", child.name(), child.short));
     };
+
     if path.commands.len() > 1 || program.groups.is_empty() {
         out.push_str("\n\nAvailable Commands:");
-        children.into_iter().for_each(|child| push(out, child));
+        for child in children {
+            push(out, child);
+        }
         return;
     }
+
     for group in program.groups {
         out.push_str(&format!("\n\n{group}"));
-        children.iter().filter(|child| child.group == *group).for_each(|child| push(out, child));
+        for child in children.iter().filter(|child| child.group == *group) {
+            push(out, child);
+        }
     }
 }
 
@@ -115,6 +126,7 @@ pub fn flag_usages(flags: impl IntoIterator<Item = &'static Flag>, command: &str
     flags.sort_by_key(|flag| flag.name);
     let heads: Vec<String> = flags.iter().map(|flag| head(flag)).collect();
     let width = heads.iter().map(String::len).max().unwrap_or(0);
+
     let lines: Vec<String> = flags
         .iter()
         .zip(heads)

@@ -60,6 +60,7 @@ pub fn run<A: Copy>(
     if let Some(described) = completion::requested(args) {
         return completion::complete(program, &args[1..], described);
     }
+
     let error = match resolve(program.root, args) {
         Resolved::Run(run) => return act(run, argv),
         Resolved::Help(path) => return write_out(help::help(program, &path).as_bytes()),
@@ -74,6 +75,7 @@ pub fn run<A: Copy>(
             error
         }
     };
+
     let repeated = program.repeats_usage_errors.then_some(error);
     Err(Failure { code: exit::ERROR, message: repeated })
 }

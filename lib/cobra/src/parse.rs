@@ -36,11 +36,13 @@ fn long<'a>(flags: &mut Flags, arg: &Arg, rest: &'a [Arg]) -> Result<&'a [Arg], 
     if text.starts_with(['-', '=']) {
         return Err(format!("bad flag syntax: --{text}"));
     }
+
     let (name, value) = match text.split_once('=') {
         Some((name, value)) => (name, Some(value.to_owned())),
         None => (text.as_ref(), None),
     };
     let flag = flags.lookup(name).ok_or_else(|| format!("unknown flag: --{name}"))?;
+
     let (value, rest) = match (value, flag.bare_value(), rest.split_first()) {
         (Some(value), _, _) => (value, rest),
         (None, Some(bare), _) => (bare.to_owned(), rest),
@@ -60,6 +62,7 @@ fn short<'a>(flags: &mut Flags, arg: &Arg, mut rest: &'a [Arg]) -> Result<&'a [A
         let Some(flag) = flags.lookup_short(letter) else {
             return Err(format!("unknown shorthand flag: {} in -{letters}", quote_char(letter)));
         };
+
         let after = &letters[letter.len_utf8()..];
         let value;
         if let Some(given) = after.strip_prefix('=').filter(|given| !given.is_empty()) {
@@ -78,6 +81,7 @@ fn short<'a>(flags: &mut Flags, arg: &Arg, mut rest: &'a [Arg]) -> Result<&'a [A
         } else {
             return Err(format!("flag needs an argument: {} in -{letters}", quote_char(letter)));
         }
+
         set(flags, flag, &value)?;
     }
     Ok(rest)

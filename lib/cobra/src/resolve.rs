@@ -79,11 +79,13 @@ pub fn resolve<A>(root: &'static Command<A>, args: &[Arg]) -> Resolved<A> {
         Ok(found) => found,
         Err((path, error)) => return Resolved::UnknownCommand(path, error),
     };
+
     let mut flags = path.visible();
     let positional = match parse(&mut flags, &rest) {
         Ok(positional) => positional,
         Err(error) => return Resolved::BadUsage(path, error),
     };
+
     if flags.bool("help") || path.command().action.is_none() {
         return Resolved::Help(path);
     }
@@ -113,6 +115,7 @@ pub fn find<A>(root: &'static Command<A>, args: &[Arg]) -> Result<(Path<A>, Vec<
             }
             return Ok((path, rest));
         };
+
         path = path.child(child);
         rest.remove(at);
     }
@@ -134,6 +137,7 @@ fn first_word(args: &[Arg], flags: &Flags) -> Option<usize> {
         if arg == b"--" {
             return None;
         }
+
         let takes_next = if arg.contains(&b'=') {
             false
         } else if let Some(name) = arg.strip_prefix(b"--") {
@@ -146,6 +150,7 @@ fn first_word(args: &[Arg], flags: &Flags) -> Option<usize> {
                 && arg[0] == b'-'
                 && flags.lookup_short(char::from(arg[1])).is_none_or(|flag| flag.bare_value().is_none())
         };
+
         if takes_next {
             at += 2;
         } else if !arg.is_empty() && arg[0] != b'-' {
@@ -162,6 +167,7 @@ fn child_named<A>(command: &'static Command<A>, word: &[u8], strict: bool) -> Op
     if let Some(exact) = command.child(word) {
         return Some(exact);
     }
+
     let mut matches =
         command.children.iter().filter(|child| !child.hidden && child.name().as_bytes().starts_with(word));
     let first = matches.next()?;
@@ -174,6 +180,7 @@ fn check_positional<A>(path: &Path<A>, args: &[Arg]) -> Result<(), String> {
         Positional::Exactly(count) => (count, None),
         Positional::OneOf(words) => (1, Some(words)),
     };
+
     if args.len() != count {
         return Err(format!("accepts {count} arg(s), received {}", args.len()));
     }
@@ -201,6 +208,7 @@ fn unknown_command<A>(path: &Path<A>, word: &[u8]) -> String {
         .map(Command::name)
         .filter(|name| distance(&word, name) <= SUGGESTION_DISTANCE || name.starts_with(&word))
         .collect();
+
     if !near.is_empty() {
         text.push_str("\n\nDid you mean this?\n");
         for name in near {

@@ -20,15 +20,20 @@ impl Table {
                 cells.chain([headings[column].width()]).max().unwrap_or(0)
             })
             .collect();
+
         let rule = |left: char, middle: &str, right: char| {
+            // A cell has a space on each side.
             let parts: Vec<String> = widths.iter().map(|width| "─".repeat(width + 2)).collect();
             format!("{left}{}{right}\n", parts.join(middle))
         };
+
         let mut out = rule('┌', "┬", '┐');
         out.push_str(&line(&headings, &widths, |pad| pad / 2));
         if !self.rows.is_empty() {
             out.push_str(&rule('├', "┼", '┤'));
-            self.rows.iter().for_each(|row| out.push_str(&line(row, &widths, |pad| pad)));
+            for row in &self.rows {
+                out.push_str(&line(row, &widths, |pad| pad));
+            }
         }
         out.push_str(&rule('└', "┴", '┘'));
         out
