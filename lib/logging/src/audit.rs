@@ -68,19 +68,31 @@ impl Target {
         if kind.as_ref().is_ok_and(|kind| kind.is_fifo()) {
             return Ok(Target::Other(path.into(), None));
         }
-        let mut target = match kind.is_ok_and(|kind| !kind.is_file()) || path.is_symlink() {
-            true => Target::Other(path.into(), None),
-            false => Target::File(RotatedFile::new(path.into(), rotation.clone())?),
+
+        let is_special = kind.is_ok_and(|kind| !kind.is_file()) || path.is_symlink();
+        let mut target = if is_special {
+            Target::Other(path.into(), None)
+        } else {
+            Target::File(RotatedFile::new(path.into(), rotation.clone())?)
         };
-        target.write(b"").map(|()| target)
+
+        // An empty write opens the file, so that an unusable path is reported now.
+        target.write(b"")?;
+        Ok(target)
     }
 
     fn write(&mut self, text: &[u8]) -> io::Result<()> {
         match self {
             Target::File(file) => file.write_any(text),
             Target::Other(path, open) => {
-                let mut file = open.take().map_or_else(|| OpenOptions::new().append(true).open(path), Ok)?;
-                file.write_all(text).map(|()| *open = Some(file))
+                // A failed write closes the file, and the next write opens it again.
+                let mut file = match open.take() {
+                    Some(file) => file,
+                    None => OpenOptions::new().append(true).open(path)?,
+                };
+                file.write_all(text)?;
+                *open = Some(file);
+                Ok(())
             }
         }
     }
@@ -104,12 +116,16 @@ impl Writer {
             }
         };
         self.note_gap();
+
         let mut rest = &text[..];
         while !rest.is_empty() {
+            // A piece ends with a whole line, so that a rotation splits none.
             let start = PIECE_BYTES.min(rest.len() - 1);
             let end =
                 rest[start..].iter().position(|byte| *byte == b'\n').map_or(rest.len(), |at| start + at + 1);
             let (piece, after) = rest.split_at(end);
+
+            // No line is written until the file has the count of the lines dropped before it.
             if self.missing > 0 || !self.write(piece) {
                 let lines = piece.iter().filter(|byte| **byte == b'\n').count() as u64;
                 self.missing += lines;
@@ -133,7 +149,9 @@ impl Writer {
 
     fn write(&mut self, text: &[u8]) -> bool {
         let written = self.target.write(text);
-        if let (Err(error), false) = (&written, self.is_failing) {
+        if let Err(error) = &written
+            && !self.is_failing
+        {
             log::warn!(error:% = error, see = "docs/errors.md"; "cannot write the audit log; dropping its lines");
         }
         self.is_failing = written.is_err();

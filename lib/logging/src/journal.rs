@@ -41,14 +41,9 @@ impl Journal {
 
     pub fn write(&self, line: &Entry) -> io::Result<()> {
         let entry = entry(line, &self.identifier);
+        let is_too_long = |code| code == Errno::EMSGSIZE as i32 || code == Errno::ENOBUFS as i32;
         match self.socket.send_to(&entry, SOCKET) {
-            Err(error)
-                if [Errno::EMSGSIZE, Errno::ENOBUFS]
-                    .map(|e| Some(e as i32))
-                    .contains(&error.raw_os_error()) =>
-            {
-                self.send_file(&entry)
-            }
+            Err(error) if error.raw_os_error().is_some_and(is_too_long) => self.send_file(&entry),
             sent => sent.map(drop),
         }
     }
@@ -59,6 +54,7 @@ impl Journal {
         let mut file = File::from(file);
         file.write_all(entry)?;
         fcntl(&file, FcntlArg::F_ADD_SEALS(SealFlag::all()))?;
+
         let descriptors = [file.as_raw_fd()];
         sendmsg(
             self.socket.as_raw_fd(),
@@ -73,6 +69,7 @@ impl Journal {
 
 /// Encodes a journal entry. The message ends with a newline, so it needs the length-prefixed encoding.
 fn entry(line: &Entry, identifier: &str) -> Vec<u8> {
+    // The severities of syslog(3).
     let priority = match line.level {
         Level::Debug => 7,
         Level::Info => 6,
@@ -80,6 +77,7 @@ fn entry(line: &Entry, identifier: &str) -> Vec<u8> {
         Level::Error => 3,
         Level::DPanic | Level::Panic | Level::Fatal => 2,
     };
+
     let package = Path::new(&line.caller).parent().map_or(".".into(), Path::to_string_lossy);
     let mut entry = format!("PRIORITY={priority}\nMESSAGE\n").into_bytes();
     entry.extend_from_slice(&(line.text.len() as u64).to_le_bytes());

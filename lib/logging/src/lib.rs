@@ -97,6 +97,7 @@ pub fn install(settings: &Settings) -> Result<(), SinkError> {
     if LOGGER.get().and_then(Logger::core).is_some_and(|core| core.has_own_outputs) {
         flush();
     }
+
     let outputs = Outputs::open(&settings.outputs, settings.rotation.as_ref())?;
     let core = Core {
         level: AtomicU8::new(settings.level as u8),
@@ -105,6 +106,7 @@ pub fn install(settings: &Settings) -> Result<(), SinkError> {
         has_own_outputs: settings.outputs != Settings::default().outputs,
         outputs,
     };
+
     let logger = LOGGER.get_or_init(|| Logger { core: RwLock::new(None) });
     *logger.core.write().expect(LOCK_HELD) = Some(Arc::new(core));
     // Registration fails on every call but the first. That is harmless: this same logger is then already registered.
@@ -130,6 +132,7 @@ pub fn flush_on_panic() {
         if stack.status() == BacktraceStatus::Captured {
             text += &format!("stack backtrace:\n{stack}");
         }
+
         if outputs::write_to_stderr(Level::Panic, text.into()) { flush() } else { default_hook(panic) }
     }));
 }
@@ -214,6 +217,7 @@ impl log::Log for Logger {
         if (level as u8) < core.level.load(Ordering::Relaxed) {
             return;
         }
+
         let mut line = Line::new(level, record);
         let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         match &core.sampler {
@@ -221,6 +225,7 @@ impl log::Log for Logger {
             Some(_) => {}
             None => line.stack = None,
         }
+
         core.outputs.write(encode(line, core.format));
     }
 

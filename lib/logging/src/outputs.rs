@@ -63,6 +63,7 @@ impl Outputs {
         }
         names.sort_unstable();
         names.dedup();
+
         let stderr = match STDERR.get() {
             Some(queue) => queue.clone(),
             None => Sink::Stderr.start().map(|queue| STDERR.get_or_init(|| queue).clone())?,
@@ -83,7 +84,9 @@ impl Outputs {
     /// Queues a line for every output.
     pub fn write(&self, entry: Entry) {
         if let Some((last, others)) = self.queues.split_last() {
-            others.iter().for_each(|queue| queue.push(entry.clone()));
+            for queue in others {
+                queue.push(entry.clone());
+            }
             last.push(entry);
         }
     }
@@ -92,13 +95,17 @@ impl Outputs {
     pub fn flush(&self) {
         let deadline = Instant::now() + FLUSH_TIME_MAX;
         let is_other = |queue: &&Arc<Queue>| STDERR.get().is_none_or(|stderr| !Arc::ptr_eq(queue, stderr));
-        self.queues.iter().filter(is_other).chain(STDERR.get()).for_each(|queue| queue.flush(deadline));
+        for queue in self.queues.iter().filter(is_other).chain(STDERR.get()) {
+            queue.flush(deadline);
+        }
     }
 }
 
 /// Queues plain text for stderr. Returns false if no output has been opened yet.
 pub fn write_to_stderr(level: Level, text: Vec<u8>) -> bool {
-    STDERR.get().map(|queue| queue.push(Entry { level, caller: String::new(), text })).is_some()
+    let Some(queue) = STDERR.get() else { return false };
+    queue.push(Entry { level, caller: String::new(), text });
+    true
 }
 
 fn write_through(mut to: impl Write, line: &[u8]) -> io::Result<()> {
@@ -114,11 +121,13 @@ impl Sink {
             JOURNAL => return Journal::find().map(Sink::Journal).map_err(SinkError::Journal),
             _ => {}
         }
+
         let failed = |reason| SinkError::Name { name: name.to_string(), reason };
         if let Some(rotation) = rotation {
             let file = RotatedFile::new(name.into(), rotation.clone());
             return file.map(Sink::Rotated).map_err(|error| failed(error.to_string()));
         }
+
         let path = if Path::new(name).is_absolute() { name } else { file_of_url(name).map_err(failed)? };
         let opened = OpenOptions::new().append(true).create(true).open(path);
         opened.map(Sink::File).map_err(|error| failed(format!("open {path}: {}", notation::os_error(&error))))
@@ -131,6 +140,7 @@ impl Sink {
                 Item::Line(entry) => entry,
                 Item::Gap(lines) => super::gap_entry(lines),
             };
+
             match (self.write(&entry), &self) {
                 (Ok(()), _) | (_, Sink::Stderr) => {}
                 (Err(_), Sink::Journal(_)) => _ = write_to_stderr(entry.level, entry.text),
@@ -142,6 +152,7 @@ impl Sink {
                 }
             }
         };
+
         Queue::start(write).map(Arc::new).map_err(SinkError::Thread)
     }
 
@@ -164,6 +175,7 @@ fn file_of_url(name: &str) -> Result<&str, String> {
             && scheme.chars().all(|c| c.is_ascii_alphanumeric() || "+-.".contains(c))
     });
     let Some(end) = scheme_end else { return Ok(name) };
+
     let scheme = &name[..end];
     let rest = &name[end + 1..];
     if !scheme.eq_ignore_ascii_case("file") {

@@ -95,6 +95,7 @@ impl Queue {
                 shared.has_written.notify_all();
             }
         };
+
         thread::Builder::new()
             .name("log".into())
             .spawn(run)
@@ -124,6 +125,7 @@ impl Queue {
             state.items.push_back(Item::Gap(count));
         }
         state.queued += 1;
+
         drop(state);
         self.0.has_item.notify_one();
     }

@@ -47,6 +47,7 @@ impl RotatedFile {
                 }
             })
             .map_err(notation::os_context("start thread log-files"))?;
+
         Ok(RotatedFile { path, rotation, current: None, clean })
     }
 
@@ -68,6 +69,7 @@ impl RotatedFile {
             Some(_) => (self.rotate()?, 0),
             None => self.open_existing(length)?,
         };
+
         let written = file.write_all(line);
         self.current = Some((file, size + length));
         written.map_err(failed("write", &self.path))
@@ -75,7 +77,9 @@ impl RotatedFile {
 
     /// Appends to the existing file if `length` more bytes fit, and rotates otherwise.
     fn open_existing(&mut self, length: u64) -> io::Result<(File, u64)> {
+        // If the channel is full, a cleanup is already pending.
         let _ = self.clean.try_send(());
+
         if let Ok(metadata) = fs::metadata(&self.path)
             && metadata.len() + length < self.rotation.bytes_max
             && let Ok(file) = OpenOptions::new().append(true).open(&self.path)
@@ -106,6 +110,7 @@ impl RotatedFile {
                 None
             }
         };
+
         let file = create(&self.path, previous.as_ref())?;
         let _ = self.clean.try_send(());
         Ok(file)
@@ -126,6 +131,7 @@ fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
         .mode(mode)
         .open(path)
         .map_err(failed("open", path))?;
+
     if let Some(like) = like {
         fchown(&file, Some(like.uid()), Some(like.gid())).map_err(failed("chown", path))?;
     }
@@ -135,8 +141,10 @@ fn create(path: &Path, like: Option<&Metadata>) -> io::Result<File> {
 /// The rotated backups of a log file.
 struct Backups {
     directory: PathBuf,
-    /// The prefix and suffix around the time in a backup's name.
-    affixes: (String, String),
+    /// The part of a backup's name before the time.
+    prefix: String,
+    /// The part after the time, without `.gz`.
+    suffix: String,
 }
 
 impl Backups {
@@ -146,22 +154,27 @@ impl Backups {
         let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
         Backups {
             directory: directory.unwrap_or(Path::new(".")).to_path_buf(),
-            affixes: (format!("{stem}-"), ending.to_string()),
+            prefix: format!("{stem}-"),
+            suffix: ending.to_string(),
         }
     }
 
     fn name_at(&self, now: &Zoned, local: bool) -> PathBuf {
         let time = if local { now.clone() } else { now.with_time_zone(TimeZone::UTC) };
-        let (before, behind) = &self.affixes;
-        self.directory.join(format!("{before}{}.{:03}{behind}", time.strftime(TIME), time.millisecond()))
+        let Backups { directory, prefix, suffix } = self;
+        directory.join(format!("{prefix}{}.{:03}{suffix}", time.strftime(TIME), time.millisecond()))
     }
 
     /// Parses the time in a backup's name. The time is read as UTC even if it was written as local time.
     fn time_in(&self, name: &str) -> Option<Timestamp> {
-        let (before, behind) = &self.affixes;
         let name = name.strip_suffix(COMPRESSED).unwrap_or(name);
-        let (time, milliseconds) = name.strip_prefix(before)?.strip_suffix(behind)?.rsplit_once('.')?;
-        let milliseconds: i64 = milliseconds.parse().ok().filter(|_| milliseconds.len() == 3)?;
+        let (time, milliseconds) =
+            name.strip_prefix(&self.prefix)?.strip_suffix(&self.suffix)?.rsplit_once('.')?;
+        if milliseconds.len() != 3 {
+            return None;
+        }
+
+        let milliseconds: i64 = milliseconds.parse().ok()?;
         let time = DateTime::strptime(TIME, time).ok()?.to_zoned(TimeZone::UTC).ok()?;
         time.timestamp().checked_add(Duration::from_millis(milliseconds.unsigned_abs())).ok()
     }
@@ -174,6 +187,7 @@ impl Backups {
         let mut files: Vec<_> =
             names.filter_map(|name| self.time_in(&name).map(|time| (time, name))).collect();
         files.sort_unstable();
+
         let mut kept = 0;
         let mut last = None;
         for (time, name) in files.into_iter().rev() {
@@ -181,9 +195,11 @@ impl Backups {
             // pair as one backup.
             kept += usize::from(last != Some(time));
             last = Some(time);
+
             let path = self.directory.join(&name);
-            let old = rules.age_max.is_some_and(|age| now.duration_since(time) > age);
-            let _ = if old || rules.files_max.is_some_and(|max| kept > max) {
+            let is_too_old = rules.age_max.is_some_and(|age| now.duration_since(time) > age);
+            let is_excess = rules.files_max.is_some_and(|max| kept > max);
+            let _ = if is_too_old || is_excess {
                 fs::remove_file(path)
             } else if rules.compress && !name.ends_with(COMPRESSED) {
                 compress(&path)
@@ -258,7 +274,9 @@ mod tests {
         {
             assert_eq!(backups.time_in(name), None, "{name}");
         }
-        assert_eq!(Backups::of(Path::new("log")).affixes, ("log-".to_string(), String::new()));
+        let backups = Backups::of(Path::new("log"));
+        assert_eq!(backups.prefix, "log-");
+        assert_eq!(backups.suffix, "");
     }
 
     #[test]

@@ -38,6 +38,8 @@ impl Rotation {
                     format!("improperly formatted log rotation config: {}", go_syntax_error(text, &error))
                 }
             })?;
+
+        // Go's `encoding/json` ignores the case of keys.
         let fields: Fields<'_> =
             fields.unwrap_or_default().into_iter().map(|(key, value)| (key.to_lowercase(), value)).collect();
         let megabytes = number(&fields, "maxsize")?;
@@ -45,6 +47,7 @@ impl Rotation {
         let files = number(&fields, "maxbackups")?;
         let local_time = switch(&fields, "localtime")?;
         let compress = switch(&fields, "compress")?;
+
         let positive =
             |number: i64| Some(number.clamp(0, i32::MAX.into()) as i32).filter(|number| *number > 0);
         Ok(Rotation {
@@ -104,6 +107,7 @@ fn go_syntax_error(text: &str, error: &serde_json::Error) -> String {
     if error.is_eof() {
         return "unexpected end of JSON input".to_string();
     }
+
     let reason = error.to_string();
     let place = [
         ("expected value", "looking for beginning of value"),
@@ -118,10 +122,12 @@ fn go_syntax_error(text: &str, error: &serde_json::Error) -> String {
     ]
     .into_iter()
     .find(|(ours, _)| reason.starts_with(ours));
+
     let line = text.split('\n').nth(error.line() - 1).unwrap_or_default();
     match (place, line.as_bytes().get(error.column().wrapping_sub(1))) {
         (Some((_, place)), Some(byte)) => {
             let quoted = quote(char::from(*byte).to_string());
+            // Go quotes the character as a rune, which escapes `'` but not `"`.
             let shown = match byte {
                 b'"' => "\"",
                 b'\'' => "\\'",

@@ -51,6 +51,7 @@ impl Counter {
         if reset_at > now_nanos {
             return self.count.fetch_add(1, Relaxed) + 1;
         }
+
         self.count.store(1, Relaxed);
         let renewed = self.reset_at.compare_exchange(reset_at, now_nanos + TICK_NANOS, Relaxed, Relaxed);
         // If another thread has just started the new interval, add this line to that interval's count.
@@ -70,7 +71,14 @@ mod tests {
     fn passes_a_hundred_then_one_in_a_hundred_each_second() {
         let sampler = Sampler::default();
         let passed = |level, message: &str, millis: u64, lines: usize| {
-            (0..lines).filter(|_| sampler.admits(level, message, Duration::from_millis(millis))).count()
+            let now = Duration::from_millis(millis);
+            let mut passed = 0;
+            for _ in 0..lines {
+                if sampler.admits(level, message, now) {
+                    passed += 1;
+                }
+            }
+            passed
         };
         assert_eq!(passed(Level::Info, "a", 10, 250), 101);
         assert_eq!(passed(Level::Info, "a", 900, 50), 1);
