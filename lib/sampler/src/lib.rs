@@ -47,6 +47,8 @@ pub fn sample_cpu(duration: Duration) -> io::Result<HashMap<Vec<usize>, u64>> {
             set_handler(on_signal as *const () as usize).and_then(|()| set_timer(CPU_SAMPLE_PERIOD))
         }
     };
+
+    // The sampler is removed after a failed start too, or no later profile could begin.
     let counts = started.map(|()| count_stacks(duration));
     let stopped = set_timer(Duration::ZERO);
     *lock() = None;
@@ -70,7 +72,8 @@ fn count_stacks(duration: Duration) -> HashMap<Vec<usize>, u64> {
         thread::sleep(left.min(DRAIN_INTERVAL));
         for (frames, len) in lock().as_mut().expect("the caller has set it").pending.drain(..) {
             let fits = counts.len() < STACKS_MAX || counts.contains_key(&frames[..len]);
-            *counts.entry(frames[..if fits { len } else { 1 }].to_vec()).or_default() += 1;
+            let depth = if fits { len } else { 1 };
+            *counts.entry(frames[..depth].to_vec()).or_default() += 1;
         }
     }
     counts
@@ -102,6 +105,7 @@ fn check(status: c_int) -> io::Result<()> {
 unsafe extern "C" fn on_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut c_void) {
     // SAFETY: the location of this thread's `errno` is always valid.
     let errno = unsafe { *libc::__errno_location() };
+
     if let Ok(mut sampler) = SAMPLER.try_lock()
         && let Some(Sampler { unwinder, pending }) = &mut *sampler
         && pending.len() < pending.capacity()
@@ -112,6 +116,7 @@ unsafe extern "C" fn on_signal(_: c_int, _: *mut libc::siginfo_t, context: *mut 
         let len = unwinder.walk(registers, &mut frames);
         pending.push((frames, len));
     }
+
     // SAFETY: as above. The interrupted code may be about to read `errno`.
     unsafe { *libc::__errno_location() = errno };
 }

@@ -70,12 +70,15 @@ impl Unwinder {
             unsafe { (*modules.cast::<Vec<Module>>()).extend(Module::new(&*info)) };
             0
         }
+
         if !IS_ARM && !cfg!(target_arch = "x86_64") {
             return Err(io::Error::other("cpu profiling needs an x86-64 or arm64 processor"));
         }
+
         let mut modules: Vec<Module> = Vec::new();
         // SAFETY: `add` uses the pointer with its real type, and only during this call.
         unsafe { libc::dl_iterate_phdr(Some(add), (&raw mut modules).cast()) };
+
         let (reader, writer) = io::pipe()?;
         Ok(Unwinder { modules, context: UnwindContext::new(), memory: MemoryReader { reader, writer } })
     }
@@ -100,6 +103,8 @@ impl Unwinder {
             .table()?
             .unwind_info_for_address(frames, bases, &mut self.context, address, EhFrame::cie_from_offset)
             .ok()?;
+
+        // The canonical frame address is the caller's stack pointer.
         let sp = match *row.cfa() {
             CfaRule::RegisterAndOffset { register: STACK_POINTER, offset } => {
                 callee.sp.checked_add_signed(offset)?
@@ -109,6 +114,7 @@ impl Unwinder {
             }
             _ => return None,
         };
+
         let restore = |register, current| match row.register(register) {
             None | Some(RegisterRule::SameValue) => Some(current),
             Some(RegisterRule::Offset(offset)) => self.memory.read(sp.checked_add_signed(offset)?),
@@ -138,20 +144,24 @@ impl Module {
             .iter()
             .filter(|header| header.p_type == libc::PT_LOAD && header.p_flags & !libc::PF_X == libc::PF_R)
             .map(|header| start(header)..start(header) + header.p_memsz);
+
         // The sizes of sections are not loaded, so a table is taken to end with its segment.
         let bytes_from = |address: u64| {
             let end = read_only.clone().find(|segment| segment.contains(&address))?.end;
             // SAFETY: the range lies in a read-only segment, which stays mapped.
             Some(unsafe { slice::from_raw_parts(address as *const u8, (end - address) as usize) })
         };
+
         let index_address = start(headers.iter().find(|header| header.p_type == libc::PT_GNU_EH_FRAME)?);
         let bases = BaseAddresses::default().set_eh_frame_hdr(index_address);
         let index = EhFrameHdr::new(bytes_from(index_address)?, NativeEndian).parse(&bases, 8).ok()?;
+
         let frames_address = index.eh_frame_ptr().direct().ok()?;
         let mut frames = EhFrame::new(bytes_from(frames_address)?, NativeEndian);
         if IS_ARM {
             frames.set_vendor(gimli::Vendor::AArch64);
         }
+
         let code = read_only.reduce(|first, last| first.start..last.end)?;
         Some(Module { code, index, frames, bases: bases.set_eh_frame(frames_address) })
     }
@@ -169,6 +179,7 @@ impl MemoryReader {
         // SAFETY: the kernel checks the address, and only reads from it.
         let written = unsafe { libc::write(self.writer.as_raw_fd(), address as *const c_void, word.len()) };
         let written = usize::try_from(written).ok()?;
+        // The pipe is drained after a partial write too, or the next read would get these bytes.
         (&self.reader).read_exact(&mut word[..written]).ok()?;
         (written == word.len()).then_some(u64::from_ne_bytes(word))
     }
