@@ -24,14 +24,17 @@ impl<const N: usize> Columns<N> {
         let headings = self.headings.map(|(text, _)| text.to_owned());
         let width = |column: usize| self.rows.iter().chain([&headings]).map(|row| row[column].width()).max();
         let widths: [usize; N] = std::array::from_fn(|column| width(column).unwrap_or(0));
+
         let line = |row: &[String; N]| {
             let cells: [String; N] = std::array::from_fn(|column| {
                 let cell = &row[column];
-                let pad = " ".repeat(widths[column] - row[column].width());
-                if self.headings[column].1 == Align::Left { format!("{cell}{pad}") } else { pad + cell }
+                let (_, align) = self.headings[column];
+                let pad = " ".repeat(widths[column] - cell.width());
+                if align == Align::Left { format!("{cell}{pad}") } else { pad + cell }
             });
             cells.join("  ").trim_end().to_owned()
         };
+
         let lines =
             std::iter::once(palette.paint(Colour::Bold, &line(&headings))).chain(self.rows.iter().map(line));
         lines.map(|line| line + "\n").collect()

@@ -12,10 +12,12 @@ const NAME_BYTES_MAX: usize = 256;
 pub fn name(bytes: impl AsRef<[u8]>) -> String {
     let bytes = bytes.as_ref();
     if bytes.len() > NAME_BYTES_MAX {
+        // Cut between characters. In UTF-8, a character has up to three continuation bytes, `10xxxxxx`.
         let is_boundary = |end: &usize| bytes[*end] & 0xc0 != 0x80;
         let end = (NAME_BYTES_MAX - 3..=NAME_BYTES_MAX).rfind(is_boundary).unwrap_or(NAME_BYTES_MAX);
         return format!("{}… ({})", quote(&bytes[..end]), si_size(bytes.len() as u64));
     }
+
     match str::from_utf8(bytes) {
         Ok(text) if !text.is_empty() && text.chars().all(|c| is_print(c) && !" \"\\".contains(c)) => {
             text.into()

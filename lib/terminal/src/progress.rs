@@ -51,6 +51,7 @@ impl Progress {
         if self.due.is_some_and(|due| Instant::now() >= due) {
             self.due = Some(Instant::now() + INTERVAL);
             self.is_shown = true;
+
             let label = self.label;
             let done = (self.unit)(self.done);
             let _unseen = match (self.done * 100).checked_div(total) {

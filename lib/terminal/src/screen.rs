@@ -19,6 +19,7 @@ pub fn fit(text: &str, (rows, columns): (usize, usize)) -> String {
         let mut width = 0;
         let mut is_colour = false;
         let fits = |c: &char| {
+            // A colour's escape sequence runs from ESC to `m`.
             let is_free = is_colour || *c == '\x1b';
             is_colour = is_free && *c != 'm';
             width += if is_free { 0 } else { c.width().unwrap_or(0) };
@@ -26,6 +27,8 @@ pub fn fit(text: &str, (rows, columns): (usize, usize)) -> String {
         };
         line.chars().filter(fits).chain(['\n']).collect::<String>()
     };
+
+    // The last row stays empty, because its newline would scroll.
     text.lines().take(rows.saturating_sub(1)).map(cut).collect()
 }
 
@@ -37,11 +40,16 @@ impl SingleKeys {
     /// Returns `None` unless standard input is a terminal with this process in the foreground.
     #[must_use]
     pub fn begin() -> Option<SingleKeys> {
-        let before =
-            tcgetattr(stdin()).ok().filter(|_| tcgetpgrp(stdin()) == Ok(rustix::process::getpgrp()))?;
+        let before = tcgetattr(stdin()).ok()?;
+        // A background process that changes the terminal's modes is stopped by SIGTTOU.
+        if tcgetpgrp(stdin()) != Ok(rustix::process::getpgrp()) {
+            return None;
+        }
+
         let mut single = before.clone();
         single.local_modes -= LocalModes::ICANON | LocalModes::ECHO;
-        tcsetattr(stdin(), OptionalActions::Now, &single).ok().map(|()| SingleKeys(before))
+        tcsetattr(stdin(), OptionalActions::Now, &single).ok()?;
+        Some(SingleKeys(before))
     }
 }
 
