@@ -10,12 +10,14 @@ pub fn encode(line: &Line<'_>, timestamp: &str, out: &mut Vec<u8>) {
         out.push(b'\t');
     }
     out.extend_from_slice(line.message.as_bytes());
+
     if line.fields.count() > 0 {
         out.push(b'\t');
         let mut object = Object::new(out, true);
         object.fields(line.fields);
         object.close();
     }
+
     if let Some(stack) = &line.stack {
         out.push(b'\n');
         out.extend_from_slice(stack.as_bytes());

@@ -17,10 +17,12 @@ pub fn encode(line: &Line<'_>, timestamp: &str, out: &mut Vec<u8>) {
     }
     object.text("caller", &line.caller);
     object.text("msg", &line.message);
+
     object.fields(line.fields);
     if let Some(stack) = &line.stack {
         object.text("stacktrace", stack);
     }
+
     object.close();
     out.push(b'\n');
 }
@@ -80,21 +82,27 @@ impl<'v> VisitValue<'v> for Object<'_> {
         let mut serializer = Serializer::with_formatter(&mut *self.out, Zap { spaced: self.spaced });
         value.serialize(&mut serializer).map_err(kv::Error::boxed)
     }
+
     fn visit_null(&mut self) -> Result<(), kv::Error> {
         self.bare("null")
     }
+
     fn visit_u64(&mut self, value: u64) -> Result<(), kv::Error> {
         self.bare(value)
     }
+
     fn visit_i64(&mut self, value: i64) -> Result<(), kv::Error> {
         self.bare(value)
     }
+
     fn visit_u128(&mut self, value: u128) -> Result<(), kv::Error> {
         self.bare(value)
     }
+
     fn visit_i128(&mut self, value: i128) -> Result<(), kv::Error> {
         self.bare(value)
     }
+
     fn visit_f64(&mut self, value: f64) -> Result<(), kv::Error> {
         match value {
             _ if value.is_nan() => write_text(self.out, "NaN"),
@@ -104,13 +112,16 @@ impl<'v> VisitValue<'v> for Object<'_> {
         }
         Ok(())
     }
+
     fn visit_bool(&mut self, value: bool) -> Result<(), kv::Error> {
         self.bare(value)
     }
+
     fn visit_str(&mut self, value: &str) -> Result<(), kv::Error> {
         write_text(self.out, value);
         Ok(())
     }
+
     fn visit_error(&mut self, error: &(dyn std::error::Error + 'static)) -> Result<(), kv::Error> {
         write_text(self.out, &error.to_string());
         Ok(())
@@ -156,12 +167,15 @@ impl Formatter for Zap {
     fn begin_array_value<W: Write + ?Sized>(&mut self, writer: &mut W, first: bool) -> io::Result<()> {
         self.separate(writer, first)
     }
+
     fn begin_object_key<W: Write + ?Sized>(&mut self, writer: &mut W, first: bool) -> io::Result<()> {
         self.separate(writer, first)
     }
+
     fn begin_object_value<W: Write + ?Sized>(&mut self, writer: &mut W) -> io::Result<()> {
         writer.write_all(if self.spaced { b": " } else { b":" })
     }
+
     fn write_char_escape<W: Write + ?Sized>(&mut self, writer: &mut W, escape: CharEscape) -> io::Result<()> {
         match escape {
             CharEscape::Quote => writer.write_all(b"\\\""),

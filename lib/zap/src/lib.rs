@@ -106,6 +106,7 @@ impl<'a> Line<'a> {
         let number = record.line().unwrap_or(0);
         let stack = (level >= Level::Error)
             .then(|| format!("{}\n\t{file}:{number}", record.module_path().unwrap_or("undefined")));
+
         Line {
             level,
             logger: Some(record.target()).filter(|target| NAMED_LOGGERS.contains(target)),

@@ -9,10 +9,11 @@ pub fn timestamp(moment: &Zoned) -> String {
 }
 
 fn zone(offset: Offset) -> String {
-    let minutes = offset.seconds() / 60;
     if offset.seconds() == 0 {
         return "Z".to_string();
     }
+
+    let minutes = offset.seconds() / 60;
     let sign = if offset.seconds() < 0 { '-' } else { '+' };
     format!("{sign}{:02}{:02}", minutes.abs() / 60, minutes.abs() % 60)
 }
