@@ -41,6 +41,7 @@ fn default_route_sources() -> Vec<IpAddr> {
     ];
     let source = |(any, to): (SocketAddr, SocketAddr)| {
         let socket = UdpSocket::bind(any).ok()?;
+        // Connecting a UDP socket only makes the kernel choose a route and a source address.
         socket.connect(to).ok()?;
         socket.local_addr().ok().map(|address| address.ip()).filter(|ip| !ip.is_unspecified())
     };
@@ -56,6 +57,7 @@ pub fn apply_default_host(config: &mut Config, detected: &Result<String, String>
     let is_default = |text: &str, default: &str| {
         text == default || has_secret && text == default.replace("http:", "https:")
     };
+
     let mut used = false;
     if let Some(host) = host {
         used |= replace_host(
@@ -65,12 +67,15 @@ pub fn apply_default_host(config: &mut Config, detected: &Result<String, String>
             host,
         );
     }
+
+    // The initial cluster repeats the peer URLs, so their host is replaced first.
     if config.member.name != DEFAULT_NAME && is_default(&config.cluster.initial, DEFAULT_CLUSTER) {
         let name = if config.member.name.is_empty() { DEFAULT_NAME } else { &config.member.name };
         let pairs: Vec<String> =
             config.advertise.peer_urls.iter().map(|url| format!("{name}={url}")).collect();
         config.cluster.initial = pairs.join(",");
     }
+
     if let Some(host) = host {
         used |= replace_host(
             &mut config.advertise.client_urls,
@@ -79,10 +84,15 @@ pub fn apply_default_host(config: &mut Config, detected: &Result<String, String>
             host,
         );
     }
+
     if let Err(error) = detected {
         log::info!(error:%; "failed to detect default host");
     }
-    let host = host.filter(|_| used)?;
+    if !used {
+        return None;
+    }
+
+    let host = host?;
     log::info!(host:%; "detected default host for advertise");
     Some(host.to_string())
 }
@@ -93,11 +103,13 @@ pub fn choose_local_address(config: &mut Config) {
     if !config.flags.gates().is_on("SetMemberLocalAddr") {
         return;
     }
+
     let urls = &config.advertise.peer_urls;
     log::info!(
         "advertise-peer-urls":serde = urls;
         "searching for a suitable member local address in AdvertisePeerURLs"
     );
+
     let mut addresses = urls.iter().filter_map(|url| url.host().parse().ok());
     let found = addresses.find(|address: &IpAddr| !address.is_loopback() && !address.is_unspecified());
     match found {

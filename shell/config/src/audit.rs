@@ -1,6 +1,6 @@
 //! The settings of the audit log.
 
-use crate::{Invalid, flags::Flags, security::path};
+use crate::{Invalid, flags::Flags, invalid::refuse, security::path};
 use logging::Rotation;
 use std::path::PathBuf;
 
@@ -22,21 +22,20 @@ impl Audit {
         // An empty prefix, as after a last comma, would exclude everything.
         let given = flags.texts("quorate-audit-exclude").iter().map(|prefix| prefix.trim_start().to_owned());
         let excluded_prefixes: Vec<String> = given.filter(|prefix| !prefix.is_empty()).collect();
+
         let Some(path) = path(flags, "quorate-audit-log") else {
-            return match has_reads || !excluded_prefixes.is_empty() {
-                true => Err(Invalid::Flag(
-                    "--quorate-audit-reads and --quorate-audit-exclude need --quorate-audit-log".into(),
-                )),
-                false => Ok(None),
-            };
+            if has_reads || !excluded_prefixes.is_empty() {
+                return refuse("--quorate-audit-reads and --quorate-audit-exclude need --quorate-audit-log");
+            }
+            return Ok(None);
         };
-        if flags
-            .texts("log-outputs")
-            .iter()
-            .any(|output| path.as_os_str() == output.as_str() && !path.starts_with("/dev"))
-        {
-            return Err(Invalid::Flag("--quorate-audit-log must not be one of --log-outputs".into()));
+
+        let is_log_output =
+            flags.texts("log-outputs").iter().any(|output| path.as_os_str() == output.as_str());
+        if is_log_output && !path.starts_with("/dev") {
+            return refuse("--quorate-audit-log must not be one of --log-outputs");
         }
+
         let mut rotation = Rotation::parse(flags.text(ROTATION)).map_err(Invalid::Flag)?;
         if !flags.is_given(ROTATION) {
             rotation.files_max = Some(FILES_DEFAULT);

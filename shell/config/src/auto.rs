@@ -66,13 +66,16 @@ pub(super) fn apply_defaults(
     if !is_on(flags) {
         return Ok(());
     }
+
     if !flags.is_given("initial-cluster") {
         flags.clear("initial-cluster");
     }
+
     for (advertise, listen) in ADVERTISED {
         if flags.is_given(advertise) {
             continue;
         }
+
         let derive = |url: &Url| match is_wildcard(url) {
             true => default_host().map(|host| url.with_host(&bracketed(&host), url.port())),
             false => Ok(url.clone()),
@@ -83,6 +86,7 @@ pub(super) fn apply_defaults(
         })?;
         flags.put(table::find(advertise), Value::Urls(urls.into_iter().collect()));
     }
+
     if !flags.is_given("name") || flags.text("name").is_empty() {
         let name = fs::read_to_string("/proc/sys/kernel/hostname")
             .or_else(|error| refuse(format!("cannot read the host name ({error}); set --name")))?;
@@ -113,6 +117,7 @@ impl Auto {
                 None => Ok(None),
             };
         }
+
         let source = source(flags)?;
         let size_file = flags
             .is_given("quorate-cluster-size-file")
@@ -139,6 +144,7 @@ impl Auto {
         if size == 0 {
             return refuse("--quorate-cluster-size must be at least 1");
         }
+
         if flags.int("max-learners") < 1 {
             return refuse(
                 "--max-learners must be at least 1 with --initial-cluster-state=auto: hosts join as learners",
@@ -149,6 +155,7 @@ impl Auto {
                 "other hosts cannot reach --initial-advertise-peer-urls {url}; omit the flag, or give this host's address"
             ));
         }
+
         let after = flags.duration("quorate-replace-after");
         if after.0 != 0 && after < INTERVAL_MIN {
             return refuse(format!(
@@ -156,6 +163,7 @@ impl Auto {
                 INTERVAL_MIN
             ));
         }
+
         let may_found = flags.bool("quorate-founding");
         Ok(Some(Auto {
             size,
@@ -175,6 +183,8 @@ pub fn read_cluster_size(path: &Path) -> io::Result<usize> {
     if !metadata.is_file() || metadata.len() > SIZE_FILE_BYTES_MAX {
         return Err(invalid());
     }
+
+    // An editor may have put a byte order mark first.
     let size = String::from_utf8_lossy(&fs::read(path)?).trim_start_matches('\u{feff}').trim().parse();
     size.ok().filter(|size| *size > 0).ok_or_else(invalid)
 }
@@ -183,6 +193,7 @@ fn source(flags: &Flags) -> Result<PeerSource, Invalid> {
     if !flags.texts("discovery-endpoints").is_empty() {
         return refuse("--discovery-endpoints cannot be used with --initial-cluster-state=auto");
     }
+
     let given: Vec<&str> = SOURCES.into_iter().filter(|flag| !flags.text(flag).is_empty()).collect();
     let [flag] = given[..] else {
         let found = if given.is_empty() { "none".to_owned() } else { format!("--{}", given.join(" and --")) };
@@ -191,6 +202,7 @@ fn source(flags: &Flags) -> Result<PeerSource, Invalid> {
             SOURCES.join(", --")
         ));
     };
+
     let text = flags.text(flag);
     let suffix = flags.text("discovery-srv-name");
     let source = match flag {

@@ -145,6 +145,7 @@ fn storage(flags: &Flags) -> Storage {
         0 => QUOTA_BYTES_DEFAULT as i64,
         given => given,
     };
+
     Storage {
         snapshot_count: or_default(flags.uint("snapshot-count"), SNAPSHOT_COUNT_DEFAULT),
         catchup_entries: or_default(flags.uint("snapshot-catchup-entries"), CATCHUP_ENTRIES_DEFAULT),

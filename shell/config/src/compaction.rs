@@ -30,7 +30,7 @@ pub struct Compaction {
     /// Revisions removed per batch.
     pub batch_limit: usize,
     pub sleep_interval: Duration,
-    /// True if the operator has set either of the two.
+    /// True if the operator has set `batch_limit` or `sleep_interval`.
     pub is_pause_given: bool,
 }
 

@@ -43,12 +43,11 @@ pub struct Service {
 
 impl Discovery {
     pub(super) fn new(flags: &Flags) -> Discovery {
-        let domain = flags.text("discovery-srv");
-        let endpoints = flags.texts("discovery-endpoints");
-        if !endpoints.is_empty() {
+        if !flags.texts("discovery-endpoints").is_empty() {
             return Discovery::Service(Box::new(Service::new(flags)));
         }
-        match domain {
+
+        match flags.text("discovery-srv") {
             "" if !flags.text("discovery").is_empty() && flags.text("initial-cluster").is_empty() => {
                 Discovery::V2
             }
@@ -70,15 +69,17 @@ impl Service {
             certificate: certificate.unwrap_or_default(),
             key: key.unwrap_or_default(),
         });
+
         let authorities = file("discovery-cacert");
         let trust_anybody = flags.bool("discovery-insecure-skip-tls-verify");
         let server_name = Some(flags.text("discovery-server-name")).filter(|text| !text.is_empty());
-        let bytes = |flag: &str| usize::try_from(flags.int(flag)).unwrap_or(0);
         let secure = pair.is_some()
             || authorities.is_some()
             || server_name.is_some()
             || trust_anybody
             || !flags.bool("discovery-insecure-transport");
+
+        let bytes = |flag: &str| usize::try_from(flags.int(flag)).unwrap_or(0);
         Service {
             token: flags.text("discovery-token").to_owned(),
             endpoints: flags.texts("discovery-endpoints").to_vec(),

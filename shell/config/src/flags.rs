@@ -42,7 +42,8 @@ impl Flags {
     /// Sets a flag from its text. The error is only the reason, such as `parse error`; the caller adds the flag's name.
     fn set(&mut self, row: &'static Row, text: &str) -> Result<(), String> {
         let value = &mut self.values[Flags::index(row.name)];
-        let cause = |reason| row.kind.cause(text).filter(|_| row.is_own()).unwrap_or(reason);
+        // etcd's flags keep Go's terse reason.
+        let cause = |reason| if row.is_own() { row.kind.cause(text).unwrap_or(reason) } else { reason };
         row.kind.set(value, text).map_err(cause)?;
         self.given.insert(row.name);
         Ok(())
@@ -106,42 +107,49 @@ impl Flags {
             other => panic!("flag {name} is {other:?}"),
         }
     }
+
     pub(super) fn int(&self, name: &str) -> i64 {
         match self.value(name) {
             Value::Int(value) => *value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
+
     pub(super) fn uint(&self, name: &str) -> u64 {
         match self.value(name) {
             Value::Uint(value) => *value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
+
     pub(super) fn duration(&self, name: &str) -> GoDuration {
         match self.value(name) {
             Value::Duration(value) => *value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
+
     pub(super) fn text(&self, name: &str) -> &str {
         match self.value(name) {
             Value::Text(value) => value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
+
     pub(super) fn texts(&self, name: &str) -> &[String] {
         match self.value(name) {
             Value::Texts(value) => value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
+
     pub(super) fn urls(&self, name: &str) -> &[Url] {
         match self.value(name) {
             Value::Urls(value) => value,
             other => panic!("flag {name} is {other:?}"),
         }
     }
+
     pub(super) fn gates(&self) -> &Gates {
         match self.value("feature-gates") {
             Value::Gates(gates) => gates,

@@ -80,7 +80,7 @@ pub struct Config {
     pub audit: Option<Audit>,
     pub auth: Auth,
     pub features: Features,
-    /// An ignored setting that was meant to keep strangers out. A member without data must not start with it.
+    /// An ignored setting that was meant to set the secret or the root password. A member without data must not start with it.
     pub missed_protection: Option<Misplaced>,
     /// The flags as given, for log lines. Private, so that the rest of the server uses the typed fields.
     flags: Flags,
@@ -100,12 +100,15 @@ impl Member {
     pub fn member_dir(&self) -> PathBuf {
         self.data_dir.join("member")
     }
+
     pub fn snap_dir(&self) -> PathBuf {
         self.member_dir().join("snap")
     }
+
     pub fn backend_path(&self) -> PathBuf {
         self.snap_dir().join("db")
     }
+
     /// The effective WAL directory.
     pub fn wal_dir(&self) -> PathBuf {
         self.wal_dir.clone().unwrap_or_else(|| self.member_dir().join("wal"))
@@ -221,6 +224,7 @@ impl Timing {
     pub fn election_timeout(&self) -> Duration {
         self.heartbeat * self.election_ticks
     }
+
     /// How long a request waits for consensus.
     pub fn request_timeout(&self) -> Duration {
         REQUEST_TIMEOUT_BASE + 2 * self.election_timeout()
@@ -278,13 +282,13 @@ pub struct Storage {
     pub snapshot_count: u64,
     /// The number of applied entries kept in memory for slow followers.
     pub catchup_entries: u64,
-    /// True if the operator has set that number. A follower that is further behind then gets a snapshot.
+    /// True if the operator has set `catchup_entries`. A follower that is further behind then gets a snapshot.
     pub is_catchup_given: bool,
     /// The number of snapshot files to keep; 0 keeps all.
     pub snapshots_max: u64,
     /// The number of WAL segment files to keep; 0 keeps all.
     pub wals_max: u64,
-    /// True if the operator has set that number. No further segments then stay for an absent member.
+    /// True if the operator has set `wals_max`. No further segments then stay for an absent member.
     pub is_wals_max_given: bool,
     /// The database size beyond which writes are refused; `None` for no quota.
     pub quota_bytes: Option<u64>,
@@ -379,6 +383,7 @@ impl Config {
             interval => log::info!("batch interval":% = interval; "setting backend batch interval"),
         }
         self.log_without_effect();
+
         let bytes = self.flags.uint("max-request-bytes");
         if bytes > REQUEST_BYTES_RECOMMENDED_MAX {
             log::warn!(
@@ -410,6 +415,7 @@ impl Config {
                 "updating snapshot-count to default"
             );
         }
+
         let given = self.flags.uint("snapshot-catchup-entries");
         if given != self.storage.catchup_entries {
             log::info!(
@@ -418,6 +424,7 @@ impl Config {
                 "updating snapshot catch-up entries to default"
             );
         }
+
         let given = self.flags.duration("watch-progress-notify-interval");
         if given.0 > 0 && given.to_std() < PROGRESS_INTERVAL_MIN {
             log::warn!(
@@ -435,6 +442,7 @@ impl Config {
             log::info!("quota-name" = NAME, "quota-size-bytes" = given; "disabled backend quota");
             return;
         };
+
         if given > QUOTA_BYTES_RECOMMENDED_MAX {
             log::warn!(
                 "quota-name" = NAME,
@@ -445,6 +453,7 @@ impl Config {
                 "quota exceeds the maximum value"
             );
         }
+
         let size = si_size(bytes);
         if given == 0 {
             log::info!(

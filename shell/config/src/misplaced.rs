@@ -29,7 +29,11 @@ impl Misplaced {
     pub(super) fn key(path: &str) -> Option<Misplaced> {
         let word = letters(path.rsplit('.').next()?);
         let is_branded = letters(path).contains(BRAND);
-        let meant = misspelled(&word).or(unbranded(&word)).or(guessed(&word).filter(|_| is_branded));
+        let mut meant = misspelled(&word).or(unbranded(&word));
+        if meant.is_none() && is_branded {
+            meant = guessed(&word);
+        }
+
         (is_branded || meant.is_some()).then(|| Misplaced {
             name: path.into(),
             is_variable: false,
@@ -47,16 +51,24 @@ impl Misplaced {
 
     /// The environment is shared with other programs, so a name must be closer than a key's.
     fn variable(name: &str) -> Option<Misplaced> {
-        if [ROOT_PASSWORD, ROOT_PASSWORD_FILE].contains(&name)
-            || own_flags().any(|it| table::variable_of(it) == name)
-        {
+        let is_known = [ROOT_PASSWORD, ROOT_PASSWORD_FILE].contains(&name)
+            || own_flags().any(|flag| table::variable_of(flag) == name);
+        if is_known {
             return None;
         }
+
         let word = letters(name);
         let is_branded = name.starts_with("ETCD_QUORATE_");
-        let meant = misspelled(&word).or(guessed(&word).filter(|_| is_branded));
+        let mut meant = misspelled(&word);
+        if meant.is_none() && is_branded {
+            meant = guessed(&word);
+        }
+
         let may_be_foreign = meant.is_none();
-        let meant = meant.or(unbranded(&word).filter(|_| name.starts_with("ETCD_")));
+        if may_be_foreign && name.starts_with("ETCD_") {
+            meant = unbranded(&word);
+        }
+
         (is_branded || meant.is_some()).then(|| Misplaced {
             name: name.into(),
             is_variable: true,
@@ -81,7 +93,8 @@ fn misspelled(word: &str) -> Option<&'static str> {
     (typos <= TYPOS_MAX).then_some(flag)
 }
 
-/// The flag behind a name that lacks only Quorate's, or that resembles the variables of the root password.
+/// Returns the flag that `word` names without the prefix `quorate`. A word that resembles a variable of the root
+/// password gives that password's flag.
 fn unbranded(word: &str) -> Option<&'static str> {
     let is_near = |name: &&str| damerau_levenshtein(&letters(name), word) <= TYPOS_MAX;
     let password = [ROOT_PASSWORD, ROOT_PASSWORD_FILE].iter().any(is_near).then_some(PASSWORD_FILE);

@@ -31,15 +31,16 @@ impl RootPassword {
     /// The file wins if both variables are set. An empty variable counts as unset.
     pub(super) fn from_variables(variables: &Variables) -> Option<RootPassword> {
         let find = |name: &str| {
-            let found = variables.iter().find(|(key, _)| key == name)?;
-            if found.1.is_empty() {
+            let (_, value) = variables.iter().find(|(key, _)| key == name)?;
+            if value.is_empty() {
                 log::warn!("{name} is empty, and sets no password");
                 return None;
             }
-            Some(found)
+            Some(value)
         };
-        let file = find(ROOT_PASSWORD_FILE).map(|(_, path)| RootPassword::FileVariable(path.into()));
-        file.or_else(|| find(ROOT_PASSWORD).map(|(_, text)| RootPassword::Variable(text.clone())))
+
+        let file = find(ROOT_PASSWORD_FILE).map(|path| RootPassword::FileVariable(path.into()));
+        file.or_else(|| find(ROOT_PASSWORD).map(|text| RootPassword::Variable(text.clone())))
     }
 
     /// # Errors
@@ -49,6 +50,7 @@ impl RootPassword {
             RootPassword::Flag(path) | RootPassword::FileVariable(path) => read_line(path),
             RootPassword::Variable(text) => Ok(text.clone()),
         };
+
         let checked = password.and_then(|password| match password.len() {
             ..=PASSWORD_BYTES_MAX => Ok(password),
             _ => Err("the password is too long".into()),
@@ -81,6 +83,7 @@ fn read_line(path: &Path) -> Result<String, String> {
     let read = File::open(path).and_then(|file| file.take(FILE_BYTES_MAX).read_to_end(&mut bytes));
     read.map_err(|error| notation::os_error(&error))?;
     let text = String::from_utf8(bytes).map_err(|_| "the file is not UTF-8")?;
+
     let mut lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim().is_empty());
     match (lines.next(), lines.next()) {
         (Some(line), None) => Ok(line.to_owned()),

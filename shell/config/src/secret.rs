@@ -45,8 +45,13 @@ impl Secret {
     pub(super) fn new(flags: &Flags) -> Option<Secret> {
         let mut hosts: Vec<String> = given_hosts(flags).map(str::to_owned).collect();
         hosts.extend(peers_url(flags).map(|url| url.host().to_owned()));
+
         // Clients that find their endpoints through SRV records verify the domain.
-        hosts.extend(Some(flags.text("discovery-srv").to_owned()).filter(|domain| !domain.is_empty()));
+        let domain = flags.text("discovery-srv");
+        if !domain.is_empty() {
+            hosts.push(domain.to_owned());
+        }
+
         (!flags.text(FILE).is_empty()).then(|| Secret { file: flags.text(FILE).into(), hosts })
     }
 }
@@ -77,6 +82,7 @@ pub(super) fn apply_defaults(flags: &mut Flags) {
         if !guards(flags, prefix) || stays_plain {
             continue;
         }
+
         for name in names {
             let urls = flags.urls(name).iter().flat_map(|url| Url::parse(&secured(url.as_str()))).collect();
             flags.set_default(name, Value::Urls(urls));
@@ -95,12 +101,14 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
             "--{name} or its key in the configuration file is empty; give a path, or leave it out"
         ));
     }
+
     if flags.text(FILE).is_empty() && given_hosts(flags).next().is_some() {
         return refuse(format!("--{HOSTS} needs --{FILE}"));
     }
     given_hosts(flags)
         .try_for_each(tls::secret::check_host)
         .or_else(|error| refuse(format!("--{HOSTS}: {error}")))?;
+
     for (prefix, _) in PORTS.into_iter().filter(|(prefix, _)| guards(flags, prefix)) {
         if !flags.text(&format!("{prefix}trusted-ca-file")).is_empty() {
             return refuse(format!(
@@ -109,6 +117,7 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
             ));
         }
     }
+
     if !guards(flags, PEER.0) {
         return Ok(());
     }
@@ -117,6 +126,7 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
             "the members' certificates from --{FILE} have no common name; remove --peer-cert-allowed-cn"
         ));
     }
+
     let urls = PEER.1.into_iter().flat_map(|name| flags.urls(name)).cloned().chain(peers_url(flags));
     PlainPeer::find(urls.map(|url| url.to_string())).map_or(Ok(()), |plain| refuse(plain.to_string()))
 }

@@ -46,6 +46,7 @@ impl Security {
             expiring_clients: Some(ExpiringClients::default()),
             ..common(flags)
         };
+
         let members = Settings {
             certificate: pair(flags, "peer-cert-file", "peer-key-file"),
             client_certificate: client_pair(
@@ -61,6 +62,7 @@ impl Security {
             check_origin: !flags.bool("peer-skip-client-san-verification"),
             ..common(flags)
         };
+
         Security {
             clients: TlsConfig { settings: clients, automatic: flags.bool("auto-tls") },
             verify_metrics_client_san: !flags.bool("client-skip-client-san-verification"),
@@ -111,6 +113,7 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
             return refuse(format!("unexpected TLS version {version:?} (must be one of: TLS1.2, TLS1.3)"));
         }
     }
+
     if min == "TLS1.3" && max == "TLS1.2" {
         return refuse("min version (TLS1.3) is greater than max version (TLS1.2)".into());
     }

@@ -38,13 +38,15 @@ pub fn configure(
             return Ok(Err(Invalid::Flag(format!("{name} is empty; give a path, or unset it"))));
         }
     }
+
     let mut outcome = match file_path(&given, variables) {
         Some(path) => from_file(&path, &given, variables),
         None => from_command_line(given, variables)?,
     };
     if let Ok(config) = &mut outcome {
-        let password = &mut config.auth.root_password;
-        *password = password.take().or_else(|| RootPassword::from_variables(variables));
+        if config.auth.root_password.is_none() {
+            config.auth.root_password = RootPassword::from_variables(variables);
+        }
         config.missed_protection = warn_misplaced(config, variables);
     }
     Ok(outcome)
@@ -54,7 +56,10 @@ pub fn configure(
 fn warn_misplaced(config: &Config, variables: &environment::Variables) -> Option<Misplaced> {
     let keys = config.flags.unknown_keys.iter().filter_map(|path| Misplaced::key(path));
     let all: Vec<Misplaced> = keys.chain(Misplaced::variables(variables)).collect();
-    all.iter().for_each(|setting| log::warn!("{setting}"));
+    for setting in &all {
+        log::warn!("{setting}");
+    }
+
     all.into_iter().filter(|setting| !setting.may_be_foreign).find(|setting| match setting.meant {
         Some(secret::FILE) => config.security.secret.is_none(),
         Some(secret::PASSWORD_FILE) => config.auth.root_password.is_none(),
@@ -78,13 +83,14 @@ pub fn inspect(
     locate: impl Fn(&str) -> String,
 ) -> Result<Inspection, Invalid> {
     if let Some(path) = file_path(&flags, variables) {
-        let given =
-            std::mem::replace(&mut flags, file::parse(&read(&locate(&path)).map_err(Invalid::Flag)?)?);
+        let given = flags;
+        flags = file::parse(&read(&locate(&path)).map_err(Invalid::Flag)?)?;
         add_own_flags(&mut flags, given, variables)?;
     } else {
         environment::apply(&mut flags, variables).map_err(shadowed)?.map_err(Invalid::Flag)?;
         clear_conflicting_defaults(&mut flags);
     }
+
     raise_raft_timeouts(&mut flags);
     let former = former::translate(&mut flags).map_err(Invalid::Flag)?;
     let config = validate::logging_settings(&flags).and_then(|logging| Config::new(flags, logging));
@@ -104,15 +110,17 @@ pub struct Whereabouts {
     pub listed_urls: Vec<String>,
 }
 
-/// Reads them as a member would: from the file at `path` or `ETCD_CONFIG_FILE` alone, or else from the variables. The other
-/// settings need not be complete.
+/// Reads the [`Whereabouts`] as a member would: from the file at `path` or `ETCD_CONFIG_FILE` alone, or else from the
+/// variables. The other settings need not be complete.
 pub fn whereabouts(path: &str, variables: &environment::Variables) -> Result<Whereabouts, Invalid> {
     let variable = |name: &str| {
         let key = table::variable_of(name);
         variables.iter().find(|(other, _)| *other == key).map(|(_, value)| value.clone()).unwrap_or_default()
     };
+
     let path = if path.is_empty() { variable("config-file") } else { path.to_owned() };
     let file = if path.is_empty() { None } else { Some(file::parse(&read(&path).map_err(Invalid::Flag)?)?) };
+
     let value = |name: &str, of_file: fn(&Flags, &str) -> String| match &file {
         Some(flags) if flags.is_given(name) => of_file(flags, name),
         Some(_) => String::new(),
@@ -162,6 +170,7 @@ fn add_own_flags(
     let own: Vec<_> =
         variables.iter().filter(|(key, _)| rows().any(|row| row.variable() == *key)).cloned().collect();
     environment::apply(&mut given, &own).map_err(shadowed)?.map_err(Invalid::Flag)?;
+
     let mut warnings = Vec::new();
     for name in rows().map(|row| row.name).filter(|name| given.is_given(name)) {
         if !file.is_given(name) {
@@ -183,6 +192,7 @@ fn from_file(path: &str, given: &Flags, variables: &environment::Variables) -> R
     }
     raise_raft_timeouts(&mut flags);
     warnings.extend(former::translate(&mut flags).map_err(Invalid::Flag)?);
+
     let config = validate::set_up_log(&flags).and_then(|logging| Config::new(flags, logging));
     match &config {
         Ok(config) => {
@@ -204,8 +214,10 @@ fn read(path: &str) -> Result<String, String> {
     let failed = |call: &str, error: &io::Error| format!("{call} {path}: {}", os_error(error));
     let file = File::open(path).map_err(|error| failed("open", &error))?;
     let mut bytes = Vec::new();
+    // One byte beyond the limit reveals a file that is too long.
     let read = file.take(file::BYTES_MAX as u64 + 1).read_to_end(&mut bytes);
     read.map_err(|error| failed("read", &error))?;
+
     if bytes.len() > file::BYTES_MAX {
         return Err(format!("read {path}: more than {} bytes", file::BYTES_MAX));
     }
@@ -220,16 +232,19 @@ fn from_command_line(
     if let Err(error) = environment::apply(&mut flags, variables)? {
         return Ok(Err(Invalid::Flag(error)));
     }
+
     raise_raft_timeouts(&mut flags);
     clear_conflicting_defaults(&mut flags);
     let warnings = match former::translate(&mut flags) {
         Ok(warnings) => warnings,
         Err(error) => return Ok(Err(Invalid::Flag(error))),
     };
+
     let logging = match validate::set_up_log(&flags) {
         Ok(logging) => logging,
         Err(error) => return Ok(Err(error)),
     };
+
     let deprecated = flags.clone();
     let outcome = Config::new(flags, logging);
     warn_deprecated(&deprecated, &warnings);
@@ -241,6 +256,7 @@ fn clear_conflicting_defaults(flags: &mut Flags) {
     if flags.is_given("listen-client-urls") && !flags.is_given("advertise-client-urls") {
         flags.clear("advertise-client-urls");
     }
+
     let discovery = !flags.text("discovery").is_empty()
         || !flags.text("discovery-srv").is_empty()
         || !flags.text("discovery-srv-name").is_empty()

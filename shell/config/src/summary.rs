@@ -36,6 +36,7 @@ fn fields(config: &Config, initial: Option<&InitialMembers>) -> Result<Fields, U
     cluster_fields(&mut fields, config, initial);
     compaction_fields(&mut fields, config)?;
     discovery_fields(&mut fields, config);
+
     fields.flag(config, "downgrade-check-interval", "downgrade-check-time");
     fields.flag(config, "max-learners", "max-learners");
     fields.text("v2-deprecation", "write-only");
@@ -61,6 +62,7 @@ fn member_fields(fields: &mut Fields, config: &Config, initialized: bool) {
     fields.text("wal-dir", config.flags.text("wal-dir"));
     fields.text("wal-dir-dedicated", config.flags.text("wal-dir"));
     fields.text("member-dir", member.member_dir().display());
+
     fields.flag(config, "force-new-cluster", "force-new-cluster");
     fields.text("heartbeat-interval", GoDuration::from(config.timing.heartbeat));
     fields.text("election-timeout", GoDuration::from(config.timing.election_timeout()));
@@ -85,6 +87,7 @@ fn url_fields(fields: &mut Fields, config: &Config) {
     ] {
         fields.push(key, Field::Texts(urls.iter().map(ToString::to_string).collect()));
     }
+
     let local = config.advertise.local_address;
     fields.text("local-address", local.map(|address| address.to_string()).unwrap_or_default());
     fields.push("cors", Field::Texts(config.http.cors.iter().cloned().collect()));
@@ -95,10 +98,12 @@ fn cluster_fields(fields: &mut Fields, config: &Config, initial: Option<&Initial
     fields.text("initial-cluster", initial.map(ToString::to_string).unwrap_or_default());
     fields.text("initial-cluster-state", config.cluster.state.as_str());
     fields.text("initial-cluster-token", if initial.is_some() { &config.cluster.token } else { "" });
+
     fields.push("quota-backend-bytes", Field::Number(config.storage.quota_reported.into()));
     for flag in ["max-request-bytes", "max-concurrent-streams", "pre-vote", "feature-gates"] {
         fields.flag(config, flag, flag);
     }
+
     fields.push("initial-corrupt-check", Field::Bool(false));
     fields.flag(config, "corrupt-check-time-interval", "corrupt-check-time");
     fields.flag(config, "compact-check-time-interval", "compact-hash-check-time");
@@ -148,9 +153,11 @@ impl Fields {
     fn push(&mut self, key: &'static str, field: Field) {
         self.pairs.push((key, field));
     }
+
     fn text(&mut self, key: &'static str, text: impl ToString) {
         self.push(key, Field::Text(text.to_string()));
     }
+
     /// Adds the value of `flag` under `key`. Numbers and booleans are logged without quotes.
     fn flag(&mut self, config: &Config, key: &'static str, flag: &str) {
         use crate::flags::Value;

@@ -20,6 +20,7 @@ pub(super) fn set_up_log(flags: &Flags) -> Result<Settings, Invalid> {
 pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, Invalid> {
     secret::apply_defaults(&mut flags);
     auto::apply_defaults(&mut flags, advertise::detect_routable_host)?;
+
     check_urls(&flags)?;
     let auto = Auto::new(&flags)?;
     check_bootstrap(&flags)?;
@@ -27,14 +28,17 @@ pub(super) fn validate(mut flags: Flags, logging: Settings) -> Result<Config, In
     if flags.urls("advertise-client-urls").is_empty() {
         return Err(Invalid::AdvertiseClientUrlsUnset);
     }
+
     let mode = compaction_mode(&flags)?;
     check_tracing(&flags)?;
     check_features(&flags)?;
     check_intervals(&flags)?;
     check_stop_reservation(&flags)?;
     warn_default_name(&flags);
+
     security::check(&flags)?;
     secret::check(&flags)?;
+
     let release = release(&flags)?;
     let audit = Audit::new(&flags)?;
     Ok(build(flags, logging, mode, release, auto, audit))
@@ -67,6 +71,7 @@ pub(super) fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
         "zap" => {}
         other => return refuse(format!("unknown logger option {}", quote(other))),
     }
+
     let outputs = flags.texts("log-outputs");
     let mixed = outputs.len() > 1;
     if mixed && outputs.iter().any(|output| output == LOG_DEFAULT) {
@@ -80,6 +85,7 @@ pub(super) fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
             quote_list(outputs)
         ));
     }
+
     let level = flags.text("log-level");
     let level =
         Level::parse(level).ok_or_else(|| Invalid::Panic(format!("unrecognized level: {}", quote(level))))?;
@@ -96,7 +102,8 @@ pub(super) fn logging_settings(flags: &Flags) -> Result<Settings, Invalid> {
 fn rotation(flags: &Flags, outputs: &[String]) -> Result<Rotation, Invalid> {
     let is_stream = |output: &&String| [LOG_DEFAULT, "stderr", "stdout"].contains(&output.as_str());
     let files = outputs.len() - outputs.iter().filter(is_stream).count();
-    if files > 1 || files == 0 && outputs.len() == 1 {
+    let is_single_stream = files == 0 && outputs.len() == 1;
+    if files > 1 || is_single_stream {
         return refuse("--log-outputs requires a single file path when --log-rotate-config-json is defined");
     }
     Rotation::parse(flags.text("log-rotation-config-json")).map_err(Invalid::Flag)
@@ -108,6 +115,7 @@ fn check_urls(flags: &Flags) -> Result<(), Invalid> {
     check_bind(flags.urls("listen-client-http-urls"))?;
     warn_single_port(flags);
     check_bind(flags.urls("listen-metrics-urls"))?;
+
     let joined = |flag: &str| {
         let texts: Vec<&str> = flags.urls(flag).iter().map(Url::as_str).collect();
         quote(texts.join(","))
@@ -145,20 +153,22 @@ fn check_hosts(urls: &[Url]) -> Result<(), String> {
 
 /// Requires at most one bootstrap method, with all of its flags.
 fn check_bootstrap(flags: &Flags) -> Result<(), Invalid> {
-    let endpoints = flags.texts("discovery-endpoints");
-    let ways =
-        ["initial-cluster", "discovery-srv"].iter().filter(|flag| !flags.text(flag).is_empty()).count()
-            + usize::from(!endpoints.is_empty());
     let state = flags.text("initial-cluster-state");
     if !["new", "existing", "auto"].contains(&state) {
         return refuse(format!("unexpected clusterState {}", quote(state)));
     }
+
+    let endpoints = flags.texts("discovery-endpoints");
+    let ways =
+        ["initial-cluster", "discovery-srv"].iter().filter(|flag| !flags.text(flag).is_empty()).count()
+            + usize::from(!endpoints.is_empty());
     if ways > 1 {
         return refuse(
             "multiple discovery or bootstrap flags are set. Choose one of \"initial-cluster\", \
              \"discovery-endpoints\" or \"discovery-srv\"",
         );
     }
+
     if flags.text("discovery-token").is_empty() != endpoints.is_empty() {
         return refuse("both --discovery-token and --discovery-endpoints must be set");
     }
@@ -177,6 +187,7 @@ fn check_timing(flags: &Flags) -> Result<(), Invalid> {
     if election == 0 {
         return refuse("--election-timeout must be >0 (set to 0ms)");
     }
+
     if heartbeat.saturating_mul(5) > election {
         return refuse(format!(
             "--election-timeout[{election}ms] should be at least as 5 times as --heartbeat-interval[{heartbeat}ms]"
@@ -226,6 +237,7 @@ fn check_features(flags: &Flags) -> Result<(), Invalid> {
             "enabling feature gate LeaseCheckpointPersist requires enabling feature gate LeaseCheckpoint",
         );
     }
+
     let check_time = flags.duration("compact-hash-check-time");
     if check_time.0 <= 0 {
         return refuse(format!("--compact-hash-check-time must be >0 (set to {check_time})"));
@@ -258,6 +270,7 @@ fn check_stop_reservation(flags: &Flags) -> Result<(), Invalid> {
     if wait.0 < 0 {
         return refuse(format!("--quorate-stop-wait must not be negative (set to {wait})"));
     }
+
     let given = flags.duration("quorate-stop-reservation");
     if given < INTERVAL_MIN {
         return refuse(format!(
@@ -274,6 +287,7 @@ fn release(flags: &Flags) -> Result<Version, Invalid> {
     if given.is_empty() || given == SERVER.short() {
         return Ok(SERVER);
     }
+
     let known = RELEASES_BELOW.iter().find(|release| release.short() == given);
     known.copied().ok_or_else(|| {
         Invalid::Flag(format!(

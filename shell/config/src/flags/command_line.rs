@@ -35,9 +35,11 @@ pub fn parse(arguments: &[String]) -> Result<Parsed, ParseError> {
         if first == "--" {
             break;
         }
+
         let argument = first.strip_prefix("--").unwrap_or(&first[1..]);
         rest = parse_flag(&mut flags, first, argument, rest)?;
     }
+
     Ok(Parsed { version: flags.bool("version"), flags, positional: rest.to_vec() })
 }
 
@@ -52,6 +54,7 @@ fn parse_flag<'a>(
     if argument.is_empty() || argument.starts_with(['-', '=']) {
         return Err(ParseError::Invalid(format!("bad flag syntax: {written}")));
     }
+
     let (name, value) = match argument.split_once('=') {
         Some((name, value)) => (name, Some(value)),
         None => (argument, None),
@@ -62,12 +65,14 @@ fn parse_flag<'a>(
         }
         return Err(ParseError::Invalid(format!("flag provided but not defined: -{name}")));
     };
+
     if row.kind.is_bool() {
         let value = value.unwrap_or("true");
         let wrong = |reason| format!("invalid boolean value {} for -{name}: {reason}", quote(value));
         flags.set(row, value).map_err(|reason| ParseError::Invalid(wrong(reason)))?;
         return Ok(rest);
     }
+
     let (value, rest) = match (value, rest.split_first()) {
         (Some(value), _) => (value, rest),
         (None, Some((next, after))) => (next.as_str(), after),

@@ -25,16 +25,19 @@ pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), Stri
     if let Some((key, value)) = variables.iter().find(|(key, value)| key == SPECIAL && !value.is_empty()) {
         log::warn!(key:%, value:%; "cannot set special environment variable");
     }
+
     let given: BTreeSet<String> = flags.given().map(table::variable_of).collect();
-    let mut used = BTreeSet::new();
-    let mut outcome = Ok(());
     let mut rows: Vec<_> =
         table::flags().filter(|row| !given.contains(&table::variable_of(row.name))).collect();
     rows.sort_by_key(|row| row.name);
+
+    let mut used = BTreeSet::new();
+    let mut outcome = Ok(());
     for row in rows {
         let name = table::variable_of(row.name);
         let found = variables.iter().find(|(key, _)| *key == name && key != SPECIAL);
         let Some((_, value)) = found.filter(|(_, value)| !value.is_empty()) else { continue };
+
         let logged = if row.name == "discovery-password" { "<hidden>" } else { value };
         match flags.set(row, value) {
             Ok(()) => log::info!(
@@ -45,6 +48,7 @@ pub fn apply(flags: &mut Flags, variables: &Variables) -> Result<Result<(), Stri
         }
         used.insert(name);
     }
+
     verify(variables, &given, &used)?;
     Ok(outcome)
 }
@@ -61,6 +65,7 @@ fn verify(variables: &Variables, given: &BTreeSet<String>, used: &BTreeSet<Strin
             );
             return Err(Shadowed);
         }
+
         if key.starts_with(PREFIX) && key != ROOT_PASSWORD && key != ROOT_PASSWORD_FILE {
             // Go etcd logs the value too, which may be a password.
             let variable = format!("{key}=<hidden>");

@@ -53,6 +53,7 @@ pub fn decode(bytes: &[u8]) -> Result<String, String> {
         let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
         text.map_err(|_| "invalid low surrogate area")
     };
+
     let text = match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
@@ -68,8 +69,8 @@ pub fn parse(text: &str) -> Result<Flags, Invalid> {
     let refuse = |text: String| Invalid::Flag(text);
     let json =
         yaml::to_json(text).map_err(|error| refuse(format!("error converting YAML to JSON: {error}")))?;
+
     let mut reader = Reader { flags: Flags::default(), last: Map::new() };
-    let is_null = |key: &str| json.get(key).is_some_and(Json::is_null);
     let read = match &json {
         Json::Null => Ok(()),
         Json::Object(keys) => reader.keys(keys, ""),
@@ -78,15 +79,17 @@ pub fn parse(text: &str) -> Result<Flags, Invalid> {
         }
     };
     read.map_err(|error| refuse(format!("error unmarshaling JSON: while decoding JSON: {error}")))?;
+
     let Reader { mut flags, last } = reader;
     for key in READ_LAST {
         if let Some(text) = last.get(key).and_then(Json::as_str).filter(|text| !text.is_empty()) {
             read_last(&mut flags, key, text)?;
         }
-        if key == READ_LAST[0] && is_null(PEER_SECURITY) {
+        if key == READ_LAST[0] && json.get(PEER_SECURITY).is_some_and(Json::is_null) {
             return Err(refuse(format!("invalid {PEER_SECURITY}")));
         }
     }
+
     complete(&mut flags);
     Ok(flags)
 }
@@ -100,6 +103,7 @@ fn complete(flags: &mut Flags) {
     if (discovery || auto) && flags.text("initial-cluster") == table::find("initial-cluster").default {
         flags.clear("initial-cluster");
     }
+
     if flags.text("initial-cluster-state").is_empty() {
         flags.reset("initial-cluster-state");
     }
@@ -128,6 +132,7 @@ fn read_last(flags: &mut Flags, key: &'static str, text: &str) -> Result<(), Inv
             .set(&mut value, text)
             .map_err(|error| Invalid::Panic(format!("new UniqueURLs should never fail: {error}")))?,
     }
+
     flags.put(row, value);
     Ok(())
 }
@@ -151,6 +156,7 @@ impl Reader {
                     other => return Err(mismatch(&path, &kind_name(other), go_type)),
                 }
             } else if let Some(row) = table::rows().find(|row| row.yaml == Some(path.as_str())) {
+                // Settings are logged, so none may contain the secret itself.
                 refuse_as_argument(&json.to_string()).map_err(|error| format!("{path}: {error}"))?;
                 self.value(row, &path, json)?;
             } else {
@@ -163,26 +169,41 @@ impl Reader {
     fn unknown(&mut self, path: String, json: &Json) {
         match json {
             Json::Object(keys) => {
-                keys.iter().for_each(|(key, json)| self.unknown(format!("{path}.{key}"), json))
+                for (key, json) in keys {
+                    self.unknown(format!("{path}.{key}"), json);
+                }
             }
-            Json::Array(items) => items.iter().for_each(|json| self.unknown(path.clone(), json)),
-            _ => self.flags.unknown_keys.extend(refuse_as_argument(&path).is_ok().then_some(path)),
+            Json::Array(items) => {
+                for json in items {
+                    self.unknown(path.clone(), json);
+                }
+            }
+            _ => {
+                // An unknown key may be logged, so one that contains the secret is left out.
+                if refuse_as_argument(&path).is_ok() {
+                    self.flags.unknown_keys.insert(path);
+                }
+            }
         }
     }
 
     fn value(&mut self, row: &'static Row, path: &str, json: &Json) -> Result<(), String> {
         if READ_LAST.contains(&row.name) {
             match json {
-                Json::String(_) => drop(self.last.insert(row.name.to_string(), json.clone())),
+                Json::String(_) => {
+                    self.last.insert(row.name.to_string(), json.clone());
+                }
                 Json::Null => {}
                 other => return Err(mismatch(path, &kind_name(other), "string")),
             }
             return Ok(());
         }
+
         if let Some(value) = former_type(row, json) {
             self.flags.put(row, value);
             return Ok(());
         }
+
         let value = typed(row.kind, json).map_err(|(found, wanted)| match row.kind {
             Kind::Duration if row.is_own() => {
                 format!("{path} must be a whole number of nanoseconds, such as 300000000000 for 5m (found {found})")
@@ -193,7 +214,9 @@ impl Reader {
             Some(value) => self.flags.put(row, value),
             // An empty key must not override its successor's default.
             None if row.group == Group::Former => {}
-            None => drop(self.flags.given.insert(row.name)),
+            None => {
+                self.flags.given.insert(row.name);
+            }
         }
         Ok(())
     }
@@ -204,7 +227,8 @@ fn former_type(row: &Row, json: &Json) -> Option<Value> {
     match json {
         // In etcd 3.5.14, `allowed-cn` and `allowed-hostname` were single names.
         Json::String(name) if row.name.contains("-cert-allowed-") => {
-            Some(Value::Texts(Some(name.clone()).filter(|name| !name.is_empty()).into_iter().collect()))
+            let names = if name.is_empty() { Vec::new() } else { vec![name.clone()] };
+            Some(Value::Texts(names))
         }
         // YAML reads `on` and `off` without quotes as booleans.
         Json::Bool(on) if row.name == "proxy" => Some(Value::Text(if *on { "on" } else { "off" }.to_owned())),
@@ -227,9 +251,11 @@ fn typed(kind: Kind, json: &Json) -> Result<Option<Value>, (String, &'static str
         Kind::ChoiceList(_) => "config.V2DeprecationEnum",
         _ => "string",
     };
+
     let is_list = matches!(kind, Kind::TextSet | Kind::TextList);
     let wrong = || (kind_name(json), go_type);
     let number = |json: &Number| (format!("number {}", number_text(json)), go_type);
+
     Ok(Some(match (kind, json) {
         (_, Json::Null) if is_list => Value::Texts(Vec::new()),
         (_, Json::Null) => return Ok(None),
@@ -265,6 +291,8 @@ fn mismatch(path: &str, found: &str, wanted: &str) -> String {
         path.rsplit_once('.').and_then(|(section, _)| SECTIONS.iter().find(|(key, _)| *key == section));
     let (_, holder) =
         section.map_or(ROOT_TYPE, |(_, go_type)| go_type).split_once('.').expect("package and type");
+
+    // Go's `configYAML` embeds two structs, and the error names the one that has the field.
     let top = path.split('.').next().unwrap_or(path);
     let in_texts =
         top.ends_with("-transport-security") || (READ_LAST.contains(&top) && top != "listen-metrics-urls");
@@ -286,6 +314,7 @@ fn kind_name(json: &Json) -> String {
 
 fn number_text(number: &Number) -> String {
     match number.as_f64() {
+        // Go's `encoding/json` writes a large float with an exponent only from 1e21 on.
         Some(value) if number.is_f64() && value.abs() < 1e21 => value.to_string(),
         Some(value) if number.is_f64() => notation::float_text(value),
         _ => number.to_string(),

@@ -19,12 +19,14 @@ pub(crate) fn translate(flags: &mut Flags) -> Result<Vec<String>, String> {
             warnings.push(translate_flag(flags, former)?);
         }
     }
+
     for (name, old, new) in former::VALUES {
         if flags.text(name) == old {
             flags.put(table::find(name), Value::Text(new.to_owned()));
             warnings.push(format!("--{name}={old} is deprecated; use --{name}={new}"));
         }
     }
+
     // With a retention, etcd 3.5 took an empty mode and then never compacted. That mistake stays an error.
     if flags.text("auto-compaction-mode").is_empty()
         && ["", "0"].contains(&flags.text("auto-compaction-retention"))
@@ -34,6 +36,7 @@ pub(crate) fn translate(flags: &mut Flags) -> Result<Vec<String>, String> {
             "an empty --auto-compaction-mode is deprecated; use --auto-compaction-mode=periodic".to_owned(),
         );
     }
+
     Ok(warnings)
 }
 
@@ -41,6 +44,7 @@ fn translate_flag(flags: &mut Flags, Former { row, meaning }: &Former) -> Result
     let old = row.name;
     let value = flags.value(row.name).clone();
     let is_zero = value == row.kind.empty();
+
     let successor = match *meaning {
         Meaning::Renamed(new) => {
             if flags.is_given(new) && *flags.value(new) != value {
@@ -74,6 +78,7 @@ fn translate_flag(flags: &mut Flags, Former { row, meaning }: &Former) -> Result
         }
         Meaning::NoEffect(reason) => return Ok(format!("--{old} has no effect: {reason}")),
     };
+
     Ok(format!("--{old} is deprecated; use --{successor}"))
 }
 
@@ -86,6 +91,7 @@ fn set_gate(flags: &mut Flags, old: &str, gate: &str) -> Result<String, String> 
             "cannot specify both flags: --{old}={enabled} and {new} at the same time, please just use {new}"
         ));
     }
+
     let setting = format!("{gate}={enabled}");
     flags.set(table::find("feature-gates"), &setting)?;
     Ok(format!("feature-gates={setting}"))

@@ -70,17 +70,21 @@ impl Gates {
                 parse_bool(value).map_err(|error| format!("invalid value of {key}={value}, err: {error}"))?;
             settings.insert(key, enabled);
         }
+
         let mut set = self.set.clone();
         for (key, enabled) in settings {
             let gate = GATES.iter().find(|gate| gate.name == key);
             let gate = gate.ok_or_else(|| format!("unrecognized feature gate: {key}"))?;
             set.insert(gate.name, enabled);
+
+            // A gate that is set by name keeps its value, whatever is set for its stage.
             if gate.name == ALL_ALPHA || gate.name == ALL_BETA {
                 for member in GATES.iter().filter(|member| member.stage == gate.stage) {
                     set.entry(member.name).or_insert(enabled);
                 }
             }
         }
+
         self.set = set;
         Ok(())
     }

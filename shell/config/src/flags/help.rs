@@ -39,6 +39,7 @@ pub fn listing() -> String {
         }
         out.push('\n');
     }
+
     out.push_str("Unsafe features may break what the consensus protocol guarantees.\n");
     out.push_str("The flags of etcd 3.4 to 3.6 are accepted too; a warning names the successor of each.\n");
     out.push_str("Messages cite the manual as docs/PAGE.md. The Debian package has it in /usr/share/doc/quorate/docs.\n");

@@ -87,10 +87,12 @@ impl Row {
         self.unit = unit;
         self
     }
+
     const fn yaml(mut self, path: &'static str) -> Row {
         self.yaml = Some(path);
         self
     }
+
     const fn no_yaml(mut self) -> Row {
         self.yaml = None;
         self

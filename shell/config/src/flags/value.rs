@@ -94,6 +94,7 @@ impl Kind {
     /// the choices that precede the invalid one.
     pub fn set(self, value: &mut Value, text: &str) -> Result<(), String> {
         let flag_error = |error: NumberError| error.flag_text().to_string();
+        // For these types, the result depends on the current value.
         match (self, &mut *value) {
             (Kind::Urls, Value::Urls(urls)) => return set_urls(urls, text),
             (Kind::UrlsOr(word), Value::Texts(texts)) => return set_urls_or(word, texts, text),
@@ -101,6 +102,7 @@ impl Kind {
             (Kind::Gates, Value::Gates(gates)) => return gates.set(text),
             _ => {}
         }
+
         *value = match self {
             Kind::Bool => Value::Bool(parse_bool(text).map_err(flag_error)?),
             Kind::Int | Kind::Int64 => Value::Int(parse_int(text, 0).map_err(flag_error)?),
@@ -143,6 +145,7 @@ fn set_urls_or(word: &str, texts: &mut Vec<String>, text: &str) -> Result<(), St
         texts.sort();
         return Ok(());
     }
+
     *texts =
         sorted_set(parse_urls(text).map_err(|error| error.to_string())?.iter().map(Url::to_string).collect());
     Ok(())

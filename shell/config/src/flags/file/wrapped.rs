@@ -51,25 +51,31 @@ impl Scanner {
                 }
                 continue;
             }
+
             let before_space = letters.peek().is_none_or(|(_, next)| next.is_whitespace());
             let in_flow = self.depth > 0;
             if !in_flow {
                 self.column = at;
             }
+
             match letter {
                 '#' if at == 0 || line[..at].ends_with([' ', '\t']) => return,
                 ':' if before_space || in_flow && !self.in_plain => self.in_plain = false,
                 ',' if in_flow => self.in_plain = false,
                 ']' | '}' if in_flow => {
-                    self.depth = self.depth - 1;
+                    self.depth -= 1;
                     self.in_plain = false;
                 }
                 _ if self.in_plain || letter.is_whitespace() => {}
                 '-' | '?' if before_space => {}
+                // An anchor or a tag precedes its value, which may still open with a quote or a bracket.
                 '&' | '!' => while letters.next_if(|(_, next)| !next.is_whitespace()).is_some() {},
                 '[' | '{' => self.depth += 1,
                 '"' | '\'' => self.quote = Some(letter),
-                '|' | '>' if !in_flow => return self.block = Some(indent),
+                '|' | '>' if !in_flow => {
+                    self.block = Some(indent);
+                    return;
+                }
                 _ => self.in_plain = true,
             }
         }

@@ -17,6 +17,7 @@ const WEIGHT_MAX: usize = 2 * super::BYTES_MAX;
 /// Converts the first YAML document in `text`; empty input gives null. Errors have etcd's format. The description of a
 /// syntax error comes from our parser and may differ from Go's.
 pub fn to_json(text: &str) -> Result<Value, String> {
+    // Go accepts continuation lines that our parser takes only after they are indented.
     read(text).or_else(|_| read(&super::wrapped::indented(text)))
 }
 
@@ -29,6 +30,7 @@ fn read(text: &str) -> Result<Value, String> {
             _ => {}
         }
     }
+
     let first = reader.next()?;
     let root = reader.node(first, 0)?;
     reader.next()?;
@@ -64,6 +66,7 @@ impl<'a> Reader<'a> {
         if depth > DEPTH_MAX {
             return Err(format!("yaml: exceeded max depth of {DEPTH_MAX}"));
         }
+
         let before = self.weight;
         self.charge(1)?;
         let (value, anchor) = match event {
@@ -81,6 +84,8 @@ impl<'a> Reader<'a> {
             Event::MappingStart(anchor, _) => (self.mapping(depth + 1)?, anchor),
             other => return Err(format!("yaml: unexpected {other:?}")),
         };
+
+        // The ID 0 means no anchor. An anchored value is stored as a copy, so it counts twice.
         if anchor != 0 {
             let weight = self.weight - before;
             self.charge(weight)?;
@@ -106,10 +111,12 @@ impl<'a> Reader<'a> {
             if event == Event::MappingEnd {
                 return Ok(Value::Object(pairs));
             }
+
             let is_merge = matches!(&event, Event::Scalar(text, ScalarStyle::Plain, _, None) if text == "<<");
             let key = self.node(event, depth)?;
             let event = self.next()?;
             let value = self.node(event, depth)?;
+
             if is_merge {
                 merge(&mut pairs, value)?;
             } else {
@@ -125,6 +132,7 @@ fn merge(pairs: &mut Map<String, Value>, value: Value) -> Result<(), String> {
         Value::Array(sources) => sources,
         source => vec![source],
     };
+
     for source in sources.into_iter().rev() {
         let Value::Object(source) = source else {
             return Err("yaml: map merge requires map or sequence of maps as the value".to_string());
@@ -153,6 +161,7 @@ fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Result<Value, St
     if is_text {
         return Ok(Value::from(text));
     }
+
     Ok(match text {
         "" | "~" | "null" | "Null" | "NULL" => Value::Null,
         "y" | "Y" | "yes" | "Yes" | "YES" | "true" | "True" | "TRUE" | "on" | "On" | "ON" => {
@@ -175,6 +184,7 @@ fn number(text: &str) -> Option<Value> {
     if !text.starts_with(|first: char| first.is_ascii_digit() || "+-.".contains(first)) {
         return None;
     }
+
     let plain = text.replace('_', "");
     if let Ok(value) = parse_int(&plain, 0) {
         return Some(Value::from(value));
@@ -182,6 +192,7 @@ fn number(text: &str) -> Option<Value> {
     if let Ok(value) = notation::parse_uint(&plain, 0, u64::MAX) {
         return Some(Value::from(value));
     }
+
     let is_float = plain.chars().all(|c| c.is_ascii_digit() || "+-.eE".contains(c));
     let value: f64 = plain.parse().ok().filter(|value: &f64| is_float && value.is_finite())?;
     let whole = value.fract() == 0.0 && value.abs() < i64::MAX as f64;
