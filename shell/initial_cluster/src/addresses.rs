@@ -28,6 +28,7 @@ pub fn same_addresses(
     if ours.iter().zip(theirs).all(|(a, b)| is_same(a, b)) {
         return Ok(());
     }
+
     // A host may have both IPv4 and IPv6 addresses. First compare using each host's IPv4 address, if it has one. If the
     // lists differ, compare again, preferring IPv6.
     let has_choice = Cell::new(false);
@@ -39,6 +40,7 @@ pub fn same_addresses(
             preferred.ok_or_else(|| io::Error::other("no such host"))
         })
     };
+
     match of_family(false) {
         Err(_) if has_choice.get() && of_family(true).is_ok() => Ok(()),
         verdict => verdict,
@@ -57,6 +59,7 @@ fn same_when_resolved(
     };
     let ours = resolved(ours)?;
     let theirs = resolved(theirs)?;
+
     match ours.iter().zip(&theirs).find(|(a, b)| !is_same(a, b)) {
         Some((a, b)) => Err(Mismatch::Address { ours: a.to_string(), theirs: b.to_string() }),
         None => Ok(()),
@@ -74,6 +77,7 @@ fn with_address(url: &Url, resolve: impl Fn(&Url) -> io::Result<SocketAddr>) -> 
     if url.scheme().is_unix() || url.host() == "localhost" {
         return Ok(url.clone());
     }
+
     let address = resolve(url).map_err(|error| Mismatch::Lookup { url: url.to_string(), error })?;
     let host = match address.ip() {
         IpAddr::V4(ip) => ip.to_string(),
@@ -92,6 +96,7 @@ fn resolve(url: &Url, until: Instant) -> io::Result<Vec<SocketAddr>> {
     let shown = url.as_str();
     let host = url.authority();
     let interval = GoDuration::from(RESOLVE_INTERVAL);
+
     let mut last = io::Error::other("context deadline exceeded");
     while Instant::now() < until {
         let port = url.port().parse::<u16>().map_err(|_| io::Error::other("invalid port value"));
@@ -103,9 +108,11 @@ fn resolve(url: &Url, until: Instant) -> io::Result<Vec<SocketAddr>> {
             Ok(_) => last = io::Error::other(format!("lookup {host}: no such host")),
             Err(error) => last = error,
         }
+
         log::warn!(url = shown, host, "retry-interval":% = interval, error:% = last; "failed to resolve URL Host");
         thread::sleep(RESOLVE_INTERVAL.min(until.saturating_duration_since(Instant::now())));
     }
+
     let text = "failed to resolve URL Host; returning";
     log::warn!(url = shown, host, "retry-interval":% = interval, error:% = last; "{text}");
     Err(last)

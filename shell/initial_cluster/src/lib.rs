@@ -34,19 +34,23 @@ fn compare(
     resolve: impl Fn(&Url) -> io::Result<Vec<SocketAddr>>,
 ) -> Result<(), Error> {
     let Err(mismatch) = same_addresses(advertised, initial, resolve).map_err(Box::new) else { return Ok(()) };
+
     let missing_in = |from: &[Url], to: &[Url]| {
         Vec::from_iter(from.iter().filter(|url| !to.contains(url)).cloned().collect::<BTreeSet<Url>>())
     };
     let name = name.to_owned();
     let advertised = advertised.to_vec();
+
     let missing = missing_in(initial, &advertised);
     if !missing.is_empty() {
         return Err(Error::NotAdvertised { name, missing, advertised, mismatch });
     }
+
     let missing = missing_in(&advertised, initial);
     if !missing.is_empty() {
         return Err(Error::OnlyAdvertised { name, missing, advertised });
     }
+
     Err(Error::Unresolved { name, advertised, mismatch })
 }
 

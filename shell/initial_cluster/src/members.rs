@@ -21,7 +21,10 @@ impl InitialMembers {
             let urls = parse_urls(url)?;
             members.entry(name.to_string()).or_default().extend(urls);
         }
-        members.values_mut().for_each(|urls| urls.sort());
+
+        for urls in members.values_mut() {
+            urls.sort();
+        }
         Ok(InitialMembers(members))
     }
 
