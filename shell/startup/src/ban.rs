@@ -1,8 +1,8 @@
 //! Keeps data from starting again once it is known not to be the member's.
 //!
-//! A service manager restarts a member until the others happen to be down. A copy would then take the original's place
-//! without its log and votes, and a stray would serve its empty store. The markers are directly in `member/`, a directory
-//! that Go etcd never lists.
+//! A service manager restarts a member until the others happen to be down. A copy of a member's data would then take the
+//! original's place without its log and votes. A stray, which has bootstrapped a second cluster with the IDs of a running
+//! one, would serve its empty store. The marker files are directly in `member/`, a directory that Go etcd never lists.
 //!
 //! A stray with restored data is not banned, since the operator wants that data. Its marker only makes the next start wait
 //! for callers before it serves.
@@ -47,6 +47,7 @@ impl Ban {
         }
     }
 
+    /// True if the marker prevents later starts.
     fn lasts(self, config: &Config) -> bool {
         match self {
             Ban::Cloned => true,
@@ -72,7 +73,8 @@ pub fn was_forced(config: &Config) -> io::Result<bool> {
 pub fn take_stray_marker(config: &Config) -> io::Result<bool> {
     let marker = Ban::Stray.marker(config);
     let was_stray = disk::RealDisk.exists(&marker)?;
-    small_file::remove(&disk::RealDisk, &marker).map(|()| was_stray)
+    small_file::remove(&disk::RealDisk, &marker)?;
+    Ok(was_stray)
 }
 
 /// Fails if the data is banned. `--force-new-cluster` lifts the ban of a stray for good. Call this before the data
@@ -82,6 +84,7 @@ pub fn check(config: &Config, disk: &dyn Disk) -> Result<(), Error> {
         small_file::remove(disk, &Ban::Stray.marker(config))?;
         small_file::replace(disk, &forced_marker(config), b"")?;
     }
+
     for ban in [Ban::Cloned, Ban::Stray] {
         if disk.exists(&ban.marker(config))? && ban.lasts(config) {
             return Err(ban.reason(config));

@@ -23,12 +23,13 @@ pub(super) fn begin(config: &Config, dialer: &Dialer) -> Result<Start, Refusal> 
     if config.cluster.learners_max < 0 {
         return Err(restart::Error::TooManyLearners.into());
     }
+
     match config.cluster.state {
         ClusterState::New => {
             let beginning = restart::Bootstrap::NewCluster(new_cluster::bootstrap(config, dialer, &members)?);
             Ok(Start { beginning, remotes: Vec::new() })
         }
-        // A newcomer brings its own `Start`, so this host had a log a moment ago.
+        // Under `auto`, a host without data gets its `Start` before this step. So this host had a WAL a moment ago.
         ClusterState::Auto(_) => Err(Refusal::WalGone),
         ClusterState::Existing => {
             let (beginning, remotes) = joining::join(config, dialer, &members)?;

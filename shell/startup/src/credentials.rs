@@ -1,4 +1,5 @@
-//! Reads the secret and the root password. A start does that first, so that a spare does not fail only when it is needed.
+//! Reads the secret and the root password. A start does that first, so that a spare host with an unusable file fails at
+//! once, and not when it has to replace a member.
 
 use crate::{Error, is_initialized};
 use config::{Config, RootPassword};
@@ -15,6 +16,7 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
     warn_if_public(&secret.file);
     let hosts = hosts(config, &secret.hosts);
     log::info!(fingerprints:serde = keyring.secrets().fingerprints(), hosts:serde; "loaded the secret file");
+
     let security = &mut config.security;
     for (port, prefix, side) in
         [(Port::Client, "", &mut security.clients), (Port::Peer, "peer-", &mut security.members)]
@@ -23,6 +25,7 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
             log::warn!("--{prefix}cert-file is given, so its port does not use the secret");
             continue;
         }
+
         if side.automatic {
             log::warn!(
                 flag:% = format!("--{prefix}auto-tls"), see = "docs/secret.md";
@@ -32,14 +35,17 @@ pub fn apply_secret(config: &mut Config) -> Result<Option<Arc<Keyring>>, Error> 
             side.settings =
                 Settings { versions, cipher_suites, insecure_skip_verify: true, ..Settings::default() };
         }
+
         side.settings.identity =
             Some(Identity::new(keyring.clone(), port, Usage::Member { hosts: hosts.clone() }));
         // The peers' CA signs only members, so their source addresses prove nothing more.
         side.settings.check_origin = false;
     }
+
     Ok(Some(keyring))
 }
 
+/// Fails if a setting that was meant to give the secret or the root password is ignored.
 /// A member with data still starts, since its cluster may need it.
 pub fn refuse_unprotected(config: &Config) -> Result<(), Error> {
     let Some(setting) = &config.missed_protection else { return Ok(()) };
@@ -62,10 +68,12 @@ fn hosts(config: &Config, further: &[String]) -> Vec<String> {
         &listen.metrics_urls,
         &listen.peer_urls,
     ];
+
     // Certificates name IPv6 addresses without their zone.
     let own = urls.into_iter().flatten().filter_map(|url| url.host().split('%').next());
     let mut hosts: Vec<String> = own.map(str::to_owned).chain(further.iter().cloned()).collect();
     hosts.extend(fs::read_to_string("/proc/sys/kernel/hostname").map(|name| name.trim().to_owned()));
+
     hosts
         .retain(|host| check_host(host).is_ok() && !host.parse().is_ok_and(|ip: IpAddr| ip.is_unspecified()));
     hosts.sort();
@@ -84,16 +92,18 @@ pub fn root_password(config: &Config) -> Result<Option<server::RootPassword>, Er
         }
         read => Some(read.map_err(Error::RootPassword)?),
     };
+
     if text.as_ref().is_some_and(|text| text.trim() != text) {
         log::warn!(source:?; "the root password begins or ends with white space, which is part of it");
     }
     if let RootPassword::Flag(path) | RootPassword::FileVariable(path) = source {
         warn_if_public(path);
     }
+
     Ok(Some(server::RootPassword { text, spares_used_cluster }))
 }
 
-/// Kubernetes mounts such files by default, so this is no error.
+/// Kubernetes mounts secrets readable by every user by default, so this is only a warning.
 fn warn_if_public(path: &Path) {
     if path.metadata().is_ok_and(|file| file.permissions().mode() & 0o004 != 0) {
         log::warn!(path:% = path.display(), action = "chmod o-r"; "every user of this host may read a secret or a password");

@@ -57,9 +57,11 @@ pub fn identify_data_dir(dir: &Path) -> Result<DirType, ExitCode> {
         fatal!(dir:% = shown, error:% = format!("{call} {shown}: {}", os_error(&error)); "failed to list data directory");
         ExitCode::from(EXIT_FAILURE)
     })?;
+
     for filename in names.iter().filter(|name| !KNOWN_NAMES.contains(&name.as_str())) {
         log::warn!(filename:%, "data-dir":% = shown; "found invalid file under data directory");
     }
+
     let holds = |name: &str| names.iter().any(|found| found == name);
     match (holds("member"), holds("proxy")) {
         (true, true) => {
@@ -107,6 +109,7 @@ fn list(dir: &Path) -> io::Result<Vec<String>> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
+
     let name = |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name().to_string_lossy().into_owned());
     let mut names = entries.map(name).collect::<io::Result<Vec<String>>>()?;
     names.sort();
@@ -143,6 +146,7 @@ fn prepare_directory(dir: &Path, purpose: &'static str) -> Result<(), DirError> 
             made.map_err(|error| DirError { purpose, call: "mkdir", path: dir.to_owned(), error })?;
         }
     }
+
     probe(dir, purpose)
 }
 
@@ -182,6 +186,7 @@ fn mode_text(mode: u32) -> String {
     if text.is_empty() {
         text.push('-');
     }
+
     for (at, letter) in "rwxrwxrwx".chars().enumerate() {
         text.push(if mode & (0o400 >> at) != 0 { letter } else { '-' });
     }

@@ -71,6 +71,7 @@ fn find_initial(config: &mut Config, initialized: bool) -> Result<(), Error> {
         };
         return Ok(());
     }
+
     match &config.cluster.discovery {
         Discovery::Nothing => {}
         Discovery::V2 if initialized => {}

@@ -35,14 +35,17 @@ pub fn check_marker(config: &mut Config, dialer: &Dialer, disk: &dyn Disk) -> io
     if !disk.exists(&marker)? {
         return Ok(());
     }
+
     if !config.cluster.force_new || !is_initialized(&config.member) {
         disk.remove_file(&marker)?;
         return disk.sync_dir(&config.member.member_dir());
     }
+
     if let Some(lost) = lost_partner(config, dialer, disk) {
         log::warn!(member = lost; "--force-new-cluster acts again, because the only other voter does not answer");
         return Ok(());
     }
+
     config.cluster.force_new = false;
     log::warn!(
         action = format!("remove the flag; to force again, first start once without it, or delete {}", marker.display()),
@@ -56,6 +59,7 @@ pub fn check_marker(config: &mut Config, dialer: &Dialer, disk: &dyn Disk) -> io
 fn lost_partner(config: &Config, dialer: &Dialer, disk: &dyn Disk) -> Option<String> {
     let others = preview::other_voters(disk, &settings::layout(config)).ok()?;
     let [other] = &others[..] else { return None };
+
     let end = Instant::now() + config.timing.request_timeout();
     let pause = config.timing.election_timeout();
     while Instant::now() < end {
@@ -86,21 +90,21 @@ impl DroppedMembers {
         let last_kept = opened.forced?.commit.max(opened.state.consistent_index());
         let mut names: BTreeMap<_, _> =
             opened.state.members().iter().map(|m| (m.id, m.attributes.name.clone())).collect();
+
         let mut dropped = Vec::new();
         for entry in opened.log.entries.iter().filter(|entry| entry.r#type() == EntryType::EntryConfChange) {
             match ConfChange::decode(entry.data()).ok().and_then(|change| Change::read(&change).ok()) {
-                Some(Change::Add(member)) => _ = names.entry(member.id).or_insert(member.attributes.name),
+                Some(Change::Add(member)) => {
+                    names.entry(member.id).or_insert(member.attributes.name);
+                }
                 Some(Change::Remove(id)) if entry.index() > last_kept => {
-                    dropped.push(
-                        names
-                            .remove(&id)
-                            .filter(|name| !name.is_empty())
-                            .unwrap_or_else(|| notation::hex(id)),
-                    );
+                    let name = names.remove(&id).filter(|name| !name.is_empty());
+                    dropped.push(name.unwrap_or_else(|| notation::hex(id)));
                 }
                 _ => {}
             }
         }
+
         dropped.sort();
         Some(DroppedMembers(dropped))
     }
@@ -116,6 +120,7 @@ impl DroppedMembers {
                 "remove the flag; never start a dropped member with its old data; hosts without data join by themselves"
             }
         };
+
         let (outcome, action) = match self.0.as_slice() {
             [] => ("there were no other members".to_owned(), "remove the flag"),
             names => {

@@ -30,6 +30,7 @@ pub(super) fn ask(urls: &[String], config: &Config, dialer: &Dialer) -> Result<(
         cluster.ok()
     };
     let cluster = (0..ROUNDS).find_map(ask_once).ok_or(Obstacle::NoAnswer)?;
+
     let advertised = &config.advertise.peer_urls;
     let resolve = resolver();
     let own = cluster.members.iter().find(|member| same(&member.peer_urls, advertised, &resolve).is_ok());

@@ -18,6 +18,7 @@ pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Durat
         error
     };
     let own = own_hash(opened).map_err(failed)?;
+
     let id = opened.member_id;
     let cluster = opened.cluster_id;
     let mut differ = 0;
@@ -28,6 +29,7 @@ pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Durat
             .map(|url| bootstrap::hash_kv(url, dialer, cluster, own.hash_revision, timeout));
         // Use the first URL that responds.
         let found = answers.find(Result::is_ok).unwrap_or_else(|| Err("no member URL answers".to_owned()));
+
         match found {
             Ok(theirs) if theirs.hash == own.hash => {}
             Ok(theirs) if theirs.compact_revision == own.compact_revision => {
@@ -51,6 +53,7 @@ pub fn check_initial_hashes(opened: &mut Opened, dialer: &Dialer, timeout: Durat
             ),
         }
     }
+
     if differ > 0 {
         return Err(failed(Error::HashDiffers { member_id: id }));
     }

@@ -14,7 +14,7 @@ use peer::{
     bootstrap::{self, Cluster, Versions},
 };
 use state::{Version, version::UNDECIDED};
-use std::{collections::BTreeSet, io, net::SocketAddr, time::Duration};
+use std::{collections::BTreeSet, io, net::SocketAddr, ops::RangeInclusive, time::Duration};
 
 /// Timeout for fetching the member list from each peer.
 const MEMBERS_TIMEOUT: Duration = Duration::from_secs(10);
@@ -43,6 +43,7 @@ pub(super) fn join(
     let name = &config.member.name;
     members.urls_of(name)?;
     members.check_duplicates()?;
+
     let mut cluster = bootstrap::members(&members.urls_without(name), dialer, MEMBERS_TIMEOUT, true)
         .map_err(Refusal::NoAnswer)?;
     cluster.members.sort_by_key(|member| member.id);
@@ -52,18 +53,22 @@ pub(super) fn join(
             cluster: cluster.clone(),
             difference: difference.into(),
         })?;
+
     let member_id = known.iter().find(|member| member.name == name).map_or(0, |member| member.id);
     let others: Vec<&MatchedMember<'_>> = known.iter().filter(|member| member.name != name).collect();
     if !is_compatible(&others, dialer, config.cluster.release, config.timing.request_timeout()) {
         return Err(Refusal::Incompatible);
     }
-    if cluster.members.iter().filter(|m| m.is_learner).count() as i64 > config.cluster.learners_max {
+
+    let learners = cluster.members.iter().filter(|member| member.is_learner).count();
+    if learners as i64 > config.cluster.learners_max {
         return Err(restart::Error::TooManyLearners.into());
     }
     check_quota(config, &others, dialer)?;
     if lost::has_published(&cluster, member_id) {
         return Err(Refusal::DataGone(member_id));
     }
+
     let remotes = cluster.members.into_iter().filter(|member| member.id != member_id);
     let remotes = remotes.map(|member| Remote { id: member.id, peer_urls: member.peer_urls });
     Ok((Bootstrap::Join { member_id, cluster_id: cluster.id }, remotes.collect()))
@@ -72,9 +77,8 @@ pub(super) fn join(
 /// Checks the quota against the database of the first member that tells its size.
 fn check_quota(config: &Config, others: &[&MatchedMember<'_>], dialer: &Dialer) -> Result<(), Refusal> {
     let mut urls = others.iter().flat_map(|member| member.urls);
-    match urls
-        .find_map(|url| bootstrap::database_size(url.as_str(), dialer, config.timing.election_timeout()))
-    {
+    let timeout = config.timing.election_timeout();
+    match urls.find_map(|url| bootstrap::database_size(url.as_str(), dialer, timeout)) {
         Some((size, quota)) => Ok(state::space::check_new_quota(config.storage.quota_bytes, size, quota)?),
         None => Ok(()),
     }
@@ -97,6 +101,7 @@ fn advise_on_members(config: &Config, cluster: &Cluster) {
         );
         return;
     };
+
     log::warn!(
         action = format!("start with --initial-cluster={}", initial_cluster(cluster, Some((own.id, name)))),
         see = "docs/errors.md"; "--initial-cluster does not match the running cluster"
@@ -116,6 +121,7 @@ fn initial_cluster(cluster: &Cluster, own: Option<(u64, &str)>) -> String {
         };
         pairs.extend(member.peer_urls.iter().map(|url| format!("{name}={url}")));
     }
+
     pairs.sort();
     pairs.join(",")
 }
@@ -130,6 +136,7 @@ fn find_all<'a>(
     if cluster.members.len() != members.0.len() {
         return Err(Difference::Count);
     }
+
     let mut known: Vec<MatchedMember<'a>> =
         members.0.iter().map(|(name, urls)| MatchedMember { name, urls, id: 0 }).collect();
     for running in &cluster.members {
@@ -141,6 +148,7 @@ fn find_all<'a>(
                 false
             }
         });
+
         match found {
             Some(known) => known.id = running.id,
             None => {
@@ -176,17 +184,21 @@ fn is_compatible(
     accepts(&versions, allowed(release, downgrade))
 }
 
-/// The cluster versions, lowest and highest, that this release may join.
-fn allowed(release: Version, downgrade: bool) -> (Version, Version) {
+/// The cluster versions that this release may join.
+fn allowed(release: Version, downgrade: bool) -> RangeInclusive<Version> {
     let own = release.minor_only();
-    match downgrade {
+    if downgrade {
         // During a downgrade the cluster still has the next higher minor version.
-        true => (Version::new(own.major, own.minor + 1), Version::new(own.major, own.minor + 1)),
-        false => (UNDECIDED, own),
+        let next = Version::new(own.major, own.minor + 1);
+        next..=next
+    } else {
+        UNDECIDED..=own
     }
 }
 
-fn accepts(versions: &[(u64, Versions)], (lowest, highest): (Version, Version)) -> bool {
+fn accepts(versions: &[(u64, Versions)], allowed: RangeInclusive<Version>) -> bool {
+    let (lowest, highest) = allowed.into_inner();
+
     let mut fits = false;
     for (id, versions) in versions {
         let id = format!("{id:x}");

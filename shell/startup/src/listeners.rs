@@ -59,8 +59,9 @@ pub fn client_listeners(listen: &Listen) -> Result<Vec<Listener>, Error> {
     let both = &listen.client_urls;
     let http = &listen.client_http_urls;
     let protocols = if http.is_empty() { Protocols::Both } else { Protocols::Grpc };
-    let mut listeners: Vec<Listener> = Vec::new();
     let urls = both.iter().map(|url| (url, protocols)).chain(http.iter().map(|url| (url, Protocols::Http)));
+
+    let mut listeners: Vec<Listener> = Vec::new();
     for (url, protocols) in urls {
         let fresh = listener(url, &format!("{}{}", url.authority(), url.path()), protocols)?;
         match listeners.iter_mut().find(|known| known.address == fresh.address) {

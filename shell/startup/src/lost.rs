@@ -15,6 +15,7 @@ pub(super) fn log_replace_command(cluster: &Cluster, id: u64) {
     let endpoints: Vec<&str> = endpoints.map(String::as_str).collect();
     let own = cluster.members.iter().find(|member| member.id == id);
     let urls = own.map(|member| member.peer_urls.join(",")).unwrap_or_default();
+
     log::warn!(
         "local-member-id":% = format!("{id:x}"),
         run:% = format!("etcdctl --endpoints={} member replace {id:x} --peer-urls={urls}", endpoints.join(","));

@@ -49,6 +49,7 @@ impl Sizes {
             cache: (total / 32).min(32 * MIB),
             batch: (total / 128).min(16 * MIB),
         };
+
         match given {
             0 => derived,
             _ => Sizes { clients: given, log: given, catchup: given.saturating_mul(4), ..derived },
@@ -76,12 +77,14 @@ fn limit_files(groups: &str) -> Vec<PathBuf> {
     for line in groups.lines() {
         let [_, controllers, group] = line.splitn(3, ':').collect::<Vec<_>>()[..] else { continue };
         let (root, names): (&str, &[&str]) = match controllers {
+            // The line of cgroup v2 names no controller.
             "" => ("/sys/fs/cgroup", &["memory.max", "memory.high"]),
             _ if controllers.split(',').any(|name| name == "memory") => {
                 ("/sys/fs/cgroup/memory", &["memory.limit_in_bytes"])
             }
             _ => continue,
         };
+
         for group in Path::new(group.trim_start_matches('/')).ancestors() {
             files.extend(names.iter().map(|name| Path::new(root).join(group).join(name)));
         }

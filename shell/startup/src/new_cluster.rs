@@ -19,12 +19,14 @@ pub(super) fn bootstrap(
     members: &InitialMembers,
 ) -> Result<NewCluster, Refusal> {
     check(members, &config.member.name, &config.advertise.peer_urls, resolver())?;
+
     let cluster = NewCluster {
         token: config.cluster.token.clone(),
         name: config.member.name.clone(),
         members: members.to_vec(),
     };
     let id = cluster.local_id()?;
+
     let others = members.urls_without(&config.member.name);
     if let Ok(running) = peer::bootstrap::members(&others, dialer, PROBE_TIMEOUT, false)
         && lost::has_published(&running, id)
@@ -32,6 +34,7 @@ pub(super) fn bootstrap(
         lost::log_replace_command(&running, id);
         return Err(Refusal::Bootstrapped(id));
     }
+
     let Some(found) = discovery::register(config, id)? else { return Ok(cluster) };
     Ok(NewCluster { members: found.to_vec(), ..cluster })
 }

@@ -28,6 +28,7 @@ pub struct Clients {
 pub fn for_peers(config: &Config) -> Result<Members, Error> {
     let urls = &config.listen.peer_urls;
     let settings = effective_settings(config, &config.security.members, "peer", urls.iter())?;
+
     if let Some(pair) = &settings.certificate {
         let suites = settings.cipher_suites.as_slice();
         log::info!("tls-info" = info(&settings), "cipher-suites":serde = suites; "starting with peer TLS");
@@ -45,15 +46,17 @@ pub fn for_peers(config: &Config) -> Result<Members, Error> {
             "scheme is HTTP while --peer-client-cert-auth is enabled; ignoring client cert auth for this URL",
         );
     }
+
     // As in etcd, a `unixs` URL without a certificate is accepted; only file permissions then protect the socket.
     if let Some(url) = urls.iter().find(|url| !settings.has_certificate() && url.scheme() == Scheme::Https) {
         return Err(Error::NoPeerCertificate { address: url.authority().to_owned() });
     }
-    let acceptor = settings
-        .has_certificate()
-        .then(|| Acceptor::new(settings.clone()))
-        .transpose()
-        .map_err(Error::Tls)?;
+
+    let acceptor = if settings.has_certificate() {
+        Some(Acceptor::new(settings.clone()).map_err(Error::Tls)?)
+    } else {
+        None
+    };
     let connector = Connector::new(settings, &[]).map_err(Error::Tls)?;
     let dialer = Dialer { from: config.advertise.local_address, connector: Arc::new(connector) };
     Ok(Members { acceptor: acceptor.map(Arc::new), dialer })
@@ -63,6 +66,7 @@ pub fn for_peers(config: &Config) -> Result<Members, Error> {
 pub fn for_clients(config: &Config) -> Result<Clients, Error> {
     let urls = || config.listen.client_urls.iter().chain(&config.listen.client_http_urls);
     let settings = effective_settings(config, &config.security.clients, "client", urls())?;
+
     if settings.identity.is_some() {
         log_ignored(
             urls().filter(|url| url.scheme() == Scheme::Http),
@@ -84,26 +88,24 @@ pub fn for_clients(config: &Config) -> Result<Clients, Error> {
             "scheme is http or unix while --client-cert-auth is enabled; ignoring client cert auth for this URL",
         );
     }
+
     if let Some(url) = urls().find(|url| !settings.has_certificate() && url.scheme().is_tls()) {
         return Err(Error::NoClientCertificate { url: url.to_string() });
     }
-    if !settings.has_certificate() && config.listen.metrics_urls.iter().any(|url| url.scheme().is_tls()) {
+    let metrics_use_tls = config.listen.metrics_urls.iter().any(|url| url.scheme().is_tls());
+    if metrics_use_tls && !settings.has_certificate() {
         return Err(Error::NoMetricsCertificate);
     }
-    let used = |mut urls: Box<dyn Iterator<Item = &Url> + '_>| {
-        settings.has_certificate() && urls.any(|url| url.scheme().is_tls())
+
+    let load = |settings: Settings| Acceptor::new(settings).map(Arc::new).map_err(Error::Tls);
+    let clients_use_tls = urls().any(|url| url.scheme().is_tls());
+    let acceptor = if clients_use_tls { Some(load(settings.clone())?) } else { None };
+    let scrapes = if metrics_use_tls {
+        Some(load(Settings { check_origin: config.security.verify_metrics_client_san, ..settings })?)
+    } else {
+        None
     };
-    let load = |used: bool, settings: Settings| {
-        let acceptor = used.then(|| Acceptor::new(settings)).transpose().map_err(Error::Tls)?;
-        Ok::<_, Error>(acceptor.map(Arc::new))
-    };
-    Ok(Clients {
-        acceptor: load(used(Box::new(urls())), settings.clone())?,
-        scrapes: load(
-            used(Box::new(config.listen.metrics_urls.iter())),
-            Settings { check_origin: config.security.verify_metrics_client_san, ..settings.clone() },
-        )?,
-    })
+    Ok(Clients { acceptor, scrapes })
 }
 
 /// Creates the monitor that checks the certificate files in use for expiry.
@@ -124,6 +126,7 @@ fn effective_settings<'a>(
     if !unsound.is_empty() {
         log::warn!("cipher-suites":serde = unsound; "cipher suites without forward secrecy, or broken ones, are left out");
     }
+
     if !side.automatic || side.settings.identity.is_some() {
         return Ok(side.settings.clone());
     }
@@ -131,6 +134,7 @@ fn effective_settings<'a>(
         log::warn!("ignoring {name} auto TLS since certs given");
         return Ok(side.settings.clone());
     }
+
     let hosts: Vec<String> = urls.map(|url| url.host().to_owned()).collect();
     let directory = config.member.data_dir.join("fixtures").join(name);
     let made = tls::self_signed(&directory, &hosts, config.security.validity)
@@ -153,6 +157,7 @@ fn info(settings: &Settings) -> String {
         |path: Option<&std::path::PathBuf>| path.map(|path| path.display().to_string()).unwrap_or_default();
     let own = settings.certificate.as_ref();
     let client = settings.client_certificate.as_ref();
+
     format!(
         "cert = {}, key = {}, client-cert={}, client-key={}, trusted-ca = {}, client-cert-auth = {}, crl-file = {}",
         path(own.map(|pair| &pair.certificate)),

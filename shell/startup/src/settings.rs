@@ -77,9 +77,10 @@ pub fn open(
     let options = state::Options {
         release: config.cluster.release,
         checkpoint_persist: config.features.lease_checkpoint_persist,
+        // One and a half election timeouts, rounded up to whole seconds.
         lease_ttl_min_s: (config.timing.election_timeout().as_millis() as i64 * 3 / 2 + 999) / 1000,
         learners_max: config.cluster.learners_max.max(0) as usize,
-        spawn_thread: Some(beside),
+        spawn_thread: Some(spawn_index_thread),
         row_cache_bytes: Sizes::of(config).cache,
         compaction_batch_rows: config.compaction.batch_limit,
         compaction_hashed_bytes_max: config
@@ -88,6 +89,7 @@ pub fn open(
             .map_or(mvcc::HASHED_BYTES_MAX, |_| u64::MAX),
         ..state::Options::default()
     };
+
     let mut remotes = Vec::new();
     let mut beginning = || {
         let start = match &mut start {
@@ -100,6 +102,7 @@ pub fn open(
         remotes.clone_from(&start.remotes);
         Ok(start.beginning.clone())
     };
+
     let others = config.cluster.initial_members().map(|members| members.to_vec()).unwrap_or_default();
     let options = StartOptions {
         bolt: bolt_options(config),
@@ -113,9 +116,11 @@ pub fn open(
             .map(|other| other.peer_urls)
             .collect(),
     };
+
     let files = Files { disk: disk.clone(), layout: layout(config) };
     loop {
         match repair::open(&files, &options, &mut beginning, |urls| identity::ask(urls, config, dialer)) {
+            // Each attempt reads the files again, since they may have been unreadable only for a while.
             Err(StartError::Unrepaired { obstacle: Obstacle::NoAnswer, .. }) => {}
             outcome => return outcome.map(|(opened, findings)| (opened, findings, remotes)),
         }
@@ -187,6 +192,7 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
     let mut peer_urls: Vec<String> = config.advertise.peer_urls.iter().map(ToString::to_string).collect();
     peer_urls.dedup();
     let absolute = |dir: &Path| std::path::absolute(dir).ok().map(|dir| dir.display().to_string());
+
     Ok(upkeep::Process {
         number: random_number()?,
         peer_urls,
@@ -205,9 +211,12 @@ fn process(config: &Config) -> Result<upkeep::Process, Error> {
 pub fn limits(config: &Config, connections_max: usize, budget: &Budget) -> Limits {
     let some = |d: Duration| if d.is_zero() { None } else { Some(d) };
     let tls = &config.security.clients.settings;
+
     Limits {
+        // A gRPC message may be 512 KiB larger than its request, as in etcd.
         message_bytes_max: config.limits.request_bytes_max + 512 * 1024,
         streams_max: config.limits.concurrent_streams_max,
+        // For the three keepalive settings, zero selects gRPC's default.
         keepalive_interval: some(config.keepalive.interval).unwrap_or(Duration::from_secs(7200)),
         keepalive_timeout: some(config.keepalive.timeout).unwrap_or(Duration::from_secs(20)),
         stall_timeout: CLIENT_STALL_TIMEOUT,
@@ -294,16 +303,18 @@ pub fn api_config(config: &Config, tokens: Kind, unix_origin_ms: u64) -> api::Co
 /// True if every caller of the peer port has shown a certificate.
 fn verifies_peers(config: &Config) -> bool {
     let tls = &config.security.members.settings;
-    let demands_certificates = config.security.guards_peers()
-        || tls.certificate.is_some() && (tls.client_cert_auth || tls.ca_file.is_some());
+    let verifies_with_files = tls.certificate.is_some() && (tls.client_cert_auth || tls.ca_file.is_some());
+    let demands_certificates = config.security.guards_peers() || verifies_with_files;
     demands_certificates && config.listen.peer_urls.iter().all(|url| url.scheme().is_tls())
 }
 
 /// Runs `work` on a new thread. At startup, that thread builds the key index while the caller reads the database.
-fn beside(work: Box<dyn FnOnce() + Send>) {
+fn spawn_index_thread(work: Box<dyn FnOnce() + Send>) {
     let thread = std::thread::Builder::new()
         .name("index".into())
         .spawn(work)
         .map_err(notation::os_context("start thread index"));
-    thread.unwrap_or_else(|error| logging::fault::die(&error));
+    if let Err(error) = thread {
+        logging::fault::die(&error);
+    }
 }

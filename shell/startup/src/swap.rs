@@ -16,11 +16,13 @@ pub fn check_swap(config: &Config, dialer: &Dialer, disk: &dyn Disk) -> Result<(
     if !data.is_auth_enabled || config.cluster.force_new {
         return Ok(());
     }
+
     let ask = |member: &state::member::Member| {
         let version = member.peer_urls.iter().find_map(|url| bootstrap::go_version(url, dialer, TIMEOUT))?;
         Some((member.name_or_id(), version))
     };
     let go: Vec<_> = data.others.iter().filter_map(ask).collect();
+
     let conflict =
         messages::apply_checks::conflict(go.iter().map(|(name, version)| (&name[..], &version[..])));
     conflict.map_or(Ok(()), |advice| Err(Error::Swap(advice)))

@@ -37,6 +37,7 @@ pub(super) fn run<T>(
     let not_started = |error| ListError::NotStarted { shell: SHELL, error };
     let guard = shell("read _; kill -s KILL 0", 0).stdin(Stdio::piped()).spawn().map_err(not_started)?;
     let group = guard.id() as i32;
+
     let mut stderr = Vec::new();
     let result =
         shell(line, group).stdin(Stdio::null()).spawn().map_err(not_started).and_then(|mut child| {
@@ -45,10 +46,12 @@ pub(super) fn run<T>(
             _ = child.kill().and_then(|()| child.wait());
             output
         });
+
     // The guard is not yet reaped, so the group's ID cannot have been reused.
     _ = killpg(Pid::from_raw(group), Signal::SIGKILL);
     // This reaps the guard. If this process is PID 1, it also reaps the command's orphans.
     while waitpid(Pid::from_raw(-group), None).is_ok() {}
+
     result.and_then(|stdout| parse(&stdout)).map_err(|error| match String::from_utf8_lossy(&stderr).trim() {
         "" => error,
         stderr => ListError::Explained { error: Box::new(error), stderr: stderr.to_owned() },
@@ -74,17 +77,21 @@ fn collect(
     let error_pipe = Receiver::from(child.stderr.take().expect("piped"));
     out_pipe.set_nonblocking(true)?;
     error_pipe.set_nonblocking(true)?;
+
     let started = Instant::now();
     let mut stdout = Vec::new();
     loop {
+        // The status is taken before the pipes are read, so that the output of a finished command is complete.
         let status = child.try_wait()?;
         for (pipe, bytes) in [(&out_pipe, &mut stdout), (&error_pipe, &mut *stderr)] {
-            match pipe.take(bytes_max as u64 + 1).read_to_end(bytes) {
-                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error.into()),
-                _ => {}
+            if let Err(error) = pipe.take(bytes_max as u64 + 1).read_to_end(bytes)
+                && error.kind() != io::ErrorKind::WouldBlock
+            {
+                return Err(error.into());
             }
         }
         stderr.drain(..stderr.len().saturating_sub(STDERR_BYTES_MAX));
+
         match status {
             _ if stdout.len() > bytes_max => return Err(ListError::LargeOutput(bytes_max)),
             Some(status) if status.success() => return Ok(stdout),

@@ -17,6 +17,7 @@ const QUOTES: [char; 6] = ['"', '\'', '‘', '’', '“', '”'];
 pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Urls>, ListError> {
     // Joining two files leaves a byte order mark in the middle.
     let text = decode(bytes).replace(BYTE_ORDER_MARK, "").replace("\r\n", "\n");
+
     let mut hosts: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
         let line = line.split('#').next().unwrap_or_default().trim();
@@ -26,6 +27,7 @@ pub(super) fn parse(bytes: &[u8]) -> Result<Vec<Urls>, ListError> {
             hosts.entry(name.unwrap_or(&url).to_owned()).or_default().insert(url);
         }
     }
+
     Ok(hosts.into_values().map(Urls::from_iter).collect::<BTreeSet<_>>().into_iter().collect())
 }
 
@@ -57,7 +59,8 @@ fn entries(line: &str) -> Vec<&str> {
     let mut entries = Vec::new();
     for part in line.trim_start_matches('[').trim_end_matches(']').split(',').map(str::trim) {
         match part.matches("://").count() {
-            0 | 1 => entries.extend(Some(part).filter(|part| !part.is_empty())),
+            0 if part.is_empty() => {}
+            0 | 1 => entries.push(part),
             _ => entries.extend(part.split_whitespace()),
         }
     }
@@ -72,6 +75,7 @@ fn parse_entry(entry: &str) -> Option<(Option<&str>, String)> {
         None => (None, entry),
     };
     let url = Url::parse(url.trim_end_matches('/')).ok()?;
+
     let has_address = url.scheme().is_unix() || !url.host().is_empty() && url.port().parse::<u16>().is_ok();
     // In `a:1 b=http://b:1`, the first word is an invalid entry, and no part of the name.
     let is_name = |name: &str| !(name.is_empty() || name.contains(':') && name.contains(char::is_whitespace));

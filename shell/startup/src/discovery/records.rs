@@ -41,6 +41,7 @@ pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Re
     let suffix = if suffix.is_empty() { String::new() } else { format!("-{suffix}") };
     let name = &config.member.name;
     let urls = &config.advertise.peer_urls;
+
     let mut found = Vec::new();
     let mut errors = Vec::new();
     for (scheme, service) in SERVICES {
@@ -53,11 +54,13 @@ pub(super) fn initial_members(config: &Config, domain: &str, suffix: &str) -> Re
             "found-cluster":serde = result.as_deref().unwrap_or_default();
             "get cluster for {} SRV", service.trim_end_matches(&suffix)
         );
+
         match result {
             Ok(entries) => found.extend(entries),
             Err(error) => errors.push((service, error)),
         }
     }
+
     if !errors.is_empty() {
         log::warn!(error = describe(&errors); "failed to resolve during SRV discovery");
     }
@@ -92,6 +95,7 @@ fn entries(
     for url in own {
         addresses.insert(resolve(url.authority())?, url);
     }
+
     let mut entries = Vec::new();
     let mut last = SrvError::NoTarget;
     let mut number = 0;
@@ -104,12 +108,14 @@ fn entries(
                 continue;
             }
         };
+
         let own = addresses.get(&address);
         if let Some(url) = own.filter(|url| !url.as_str().starts_with(&format!("{scheme}:"))) {
             let found = format!("{scheme}://{host}");
             last = SrvError::Scheme { found, service: service.to_owned(), expected: url.to_string() };
             continue;
         }
+
         if own.is_some() {
             entries.push(format!("{name}={scheme}://{host}"));
         } else {
@@ -117,6 +123,7 @@ fn entries(
             number += 1;
         }
     }
+
     if entries.is_empty() { Err(last) } else { Ok(entries) }
 }
 

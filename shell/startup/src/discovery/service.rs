@@ -46,8 +46,10 @@ pub(super) fn join(service: &Service, id: u64, member_entry: &str) -> Result<Ini
     let runtime = runtime.map_err(RegistryError::Runtime)?;
     let client =
         runtime.block_on(Client::connect(config)).map_err(|error| RegistryError::Connect(error.into()))?;
+
     let own = format!("{PREFIX}/{}/members/{id:x}", service.token);
     let joined = runtime.block_on(Registry { client, service, own }.join(member_entry));
+
     let endpoints = service.endpoints.join(",");
     match &joined {
         Ok((cluster, _)) => log::info!(
@@ -72,6 +74,7 @@ fn config(service: &Service) -> Result<client::Config, RegistryError> {
         }
         token => Login::Token(token.to_owned()),
     };
+
     Ok(client::Config {
         endpoints: service.endpoints.clone(),
         dial_timeout: service.dial_timeout,
@@ -98,12 +101,14 @@ type Registrations = BTreeMap<i64, (String, String)>;
 impl Registry<'_> {
     /// Returns the members as they have registered, and parsed.
     async fn join(&self, member_entry: &str) -> Result<(String, InitialMembers), RegistryError> {
+        // This first read keeps the member from registering if the token is unknown or the cluster is full.
         self.read_registry().await?;
         self.retry("register member itself", || self.register(member_entry)).await;
         let (size, mut initial_members, revision) = self.read_registry().await?;
         if initial_members.len() < size {
             self.wait(size, &mut initial_members, revision).await;
         }
+
         let all: Vec<&str> = initial_members.values().take(size).map(|(_, value)| value.as_str()).collect();
         let all = all.join(",");
         let members = InitialMembers::parse(&all).map_err(|_| RegistryError::PeerUrl)?;
@@ -130,9 +135,9 @@ impl Registry<'_> {
         for pair in &found.kvs {
             add(&mut initial_members, pair);
         }
-        if !initial_members.values().take(size).any(|(key, _)| *key == self.own)
-            && initial_members.len() >= size
-        {
+
+        let has_place = initial_members.values().take(size).any(|(key, _)| *key == self.own);
+        if !has_place && initial_members.len() >= size {
             return Err(RegistryError::Full);
         }
         Ok((size, initial_members, found.header.map_or(0, |header| header.revision)))
@@ -155,6 +160,7 @@ impl Registry<'_> {
             value: member_entry.as_bytes().to_vec().into(),
             ..PutRequest::default()
         };
+
         self.client
             .call(&method::PUT, CallOptions::with_timeout(self.service.request_timeout), request)
             .await?;
@@ -187,6 +193,7 @@ impl Registry<'_> {
         log::info!(
             clusterSize = size, "found-peers" = initial_members.len(); "waiting for peers from discovery service"
         );
+
         while initial_members.len() < size {
             let mut watcher = Watcher::new(&self.client);
             let request = WatchCreateRequest {
@@ -196,6 +203,7 @@ impl Registry<'_> {
                 ..WatchCreateRequest::default()
             };
             let created = watcher.create(request).await;
+
             while created.is_ok()
                 && initial_members.len() < size
                 && let Some((_, notification)) = watcher.next().await
@@ -205,11 +213,13 @@ impl Registry<'_> {
                     add(initial_members, pair);
                 }
             }
+
             if initial_members.len() < size {
                 // The watch was lost. It restarts at the same revision, and known members are skipped.
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
         }
+
         log::info!(
             clusterSize = size, "found-peers" = initial_members.len(); "found all needed peers from discovery service"
         );
@@ -220,6 +230,7 @@ fn add(initial_members: &mut Registrations, pair: &KeyValue) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
     let key = text(&pair.key);
     let value = text(&pair.value);
+
     let refused = if !value.contains('=') {
         "invalid peer info returned from discovery service"
     } else if initial_members.values().any(|(known, _)| *known == key) {

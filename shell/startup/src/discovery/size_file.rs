@@ -19,6 +19,7 @@ impl SizeFile {
     pub fn read_change(&mut self) -> Option<usize> {
         let read = read_cluster_size(&self.path);
         let had_failed = replace(&mut self.has_failed, read.is_err());
+
         match read {
             Ok(size) if size != self.size => {
                 log::info!(from = self.size, to = size; "the cluster size in the file has changed");

@@ -50,10 +50,12 @@ impl Lookups {
         let mut size_file = SizeFile::of(auto);
         let is_guarded = security.guards_peers();
         let mut warned = None;
+
         let serve = move || loop {
             if let Some(size) = size_file.as_mut().and_then(SizeFile::read_change) {
                 deliver(Found::Size(size));
             }
+
             match inbox.recv_timeout(SIZE_INTERVAL) {
                 Ok(()) => {
                     let found = look_up(&source);
@@ -66,6 +68,7 @@ impl Lookups {
                 Err(RecvTimeoutError::Disconnected) => return,
             }
         };
+
         thread::Builder::new()
             .name("peer-source".into())
             .spawn(serve)
@@ -79,10 +82,12 @@ impl Lookups {
     }
 }
 
-/// The list still counts, so that one old line does not keep a new host from joining.
+/// Warns once of an `http` URL. The list is still used, so that one old line does not keep a new host from joining.
 fn warn_of_plain(hosts: &[Urls], warned: &mut Option<PlainPeer>) {
     let plain = PlainPeer::find(hosts.iter().flatten().cloned());
-    if let Some(error) = plain.as_ref().filter(|_| plain != *warned) {
+    if let Some(error) = &plain
+        && plain != *warned
+    {
         log::warn!(error:%; "the list of hosts has an http URL");
     }
     *warned = plain;
@@ -146,6 +151,7 @@ fn from_records(
             Err(error) => errors.push(error),
         }
     }
+
     if hosts.is_empty() { Err(SourceError::Records(errors)) } else { Ok(sorted(hosts)) }
 }
 
@@ -155,7 +161,8 @@ fn from_addresses(url: &Url, addresses: impl Iterator<Item = SocketAddr>) -> Vec
     let urls = |address: &SocketAddr| {
         vec![url.with_host(&bracketed(&address.ip().to_string()), url.port()).to_string()]
     };
-    sorted(if v4.is_empty() { v6 } else { v4 }.iter().map(urls))
+    let chosen = if v4.is_empty() { v6 } else { v4 };
+    sorted(chosen.iter().map(urls))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, ListError> {
@@ -163,6 +170,7 @@ fn read(path: &Path) -> Result<Vec<u8>, ListError> {
     if !fs::metadata(path).map_err(ListError::Read)?.is_file() {
         return Err(ListError::NotRegular);
     }
+
     let mut bytes = Vec::new();
     File::open(path)
         .and_then(|file| file.take(LIST_BYTES_MAX as u64 + 1).read_to_end(&mut bytes))
