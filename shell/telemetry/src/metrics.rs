@@ -219,6 +219,7 @@ impl Metrics {
         let metrics = Metrics::empty(extensive);
         metrics.version.with([&version::ETCD.to_string()]).set(1);
         metrics.go_version.with([&version::toolchain()]).set(1);
+        // A labelled series is shown only once it has been looked up.
         for code in ["200", "500", "503"] {
             metrics.scrapes.with([code]);
         }
@@ -246,12 +247,14 @@ impl Metrics {
     /// Drops the series of removed members. A cluster that replaces its hosts would otherwise gather them without end.
     pub fn forget_peers(&self, is_removed: impl Fn(u64) -> bool) {
         let is_gone = |id: &str| u64::from_str_radix(id, 16).is_ok_and(&is_removed);
+
         for family in [&self.active_peers, &self.known_peers] {
             family.remove(|[_, id]| is_gone(id));
         }
         self.disconnected_peers.remove(|[_, id]| is_gone(id));
         // The caller sets the series of the alarms that are still raised afterwards.
         self.alarms.remove(|[_, id]| is_gone(id));
+
         for family in [
             &self.peer_sent_bytes,
             &self.peer_received_bytes,
@@ -303,6 +306,7 @@ impl Metrics {
         texts.extend(process.texts());
         texts.extend(runtime::texts(process));
         texts.sort_unstable_by_key(|(name, _)| *name);
+
         self.scrapes_in_flight.add(-1);
         self.scrapes.with(["200"]).increment();
         texts.into_iter().filter(|(name, _)| wanted(name)).map(|(_, text)| text).collect()

@@ -53,6 +53,7 @@ pub fn find(request: &HttpRequest, arguments: &[String]) -> Route {
         let value = query_values(&request.query, name).into_iter().next();
         value.and_then(|text| text.parse::<u64>().ok()).filter(|n| *n > 0)
     };
+
     Route::Response(match request.path.strip_prefix(PREFIX).unwrap_or_default() {
         "" => index(),
         "cmdline" => declared_text(200, arguments.join("\0")),
@@ -76,8 +77,8 @@ fn index() -> HttpResponse {
     let page = format!(
         "<html>\n<head><title>{PREFIX}</title></head>\n<body>\n{PREFIX}\n<ul>\n{rows}</ul>\n</body>\n</html>\n"
     );
-    let sniff = (NO_SNIFF.0, NO_SNIFF.1.to_owned());
-    with_headers(plain(200, "text/html; charset=utf-8", page), vec![sniff])
+    let (header, value) = NO_SNIFF;
+    with_headers(plain(200, "text/html; charset=utf-8", page), vec![(header, value.to_owned())])
 }
 
 /// An error response with the header that makes pprof display its text.

@@ -45,6 +45,7 @@ pub fn histogram(name: &'static str, help: &'static str, bounds: Arc<[f64]>) -> 
 
 impl<T> Deref for One<T> {
     type Target = T;
+
     fn deref(&self) -> &T {
         &self.value
     }
@@ -54,6 +55,7 @@ impl<T: Value> Render for One<T> {
     fn name(&self) -> &'static str {
         self.name
     }
+
     fn render(&self, out: &mut String) {
         head(out, self.name, self.help, T::KIND);
         self.value.write(self.name, "", out);
@@ -106,7 +108,9 @@ impl<T: Value, const N: usize> Labelled<T, N> {
     }
 
     pub fn each(&self, act: impl Fn(&T)) {
-        self.lock().values().for_each(|value| act(value));
+        for value in self.lock().values() {
+            act(value);
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<[String; N], Arc<T>>> {
@@ -124,6 +128,7 @@ impl<T: Value, const N: usize> Render for Labelled<T, N> {
     fn name(&self) -> &'static str {
         self.name
     }
+
     fn render(&self, out: &mut String) {
         let values = self.lock();
         if values.is_empty() {

@@ -72,6 +72,7 @@ impl GrpcMetrics {
                 handling: extensive.then(|| Histogram::new(&bounds)),
             })
         };
+
         let mut methods: Vec<_> = Rpc::ALL.iter().map(method).collect();
         methods.sort_unstable_by_key(|method| (method.method, method.service, method.kind));
         GrpcMetrics { methods }
@@ -112,6 +113,7 @@ impl GrpcMetrics {
         const NAME: &str = "grpc_server_handled_total";
         let mut out = String::new();
         head(&mut out, NAME, "Calls ended, by status code.", Counter::KIND);
+
         let mut codes: Vec<(usize, &str)> = code::GO_NAMES.into_iter().enumerate().collect();
         codes.sort_unstable_by_key(|(_, name)| *name);
         for (code, code_name) in codes {
@@ -129,6 +131,7 @@ impl GrpcMetrics {
         for method in self.methods.iter().filter(|method| method.shows(&method.started)) {
             method.handling.as_ref()?.write(NAME, &method.labels(), &mut out);
         }
+
         let mut text = String::new();
         head(&mut text, NAME, "Time of a call.", Histogram::KIND);
         Some((NAME, text + &out))

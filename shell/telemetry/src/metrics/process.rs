@@ -47,9 +47,11 @@ impl Process {
         let fields: Vec<&str> = after_name.split_whitespace().collect();
         // proc(5) counts fields from 1, with process ID and name as the first two.
         let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
+
         let boot = system.lines().find_map(|line| line.strip_prefix("btime ")?.trim().parse::<f64>().ok());
         // Take the resident size from `status`, in KiB. `stat` gives it in pages, whose size depends on the kernel.
         let resident = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
+
         Process {
             cpu_seconds: field(14).zip(field(15)).map(|(user, system)| (user + system) / TICKS_PER_SECOND),
             open_fds: None,

@@ -42,8 +42,10 @@ pub fn texts(process: &Process) -> Vec<(&'static str, String)> {
         sample(&mut out, name, labels, value);
         (name, out)
     };
+
     let mut texts: Vec<_> =
         ABSENT.iter().map(|(name, kind)| family(name, kind, ABSENT_HELP, "", 0.0)).collect();
+
     let toolchain = format!("version=\"{}\"", version::toolchain());
     let processors = available_parallelism().map_or(1.0, |count| count.get() as f64);
     texts.push(family("go_info", "gauge", "Always 1; the label names the toolchain.", &toolchain, 1.0));

@@ -26,13 +26,16 @@ impl Counter {
     pub fn increment(&self) {
         self.add(1);
     }
+
     pub fn add(&self, count: u64) {
         self.0.fetch_add(count, Relaxed);
     }
+
     /// Raises the counter to a total that is kept elsewhere.
     pub fn raise(&self, total: u64) {
         self.0.fetch_max(total, Relaxed);
     }
+
     pub fn value(&self) -> u64 {
         self.0.load(Relaxed)
     }
@@ -41,9 +44,11 @@ impl Counter {
 impl Value for Counter {
     type Shape = ();
     const KIND: &'static str = "counter";
+
     fn new((): &()) -> Counter {
         Counter::default()
     }
+
     fn write(&self, name: &str, labels: &str, out: &mut String) {
         sample(out, name, labels, self.value() as f64);
     }
@@ -56,9 +61,11 @@ impl Gauge {
     pub fn set(&self, value: i64) {
         self.0.store(value, Relaxed);
     }
+
     pub fn add(&self, difference: i64) {
         self.0.fetch_add(difference, Relaxed);
     }
+
     pub fn value(&self) -> i64 {
         self.0.load(Relaxed)
     }
@@ -67,9 +74,11 @@ impl Gauge {
 impl Value for Gauge {
     type Shape = ();
     const KIND: &'static str = "gauge";
+
     fn new((): &()) -> Gauge {
         Gauge::default()
     }
+
     fn write(&self, name: &str, labels: &str, out: &mut String) {
         sample(out, name, labels, self.value() as f64);
     }
@@ -90,6 +99,7 @@ impl Histogram {
     pub fn observe(&self, value: f64) {
         self.observe_times(value, 1);
     }
+
     /// Records `count` observations of `value`.
     pub fn observe_times(&self, value: f64, count: u64) {
         let bucket = self.bounds.partition_point(|bound| *bound < value);
@@ -98,10 +108,12 @@ impl Histogram {
         // This cannot fail, because the closure always returns `Some`.
         _ = self.sum.fetch_update(Relaxed, Relaxed, add);
     }
+
     /// Records a duration in seconds.
     pub fn observe_time(&self, took: Duration) {
         self.observe(took.as_secs_f64());
     }
+
     /// Copies a histogram that is counted elsewhere: raises each bucket to its count in `totals`, and sets the sum.
     pub fn raise(&self, totals: &[u64], sum: f64) {
         for (count, total) in self.counts.iter().zip(totals) {
@@ -109,6 +121,7 @@ impl Histogram {
         }
         self.sum.store(sum.to_bits(), Relaxed);
     }
+
     pub fn count(&self) -> u64 {
         self.counts.iter().map(|count| count.load(Relaxed)).sum()
     }
@@ -117,19 +130,23 @@ impl Histogram {
 impl Value for Histogram {
     type Shape = Arc<[f64]>;
     const KIND: &'static str = "histogram";
+
     fn new(bounds: &Arc<[f64]>) -> Histogram {
         let counts = (0..=bounds.len()).map(|_| AtomicU64::new(0)).collect();
         Histogram { bounds: bounds.clone(), counts, sum: AtomicU64::new(0f64.to_bits()) }
     }
+
     fn write(&self, name: &str, labels: &str, out: &mut String) {
         let comma = if labels.is_empty() { "" } else { "," };
         let bounds = self.bounds.iter().copied().chain([f64::INFINITY]);
+        // Prometheus' buckets are cumulative.
         let mut total = 0;
         for (bound, count) in bounds.zip(&self.counts) {
             total += count.load(Relaxed);
             let labels = format!("{labels}{comma}le=\"{}\"", float_text(bound));
             sample(out, &format!("{name}_bucket"), &labels, total as f64);
         }
+
         sample(out, &format!("{name}_sum"), labels, f64::from_bits(self.sum.load(Relaxed)));
         sample(out, &format!("{name}_count"), labels, total as f64);
     }

@@ -32,7 +32,8 @@ pub fn make(wanted: ProfileKind) -> HttpResponse {
 /// Builds the response that offers a gzipped profile as a download named `name`.
 fn packed(name: &str, profile: Vec<u8>) -> HttpResponse {
     let disposition = format!("attachment; filename=\"{name}\"");
-    let added = vec![("Content-Disposition", disposition), (NO_SNIFF.0, NO_SNIFF.1.to_owned())];
+    let (header, value) = NO_SNIFF;
+    let added = vec![("Content-Disposition", disposition), (header, value.to_owned())];
     let response = plain(200, "application/octet-stream", String::new());
     with_headers(HttpResponse { body: profile.into(), ..response }, added)
 }
@@ -57,6 +58,7 @@ fn memory() -> Result<Vec<u8>, String> {
         let asked = within.iter().rposition(|allocates| *allocates).map_or(0, |at| at + 1);
         profile.add(calls(stack.into_iter().skip(asked), 0), bytes as f64);
     }
+
     profile.finish().map_err(|e| e.to_string())
 }
 

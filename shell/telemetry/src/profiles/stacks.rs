@@ -136,6 +136,7 @@ impl Stacks {
         if let Some(id) = self.locations.get(&address) {
             return *id;
         }
+
         let mut lines = Vec::new();
         backtrace::resolve(ptr::without_provenance_mut(address), |symbol| {
             let Some(name) = symbol.name() else { return };
@@ -143,6 +144,8 @@ impl Stacks {
             let function_id = self.function(&format!("{name:#}"), &name.to_string(), &file);
             lines.push(Line { function_id, line: symbol.lineno().map_or(0, i64::from) });
         });
+
+        // The format reserves the ID 0.
         let id = self.profile.locations.len() as u64 + 1;
         self.profile.locations.push(Location { id, address: address as u64, lines });
         self.locations.insert(address, id);
@@ -154,6 +157,7 @@ impl Stacks {
         if let Some(id) = self.functions.get(&name) {
             return *id;
         }
+
         let id = self.profile.functions.len() as u64 + 1;
         let system_name = self.string(system_name);
         let file = self.string(file);

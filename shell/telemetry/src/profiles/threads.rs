@@ -10,6 +10,7 @@ pub fn list() -> String {
     let mut threads: Vec<Thread> =
         tasks.filter_map(|task| Thread::parse(&fs::read_to_string(task.path().join("stat")).ok()?)).collect();
     threads.sort_by_key(|thread| thread.id);
+
     let mut text = format!("{} threads\n{:>8} state {:>10} name\n", threads.len(), "id", "cpu");
     for Thread { id, state, cpu_seconds, name } in threads {
         writeln!(text, "{id:>8} {state:<5} {cpu_seconds:>9.2}s {name}").expect("a String takes every write");
@@ -33,9 +34,11 @@ impl Thread {
         let fields: Vec<&str> = rest.split(' ').collect();
         // proc(5) numbers the fields from 1, and `fields` starts at number 3, the state.
         let ticks = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();
+
         Some(Thread {
             id: id.parse().ok()?,
             state: (*fields.first()?).to_owned(),
+            // User time and system time.
             cpu_seconds: (ticks(14)? + ticks(15)?) / TICKS_PER_SECOND,
             name: name.to_owned(),
         })
