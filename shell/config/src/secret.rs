@@ -15,9 +15,19 @@ pub(super) const PASSWORD_FILE: &str = "quorate-root-password-file";
 /// Ignoring one of these flags in silence would leave the member open.
 pub(super) const PROTECTING_FLAGS: [&str; 2] = [FILE, PASSWORD_FILE];
 const HOSTS: &str = "quorate-secret-hosts";
-/// For each port: the prefix of its TLS flags, and the flags of its listen URLs and its advertised URLs.
-const PORTS: [(&str, [&str; 2]); 2] = [("", ["listen-client-urls", "advertise-client-urls"]), PEER];
-const PEER: (&str, [&str; 2]) = ("peer-", ["listen-peer-urls", "initial-advertise-peer-urls"]);
+
+/// The names of the flags that configure one port.
+struct PortFlags {
+    /// The prefix of the port's TLS flags.
+    prefix: &'static str,
+    listen: &'static str,
+    advertise: &'static str,
+}
+
+const CLIENT: PortFlags =
+    PortFlags { prefix: "", listen: "listen-client-urls", advertise: "advertise-client-urls" };
+const PEER: PortFlags =
+    PortFlags { prefix: "peer-", listen: "listen-peer-urls", advertise: "initial-advertise-peer-urls" };
 
 #[derive(Clone, Debug)]
 pub struct Secret {
@@ -76,18 +86,18 @@ fn guards(flags: &Flags, prefix: &str) -> bool {
 /// Turns the default URLs of a guarded port into `https` URLs.
 pub(super) fn apply_defaults(flags: &mut Flags) {
     let secured = |text: &str| text.replace("http://", "https://");
-    for (prefix, names @ [listen, _]) in PORTS {
+    for PortFlags { prefix, listen, advertise } in [CLIENT, PEER] {
         let stays_plain =
             flags.is_given(listen) && !flags.urls(listen).iter().any(|url| url.scheme().is_tls());
         if !guards(flags, prefix) || stays_plain {
             continue;
         }
 
-        for name in names {
+        for name in [listen, advertise] {
             let urls = flags.urls(name).iter().flat_map(|url| Url::parse(&secured(url.as_str()))).collect();
             flags.set_default(name, Value::Urls(urls));
         }
-        if prefix == PEER.0 {
+        if prefix == PEER.prefix {
             flags.set_default("initial-cluster", Value::Text(secured(flags.text("initial-cluster"))));
         }
     }
@@ -109,8 +119,8 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
         .try_for_each(tls::secret::check_host)
         .or_else(|error| refuse(format!("--{HOSTS}: {error}")))?;
 
-    for (prefix, _) in PORTS.into_iter().filter(|(prefix, _)| guards(flags, prefix)) {
-        if !flags.text(&format!("{prefix}trusted-ca-file")).is_empty() {
+    for prefix in [CLIENT.prefix, PEER.prefix] {
+        if guards(flags, prefix) && !flags.text(&format!("{prefix}trusted-ca-file")).is_empty() {
             return refuse(format!(
                 "--{FILE} brings its own CA; remove --{prefix}trusted-ca-file, or add --{prefix}cert-file and \
                  --{prefix}key-file to keep your CA on that port"
@@ -118,7 +128,7 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
         }
     }
 
-    if !guards(flags, PEER.0) {
+    if !guards(flags, PEER.prefix) {
         return Ok(());
     }
     if !flags.texts("peer-cert-allowed-cn").is_empty() {
@@ -127,6 +137,7 @@ pub(super) fn check(flags: &Flags) -> Result<(), Invalid> {
         ));
     }
 
-    let urls = PEER.1.into_iter().flat_map(|name| flags.urls(name)).cloned().chain(peers_url(flags));
+    let urls =
+        flags.urls(PEER.listen).iter().chain(flags.urls(PEER.advertise)).cloned().chain(peers_url(flags));
     PlainPeer::find(urls.map(|url| url.to_string())).map_or(Ok(()), |plain| refuse(plain.to_string()))
 }

@@ -6,7 +6,7 @@ use super::{
     Flags, Value,
     table::{
         self,
-        former::{self, Former, Meaning},
+        former::{self, Former, FormerValue, Meaning},
     },
 };
 
@@ -20,10 +20,10 @@ pub(crate) fn translate(flags: &mut Flags) -> Result<Vec<String>, String> {
         }
     }
 
-    for (name, old, new) in former::VALUES {
-        if flags.text(name) == old {
-            flags.put(table::find(name), Value::Text(new.to_owned()));
-            warnings.push(format!("--{name}={old} is deprecated; use --{name}={new}"));
+    for FormerValue { flag, old, new } in former::VALUES {
+        if flags.text(flag) == old {
+            flags.put(table::find(flag), Value::Text(new.to_owned()));
+            warnings.push(format!("--{flag}={old} is deprecated; use --{flag}={new}"));
         }
     }
 

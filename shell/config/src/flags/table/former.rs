@@ -89,6 +89,14 @@ pub const FLAGS: &[Former] = &[
     former("proxy-write-timeout", Uint, V2_PROXY_TUNING),
 ];
 
-/// Former defaults that etcd 3.7 refuses: the flag, that value, and the value that replaces it.
-pub const VALUES: [(&str, &str, &str); 2] =
-    [("logger", "capnslog", "zap"), ("discovery-fallback", "proxy", "exit")];
+/// A former default that etcd 3.7 refuses, and the value that replaces it.
+pub struct FormerValue {
+    pub flag: &'static str,
+    pub old: &'static str,
+    pub new: &'static str,
+}
+
+pub const VALUES: [FormerValue; 2] = [
+    FormerValue { flag: "logger", old: "capnslog", new: "zap" },
+    FormerValue { flag: "discovery-fallback", old: "proxy", new: "exit" },
+];
