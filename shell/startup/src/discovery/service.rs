@@ -95,8 +95,23 @@ struct Registry<'a> {
     own: String,
 }
 
-/// The key and value of each registration, by its unique create revision.
-type Registrations = BTreeMap<i64, (String, String)>;
+struct Registration {
+    key: String,
+    /// The member's part of `--initial-cluster`: `name=URL,…`.
+    value: String,
+}
+
+/// The registrations by their unique create revision, and so in the order in which they were made.
+type Registrations = BTreeMap<i64, Registration>;
+
+/// The registry's content for one token.
+struct RegistryState {
+    /// The expected number of members.
+    size: usize,
+    initial_members: Registrations,
+    /// The revision at which `initial_members` were read.
+    revision: i64,
+}
 
 impl Registry<'_> {
     /// Returns the members as they have registered, and parsed.
@@ -104,12 +119,13 @@ impl Registry<'_> {
         // This first read keeps the member from registering if the token is unknown or the cluster is full.
         self.read_registry().await?;
         self.retry("register member itself", || self.register(member_entry)).await;
-        let (size, mut initial_members, revision) = self.read_registry().await?;
+        let RegistryState { size, mut initial_members, revision } = self.read_registry().await?;
         if initial_members.len() < size {
             self.wait(size, &mut initial_members, revision).await;
         }
 
-        let all: Vec<&str> = initial_members.values().take(size).map(|(_, value)| value.as_str()).collect();
+        let all: Vec<&str> =
+            initial_members.values().take(size).map(|member| member.value.as_str()).collect();
         let all = all.join(",");
         let members = InitialMembers::parse(&all).map_err(|_| RegistryError::PeerUrl)?;
         Ok((all, members))
@@ -119,8 +135,8 @@ impl Registry<'_> {
         format!("{PREFIX}/{}/{last}", self.service.token)
     }
 
-    /// Returns the expected cluster size, the registrations and the revision at which they were read.
-    async fn read_registry(&self) -> Result<(usize, Registrations, i64), RegistryError> {
+    /// Fails if the cluster is full without this member.
+    async fn read_registry(&self) -> Result<RegistryState, RegistryError> {
         let key = self.key("_config/size");
         let found = self.retry("cluster status check", || self.range(&key, Vec::new())).await;
         let size = found.kvs.first().ok_or(RegistryError::NoSize)?;
@@ -136,11 +152,13 @@ impl Registry<'_> {
             add(&mut initial_members, pair);
         }
 
-        let has_place = initial_members.values().take(size).any(|(key, _)| *key == self.own);
+        let has_place = initial_members.values().take(size).any(|member| member.key == self.own);
         if !has_place && initial_members.len() >= size {
             return Err(RegistryError::Full);
         }
-        Ok((size, initial_members, found.header.map_or(0, |header| header.revision)))
+
+        let revision = found.header.map_or(0, |header| header.revision);
+        Ok(RegistryState { size, initial_members, revision })
     }
 
     async fn range(&self, key: &str, range_end: Vec<u8>) -> Result<RangeResponse, Error> {
@@ -233,11 +251,11 @@ fn add(initial_members: &mut Registrations, pair: &KeyValue) {
 
     let refused = if !value.contains('=') {
         "invalid peer info returned from discovery service"
-    } else if initial_members.values().any(|(known, _)| *known == key) {
+    } else if initial_members.values().any(|known| known.key == key) {
         "found duplicate peer from discovery service"
     } else {
         log::info!(memberKey = key, memberInfo = value; "found peer from discovery service");
-        initial_members.insert(pair.create_revision, (key, value));
+        initial_members.insert(pair.create_revision, Registration { key, value });
         return;
     };
     log::warn!(memberKey = key, memberInfo = value; "{refused}");
