@@ -109,16 +109,20 @@ fn cost(page: &Page) -> usize {
 
 impl Shard {
     fn insert(&mut self, id: u64, page: &Page, referenced: bool) {
+        // The old version must go even if the new one is not cached.
         if let Some(slot) = self.index.remove(&id) {
             self.vacate(slot);
         }
+
         // Do not cache a page that would evict most of the others.
         if cost(page) > self.bytes_max / 2 {
             return;
         }
+
         while self.bytes > 0 && self.bytes + cost(page) > self.capacity {
             self.evict();
         }
+
         self.bytes += cost(page);
         let slot = Slot { id, page: Some(page.clone()), referenced };
         let at = match self.vacant.pop() {
@@ -139,6 +143,7 @@ impl Shard {
         loop {
             let at = self.hand;
             self.hand = (self.hand + 1) % self.slots.len();
+
             let slot = &mut self.slots[at];
             if slot.page.is_none() {
                 continue;
@@ -146,6 +151,7 @@ impl Shard {
             if std::mem::take(&mut slot.referenced) {
                 continue;
             }
+
             self.index.remove(&slot.id);
             self.vacate(at as u32);
             return;

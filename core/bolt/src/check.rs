@@ -4,7 +4,7 @@
 
 use crate::{
     Error, Result,
-    commit::{Commit, DEPTH_MAX},
+    commit::{Commit, DEPTH_MAX, Inventory},
     file::Keep,
     meta::NO_FREELIST,
     page::{BucketRoot, BucketValue, Header, PAGE_HEADER, Page},
@@ -17,14 +17,20 @@ pub const PROBLEMS_MAX: usize = 1000;
 /// Returns one line per problem found. Fails only if the file cannot be read.
 pub fn check(commit: &Commit) -> Result<Vec<String>> {
     let mut check = Check { commit, used: Used::new(commit.meta.high_water), problems: Vec::new() };
+
+    // Pages 0 and 1 are the meta pages.
     check.mark(0, 2);
     if commit.meta.freelist != NO_FREELIST {
         check.freelist(commit.meta.freelist)?;
     }
     check.tree(commit.meta.root, None, None, 0)?;
+
+    // The walk skips the subtree of a bad page, so the two counts are comparable only without problems.
     let unreached = check.used.unmarked();
-    let free = commit.inventory.as_ref().map(|inventory| inventory.free_pages);
-    if let Some(free) = free.filter(|free| check.problems.is_empty() && *free != unreached) {
+    if let Some(Inventory { free_pages: free, .. }) = commit.inventory
+        && check.problems.is_empty()
+        && free != unreached
+    {
         check.report(format!("{unreached} pages are unreachable, but {free} are known as free"));
     }
     Ok(check.problems)
@@ -91,20 +97,23 @@ impl Check<'_> {
             self.report(format!("page {id}: the tree is too deep"));
             return Ok(None);
         }
+
         let Some(page) = self.page(id)? else { return Ok(None) };
         self.order(id, &page, low, high);
         if page.is_leaf() {
             self.nested(id, &page, depth)?;
             return Ok(page.count().checked_sub(1).map(|last| page.key(last).to_vec()));
         }
+
         let mut greatest: Option<Vec<u8>> = None;
         for index in 0..page.count() {
             let key = page.key(index);
             if greatest.as_deref().is_some_and(|greatest| greatest >= key) {
                 self.report(format!("page {id}: key {index} is not above the keys before it"));
             }
+
             let next = if index + 1 < page.count() { Some(page.key(index + 1)) } else { high };
-            greatest = self.tree(page.child(index).1, Some(key), next, depth + 1)?;
+            greatest = self.tree(page.child_id(index), Some(key), next, depth + 1)?;
         }
         Ok(greatest)
     }
@@ -133,6 +142,7 @@ impl Check<'_> {
             if !element.is_bucket() {
                 continue;
             }
+
             match BucketValue::parse(page.bytes().slice(element.value())) {
                 Ok(BucketValue { root: BucketRoot::Page(child), .. }) => {
                     self.tree(child, None, None, depth + 1)?;

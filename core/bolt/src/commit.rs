@@ -69,6 +69,7 @@ impl Commit {
         let has_checksum = top.has_checksum();
         let mut commit =
             Commit { file, meta, inventory, has_checksum, cached: Vec::new(), all_cached: false };
+
         let mut cached = Vec::new();
         let mut walk = Walk::new(top);
         walk.descend(&commit, Seek::First)?;
@@ -81,6 +82,7 @@ impl Commit {
                 cached.push(commit.open_bucket(page, element, before)?);
             }
         }
+
         commit.cached = cached;
         Ok(commit)
     }
@@ -102,6 +104,7 @@ impl Commit {
         if self.all_cached {
             return Ok(None);
         }
+
         match self.lookup(&self.page(self.meta.root)?, name, Keep::Yes)? {
             Some((page, element)) if element.is_bucket() => Ok(Some(self.open_bucket(&page, element, None)?)),
             _ => Ok(None),
@@ -117,12 +120,17 @@ impl Commit {
         let name = page.bytes().slice(element.key());
         let value =
             BucketValue::parse(page.bytes().slice(element.value())).map_err(|reason| corrupt(0, reason))?;
+
         let (id, page) = match value.root {
             BucketRoot::Inline(page) => (None, page),
             BucketRoot::Page(id) => {
+                // No commit overwrites a page of the one before it, so the same ID means the same content.
                 let unchanged =
                     before.and_then(|commit| commit.cached(&name)).filter(|bucket| bucket.id == Some(id));
-                (Some(id), unchanged.map_or_else(|| self.page(id), |bucket| Ok(bucket.page.clone()))?)
+                match unchanged {
+                    Some(bucket) => (Some(id), bucket.page.clone()),
+                    None => (Some(id), self.page(id)?),
+                }
             }
         };
         Ok(Bucket { name, sequence: value.sequence, id, page })
@@ -130,10 +138,11 @@ impl Commit {
 
     /// Finds `key` in the tree whose root page is `top`. Returns the leaf and the key's element in it.
     pub fn lookup(&self, top: &Page, key: &[u8], keep: Keep) -> Result<Option<(Page, Element)>> {
-        let child = |page: &Page| self.file.page(page.child(page.child_for(key)).1, &self.meta, keep);
         if top.is_leaf() {
             return Ok(find_in_leaf(top, key).map(|element| (top.clone(), element)));
         }
+
+        let child = |page: &Page| self.file.page(page.child_id(page.child_for(key)), &self.meta, keep);
         let mut page = child(top)?;
         for _ in 1..DEPTH_MAX {
             if page.is_leaf() {
@@ -156,7 +165,7 @@ pub fn try_lookup(
         if page.is_leaf() {
             return Some(find_in_leaf(&page, key).map(|element| (page, element)));
         }
-        page = load(page.child(page.child_for(key)).1)?;
+        page = load(page.child_id(page.child_for(key)))?;
     }
     None
 }
@@ -203,6 +212,7 @@ impl Walk {
             if self.path.len() == DEPTH_MAX {
                 return Err(corrupt(commit.meta.root, Flaw::TooDeep));
             }
+
             let last = page.count().saturating_sub(1);
             let leaf = page.is_leaf();
             let index = match target {
@@ -212,7 +222,8 @@ impl Walk {
                 Seek::Key(key) if leaf => page.lower_bound(key).0,
                 Seek::Key(key) => page.child_for(key),
             };
-            let child = (!leaf).then(|| page.child(index).1);
+
+            let child = (!leaf).then(|| page.child_id(index));
             self.path.push((page, index));
             match child {
                 Some(id) => page = commit.page_once(id)?,
@@ -226,6 +237,7 @@ impl Walk {
         if !self.reach_element(commit)? {
             return Ok(None);
         }
+
         Ok(self.path.last_mut().map(|(page, index)| {
             let element = page.element(*index);
             *index += 1;
@@ -240,11 +252,13 @@ impl Walk {
                 self.path.pop();
                 continue;
             }
+
             *index -= 1;
             if page.is_leaf() {
                 break;
             }
-            let (_, child) = page.child(*index);
+
+            let child = page.child_id(*index);
             self.go_down(commit, commit.page_once(child)?, Seek::End)?;
         }
         Ok(self.path.last().map(|(page, index)| (page, page.element(*index))))
@@ -256,12 +270,14 @@ impl Walk {
             if page.is_leaf() && *index < page.count() {
                 return Ok(true);
             }
+
             if !page.is_leaf() && *index + 1 < page.count() {
                 *index += 1;
-                let (_, child) = page.child(*index);
+                let child = page.child_id(*index);
                 self.go_down(commit, commit.page_once(child)?, Seek::First)?;
                 continue;
             }
+
             self.path.pop();
         }
         Ok(false)

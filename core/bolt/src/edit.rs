@@ -68,6 +68,7 @@ impl Edit {
         if let Node::Page(id) = *node {
             *node = self.replace(id, &self.base.page_once(id)?);
         }
+
         match node {
             Node::Leaf(leaf) => Ok(Opened::Leaf(leaf)),
             Node::Branch(branch) => Ok(Opened::Branch(branch)),
@@ -95,9 +96,12 @@ impl Edit {
         if value.len() > VALUE_MAX {
             return Err(Error::Invalid(format!("a value of {} bytes", value.len())));
         }
+
         let item = self.sources.copy(key, value, flags);
         let append_at = append.then(|| self.fill(true));
         let Some(right) = self.put_below(root, &Put { key, item, append_at })? else { return Ok(()) };
+
+        // The root has split, so the tree grows by one level. `Page(0)` is only a placeholder.
         let left = std::mem::replace(root, Node::Page(0));
         let (at, key_len) = match &left {
             Node::Leaf(leaf) => (leaf.items[0].at, leaf.items[0].key_len),
@@ -121,9 +125,9 @@ impl Edit {
                 if branch.children.len() <= BRANCH_CHILDREN_MAX {
                     return Ok(None);
                 }
+
                 let children = branch.children.split_off(branch.children.len() / 2);
-                let at = children[0].at;
-                let key_len = children[0].key_len;
+                let Child { at, key_len, .. } = children[0];
                 let node = Node::Branch(Box::new(Branch { children, shrunk: branch.shrunk }));
                 Ok(Some(Child { at, key_len, node }))
             }
@@ -141,9 +145,12 @@ impl Edit {
             *old = put.item;
             return Ok(None);
         }
-        let full = |append_at| leaf.size + put.item.size() > append_at;
+
+        // A large value gets a leaf of its own, so that reading its neighbours stays cheap.
         let keys_min = if leaf.size.max(put.item.size()) > LARGE_BYTES { 1 } else { KEYS_PER_PAGE_MIN };
-        let right = if index == leaf.items.len() && index >= keys_min && put.append_at.is_some_and(full) {
+        let is_append = index == leaf.items.len();
+        let is_full = |append_at| leaf.size + put.item.size() > append_at;
+        let right = if is_append && index >= keys_min && put.append_at.is_some_and(is_full) {
             Leaf::new(vec![put.item])
         } else {
             leaf.items.insert(index, put.item);
@@ -153,8 +160,8 @@ impl Edit {
             }
             leaf.split_off(leaf.items.len() / 2)
         };
-        let at = right.items[0].at;
-        let key_len = right.items[0].key_len;
+
+        let Item { at, key_len, .. } = right.items[0];
         Ok(Some(Child { at, key_len, node: Node::Leaf(Box::new(right)) }))
     }
 
@@ -166,6 +173,7 @@ impl Edit {
             Some(_) => {}
             None => return (0, false),
         }
+
         match leaf.items.binary_search_by(|item| self.sources.key(*item).cmp(key)) {
             Ok(index) => (index, true),
             Err(index) => (index, false),
@@ -174,10 +182,13 @@ impl Edit {
 
     fn child_for(&self, branch: &Branch, key: &[u8]) -> usize {
         let child_key = |child: &Child| self.sources.bytes(child.at, usize::from(child.key_len));
+
+        // Fast path for appends.
         let last = branch.children.len() - 1;
         if child_key(&branch.children[last]) <= key {
             return last;
         }
+
         branch.children.partition_point(|child| child_key(child) <= key).saturating_sub(1)
     }
 
@@ -192,9 +203,11 @@ impl Edit {
                 }
                 Node::Leaf(leaf) => {
                     let (index, found) = self.find_in_leaf(leaf, key);
-                    return Ok(
-                        found.then(|| (self.sources.value(leaf.items[index]), leaf.items[index].is_bucket()))
-                    );
+                    if !found {
+                        return Ok(None);
+                    }
+                    let item = leaf.items[index];
+                    return Ok(Some((self.sources.value(item), item.is_bucket())));
                 }
                 Node::Branch(branch) => node = &branch.children[self.child_for(branch, key)].node,
             }
@@ -208,12 +221,14 @@ impl Edit {
         loop {
             match node {
                 Node::Page(id) => {
+                    // Look the key up first, so that an absent key causes no page to be written again.
                     let page = self.base.page_once(*id)?;
-                    if !may_delete(
-                        self.base.lookup(&page, key, Keep::Yes)?.map(|(_, element)| element.is_bucket()),
-                    )? {
+                    let is_bucket =
+                        self.base.lookup(&page, key, Keep::Yes)?.map(|(_, element)| element.is_bucket());
+                    if !may_delete(is_bucket)? {
                         break;
                     }
+
                     *node = self.replace(*id, &page);
                     was_found = true;
                 }
@@ -222,6 +237,7 @@ impl Edit {
                     if !may_delete(found.then(|| leaf.items[index].is_bucket()))? {
                         break;
                     }
+
                     leaf.size -= leaf.items.remove(index).size();
                     leaf.shrunk = true;
                     return Ok(true);
@@ -232,6 +248,8 @@ impl Edit {
                 }
             }
         }
+
+        // Only a damaged tree can hide a key that a lookup in its pages has found.
         if was_found { Err(corrupt(self.base.meta.root, Flaw::AmbiguousKey)) } else { Ok(false) }
     }
 }

@@ -57,6 +57,7 @@ impl PagedFile {
         if let Some(page) = self.cache.get(id) {
             return Ok(page);
         }
+
         let page = self.read_page(id, meta, |bytes, len| {
             if keep != Keep::Yes {
                 self.expect(id, len);
@@ -65,6 +66,7 @@ impl PagedFile {
             bytes.resize(len, 0);
             self.read_exact(&mut bytes[skip..], id, skip)
         })?;
+
         if keep != Keep::No {
             self.cache.insert_read(id, &page);
         }
@@ -77,6 +79,7 @@ impl PagedFile {
         if let Some(page) = self.cache.get(id) {
             return Some(page);
         }
+
         check_number(id, meta.high_water).ok()?;
         let extend = |bytes: &mut Vec<u8>, len| {
             if len <= WITHOUT_WAITING_BYTES_MAX {
@@ -89,6 +92,7 @@ impl PagedFile {
             Err(Error::Io(ErrorKind::WouldBlock.into()))
         };
         let page = self.read_page(id, meta, extend).ok()?;
+
         if page.bytes().len() <= LARGE_BYTES {
             self.cache.insert_read(id, &page);
         }
@@ -104,11 +108,14 @@ impl PagedFile {
     ) -> Result<Page> {
         let mut bytes = Vec::new();
         extend(&mut bytes, self.page_size)?;
+
+        // Only the header tells how many overflow pages follow.
         let header = Header::decode(&bytes);
         self.check_span(id, header, meta.high_water)?;
         if header.overflow > 0 {
             extend(&mut bytes, header.pages() as usize * self.page_size)?;
         }
+
         Page::parse(bytes.into(), id, meta.txid).map_err(|reason| corrupt(id, reason))
     }
 
@@ -138,11 +145,14 @@ impl PagedFile {
         let mut run = Vec::with_capacity(bytes.min(WRITE_RUN_BYTES));
         let mut run_start = 0;
         let mut next = 0;
+
         for (id, page) in pages {
-            if !run.is_empty() && (*id != next || run.len() + page.bytes().len() > WRITE_RUN_BYTES) {
+            let ends_run = *id != next || run.len() + page.bytes().len() > WRITE_RUN_BYTES;
+            if ends_run && !run.is_empty() {
                 self.write_at(&run, run_start)?;
                 run.clear();
             }
+
             if run.is_empty() {
                 run_start = *id;
             }
@@ -150,6 +160,7 @@ impl PagedFile {
             run.extend_from_slice(page.bytes());
             next = id + (page.bytes().len() / self.page_size) as u64;
         }
+
         if run.is_empty() { Ok(()) } else { self.write_at(&run, run_start) }
     }
 

@@ -57,14 +57,17 @@ impl FreePages {
     pub fn insert(&mut self, extent: Extent) {
         let Extent { mut start, mut len } = extent;
         self.free += len;
+
+        // Extents must not touch, so the new one absorbs its neighbours.
         if let Some((&before, &before_len)) = self.extents.range(..start).next_back() {
             assert!(before + before_len <= start, "page {start} is freed twice");
             if before + before_len == start {
                 self.remove_extent(before, before_len);
                 start = before;
-                len = before_len + len;
+                len += before_len;
             }
         }
+
         if let Some((&after, &after_len)) = self.extents.range(start..).next() {
             assert!(start + len <= after, "page {after} is freed twice");
             if start + len == after {
@@ -72,6 +75,7 @@ impl FreePages {
                 len += after_len;
             }
         }
+
         self.add_extent(start, len);
     }
 
@@ -83,6 +87,7 @@ impl FreePages {
         } else {
             self.by_len.range((pages, 0)..).next().map(|(len, start)| (*start, *len))?
         };
+
         self.remove_extent(start, len);
         if len > pages {
             self.add_extent(start + pages, len - pages);
@@ -135,6 +140,8 @@ impl FreePages {
                 self.free_or_block(blocked, open);
             }
         }
+
+        // A record frees a page earlier only while a commit older than its allocation is open.
         if open.first().is_none_or(|oldest| *oldest >= self.newest_allocation) {
             self.allocated_by.clear();
         }

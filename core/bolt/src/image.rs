@@ -22,6 +22,7 @@ impl Image {
     pub(crate) fn new(commit: Arc<Commit>) -> Image {
         let meta = commit.meta;
         let mut metas = meta.encode(0);
+        // As in bbolt's `WriteTo`, both meta pages name the same tree, and the second has the lower txid.
         metas.extend_from_slice(&Meta { txid: meta.txid.wrapping_sub(1), ..meta }.encode(1));
         Image { commit, heads: None, ready: metas.into(), next: 2 }
     }
@@ -47,6 +48,7 @@ impl Image {
             Some(heads) => heads,
             none => none.insert(stretch::heads(&self.commit)?),
         };
+
         let end = meta.high_water.min(self.next + wanted.div_ceil(meta.page_size) as u64);
         self.ready = stretch::read_verified(&self.commit, heads, self.next..end, |bytes, id| {
             file.expect(id, bytes.len());

@@ -33,6 +33,7 @@ impl Pages {
         if !file.try_lock(LockKind::SharedFlock)? {
             return Err(Error::Locked(path.display().to_string()));
         }
+
         let bytes = file.len()?;
         let meta = unless_lost(read_meta(&*file, bytes))?;
         let page_size = meta.map_or(Options::default().page_size, |meta| meta.page_size);
@@ -60,6 +61,7 @@ impl Pages {
         if !is_read || Header::decode(&head).id != id {
             return Ok(None);
         }
+
         unless_lost(self.file.page(id, &self.bounds, Keep::No))
     }
 }

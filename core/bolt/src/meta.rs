@@ -39,6 +39,7 @@ impl Meta {
         if bytes.len() < META_BYTES {
             return Err(Flaw::ShortMeta);
         }
+
         let body = &bytes[PAGE_HEADER..META_BYTES];
         if u32_at(body, 0) != MAGIC {
             return Err(Flaw::Magic);
@@ -49,10 +50,12 @@ impl Meta {
         if u64_at(body, SUMMED) != fnv(&body[..SUMMED]) {
             return Err(Flaw::Checksum);
         }
+
         let page_size = u32_at(body, 8) as usize;
         if !page_size.is_power_of_two() || !PAGE_SIZES.contains(&page_size) {
             return Err(Flaw::PageSize(page_size));
         }
+
         Ok(Meta {
             page_size,
             root: u64_at(body, 16),
@@ -73,6 +76,7 @@ impl Meta {
         for word in [self.root, self.sequence, self.freelist, self.high_water, self.txid] {
             out.extend_from_slice(&word.to_le_bytes());
         }
+
         let sum = fnv(&out[PAGE_HEADER..]);
         out.extend_from_slice(&sum.to_le_bytes());
         out.resize(self.page_size, 0);

@@ -113,9 +113,11 @@ impl Element {
     pub fn key(self) -> Range<usize> {
         self.start..self.start + self.key_len
     }
+
     pub fn value(self) -> Range<usize> {
         self.start + self.key_len..self.start + self.key_len + self.value_len
     }
+
     pub fn is_bucket(self) -> bool {
         self.flags & BUCKET_FLAG != 0
     }
@@ -138,6 +140,7 @@ impl Page {
         if header.id != id {
             return Err(Flaw::OtherId(header.id));
         }
+
         let page = Page { leaf: header.is_leaf()?, count: header.count, bytes };
         page.check_bounds()?;
         Ok(page)
@@ -145,6 +148,7 @@ impl Page {
 
     /// Checks the page inside an inline bucket's value.
     pub fn parse_inline(bytes: Bytes) -> Result<Page, Flaw> {
+        // An inline page has no place of its own in the file, so any ID is accepted.
         let id = if bytes.len() < PAGE_HEADER { 0 } else { Header::decode(&bytes).id };
         let page = Page::within_bounds(bytes, id)?;
         page.check_order()?;
@@ -165,6 +169,7 @@ impl Page {
         if count == 0 && !self.leaf {
             return Err(Flaw::EmptyBranch);
         }
+
         for index in 0..count {
             let at = PAGE_HEADER + index * ELEMENT;
             let (pos, key_len, value_len) = if self.leaf {
@@ -172,6 +177,7 @@ impl Page {
             } else {
                 (u32_at(&self.bytes, at), u32_at(&self.bytes, at + 4), 0)
             };
+
             let end = at as u64 + u64::from(pos) + u64::from(key_len) + u64::from(value_len);
             if end > self.bytes.len() as u64 {
                 return Err(Flaw::ElementEnd { index, end });
@@ -225,6 +231,17 @@ impl Page {
         (start..start + u32_at(raw, 4) as usize, u64_at(raw, 8))
     }
 
+    /// The ID of the child page of the branch element at `index`.
+    pub fn child_id(&self, index: usize) -> u64 {
+        let (_, id) = self.child(index);
+        id
+    }
+
+    fn child_key(&self, index: usize) -> Range<usize> {
+        let (key, _) = self.child(index);
+        key
+    }
+
     fn table_end(&self) -> usize {
         PAGE_HEADER + self.count() * ELEMENT
     }
@@ -232,7 +249,7 @@ impl Page {
     /// The byte range of the key and any value of the element at `index`.
     fn data(&self, index: usize) -> Range<usize> {
         if !self.leaf {
-            return self.child(index).0;
+            return self.child_key(index);
         }
         let element = self.element(index);
         element.start..element.value().end
@@ -240,7 +257,7 @@ impl Page {
 
     /// The key of the element at `index`, in a branch or a leaf.
     pub fn key(&self, index: usize) -> &[u8] {
-        let range = if self.leaf { self.element(index).key() } else { self.child(index).0 };
+        let range = if self.leaf { self.element(index).key() } else { self.child_key(index) };
         &self.bytes[range]
     }
 
@@ -307,8 +324,15 @@ pub struct Encoder {
     /// Offset of the next element's data.
     data: usize,
     size: usize,
-    /// The offset of the gap for the checksum, and the commit that writes the page. `None` for a page without a gap.
-    gap: Option<(usize, u64)>,
+    /// `None` for a page without a checksum.
+    gap: Option<Gap>,
+}
+
+/// The room for a page's checksum.
+struct Gap {
+    offset: usize,
+    /// The commit that writes the page.
+    txid: u64,
 }
 
 impl Encoder {
@@ -316,8 +340,9 @@ impl Encoder {
     pub fn page(id: u64, leaf: bool, count: usize, pages: u64, page_size: usize, txid: u64) -> Encoder {
         let overflow = u32::try_from(pages - 1).expect("a page below PAGE_BYTES_MAX");
         let mut encoder = Encoder::new(id, leaf, count, overflow, pages as usize * page_size);
+        // A reader recognizes the gap by the offset of the first key, so an empty page cannot have one.
         if count > 0 {
-            encoder.gap = Some((encoder.data, txid));
+            encoder.gap = Some(Gap { offset: encoder.data, txid });
             encoder.data += checksum::GAP;
         }
         encoder
@@ -336,6 +361,7 @@ impl Encoder {
         Encoder { out, data: PAGE_HEADER + count * ELEMENT, size, gap: None }
     }
 
+    /// Reserves `data_len` bytes for the next element's data, and returns their distance from that element.
     fn pos(&mut self, data_len: usize) -> u32 {
         let pos = self.data - self.out.len();
         self.data += data_len;
@@ -366,12 +392,15 @@ impl Encoder {
         if self.gap.is_some() {
             self.out.extend_from_slice(&[0; checksum::GAP]);
         }
-        data.into_iter().for_each(|bytes| self.out.extend_from_slice(bytes));
+        for bytes in data {
+            self.out.extend_from_slice(bytes);
+        }
         assert_eq!(self.out.len(), self.data, "the page holds what was announced");
         assert!(self.data <= self.size, "the page holds what was announced");
+
         self.out.resize(self.size, 0);
-        if let Some((gap, txid)) = self.gap {
-            checksum::seal(&mut self.out, gap, txid);
+        if let Some(Gap { offset, txid }) = self.gap {
+            checksum::seal(&mut self.out, offset, txid);
         }
         self.out
     }
@@ -402,8 +431,10 @@ mod tests {
         encoder.branch_element(1, 3);
         encoder.branch_element(1, 4);
         let page = Page::parse(encoder.finish([&b"k"[..], b"p"]).into(), 9, 5).unwrap();
-        let children: Vec<u64> =
-            [&b"a"[..], b"k", b"o", b"p", b"z"].iter().map(|key| page.child(page.child_for(key)).1).collect();
+        let children: Vec<u64> = [&b"a"[..], b"k", b"o", b"p", b"z"]
+            .iter()
+            .map(|key| page.child_id(page.child_for(key)))
+            .collect();
         assert_eq!(children, [3, 3, 3, 4, 4]);
     }
 

@@ -11,19 +11,26 @@ pub struct PageSet {
     parts: Vec<Arc<[u64; WORDS]>>,
 }
 
-/// The part, the word in it, and the bit in that.
-fn position(id: u64) -> (usize, usize, u64) {
-    ((id / PART_PAGES) as usize, (id % PART_PAGES / 64) as usize, 1 << (id % 64))
+/// The place of a page's bit.
+struct Position {
+    part: usize,
+    word: usize,
+    /// A mask for the word.
+    bit: u64,
+}
+
+fn position(id: u64) -> Position {
+    Position { part: (id / PART_PAGES) as usize, word: (id % PART_PAGES / 64) as usize, bit: 1 << (id % 64) }
 }
 
 impl PageSet {
     pub fn contains(&self, id: u64) -> bool {
-        let (part, word, bit) = position(id);
+        let Position { part, word, bit } = position(id);
         self.parts.get(part).is_some_and(|words| words[word] & bit != 0)
     }
 
     pub fn insert(&mut self, id: u64) {
-        let (part, word, bit) = position(id);
+        let Position { part, word, bit } = position(id);
         if part >= self.parts.len() {
             self.parts.resize(part + 1, Arc::new([0; WORDS]));
         }
@@ -31,7 +38,7 @@ impl PageSet {
     }
 
     pub fn remove(&mut self, id: u64) {
-        let (part, word, bit) = position(id);
+        let Position { part, word, bit } = position(id);
         if let Some(words) = self.parts.get_mut(part) {
             Arc::make_mut(words)[word] &= !bit;
         }

@@ -33,6 +33,7 @@ impl ReadTx {
     }
 
     fn find(&self, bucket: &[u8], key: &[u8], keep: Keep) -> Result<Option<Bytes>> {
+        // `Commit::bucket` finds a cached bucket too, but clones it.
         let found = match self.commit.cached(bucket) {
             Some(bucket) => self.commit.lookup(&bucket.page, key, keep)?,
             None => match self.commit.bucket(bucket)? {
@@ -40,6 +41,7 @@ impl ReadTx {
                 None => None,
             },
         };
+
         Ok(match found {
             Some((page, element)) if !element.is_bucket() => Some(page.bytes().slice(element.value())),
             _ => None,
@@ -111,6 +113,7 @@ impl ReadTx {
     pub fn buckets(&self) -> Result<Vec<Bytes>> {
         let mut walk = Walk::new(self.commit.page(self.commit.meta.root)?);
         walk.descend(&self.commit, Seek::First)?;
+
         let mut names = Vec::new();
         while let Some((page, element)) = walk.next(&self.commit)? {
             if element.is_bucket() {

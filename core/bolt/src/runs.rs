@@ -28,6 +28,7 @@ pub fn runs(pages: &[u64], page_size: usize) -> impl Iterator<Item = &[u64]> {
             pair[0] < pair[1] && pair[1] - pair[0] <= GAP_PAGES_MAX && pair[1] - first < span_max
         };
         let len = 1 + rest.windows(2).take_while(|pair| near(pair)).count();
+
         let (run, tail) = rest.split_at(len);
         rest = tail;
         Some(run)
@@ -56,6 +57,7 @@ impl Run {
     pub fn page(&self, file: &PagedFile, meta: &Meta, id: u64) -> Result<Page> {
         let header = Header::decode(self.head(id));
         file.check_span(id, header, meta.high_water)?;
+
         let start = self.offset(id);
         let len = header.pages() as usize * self.page_size;
         let bytes = if start + len <= self.bytes.len() {
@@ -68,6 +70,7 @@ impl Run {
             file.read_exact(&mut bytes[read..], id, read)?;
             bytes.into()
         };
+
         Page::parse(bytes, id, meta.txid).map_err(|reason| corrupt(id, reason))
     }
 }
@@ -91,7 +94,9 @@ impl RunReader {
 
     /// Recycles the buffer of a run, unless a page still refers to it.
     pub fn reuse(&mut self, run: Run) {
-        self.spare.extend(run.bytes.try_into_mut());
+        if let Ok(buffer) = run.bytes.try_into_mut() {
+            self.spare.push(buffer);
+        }
     }
 }
 
@@ -121,13 +126,20 @@ impl Sweep<'_> {
             }
             return Ok(());
         }
+
         if depth == DEPTH_MAX {
             return Err(corrupt(self.meta.root, Flaw::TooDeep));
         }
-        let children: Vec<u64> = (0..page.count()).map(|index| page.child(index).1).collect();
-        children.iter().try_for_each(|id| check_number(*id, self.meta.high_water))?;
+        let children: Vec<u64> = (0..page.count()).map(|index| page.child_id(index)).collect();
+        for id in &children {
+            check_number(*id, self.meta.high_water)?;
+        }
+
         // Nothing is served until a sweep has ended, so the device gets many requests at once.
-        children.iter().for_each(|id| self.file.expect(*id, self.meta.page_size));
+        for id in &children {
+            self.file.expect(*id, self.meta.page_size);
+        }
+
         for run in runs(&children, self.meta.page_size) {
             let pages = reader.read(self.file, run)?;
             for id in run {

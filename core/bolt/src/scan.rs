@@ -35,12 +35,14 @@ pub struct Scanned {
 /// The contents of a stored freelist are ignored, because a wrong entry would let a commit overwrite a page in use.
 /// Walking the trees costs little more than reading the list.
 pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> Result<Scanned> {
+    // No tree reaches the two meta pages or a stored freelist, but they are not free.
     let mut used = Used::new(meta.high_water);
     used.mark(0, 2)?;
     let freelist = freelist_extent(file, meta)?;
     if let Some(extent) = freelist {
         used.mark(extent.start, extent.len)?;
     }
+
     check_number(meta.root, meta.high_water)?;
     let skipped_bucket = visitor.as_ref().map(|visitor| visitor.bucket);
     let mut scan = Scan {
@@ -54,6 +56,7 @@ pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> R
         found: None,
     };
     scan.levels()?;
+
     if let (Some(visitor), Some(root)) = (visitor, scan.found.take()) {
         let top = match root {
             BucketRoot::Inline(page) => page,
@@ -65,6 +68,7 @@ pub fn scan(file: &PagedFile, meta: &Meta, visitor: Option<RowVisitor<'_>>) -> R
         };
         Sweep { file, meta, row: visitor.row, page: &mut |id, page| scan.count(id, page) }.below(&top)?;
     }
+
     Ok(Scanned { free: scan.used.free(), freelist, unchecked_pages: scan.unchecked_pages, heads: scan.heads })
 }
 
@@ -72,6 +76,7 @@ fn freelist_extent(file: &PagedFile, meta: &Meta) -> Result<Option<Extent>> {
     if meta.freelist == NO_FREELIST {
         return Ok(None);
     }
+
     check_number(meta.freelist, meta.high_water)?;
     let mut head = [0; PAGE_HEADER];
     file.read_exact(&mut head, meta.freelist, 0)?;
@@ -79,6 +84,7 @@ fn freelist_extent(file: &PagedFile, meta: &Meta) -> Result<Option<Extent>> {
     if header.id != meta.freelist || header.flags != FREELIST_FLAG {
         return Err(corrupt(meta.freelist, Flaw::NotFreelist));
     }
+
     file.check_span(meta.freelist, header, meta.high_water)?;
     Ok(Some(Extent { start: meta.freelist, len: header.pages() }))
 }
@@ -106,6 +112,7 @@ impl Scan<'_> {
             if level.is_empty() {
                 return Ok(());
             }
+
             level.sort_unstable();
             for run in runs(&level, self.file.page_size) {
                 let pages = reader.read(self.file, run)?;
@@ -115,6 +122,7 @@ impl Scan<'_> {
                 reader.reuse(pages);
             }
         }
+
         if self.below.is_empty() { Ok(()) } else { Err(corrupt(self.meta.root, Flaw::TooDeep)) }
     }
 
@@ -139,17 +147,19 @@ impl Scan<'_> {
     /// The page an element refers to, if any.
     fn reference(&mut self, page: &Page, index: usize) -> std::result::Result<Option<u64>, Flaw> {
         if !page.is_leaf() {
-            return Ok(Some(page.child(index).1));
+            return Ok(Some(page.child_id(index)));
         }
         let element = page.element(index);
         if !element.is_bucket() {
             return Ok(None);
         }
+
         let root = BucketValue::parse(page.bytes().slice(element.value()))?.root;
         if self.found.is_none() && self.skipped_bucket == Some(page.key(index)) {
             self.found = Some(root);
             return Ok(None);
         }
+
         match root {
             BucketRoot::Page(id) => Ok(Some(id)),
             BucketRoot::Inline(inline) if (0..inline.count()).any(|i| inline.element(i).is_bucket()) => {

@@ -81,30 +81,35 @@ impl Store {
         if !options.page_size.is_power_of_two() || !PAGE_SIZES.contains(&options.page_size) {
             return Err(Error::Invalid(format!("page size {}", options.page_size)));
         }
+
         let file = disk.open(path, OpenMode::Create)?;
         if !file.try_lock(LockKind::Flock)? {
             return Err(Error::Locked(path.display().to_string()));
         }
+
         if is_unfinished(&*file, options.page_size)? {
             file.write_at(&created(options.page_size), 0)?;
         }
         let (meta, file_bytes) = checked_meta(&*file)?;
+
         // An earlier process may have left its last meta page unsynced, or have failed to sync it. A power loss would
         // then fall back to the commit before it, whose pages our next commit may overwrite.
         if !options.no_sync {
+            // A new file's pages are written together with its meta pages, so they may be unsynced too.
             let pages = if meta.high_water == CREATED_PAGES { CREATED_PAGES } else { 2 };
             disk::rewrite(&*file, 0..pages * meta.page_size as u64)?;
             file.sync_data()?;
             disk.sync_dir(parent(path))?;
         }
+
         let file = Arc::new(PagedFile::new(file, meta.page_size, options.cache_bytes));
         let Scanned { free, freelist, unchecked_pages, heads } = scan(&file, &meta)?;
         let inventory = Inventory { heads, free_pages: free.count(), unchecked_pages };
         let commit = Arc::new(Commit::load(file, meta, Some(inventory), None)?);
-        let path = path.to_owned();
+
         Ok(Store {
             disk,
-            path,
+            path: path.to_owned(),
             options,
             commit,
             former: Vec::new(),
@@ -203,6 +208,7 @@ impl Store {
             file.file.set_len(needed + GROWTH_BYTES)?;
             self.file_bytes = needed + GROWTH_BYTES;
         }
+
         pages.sort_unstable_by_key(|(id, _)| *id);
         file.write_pages(&pages)?;
         self.sync(file)?;
@@ -210,16 +216,22 @@ impl Store {
         self.sync(file)?;
 
         let mut inventory = base.inventory.clone().expect("a store has scanned its file");
-        freed.iter().for_each(|extent| inventory.heads.remove(extent.start));
+        for extent in &freed {
+            inventory.heads.remove(extent.start);
+        }
         for (id, page) in &pages {
             inventory.heads.insert(*id);
             file.cache.insert_written(*id, page);
         }
         inventory.free_pages = self.free.count() + freed.iter().map(|extent| extent.len).sum::<u64>();
         inventory.unchecked_pages = inventory.unchecked_pages.saturating_sub(freed_unchecked);
+
         let next = Commit::load(file.clone(), meta, Some(inventory), Some(&base))?;
         self.former.push(Arc::downgrade(&base));
         self.commit = Arc::new(next);
+
+        // Only readers may block the freed pages. So drop our reference to the old commit, and leave the new commit
+        // out of the open ones.
         drop(base);
         let mut open = self.open_txids();
         open.pop();
@@ -280,6 +292,7 @@ fn is_unfinished(file: &dyn File, page_size: usize) -> Result<bool> {
     if file.len()? > created.len() as u64 {
         return Ok(false);
     }
+
     let mut bytes = vec![0; created.len()];
     let read = file.read_at(&mut bytes, 0)?;
     let torn = bytes.iter().zip(&created).all(|(byte, wanted)| *byte == 0 || byte == wanted);
@@ -290,6 +303,7 @@ fn is_unfinished(file: &dyn File, page_size: usize) -> Result<bool> {
 fn checked_meta(file: &dyn File) -> Result<(Meta, u64)> {
     let file_bytes = file.len()?;
     let meta = read_meta(file, file_bytes)?;
+
     let pages = file_bytes / meta.page_size as u64;
     if meta.high_water > pages {
         return Err(Error::Invalid(format!("the file has {pages} of {} pages", meta.high_water)));
@@ -308,6 +322,7 @@ pub(crate) fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
         let read = file.read_at(&mut bytes, offset)?;
         Ok(Meta::decode(&bytes[..read]))
     };
+
     let first = at(0)?;
     let second = match &first {
         Ok(meta) => at(meta.page_size as u64)?.ok(),
@@ -323,6 +338,7 @@ pub(crate) fn read_meta(file: &dyn File, file_bytes: u64) -> Result<Meta> {
             found
         }
     };
+
     match (first, second) {
         (Ok(first), Some(second)) if second.txid > first.txid => Ok(second),
         (Ok(first), _) => Ok(first),

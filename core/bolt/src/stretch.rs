@@ -32,6 +32,7 @@ pub fn read_verified(
     let offset = |id: u64| (id - pages.start) as usize * meta.page_size;
     let mut bytes = vec![0; offset(pages.end)];
     read(&mut bytes, pages.start)?;
+
     let mut spans: Vec<Range<u64>> = Vec::new();
     for id in pages.clone().filter(|id| heads.contains(*id)) {
         let header = Header::decode(&bytes[offset(id)..]);
@@ -41,10 +42,12 @@ pub fn read_verified(
         }
         spans.push(id..id + header.pages());
     }
+
     if let Some(last) = spans.last().filter(|last| last.end > pages.end) {
         bytes.resize(offset(last.end), 0);
         read(&mut bytes[offset(pages.end)..], pages.end)?;
     }
+
     let bytes = Bytes::from(bytes);
     for Range { start, end } in spans {
         Page::parse(bytes.slice(offset(start)..offset(end)), start, meta.txid)

@@ -72,6 +72,7 @@ impl Sources {
         let Source::Chunk(chunk) = &mut self.list[source as usize] else {
             unreachable!("the index of a chunk")
         };
+
         let offset = chunk.len() as u32;
         chunk.extend_from_slice(key);
         chunk.extend_from_slice(value);
@@ -123,6 +124,7 @@ impl Sources {
     /// Converts a page into a mutable node.
     pub fn node(&mut self, page: &Page) -> Node {
         let source = self.add(Source::Page(page.bytes().clone()));
+
         if !page.is_leaf() {
             let child = |index| {
                 let (key, id) = page.child(index);
@@ -132,6 +134,7 @@ impl Sources {
             let children = (0..page.count()).map(child).collect();
             return Node::Branch(Box::new(Branch { children, shrunk: false }));
         }
+
         let item = |index| {
             let element = page.element(index);
             Item {

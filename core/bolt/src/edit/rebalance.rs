@@ -14,6 +14,7 @@ impl Edit {
     /// Rebalances a whole tree.
     pub fn rebalance(&mut self, root: &mut Node) -> Result<()> {
         self.rebalance_below(root)?;
+
         while let Node::Branch(branch) = root {
             match branch.children.len() {
                 0 => *root = Node::Leaf(Box::new(Leaf::new(Vec::new()))),
@@ -42,17 +43,20 @@ impl Edit {
             Node::Leaf(leaf) => !leaf.items.is_empty(),
             Node::Branch(branch) => !branch.children.is_empty(),
         });
+
         let mut index = 0;
         while index < branch.children.len() && branch.children.len() > 1 {
             if !self.is_small(&branch.children[index].node) {
                 index += 1;
                 continue;
             }
+
             // Merge with the left sibling if there is one, otherwise with the right; then check the result again.
             index = index.saturating_sub(1);
             let right = branch.children.remove(index + 1);
             self.merge(&mut branch.children[index], right)?;
         }
+
         branch.shrunk |= branch.children.len() < before;
         Ok(())
     }

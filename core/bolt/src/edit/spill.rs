@@ -20,14 +20,15 @@ impl Edit {
             if let Node::Page(id) = node {
                 return Ok(id);
             }
+
             let mut pages = Vec::new();
             self.spill(node, append, placement, &mut pages)?;
-            node = match pages.pop() {
-                Some(only) if pages.is_empty() => only.node,
-                last => {
-                    pages.extend(last);
-                    Node::Branch(Box::new(Branch { children: pages, shrunk: false }))
-                }
+
+            // A root that has split needs a new root above its pages, which may split in turn.
+            node = if pages.len() == 1 {
+                pages.swap_remove(0).node
+            } else {
+                Node::Branch(Box::new(Branch { children: pages, shrunk: false }))
             };
         }
     }
@@ -46,10 +47,10 @@ impl Edit {
             Node::Leaf(leaf) => {
                 for range in self.split(leaf.items.len(), leaf.size, append, |index| leaf.items[index].size())
                 {
-                    let (at, key_len) = leaf
-                        .items
-                        .get(range.start)
-                        .map_or((At::default(), 0), |first| (first.at, first.key_len));
+                    let (at, key_len) = match leaf.items.get(range.start) {
+                        Some(first) => (first.at, first.key_len),
+                        None => (At::default(), 0),
+                    };
                     let id = self.spill_leaf(&leaf, range, placement)?;
                     above.push(Child { at, key_len, node: Node::Page(id) });
                 }
@@ -62,6 +63,7 @@ impl Edit {
                         node => self.spill(node, append, placement, &mut children)?,
                     }
                 }
+
                 let branch = Branch { children, shrunk: false };
                 for range in
                     self.split(branch.children.len(), branch.size(), append, |i| branch.children[i].size())
@@ -88,7 +90,9 @@ impl Edit {
         let fill = self.fill(append);
         let mut ranges = Vec::new();
         let mut start = 0;
+        // The checksum takes room in the page too.
         size += PAGE_OVERHEAD - PAGE_HEADER;
+
         while count - start > 2 * KEYS_PER_PAGE_MIN
             && (size >= self.page_size() || count - start >= COUNT_MAX)
         {
@@ -102,10 +106,12 @@ impl Edit {
                 page += size_of(end);
                 end += 1;
             }
+
             ranges.push(start..end);
             size -= page - PAGE_OVERHEAD;
             start = end;
         }
+
         ranges.push(start..count);
         ranges
     }
@@ -136,16 +142,19 @@ impl Edit {
         let children = &branch.children[range];
         let size = PAGE_OVERHEAD + children.iter().map(Child::size).sum::<usize>();
         let (id, pages) = self.place(size, placement)?;
+
         let mut encoder = Encoder::page(id, false, children.len(), pages, self.page_size(), placement.txid);
         for child in children {
             let Node::Page(page) = child.node else { unreachable!("children are placed first") };
             encoder.branch_element(usize::from(child.key_len), page);
         }
+
         let keys = children.iter().map(|child| self.sources.bytes(child.at, usize::from(child.key_len)));
         placement.pages.push((id, Page::trusted(encoder.finish(keys).into())));
         Ok(id)
     }
 
+    /// Allocates pages for `size` bytes. Returns the first ID, and the number of pages.
     fn place(&self, size: usize, placement: &mut Placement<'_>) -> Result<(u64, u64)> {
         let pages = size.div_ceil(self.page_size()) as u64;
         if pages * self.page_size() as u64 > PAGE_BYTES_MAX {
@@ -161,6 +170,7 @@ impl Edit {
         if leaf.size > self.page_size() / 4 || leaf.items.iter().any(|item| item.is_bucket()) {
             return None;
         }
+
         let mut value = Vec::new();
         BucketValue::encode_header(0, sequence, &mut value);
         value.extend(self.encode_leaf(&leaf.items, Encoder::inline(leaf.items.len(), leaf.size)));

@@ -55,6 +55,7 @@ impl Page {
         if !is_sum_correct(&self.bytes, self.table_end()) {
             return Err(Flaw::Checksum);
         }
+
         match self.written_by() {
             Some(written) if !may_reach(txid, written) => Err(Flaw::Overwritten { written, txid }),
             _ => Ok(()),
@@ -69,17 +70,21 @@ impl Page {
     /// Tells a page that never had a checksum from one whose gap is hidden by damage.
     fn is_as_bbolt_writes(&self, txid: u64) -> bool {
         if self.count() == 0 {
+            // The leaf was written empty, or surgery has removed all its elements and left their table.
             let pos = u32_at(&self.bytes, PAGE_HEADER + 4);
             let key_len = u32_at(&self.bytes, PAGE_HEADER + 8);
-            return self.bytes[PAGE_HEADER..].iter().all(|byte| *byte == 0)
-                || key_len > 0 && self.is_shortened(PAGE_HEADER + pos as usize);
+            let is_blank = self.bytes[PAGE_HEADER..].iter().all(|byte| *byte == 0);
+            return is_blank || (key_len > 0 && self.is_shortened(PAGE_HEADER + pos as usize));
         }
+
         let first = self.data(0);
         let follows_table = first.start == self.table_end() || self.is_shortened(first.start);
         // A branch that is taken for a leaf shows an offset in place of the flags.
         if !follows_table || (self.leaf && self.element(0).flags > BUCKET_FLAG) {
             return false;
         }
+
+        // Damage to the first offset can hide the gap. The second element's data then does not follow the first's.
         if self.count() > 1 { self.data(1).start == first.end } else { !self.is_valid_with_gap(txid) }
     }
 
@@ -88,13 +93,14 @@ impl Page {
         let count = (start - PAGE_HEADER) / ELEMENT;
         let gap = (start - PAGE_HEADER) % ELEMENT;
         let Some(count) = u16::try_from(count).ok().filter(|count| *count > self.count) else { return false };
+
         let was_intact = || {
             let mut bytes = Vec::with_capacity(self.bytes.len());
             Header { count, ..Header::decode(&self.bytes) }.encode(&mut bytes);
             bytes.extend_from_slice(&self.bytes[PAGE_HEADER..]);
             is_sum_correct(&bytes, start - GAP)
         };
-        gap == 0 || gap == GAP && !was_intact()
+        gap == 0 || (gap == GAP && !was_intact())
     }
 
     /// Whether a page with one element would have a correct checksum if that element pointed behind a gap.
@@ -102,6 +108,7 @@ impl Page {
         if !may_reach(txid, u64_at(&self.bytes, self.table_end())) {
             return false;
         }
+
         let mut bytes = self.bytes.to_vec();
         let pos = PAGE_HEADER + if self.leaf { 4 } else { 0 };
         bytes[pos..pos + 4].copy_from_slice(&((ELEMENT + GAP) as u32).to_le_bytes());

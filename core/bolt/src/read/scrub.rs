@@ -25,6 +25,7 @@ impl ReadTx {
             return Ok(Slice::default());
         };
         let end = meta.high_water.min(first + (bytes / page_size).max(1));
+
         let mut is_from_cache = false;
         let mut read = |buf: &mut [u8], id: u64| match file.file.read_device_at(buf, id * page_size)? {
             Some(count) if count < buf.len() => Err(corrupt(id, Flaw::Truncated)),
@@ -34,6 +35,7 @@ impl ReadTx {
                 file.read_exact(buf, id, 0)
             }
         };
+
         let mut verify = |pages| stretch::read_verified(commit, &heads, pages, &mut read).map(drop);
         match verify(first..end) {
             // A bad sector in a free page does no harm.
@@ -42,6 +44,7 @@ impl ReadTx {
             }
             outcome => outcome?,
         }
+
         Ok(Slice {
             next: (end < meta.high_water).then_some(end),
             bytes: (end - from) * page_size,

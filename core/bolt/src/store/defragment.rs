@@ -58,10 +58,13 @@ impl ReplacedFile {
         if Arc::strong_count(commit) > 1 || Arc::strong_count(&commit.file) > 1 {
             return Ok(false);
         }
+
+        // Truncating would destroy the data of a backup that has the file open or linked.
         let file = &commit.file.file;
         if file.is_used_elsewhere() {
             return Ok(true);
         }
+
         let rest = file.len()?.saturating_sub(SHRINK_BYTES);
         file.set_len(rest)?;
         Ok(rest == 0)
@@ -110,6 +113,7 @@ impl Defragmentation {
         let mut name = store.path.clone().into_os_string();
         name.push(TARGET_SUFFIX);
         let target = PathBuf::from(name);
+
         store.reader().begin_pass();
         let copy = create(store, &target, reserve_space);
         Defragmentation {
@@ -127,6 +131,7 @@ impl Defragmentation {
         let copy_bytes = store.reader().size_in_use();
         let spare_bytes = copy_bytes.min(SPARE_BYTES_MAX);
         let room = check_room(&*store.disk, &store.path, copy_bytes + spare_bytes);
+
         let mut defragmentation = Defragmentation::begin(store, reserve_space && room.is_ok());
         defragmentation.free_bytes_min = spare_bytes / 2;
         if let Err(error) = room {
@@ -150,11 +155,13 @@ impl Defragmentation {
     /// gives [`Progress::Abandoned`]; after an `Err` the store is unusable.
     pub fn step(&mut self, store: &mut Store) -> Result<Progress> {
         self.give_way();
-        let step = match &mut self.copy {
+
+        let is_complete = match &mut self.copy {
             Ok(copy) => match read_chunk(store, &mut self.copied) {
                 Ok(chunk) => write_chunk(copy, &chunk, store.options.no_sync)
                     .and_then(|()| if chunk.is_last { check_copy(store, copy) } else { Ok(()) })
                     .map(|()| chunk.is_last),
+                // The file has content that cannot be copied, such as a nested bucket. The store stays usable.
                 Err(unsupported @ Error::Invalid(_)) => Err(unsupported),
                 Err(error) => {
                     self.abandon();
@@ -163,7 +170,8 @@ impl Defragmentation {
             },
             Err(error) => Err(mem::replace(error, ended())),
         };
-        match step {
+
+        match is_complete {
             Ok(false) => Ok(Progress::InProgress),
             Ok(true) => {
                 let copy = mem::replace(&mut self.copy, Err(ended()))?;
@@ -224,10 +232,11 @@ fn check_copy(store: &Store, copy: &Store) -> Result<()> {
         };
         store.reader().buckets()?.into_iter().map(ends).collect()
     };
-    match outline(store)? == outline(copy)? {
-        true => Ok(()),
-        false => Err(Error::Invalid("the copy differs from the database, which stays as it is".into())),
+
+    if outline(store)? != outline(copy)? {
+        return Err(Error::Invalid("the copy differs from the database, which stays as it is".into()));
     }
+    Ok(())
 }
 
 fn ended() -> Error {
@@ -240,8 +249,10 @@ fn create(store: &Store, target: &Path, reserve_space: bool) -> Result<Store> {
     if !emptied.try_lock(LockKind::Flock)? {
         return Err(Error::Locked(target.display().to_string()));
     }
+    // `Store::open` takes the lock again, on its own descriptor.
     drop(emptied);
     store.disk.copy_access(&store.path, target)?;
+
     // The copy's commits skip their syncs; `write_chunk` syncs once per chunk instead.
     let options = crate::Options {
         no_sync: true,
@@ -273,6 +284,7 @@ fn read_chunk(store: &Store, copied: &mut Copied) -> Result<Chunk> {
     if !names.is_sorted() {
         return Err(order_error());
     }
+
     let mut bytes_left = store.options.defragment_chunk_bytes;
     let mut buckets = Vec::new();
     for name in names {
@@ -294,13 +306,17 @@ fn write_chunk(copy: &mut Store, chunk: &Chunk, no_sync: bool) -> Result<()> {
     let mut tx = copy.begin();
     for BucketRows { name, sequence, rows } in &chunk.buckets {
         tx.create_bucket_with(name, *sequence)?;
-        rows.iter().try_for_each(|(key, value)| tx.put(name, key, value, true))?;
+        for (key, value) in rows {
+            tx.put(name, key, value, true)?;
+        }
     }
     tx.commit()?;
+
     if chunk.is_last {
         // Otherwise the older meta page would name an incomplete copy.
         copy.repeat_commit()?;
     }
+
     if !no_sync {
         copy.last_commit().file.file.sync_data()?;
     }
@@ -313,18 +329,22 @@ fn read_rows(store: &Store, copied: &mut Copied, bytes_left: &mut usize) -> Resu
     let mut cursor = store.reader().cursor(&copied.bucket)?;
     cursor.seek(&copied.key)?;
     let mut last = Bytes::copy_from_slice(&copied.key);
+
     while *bytes_left > 0
         && let Some((key, value)) = cursor.next_plain()?
     {
         match key.cmp(&last) {
             Ordering::Less => return Err(order_error()),
+            // The cursor starts at the last key of the previous chunk, unless that key was deleted since.
             Ordering::Equal => continue,
             Ordering::Greater => {}
         }
+
         *bytes_left = bytes_left.saturating_sub(key.len() + value.len() + ROW_BYTES);
         last = key.clone();
         rows.push((key, value));
     }
+
     copied.key = last.to_vec();
     Ok(rows)
 }

@@ -50,10 +50,11 @@ impl Verified {
     /// Like [`Store::open`]. Fails unless `path` names the scanned file, without a commit since.
     pub fn open(self, disk: Arc<dyn Disk>, path: &Path, options: Options) -> Result<Store> {
         Store::open_with(disk, path, options, |file, meta| {
-            match self.is_of(&*file.file) && meta.txid == self.read_tx.commit.meta.txid {
-                true => Ok(self.scanned),
-                false => Err(Error::Invalid("the file has changed since it was verified".into())),
+            let is_unchanged = self.is_of(&*file.file) && meta.txid == self.read_tx.commit.meta.txid;
+            if !is_unchanged {
+                return Err(Error::Invalid("the file has changed since it was verified".into()));
             }
+            Ok(self.scanned)
         })
     }
 }

@@ -10,6 +10,7 @@ use crate::{
         node::{Leaf, Node},
     },
     page::{BUCKET_FLAG, BUCKET_HEADER, BucketValue},
+    placement::Placement,
 };
 use bytes::Bytes;
 
@@ -64,10 +65,12 @@ impl<'a> WriteTx<'a> {
         if self.edit.find(&self.root, name)?.is_some() {
             return Err(Error::Invalid("a bucket and a value under one key".into()));
         }
+
         // Insert a placeholder now, so that an invalid name fails here and not at the commit.
         let mut value = Vec::with_capacity(BUCKET_HEADER);
         BucketValue::encode_header(0, 0, &mut value);
         self.edit.put(&mut self.root, name, &value, BUCKET_FLAG, false)?;
+
         let root = Node::Leaf(Box::new(Leaf::new(Vec::new())));
         self.trees.push(Tree { name: name.to_vec(), sequence, root, changed: true, append: false });
         Ok(())
@@ -119,6 +122,7 @@ impl<'a> WriteTx<'a> {
             self.last = index;
             return Ok(Some(index));
         }
+
         let Some(Bucket { sequence, id, page, .. }) = self.edit.base.bucket(name)? else { return Ok(None) };
         let root = match id {
             Some(id) => Node::Page(id),
@@ -154,7 +158,10 @@ fn write_out(
 ) -> Result<()> {
     on_phase(Phase::Rebalance);
     trees.retain(|tree| tree.changed);
-    trees.iter_mut().try_for_each(|tree| edit.rebalance(&mut tree.root))?;
+    for tree in &mut trees {
+        edit.rebalance(&mut tree.root)?;
+    }
+
     on_phase(Phase::Spill);
     let open = store.open_txids();
     let mut placement = store.placement(&open);
@@ -170,10 +177,12 @@ fn write_out(
         };
         edit.put(&mut root, &tree.name, &value, BUCKET_FLAG, false)?;
     }
+
+    // The tree of buckets comes last, because its values name the new root pages of the others.
     let unchanged = matches!(root, Node::Page(_));
     let root = edit.spill_root(root, false, &mut placement)?;
-    let pages = placement.pages;
-    let high_water = placement.high_water;
+    let Placement { pages, high_water, .. } = placement;
+
     on_phase(Phase::Write);
     if unchanged {
         return Ok(());

@@ -25,7 +25,7 @@ pub fn scrub(store: &Store, slice_bytes: u64) -> Result<u64> {
     let mut slices = 0;
     while let Some(from) = next {
         next = store.reader().scrub(from, slice_bytes)?.next;
-        slices = slices + 1;
+        slices += 1;
     }
     Ok(slices)
 }
