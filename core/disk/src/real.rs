@@ -57,10 +57,12 @@ impl Disk for RealDisk {
             OpenMode::Truncate => options.write(true).create(true).truncate(true).mode(FILE_MODE),
         };
         let file = options.open(path).map_err(failed("open", path))?;
+
         // Reject directories here: the kernel lets a directory be opened for reading, and only fails the reads.
         if file.metadata().map_err(failed("stat", path))?.is_dir() {
             return Err(failed("open", path)(Errno::EISDIR.into()));
         }
+
         Ok(Arc::new(RealFile { file, opened_as: path.to_owned(), flock: Mutex::new(None) }))
     }
 
@@ -114,6 +116,7 @@ impl Disk for RealDisk {
         // Root may be working in another user's directory, so it must not follow a link there.
         let file = fs::OpenOptions::new().read(true).custom_flags(libc::O_NOFOLLOW).open(to);
         let file = file.map_err(failed("open", to))?;
+
         match fchown(&file, Some(model.uid()), Some(model.gid())) {
             Ok(()) => {
                 file.set_permissions(model.permissions()).or_else(ignore_refusal).map_err(failed("chmod", to))
@@ -163,11 +166,13 @@ impl File for RealFile {
         // `O_DIRECT` would apply to all users of a descriptor, so this read opens its own.
         let direct = fs::OpenOptions::new().read(true).custom_flags(libc::O_DIRECT).open(self.link());
         let Ok(direct) = direct else { return Ok(None) };
+
         let skip = offset as usize % DIRECT_ALIGN_BYTES;
         let len = (skip + buf.len()).next_multiple_of(DIRECT_ALIGN_BYTES);
         let mut memory = vec![0u8; len + DIRECT_ALIGN_BYTES];
         let start = memory.as_ptr().align_offset(DIRECT_ALIGN_BYTES);
         let aligned = &mut memory[start..start + len];
+
         let expected = self.len()?.saturating_sub(offset).min(buf.len() as u64) as usize;
         match direct.read_at(aligned, offset - skip as u64) {
             Ok(read) if read >= skip + expected => {
@@ -175,6 +180,7 @@ impl File for RealFile {
                 Ok(Some(expected))
             }
             Err(error) if error.raw_os_error() == Some(libc::EIO) => Err(self.error(READ, error)),
+            // Only `EIO` says something about the device. Otherwise the caller can still read through the cache.
             _ => Ok(None),
         }
     }
@@ -200,12 +206,14 @@ impl File for RealFile {
             return Ok(());
         }
         let bytes = i64::try_from(len).map_err(|_| self.error("fallocate", Errno::EFBIG))?;
+
         // Reserve at most half of the free space, because other writers may need it sooner. Check this before the call:
         // a failing `fallocate` takes all free space before it reports the error.
         let present = self.metadata()?.blocks() * STAT_BLOCK_BYTES;
         if len.saturating_sub(present) > self.free_bytes()? / 2 {
             return Err(self.error("fallocate", Errno::ENOSPC));
         }
+
         loop {
             match fallocate(&self.file, FallocateFlags::empty(), 0, bytes) {
                 Ok(()) => return Ok(()),
@@ -214,11 +222,14 @@ impl File for RealFile {
                 Err(errno) => return Err(self.error("fallocate", errno)),
             }
         }
+
+        // The file system does not support `fallocate`.
         if self.len()? < len { self.set_len(len) } else { Ok(()) }
     }
 
     fn is_used_elsewhere(&self) -> bool {
-        !self.metadata().is_ok_and(|metadata| metadata.nlink() == 0) || !self.is_open_only_here()
+        let is_unlinked = self.metadata().is_ok_and(|metadata| metadata.nlink() == 0);
+        !is_unlinked || !self.is_open_only_here()
     }
 
     fn gains_from_zeroing(&self) -> bool {
@@ -265,7 +276,7 @@ impl RealFile {
         format!("/proc/self/fd/{}", self.file.as_raw_fd())
     }
 
-    /// Advice that is refused only costs time.
+    /// Ignores errors, because I/O without the advice is only slower.
     fn advise(&self, offset: u64, len: u64, advice: PosixFadviseAdvice) {
         if let (Ok(offset), Ok(len)) = (offset.try_into(), len.try_into()) {
             _ = posix_fadvise(&self.file, offset, len, advice);
@@ -306,6 +317,7 @@ impl RealFile {
             l_len: 0,
             l_pid: 0,
         };
+
         match fcntl(&self.file, FcntlArg::F_OFD_SETLK(&whole_file)) {
             Ok(_) => Ok(true),
             Err(Errno::EAGAIN | Errno::EACCES) => Ok(false),
@@ -318,6 +330,7 @@ impl RealFile {
         if held.is_some() {
             return Ok(true);
         }
+
         match Flock::lock(self.file.try_clone().map_err(|error| self.error("dup", error))?, how) {
             Ok(lock) => {
                 *held = Some(lock);

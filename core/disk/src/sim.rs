@@ -165,6 +165,7 @@ impl State {
         {
             points.push((self.calls.count(), self.tree.clone()));
         }
+
         match self.calls.call(on) {
             Verdict::Proceed => Ok(()),
             Verdict::Fail(kind) => Err(kind.into()),
@@ -178,6 +179,7 @@ impl State {
         }
     }
 
+    /// Fails if the handle was opened before a crash.
     fn file(&mut self, handle: &SimFile) -> io::Result<&mut FileNode> {
         if handle.epoch != self.epoch {
             return Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the disk crashed"));
@@ -190,12 +192,14 @@ impl State {
         if !handle.writable {
             return Err(io::ErrorKind::PermissionDenied.into());
         }
+
         let capacity = self.capacity;
         let used = if capacity.is_some() { self.tree.bytes() } else { 0 };
         let file = self.file(handle)?;
         if capacity.is_some_and(|max| used + file.live.growth(&change) > max) {
             return Err(io::ErrorKind::StorageFull.into());
         }
+
         file.alter(change);
         Ok(())
     }
@@ -214,20 +218,22 @@ impl Disk for SimDisk {
         let inode = match (found, mode) {
             (None, OpenMode::Read | OpenMode::ReadWrite) => return Err(io::ErrorKind::NotFound.into()),
             (None, OpenMode::Create | OpenMode::Truncate) => {
-                let (dir, name) = state.tree.parent_of(path)?;
+                let entry = state.tree.parent_of(path)?;
                 state.change(FaultOn::Name)?;
-                state.tree.create_file(dir, name)
+                state.tree.create_file(entry)
             }
             (Some(inode), _) => inode,
         };
         if state.tree.is_dir(inode) {
             return Err(io::ErrorKind::IsADirectory.into());
         }
+
         if mode == OpenMode::Truncate && state.tree.file(inode).live.len() > 0 {
             state.change(FaultOn::Write)?;
             state.tree.file(inode).bad_sectors.clear();
             state.tree.file(inode).alter(Change::SetLen(0));
         }
+
         state.next_handle += 1;
         state.tree.file(inode).handles += 1;
         let file = SimFile {
@@ -249,9 +255,9 @@ impl Disk for SimDisk {
                 Some(inode) if state.tree.is_dir(inode) => {}
                 Some(_) => return Err(io::ErrorKind::NotADirectory.into()),
                 None => {
-                    let (dir, name) = state.tree.parent_of(&partial)?;
+                    let entry = state.tree.parent_of(&partial)?;
                     state.change(FaultOn::Name)?;
-                    state.tree.create_dir(dir, name);
+                    state.tree.create_dir(entry);
                 }
             }
         }
@@ -276,6 +282,7 @@ impl Disk for SimDisk {
         let inode = state.tree.find(from)?.ok_or(io::ErrorKind::NotFound)?;
         let source = state.tree.parent_of(from)?;
         let target = state.tree.parent_of(to)?;
+
         if let Some(replaced) = state.tree.find(to)? {
             match (state.tree.is_dir(inode), state.tree.is_dir(replaced)) {
                 (true, false) => return Err(io::ErrorKind::NotADirectory.into()),
@@ -286,6 +293,7 @@ impl Disk for SimDisk {
                 (true, true) | (false, false) => {}
             }
         }
+
         state.change(FaultOn::Name)?;
         state.tree.rename(source, target, inode);
         Ok(())
@@ -297,18 +305,19 @@ impl Disk for SimDisk {
         if state.tree.is_dir(inode) {
             return Err(io::ErrorKind::IsADirectory.into());
         }
-        let (dir, name) = state.tree.parent_of(path)?;
+
+        let entry = state.tree.parent_of(path)?;
         state.change(FaultOn::Name)?;
-        state.tree.remove(dir, name);
+        state.tree.remove(entry);
         Ok(())
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
         let mut state = self.lock();
         state.tree.find_dir(path)?;
-        let (dir, name) = state.tree.parent_of(path)?;
+        let entry = state.tree.parent_of(path)?;
         state.change(FaultOn::Name)?;
-        state.tree.remove(dir, name);
+        state.tree.remove(entry);
         Ok(())
     }
 
@@ -347,6 +356,7 @@ impl File for SimFile {
         let is_failing = state.calls.is_read_failing();
         let file = state.file(self)?;
         let count = file.live.read_at(buf, offset);
+
         let is_read = |at: &u64| *at < offset + count as u64 && offset < at + SECTOR_BYTES as u64;
         if is_failing || file.bad_sectors.iter().any(is_read) {
             return Err(error::failed(error::READ, Path::new("a sector"), io::Error::from_raw_os_error(EIO)));
@@ -369,6 +379,7 @@ impl File for SimFile {
     fn write_at(&self, buf: &[u8], offset: u64) -> io::Result<()> {
         let mut state = self.disk.lock();
         state.file(self)?;
+
         let verdict = state.change(FaultOn::Write);
         if verdict.is_err() && !state.calls.halted() {
             // A failed write may reach the disk in part. Keep its first half, rounded down to a sector boundary.
@@ -377,6 +388,8 @@ impl File for SimFile {
             state.alter(self, Change::write(&buf[..part], offset))?;
         }
         verdict?;
+
+        // Only a write of the whole sector makes a bad sector readable again.
         let end = offset + buf.len() as u64;
         state.file(self)?.bad_sectors.retain(|at| *at < offset || end < at + SECTOR_BYTES as u64);
         state.alter(self, Change::write(buf, offset))
@@ -385,9 +398,11 @@ impl File for SimFile {
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock();
         state.file(self)?;
+
         let verdict = state.change(FaultOn::Sync);
         match verdict {
             Ok(()) => state.file(self)?.sync(),
+            // The power is lost, so the crash that follows decides which changes survive.
             Err(_) if state.calls.halted() => {}
             Err(_) => state.file(self)?.fail_sync(),
         }

@@ -8,6 +8,7 @@ pub fn read(disk: &dyn Disk, path: &Path) -> io::Result<Option<Vec<u8>>> {
     if !disk.exists(path)? {
         return Ok(None);
     }
+
     let file = disk.open(path, OpenMode::Read)?;
     let mut bytes = vec![0; file.len()? as usize];
     let count = file.read_at(&mut bytes, 0)?;
@@ -21,6 +22,7 @@ pub fn replace(disk: &dyn Disk, path: &Path, content: &[u8]) -> io::Result<()> {
     let file = disk.open(&temporary, OpenMode::Truncate)?;
     file.write_at(content, 0)?;
     file.sync_data()?;
+
     disk.rename(&temporary, path)?;
     disk.sync_dir(parent(path))
 }

@@ -2,7 +2,7 @@
 //!
 //! Invariants: an absent block reads as zeroes; no stored block lies wholly at or beyond `len`; bytes of a stored block
 //! beyond `len` are zero. The first `reserved` blocks take room whether they are stored or not.
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, ops::Range, sync::Arc};
 
 /// Bytes of one block.
 pub(super) const BLOCK_BYTES: usize = 4096;
@@ -61,6 +61,7 @@ impl Content {
             Change::Reserve(len) => (0, blocks(*len)),
             Change::Zeroes { .. } | Change::SetLen(_) => return 0,
         };
+
         let first = first.max(self.reserved);
         let present = self.blocks.range(first..end.max(first)).count() as u64;
         (end.saturating_sub(first) - present) * BLOCK_BYTES as u64
@@ -80,7 +81,7 @@ impl Content {
 
     pub(super) fn read_at(&self, buf: &mut [u8], offset: u64) -> usize {
         let wanted = (buf.len() as u64).min(self.len.saturating_sub(offset)) as usize;
-        for (block, within, range) in block_spans(offset, wanted) {
+        for BlockSpan { block, within, range } in block_spans(offset, wanted) {
             let size = range.len();
             match self.blocks.get(&block) {
                 Some(data) => buf[range].copy_from_slice(&data[within..within + size]),
@@ -91,7 +92,7 @@ impl Content {
     }
 
     fn write_at(&mut self, data: &[u8], offset: u64) {
-        for (block, within, range) in block_spans(offset, data.len()) {
+        for BlockSpan { block, within, range } in block_spans(offset, data.len()) {
             let target = self.blocks.entry(block).or_insert_with(|| Arc::new([0; BLOCK_BYTES]));
             Arc::make_mut(target)[within..within + range.len()].copy_from_slice(&data[range]);
         }
@@ -131,6 +132,7 @@ impl Content {
                 Arc::make_mut(data)[from..to].fill(0);
             }
         }
+
         // If the cleared range runs from a block boundary to the end of the file, drop the last, partial block too.
         if end >= self.len && offset.is_multiple_of(BLOCK_BYTES as u64) {
             self.blocks.split_off(&block_of(offset));
@@ -147,17 +149,27 @@ fn blocks(len: u64) -> u64 {
     len.div_ceil(BLOCK_BYTES as u64)
 }
 
-/// Splits `len` bytes at `offset` at block boundaries into (block, offset in the block, range in the buffer).
-fn block_spans(offset: u64, len: usize) -> impl Iterator<Item = (u64, usize, std::ops::Range<usize>)> {
+/// The part of a read or write that lies in one block.
+struct BlockSpan {
+    block: u64,
+    /// The offset in the block.
+    within: usize,
+    /// The range in the caller's buffer.
+    range: Range<usize>,
+}
+
+/// Splits `len` bytes at `offset` at block boundaries.
+fn block_spans(offset: u64, len: usize) -> impl Iterator<Item = BlockSpan> {
     let mut done = 0;
     std::iter::from_fn(move || {
         if done == len {
             return None;
         }
+
         let at = offset + done as u64;
         let within = (at % BLOCK_BYTES as u64) as usize;
         let size = (BLOCK_BYTES - within).min(len - done);
-        let span = (block_of(at), within, done..done + size);
+        let span = BlockSpan { block: block_of(at), within, range: done..done + size };
         done += size;
         Some(span)
     })

@@ -32,6 +32,7 @@ pub(super) fn apply(tree: &mut Tree, crash: Crash) {
             let mut names = std::mem::take(&mut tree.unsynced);
             names.retain(|_| rng.below(2) == 0);
             tree.make_durable(&names);
+
             for file in tree.files_mut() {
                 for change in std::mem::take(&mut file.unsynced) {
                     tear(&mut file.durable, &change, &mut rng);
@@ -39,29 +40,45 @@ pub(super) fn apply(tree: &mut Tree, crash: Crash) {
             }
         }
     }
+
     tree.restart();
 }
 
+/// The part of an unsynced change that survives a [`Crash::Torn`].
+enum Kept {
+    Nothing,
+    All,
+    FirstSectors,
+    RandomSectors,
+}
+
 fn tear(durable: &mut Content, change: &Change, rng: &mut Rng) {
-    match rng.below(4) {
-        0 => {}
-        1 => durable.apply(change),
-        tear_mode => match change {
-            Change::SetLen(_) | Change::Reserve(_) | Change::Zeroes { .. } if tear_mode == 2 => {
-                durable.apply(change)
-            }
-            Change::SetLen(_) | Change::Reserve(_) | Change::Zeroes { .. } => {}
-            Change::Write { offset, data } => {
-                let sectors = sectors_of(*offset, data.len());
-                // Mode 2 keeps a prefix of the sectors, mode 3 a random subset.
-                let prefix = rng.below(sectors.len() as u64 + 1) as usize;
-                for (index, range) in sectors.into_iter().enumerate() {
-                    if if tear_mode == 2 { index < prefix } else { rng.below(2) == 0 } {
-                        durable.apply(&Change::write(&data[range.clone()], offset + range.start as u64));
-                    }
+    let kept = match rng.below(4) {
+        0 => Kept::Nothing,
+        1 => Kept::All,
+        2 => Kept::FirstSectors,
+        _ => Kept::RandomSectors,
+    };
+
+    match (&kept, change) {
+        (Kept::Nothing, _) => {}
+        (Kept::All, _) => durable.apply(change),
+        (_, Change::Write { offset, data }) => {
+            let sectors = sectors_of(*offset, data.len());
+            let prefix = rng.below(sectors.len() as u64 + 1) as usize;
+            for (index, range) in sectors.into_iter().enumerate() {
+                let survives = match kept {
+                    Kept::FirstSectors => index < prefix,
+                    _ => rng.below(2) == 0,
+                };
+                if survives {
+                    durable.apply(&Change::write(&data[range.clone()], offset + range.start as u64));
                 }
             }
-        },
+        }
+        // Other changes are not torn: half of them are kept, and half are lost.
+        (Kept::FirstSectors, _) => durable.apply(change),
+        (Kept::RandomSectors, _) => {}
     }
 }
 

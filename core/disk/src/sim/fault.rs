@@ -99,6 +99,7 @@ impl Calls {
                 fault.after -= 1;
                 return true;
             }
+
             self.halted |= fault.lasting && fault.on == FaultOn::Change;
             verdict = Verdict::Fail(fault.error);
             fault.lasting

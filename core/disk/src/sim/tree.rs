@@ -12,8 +12,13 @@ const ROOT: u64 = 0;
 /// Maximum number of unsynced changes per file. Older ones become durable, as with the kernel's writeback.
 const UNSYNCED_MAX: usize = 8192;
 
-/// A directory's inode and a name in it.
-pub(super) type DirEntry = (u64, OsString);
+/// A name in a directory.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct DirEntry {
+    /// The directory's inode.
+    dir: u64,
+    name: OsString,
+}
 
 #[derive(Clone, Debug)]
 pub(super) struct Tree {
@@ -54,13 +59,14 @@ struct DirNode {
 #[derive(Clone, Debug)]
 pub(super) struct NameChange {
     remove: Option<DirEntry>,
+    /// The new name, and the inode to which it refers.
     add: Option<(DirEntry, u64)>,
 }
 
 impl NameChange {
     fn touches(&self, dir: u64) -> bool {
-        self.remove.as_ref().is_some_and(|dir_entry| dir_entry.0 == dir)
-            || self.add.as_ref().is_some_and(|(dir_entry, _)| dir_entry.0 == dir)
+        self.remove.as_ref().is_some_and(|entry| entry.dir == dir)
+            || self.add.as_ref().is_some_and(|(entry, _)| entry.dir == dir)
     }
 }
 
@@ -95,7 +101,9 @@ impl FileNode {
     /// The bytes that the device has once the unsynced changes have reached it.
     pub(super) fn stored(&self) -> Content {
         let mut stored = self.durable.clone();
-        self.unsynced.iter().for_each(|change| stored.apply(change));
+        for change in &self.unsynced {
+            stored.apply(change);
+        }
         stored
     }
 
@@ -109,8 +117,11 @@ impl FileNode {
                     | (SharedFlock, Flock)
             )
         };
+
         let free = !self.locks.iter().any(|(holder, held)| *holder != handle && conflicts(*held));
-        self.locks.extend(free.then_some((handle, kind)));
+        if free {
+            self.locks.push((handle, kind));
+        }
         free
     }
 }
@@ -134,6 +145,7 @@ impl Tree {
                 Component::Normal(name) => name,
                 Component::ParentDir | Component::Prefix(_) => return Err(io::ErrorKind::InvalidInput.into()),
             };
+
             match self.nodes.get(&inode) {
                 Some(Node::Dir(dir)) => match dir.live.get(name) {
                     Some(next) => inode = *next,
@@ -153,7 +165,8 @@ impl Tree {
     /// Splits `path` into its parent directory, which must exist, and its file name.
     pub(super) fn parent_of(&self, path: &Path) -> io::Result<DirEntry> {
         let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-        Ok((self.find_dir(path.parent().unwrap_or(Path::new("")))?, name.to_owned()))
+        let dir = self.find_dir(path.parent().unwrap_or(Path::new("")))?;
+        Ok(DirEntry { dir, name: name.to_owned() })
     }
 
     pub(super) fn is_dir(&self, inode: u64) -> bool {
@@ -191,6 +204,7 @@ impl Tree {
                 todo.extend(dir.live.values());
             }
         }
+
         let bytes = |(inode, node): (&u64, &Node)| match node {
             Node::File(file) if file.handles > 0 || named.contains(inode) => file.live.bytes(),
             Node::File(_) | Node::Dir(_) => 0,
@@ -198,19 +212,19 @@ impl Tree {
         self.nodes.iter().map(bytes).sum()
     }
 
-    pub(super) fn create_file(&mut self, dir: u64, name: OsString) -> u64 {
-        self.create(dir, name, Node::File(FileNode::default()))
+    pub(super) fn create_file(&mut self, entry: DirEntry) -> u64 {
+        self.create(entry, Node::File(FileNode::default()))
     }
 
-    pub(super) fn create_dir(&mut self, dir: u64, name: OsString) {
-        self.create(dir, name, Node::Dir(DirNode::default()));
+    pub(super) fn create_dir(&mut self, entry: DirEntry) {
+        self.create(entry, Node::Dir(DirNode::default()));
     }
 
-    fn create(&mut self, dir: u64, name: OsString, node: Node) -> u64 {
+    fn create(&mut self, entry: DirEntry, node: Node) -> u64 {
         let inode = self.next_inode;
         self.next_inode += 1;
         self.nodes.insert(inode, node);
-        self.alter(NameChange { remove: None, add: Some(((dir, name), inode)) });
+        self.alter(NameChange { remove: None, add: Some((entry, inode)) });
         inode
     }
 
@@ -220,8 +234,8 @@ impl Tree {
         }
     }
 
-    pub(super) fn remove(&mut self, dir: u64, name: OsString) {
-        self.alter(NameChange { remove: Some((dir, name)), add: None });
+    pub(super) fn remove(&mut self, entry: DirEntry) {
+        self.alter(NameChange { remove: Some(entry), add: None });
     }
 
     fn alter(&mut self, change: NameChange) {
@@ -248,12 +262,13 @@ impl Tree {
         change: &NameChange,
         side: impl Fn(&mut DirNode) -> &mut BTreeMap<OsString, u64>,
     ) {
-        if let Some((dir, name)) = &change.remove
+        if let Some(DirEntry { dir, name }) = &change.remove
             && let Some(Node::Dir(dir)) = self.nodes.get_mut(dir)
         {
             side(dir).remove(name);
         }
-        if let Some(((dir, name), inode)) = &change.add
+
+        if let Some((DirEntry { dir, name }, inode)) = &change.add
             && let Some(Node::Dir(dir)) = self.nodes.get_mut(dir)
         {
             side(dir).insert(name.clone(), *inode);
@@ -303,6 +318,7 @@ impl Tree {
                 todo.extend(dir.live.values().chain(dir.durable.values()).filter(|i| !reached.contains(i)));
             }
         }
+
         self.nodes.retain(|inode, node| {
             reached.contains(inode) || matches!(node, Node::File(file) if file.handles > 0)
         });
