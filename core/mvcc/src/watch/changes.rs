@@ -1,6 +1,7 @@
 //! Turns consecutive changes, of an entry or from history, into the events of each watcher.
 //!
-//! This runs on the main loop, so it loads only what is little and in memory. The rest becomes [`StoredEvents`].
+//! This runs on the main loop, so it loads only small deliveries whose rows are in memory. The rest becomes
+//! [`StoredEvents`].
 
 use super::{
     Event, Events, StoredEvents,
@@ -69,6 +70,7 @@ impl<'a> Changes<'a> {
         self.stored(selection, indexes)
     }
 
+    /// Returns `None` if the events must be left to a reader thread.
     #[inline]
     fn load(
         &mut self,

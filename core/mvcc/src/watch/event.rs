@@ -85,9 +85,11 @@ impl Event {
 
 #[inline]
 fn body_len(change: &Change, prev_len: Option<usize>) -> usize {
-    let type_and_kv = match change.tombstone {
-        true => 2 + field_len(tombstone_len(&change.kv, change.revision)),
-        false => field_len(change.kv.len()),
+    let type_and_kv = if change.tombstone {
+        // The type's tag and its value take one byte each.
+        2 + field_len(tombstone_len(&change.kv, change.revision))
+    } else {
+        field_len(change.kv.len())
     };
     type_and_kv + prev_len.map_or(0, field_len)
 }

@@ -9,7 +9,7 @@ use super::{
     changes::Changes,
     ranges::Ranges,
     selection::Selection,
-    stream::{Behind, QUEUED_BYTES_MAX, Stream},
+    stream::{Behind, Position, QUEUED_BYTES_MAX, Stream},
 };
 use crate::{Change, KeyRange, Mvcc, RangeEnd};
 use backend::Buffer;
@@ -142,6 +142,13 @@ impl Watcher {
     }
 }
 
+/// A change in the range of a synced watcher. Sorting groups the matches by watcher, and keeps its changes in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Match {
+    watcher_key: usize,
+    change_index: usize,
+}
+
 /// All watchers of a member. Each is identified by a number, its *watcher key*. These numbers are never reused.
 #[derive(Debug, Default)]
 pub struct Hub {
@@ -161,8 +168,8 @@ pub struct Hub {
     epoch: u64,
     /// Bytes of events in `out` that are not shared.
     queued: usize,
-    /// A buffer that [`Hub::notify`] reuses, for pairs of a watcher key and the index of a matching change.
-    matched: Vec<(usize, usize)>,
+    /// A buffer that [`Hub::notify`] reuses.
+    matched: Vec<Match>,
     /// The part of [`ALL_QUEUED_BYTES_MAX`] for which there is no memory; see [`Hub::set_room`].
     withheld: usize,
     is_memory_short: bool,
@@ -177,8 +184,11 @@ impl Hub {
     pub fn close(&mut self, stream: StreamId) {
         let Some(mut closed) = self.streams.remove(&stream) else { return };
         self.behind.remove_all(&mut closed);
+
         let mut keys = closed.watchers.into_values();
-        keys.by_ref().take(WATCHERS_PER_CLOSE).for_each(|key| self.drop_watcher(key));
+        for key in keys.by_ref().take(WATCHERS_PER_CLOSE) {
+            self.drop_watcher(key);
+        }
         if keys.len() > 0 {
             self.closed.push(keys);
         }
@@ -274,6 +284,7 @@ impl Hub {
         {
             return Err(Refused::EmptyRange);
         }
+
         let Some(stream) = self.streams.get_mut(&stream_id) else { return Err(Refused::EmptyRange) };
         let watch_id = match request.watch_id {
             0 => stream.assign_id(),
@@ -283,10 +294,12 @@ impl Hub {
         let key = self.next_key;
         self.next_key += 1;
         stream.watchers.insert(watch_id, key);
+
         let start = if request.start_revision == 0 { revision + 1 } else { request.start_revision };
         if request.start_revision > revision {
-            stream.future_starts.insert((start, key));
+            stream.future_starts.insert(Position { revision: start, key });
         }
+
         self.bytes += request.bytes();
         let mut watcher = Watcher {
             stream: stream_id,
@@ -299,6 +312,7 @@ impl Hub {
             state: WatcherState::Behind,
             sent: false,
         };
+
         watcher.register(key, revision, stream, &mut self.synced, &mut self.behind);
         self.watchers.insert(key, watcher);
         self.out.push(Delivery::Created { stream: stream_id, watch_id, revision });
@@ -319,8 +333,10 @@ impl Hub {
         if watcher.state == WatcherState::Synced {
             self.synced.remove(&watcher.selection.range, key);
         }
+
+        // A closed stream is removed before its watchers are.
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
-        stream.future_starts.remove(&(watcher.start, key));
+        stream.future_starts.remove(&Position { revision: watcher.start, key });
         match watcher.state {
             WatcherState::Synced => stream.synced_count -= 1,
             WatcherState::Behind => self.behind.remove(stream, watcher.next, key),
@@ -346,6 +362,7 @@ impl Hub {
             let quiet = !std::mem::take(&mut watcher.sent);
             let due =
                 watcher.progress_notify && watcher.state == WatcherState::Synced && revision >= watcher.start;
+
             if due && quiet && !stream.is_blocked() {
                 let watch_id = watcher.watch_id;
                 self.out.push(Delivery::Progress { stream: stream_id, watch_id, revision });
@@ -361,16 +378,19 @@ impl Hub {
         }
 
         let mut matched = std::mem::take(&mut self.matched);
-        for (at, change) in changes.iter().enumerate() {
-            self.synced.lookup(change.key(), |key| matched.push((key, at)));
+        for (change_index, change) in changes.iter().enumerate() {
+            self.synced.lookup(change.key(), |watcher_key| matched.push(Match { watcher_key, change_index }));
             if matched.len() > MATCHES_MAX + changes.len() {
-                matched.drain(..).for_each(|(key, _)| self.unsync(key, revision));
+                // These watchers read the revision from history instead, which bounds the memory for matches.
+                for Match { watcher_key, .. } in matched.drain(..) {
+                    self.unsync(watcher_key, revision);
+                }
             }
         }
         matched.sort_unstable();
 
         let mut changes = Changes::new(changes, mvcc, buffer);
-        for group in matched.chunk_by(|a, b| a.0 == b.0) {
+        for group in matched.chunk_by(|a, b| a.watcher_key == b.watcher_key) {
             self.deliver(group, &mut changes, revision);
         }
 
@@ -383,24 +403,33 @@ impl Hub {
     fn unsync(&mut self, key: usize, revision: i64) {
         let is_synced = |watcher: &&mut Watcher| watcher.state == WatcherState::Synced;
         let Some(watcher) = self.watchers.get_mut(&key).filter(is_synced) else { return };
-        let Some(stream) = self.streams.get_mut(&watcher.stream) else { return self.drop_watcher(key) };
+        let Some(stream) = self.streams.get_mut(&watcher.stream) else {
+            self.drop_watcher(key);
+            return;
+        };
+
         watcher.fall_behind(key, revision, stream, &mut self.behind);
         self.synced.remove(&watcher.selection.range, key);
     }
 
     /// Queues one watcher's events of a revision. If they cannot be queued now, the watcher falls back to history.
-    fn deliver(&mut self, group: &[(usize, usize)], changes: &mut Changes<'_>, revision: i64) {
-        let key = group[0].0;
+    fn deliver(&mut self, group: &[Match], changes: &mut Changes<'_>, revision: i64) {
+        let key = group[0].watcher_key;
         let is_full = self.queued >= self.room();
+
+        // A watcher that starts at a future revision is synced, but wants no events yet.
         let Some(watcher) = self.watchers.get_mut(&key).filter(|watcher| watcher.next <= revision) else {
             return;
         };
         let Some(stream) = self.streams.get_mut(&watcher.stream) else { return };
+
         if is_full || stream.is_blocked() || stream.room(self.epoch, QUEUED_BYTES_MAX) == 0 {
-            return self.unsync(key, revision);
+            self.unsync(key, revision);
+            return;
         }
 
-        if let Some(events) = changes.events(&watcher.selection, group.iter().map(|(_, index)| *index)) {
+        let indexes = group.iter().map(|matched| matched.change_index);
+        if let Some(events) = changes.events(&watcher.selection, indexes) {
             self.queued += stream.queue(self.epoch, &events);
             self.out.push(watcher.receive(events, revision));
         }

@@ -23,8 +23,12 @@ impl End {
     }
 }
 
-/// An inclusive start and an exclusive end.
-pub(super) type Interval = (Bytes, End);
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Interval {
+    /// The inclusive start.
+    pub start: Bytes,
+    pub end: End,
+}
 
 /// The indexes of [`Node::children`].
 const LEFT: usize = 0;
@@ -49,12 +53,13 @@ impl Intervals {
 
     pub fn insert(&mut self, interval: Interval, watcher: usize) {
         let Some(node) = &mut self.0 else {
-            let max_end = interval.1.clone();
+            let max_end = interval.end.clone();
             let watchers = BTreeSet::from([watcher]);
             self.0 =
                 Some(Box::new(Node { interval, watchers, max_end, height: 1, children: Default::default() }));
             return;
         };
+
         match interval.cmp(&node.interval) {
             Ordering::Less => node.children[LEFT].insert(interval, watcher),
             Ordering::Greater => node.children[RIGHT].insert(interval, watcher),
@@ -71,6 +76,7 @@ impl Intervals {
             Ordering::Equal => {
                 node.watchers.remove(&watcher);
                 if node.watchers.is_empty() {
+                    // The next interval in order takes the place of the empty node.
                     match node.children[RIGHT].pop_first() {
                         Some(next) => {
                             node.interval = next.interval;
@@ -81,6 +87,7 @@ impl Intervals {
                 }
             }
         }
+
         self.rebalance();
     }
 
@@ -88,11 +95,12 @@ impl Intervals {
     pub fn lookup(&self, key: &[u8], found: &mut impl FnMut(&BTreeSet<usize>)) {
         let mut tree = self;
         while let Some(node) = tree.0.as_deref().filter(|node| node.max_end.is_after(key)) {
-            let (start, end) = &node.interval;
+            let Interval { start, end } = &node.interval;
             if *key < start[..] {
                 tree = &node.children[LEFT];
                 continue;
             }
+
             node.children[LEFT].lookup(key, found);
             if end.is_after(key) {
                 found(&node.watchers);
@@ -110,6 +118,7 @@ impl Intervals {
             self.rebalance();
             return Some(first);
         }
+
         let mut first = self.0.take()?;
         self.0 = first.children[RIGHT].0.take();
         Some(first)
@@ -120,14 +129,15 @@ impl Intervals {
         let Some(node) = &mut self.0 else { return };
         let [left, right] = node.children.each_ref().map(Intervals::height);
         if left.abs_diff(right) <= 1 {
-            return node.update();
+            node.update();
+            return;
         }
+
         let (tall, short) = if left > right { (LEFT, RIGHT) } else { (RIGHT, LEFT) };
         let child = &mut node.children[tall];
-        if child
-            .0
-            .as_ref()
-            .is_some_and(|child| child.children[short].height() > child.children[tall].height())
+        // One rotation would only move a taller inner subtree to the other side, so that case takes two.
+        if let Some(top) = &child.0
+            && top.children[short].height() > top.children[tall].height()
         {
             child.rotate_up(short);
         }
@@ -151,7 +161,7 @@ impl Node {
     fn update(&mut self) {
         self.height = 1 + self.children[LEFT].height().max(self.children[RIGHT].height());
         let children = self.children.iter().filter_map(|child| child.0.as_deref());
-        let max_end = children.map(|child| &child.max_end).fold(&self.interval.1, Ord::max);
+        let max_end = children.map(|child| &child.max_end).fold(&self.interval.end, Ord::max);
         if *max_end != self.max_end {
             self.max_end = max_end.clone();
         }
@@ -165,7 +175,7 @@ mod tests {
 
     fn interval(start: u32, end: u32) -> Interval {
         let key = |n: u32| Bytes::copy_from_slice(&n.to_be_bytes());
-        (key(start), if end == 0 { End::Open } else { End::Before(key(end)) })
+        Interval { start: key(start), end: if end == 0 { End::Open } else { End::Before(key(end)) } }
     }
 
     /// Asserts the invariants, and returns the intervals in order.
@@ -176,7 +186,7 @@ mod tests {
         assert_eq!(node.height, 1 + left.height().max(right.height()));
         let all = [check(left), vec![node.interval.clone()], check(right)].concat();
         assert!(all.is_sorted_by(|a, b| a < b));
-        assert_eq!(all.iter().map(|(_, end)| end).max(), Some(&node.max_end));
+        assert_eq!(all.iter().map(|interval| &interval.end).max(), Some(&node.max_end));
         all
     }
 

@@ -13,11 +13,12 @@ pub struct Ranges {
 }
 
 fn interval(range: &KeyRange) -> Option<Interval> {
-    match &range.end {
-        RangeEnd::Single => None,
-        RangeEnd::Before(end) => Some((range.key.clone(), End::Before(end.clone()))),
-        RangeEnd::Open => Some((range.key.clone(), End::Open)),
-    }
+    let end = match &range.end {
+        RangeEnd::Single => return None,
+        RangeEnd::Before(end) => End::Before(end.clone()),
+        RangeEnd::Open => End::Open,
+    };
+    Some(Interval { start: range.key.clone(), end })
 }
 
 impl Ranges {

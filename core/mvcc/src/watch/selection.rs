@@ -11,7 +11,7 @@ pub struct Filters {
 
 impl Filters {
     pub(super) fn allow(self, change: &Change) -> bool {
-        !(if change.tombstone { self.no_delete } else { self.no_put })
+        if change.tombstone { !self.no_delete } else { !self.no_put }
     }
 }
 

@@ -34,8 +34,9 @@ pub(super) struct PreviousRow {
 
 impl PreviousRow {
     pub fn find(change: &Change, mvcc: &Mvcc) -> PreviousRow {
-        let at = has_previous(change, mvcc).then(|| mvcc.row(change.key(), change.revision.main - 1));
-        PreviousRow { at: at.flatten(), len: AtomicUsize::new(0) }
+        let at =
+            if has_previous(change, mvcc) { mvcc.row(change.key(), change.revision.main - 1) } else { None };
+        PreviousRow { at, len: AtomicUsize::new(0) }
     }
 }
 
@@ -219,6 +220,7 @@ impl StoredEvents {
             let index = next.index;
             let Some(change) = self.select_next(&mut rows, &mut next, allowance)? else { continue };
 
+            // A fragment has at least one event, however large that is.
             let len = Event::measure(&change, self.previous_len(index, allowance)?);
             is_fragment = bytes > 0 && bytes + len >= self.fragment_bytes;
             if is_fragment {
@@ -256,7 +258,9 @@ impl StoredEvents {
         }
 
         self.unsent = next;
-        parts.extend((!events.is_empty()).then_some(Part::Events(events)));
+        if !events.is_empty() {
+            parts.push(Part::Events(events));
+        }
         Ok(match remaining {
             0 if is_fragment => Phase::Measuring { next, bytes: 0 },
             0 => Phase::Finished,

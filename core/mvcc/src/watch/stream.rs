@@ -20,8 +20,21 @@ pub const QUEUED_BYTES_MAX: usize = 1 << 20;
 /// Limit on the streams that a pass searches for watchers between their ends. The others still have their own turns.
 const SPREAD_STREAMS_MAX: usize = 1024;
 
-/// A revision and a watcher key.
-type Position = (i64, usize);
+/// A watcher at a revision. Positions are ordered by revision first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Position {
+    pub revision: i64,
+    /// The watcher key.
+    pub key: usize,
+}
+
+/// The bytes that were queued for a stream in one epoch of the hub. They do not count in a later epoch, so the hub need
+/// not visit each stream to reset them.
+#[derive(Debug, Default)]
+struct Queued {
+    epoch: u64,
+    bytes: usize,
+}
 
 #[derive(Debug, Default)]
 pub(super) struct Stream {
@@ -36,8 +49,7 @@ pub(super) struct Stream {
     behind: BTreeSet<Position>,
     next_id: i64,
     is_blocked: bool,
-    /// The hub's epoch in which events were last queued for this stream, and the bytes queued in that epoch.
-    queued: (u64, usize),
+    queued: Queued,
     /// The bytes that replace [`QUEUED_BYTES_MAX`] for history while memory is short.
     pub paced_bytes: usize,
     /// The stream's receiver copies all events, so sharing them saves nothing.
@@ -78,30 +90,30 @@ impl Stream {
     pub fn has_reached(&self, revision: i64) -> bool {
         !self.watchers.is_empty()
             && self.synced_count == self.watchers.len()
-            && self.future_starts.last().is_none_or(|(start, _)| *start <= revision)
+            && self.future_starts.last().is_none_or(|start| start.revision <= revision)
     }
 
     /// The bytes of events that may still be queued for the stream in this epoch.
     #[inline]
     pub fn room(&self, epoch: u64, limit: usize) -> usize {
-        limit.saturating_sub(if self.queued.0 == epoch { self.queued.1 } else { 0 })
+        limit.saturating_sub(if self.queued.epoch == epoch { self.queued.bytes } else { 0 })
     }
 
     /// Adds a delivery to the stream's queued bytes. Returns the bytes that the main loop may have to copy for it.
     #[inline]
     pub fn queue(&mut self, epoch: u64, events: &Events) -> usize {
-        if self.queued.0 != epoch {
-            self.queued = (epoch, 0);
+        if self.queued.epoch != epoch {
+            self.queued = Queued { epoch, bytes: 0 };
         }
-        self.queued.1 += DELIVERY_BYTES;
+        self.queued.bytes += DELIVERY_BYTES;
 
         let mut copied = DELIVERY_BYTES;
         match events {
-            Events::Stored(stored) => self.queued.1 += stored.weight(),
+            Events::Stored(stored) => self.queued.bytes += stored.weight(),
             Events::Loaded(events) => {
                 for event in events {
                     let len = event.encoded_len();
-                    self.queued.1 += len;
+                    self.queued.bytes += len;
                     copied += if len < SHARED_BYTES_MIN || self.copies_events { len } else { DELIVERY_BYTES };
                 }
             }
@@ -111,7 +123,9 @@ impl Stream {
 
     /// The lagging watchers whose next revision is among `revisions`.
     pub fn lagging(&self, revisions: RangeInclusive<i64>) -> impl Iterator<Item = Position> {
-        self.behind.range((*revisions.start(), 0)..=(*revisions.end(), usize::MAX)).copied()
+        let first = Position { revision: *revisions.start(), key: 0 };
+        let last = Position { revision: *revisions.end(), key: usize::MAX };
+        self.behind.range(first..=last).copied()
     }
 
     /// True if no watcher lags anywhere else than at `revision`.
@@ -122,13 +136,13 @@ impl Stream {
     /// Chooses the revision at which the stream's turn begins. Successive turns move down through its watchers, and
     /// served watchers move up, so each gets a turn.
     pub fn begin_turn(&mut self) -> i64 {
-        let below = self.behind.range(..(self.turn_from, 0)).next_back();
-        self.turn_from = below.or(self.behind.last()).expect("the stream is due").0;
+        let below = self.behind.range(..Position { revision: self.turn_from, key: 0 }).next_back();
+        self.turn_from = below.or(self.behind.last()).expect("the stream is due").revision;
         self.turn_from
     }
 
     fn due(&self) -> Option<Due> {
-        let ends = [self.behind.first()?.0, self.behind.last()?.0];
+        let ends = [self.behind.first()?.revision, self.behind.last()?.revision];
         (!self.is_blocked).then_some(Due { ends, turn: self.turn })
     }
 }
@@ -190,11 +204,11 @@ impl Behind {
     }
 
     pub fn add(&mut self, stream: &mut Stream, next: i64, key: usize) {
-        self.change(stream, |stream| _ = stream.behind.insert((next, key)));
+        self.change(stream, |stream| _ = stream.behind.insert(Position { revision: next, key }));
     }
 
     pub fn remove(&mut self, stream: &mut Stream, next: i64, key: usize) {
-        self.change(stream, |stream| _ = stream.behind.remove(&(next, key)));
+        self.change(stream, |stream| _ = stream.behind.remove(&Position { revision: next, key }));
     }
 
     pub fn remove_all(&mut self, stream: &mut Stream) {
@@ -205,6 +219,7 @@ impl Behind {
         self.change(stream, |stream| stream.is_blocked = is_blocked);
     }
 
+    /// Applies `change` to a stream, and updates the stream's entries here to match.
     fn change(&mut self, stream: &mut Stream, change: impl FnOnce(&mut Stream)) {
         let old_due = stream.due();
         let old_count = stream.behind.len();
@@ -215,6 +230,7 @@ impl Behind {
         if due == old_due {
             return;
         }
+
         if let Some(Due { ends, turn }) = old_due {
             for next in ends {
                 self.ends.remove(&(next, stream.id));
@@ -225,7 +241,9 @@ impl Behind {
         if let Some(Due { ends, turn }) = due {
             self.ends.extend(ends.map(|next| (next, stream.id)));
             self.line.insert((turn, stream.id));
-            self.spread.extend((ends[0] != ends[1]).then_some(stream.id));
+            if ends[0] != ends[1] {
+                self.spread.insert(stream.id);
+            }
         }
     }
 }

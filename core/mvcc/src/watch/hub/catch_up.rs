@@ -32,10 +32,10 @@ enum Rule {
     /// The watcher nearest to the head. A lock, or a watch that follows a list, needs only one such pass.
     #[default]
     Nearest,
-    /// The stream that has waited longest. It moves however many others arrive.
+    /// The stream that has waited longest. It makes progress however many other streams fall behind.
     LongestWaiting,
-    /// The next watcher of a sweep from the furthest one to the head, which takes along all that it meets. An older
-    /// newcomer waits for the next sweep.
+    /// The next watcher of a sweep from the furthest one to the head. The watchers that the sweep reaches join it. A new
+    /// watcher that starts behind the sweep waits for the next one.
     Sweep,
 }
 
@@ -104,7 +104,7 @@ impl Hub {
         let Some((next, stream_id)) = compacted.or(current) else { return false };
 
         let stream = self.streams.get_mut(&stream_id).expect("a closed stream does not lag");
-        let (_, key) = stream.lagging(next..=next).next().expect("the stream lags there");
+        let key = stream.lagging(next..=next).next().expect("the stream lags there").key;
         let watcher = self.watchers.get_mut(&key).expect("a lagging watcher exists");
         self.behind.remove(stream, next, key);
 
@@ -148,9 +148,12 @@ impl Hub {
 
     fn next_in_sweep(&self) -> Option<(i64, StreamId)> {
         let Range { start, end } = self.passes.sweep;
-        let revisions = (start < end).then(|| start..=end - 1)?;
+        if start >= end {
+            return None;
+        }
 
-        let first_of = |id| Some((self.streams[&id].lagging(revisions.clone()).next()?.0, id));
+        let revisions = start..=end - 1;
+        let first_of = |id| Some((self.streams[&id].lagging(revisions.clone()).next()?.revision, id));
         self.behind.streams_at(&revisions).take(1).chain(self.behind.spread()).filter_map(first_of).min()
     }
 
@@ -181,9 +184,11 @@ impl Hub {
             let has_time = self.queued < queued_max && examined < MATCHES_PER_TURN_MAX;
             let lacks_previous = history.is_long() && watcher.selection.prev_kv && previous_rows.is_none();
 
-            if matches.is_empty() || has_time && !lacks_previous {
+            if matches.is_empty() || (has_time && !lacks_previous) {
                 examined += self.serve(key, matches, &mut changes, history, mvcc.revision());
             } else if history.is_long() {
+                // A long pass is costly to repeat, so it continues in the next turn. A short one leaves the watcher to
+                // a later pass.
                 keys.push_front(key);
                 if lacks_previous {
                     *previous_rows = history.find_previous_rows(mvcc);
@@ -209,7 +214,7 @@ impl Hub {
             .filter_map(|id| self.streams.get(&id).filter(|stream| !stream.is_blocked()))
             .flat_map(|stream| stream.lagging(revisions.clone()))
             .take(if history.is_long() { WATCHERS_PER_LONG_PASS_MAX } else { WATCHERS_PER_TURN_MAX })
-            .map(|(_, key)| key)
+            .map(|position| position.key)
             .filter(|key| *key < history.pass.next_key)
             .collect()
     }
@@ -228,7 +233,8 @@ impl Hub {
         let limit = if self.is_memory_short { stream.paced_bytes } else { QUEUED_BYTES_MAX };
         let room = if stream.is_blocked() { 0 } else { stream.room(self.epoch, limit) };
 
-        // The pace does not hold a watcher back, or those of one stream would spread out, and each need its own passes.
+        // Only the fixed limit skips a watcher. If the pace did, the watchers of one stream would end at different
+        // revisions, and each would need its own passes.
         if stream.room(self.epoch, QUEUED_BYTES_MAX) == 0 && !matches.is_empty() && !history.is_long() {
             return 0;
         }
@@ -241,7 +247,8 @@ impl Hub {
             self.out.push(watcher.receive(events, next - 1));
         }
 
-        // A pass that serves the whole stream counts as its turn. Otherwise a crowd would fill the line.
+        // A pass that serves all watchers of a stream counts as its turn. Otherwise, streams that share their passes
+        // would stay in line ahead of those that still wait.
         if stream.lags_only_at(next) {
             self.behind.move_to_back(stream);
         }
@@ -265,7 +272,7 @@ fn select(
         return (None, end);
     }
 
-    // A deletion is in the order of its keys already, which this sort notices.
+    // The changes of a range deletion are in key order already. The sort then takes linear time.
     indexes.sort();
     if room == 0 || indexes.len() > LOADED_EVENTS_MAX {
         return (changes.stored(&watcher.selection, indexes.into_iter()), end);
