@@ -48,16 +48,20 @@ impl Census {
         }
         let mut cursor = read_tx.cursor(Bucket::Key.name())?;
         cursor.seek(&self.next)?;
+
         let end = self.all_bytes + bytes;
         while let Some((key, value)) = cursor.next()? {
             if self.all_bytes >= end {
                 self.next = key.to_vec();
                 return Ok(());
             }
+
             let row_bytes = key.len() + value.len();
             self.all_bytes += row_bytes as u64;
             let user_key = row::user_key(&value);
             self.prefixes.add(user_key, Sums::of(row_bytes, false));
+
+            // Rows come in revision order, so each replaces the earlier one of its key.
             let hash = FxBuildHasher.hash_one(user_key);
             if RowKey::decode(&key).is_none_or(|row| row.tombstone) {
                 self.newest.remove(&hash);
@@ -65,6 +69,7 @@ impl Census {
                 self.newest.insert(hash, row_bytes);
             }
         }
+
         self.is_complete = true;
         Ok(())
     }

@@ -18,16 +18,20 @@ pub fn history(view: &View, from: i64, to: i64, revisions_max: usize) -> Result<
     let mut changes: Vec<Change> = Vec::new();
     let mut revisions = 0;
     let mut bytes = 0;
+
     while let Some((at, kv)) = rows.next()? {
         if at.main >= to {
             break;
         }
+
+        // Stop only between revisions, because a watcher gets all events of a revision in one delivery.
         if changes.last().is_none_or(|last| last.revision.main != at.main) {
             if revisions == revisions_max || bytes >= BYTES_MAX {
                 return Ok((changes, at.main));
             }
             revisions += 1;
         }
+
         bytes += kv.len();
         changes.push(change(at, kv)?);
     }

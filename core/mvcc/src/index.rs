@@ -136,7 +136,10 @@ impl Index {
         dropped: &mut Dropped,
     ) -> Option<Key> {
         let ignored = self.ignored.partition_point(|row| row.main <= revision);
-        self.ignored.drain(..ignored).for_each(|row| dropped.add(row));
+        for row in self.ignored.drain(..ignored) {
+            dropped.add(row);
+        }
+
         // Allocate the full capacity although little may be needed: an allocation this large makes glibc's allocator
         // consolidate the small chunks freed so far. Consolidating at every step avoids one pause of 0.1 s or more for
         // the whole index.
@@ -149,6 +152,7 @@ impl Index {
             }
             ControlFlow::Continue(())
         });
+
         for key in empty {
             self.keys.remove(key.as_slice());
         }
@@ -178,6 +182,7 @@ impl StepBudget {
             self.more = true;
             return ControlFlow::Break(());
         }
+
         self.left -= 1;
         if self.left == 0 {
             self.last = Some(key.clone());
@@ -187,7 +192,7 @@ impl StepBudget {
 
     /// The last key visited, if more remain.
     fn resume(self) -> Option<Key> {
-        self.last.filter(|_| self.more)
+        if self.more { self.last } else { None }
     }
 }
 

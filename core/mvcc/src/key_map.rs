@@ -77,6 +77,7 @@ impl<V> KeyMap<V> {
     pub fn update(&mut self, key: &[u8], change: impl FnOnce(Option<&mut V>) -> Option<V>) {
         let (added, split) = self.root.update(key, change);
         self.len += usize::from(added);
+
         if let Some(right) = split {
             let above = Node { keys: Keys::default(), entries: Entries::Nodes(Vec::new()) };
             let left = std::mem::replace(&mut self.root, above);
@@ -135,6 +136,7 @@ impl<V> Node<V> {
                     change(Some(&mut values[at]));
                     return (false, None);
                 }
+
                 let Some(value) = change(None) else { return (false, None) };
                 let (Ok(at) | Err(at)) = self.keys.search(key);
                 insert(values, at, value);
@@ -167,6 +169,7 @@ impl<V> Node<V> {
         if len <= NODE_MAX {
             return None;
         }
+
         let at = if added == len - 1 { added } else { len / 2 };
         let entries = match &mut self.entries {
             Entries::Values(values) => Entries::Values(split_off(values, at)),
@@ -188,12 +191,11 @@ impl<V> Node<V> {
                 if !nodes[at].remove(key) {
                     return false;
                 }
+
                 if nodes.len() > 1 && nodes[at].is_empty() {
                     self.keys.remove(at);
                     remove(nodes, at);
-                } else if let Some(left) =
-                    [at.wrapping_sub(1), at].into_iter().find(|left| can_merge(nodes, *left))
-                {
+                } else if let Some(left) = mergeable_pair(nodes, at) {
                     let first = self.keys.remove(left + 1);
                     let right = remove(nodes, left + 1);
                     nodes[left].append(first, right);
@@ -208,11 +210,13 @@ impl<V> Node<V> {
         match (&mut self.entries, &mut right.entries) {
             (Entries::Values(values), Entries::Values(others)) => values.append(others),
             (Entries::Nodes(nodes), Entries::Nodes(others)) => {
+                // A first child may hold keys below its separator, but not below the parent's.
                 right.keys.all[0] = first;
                 nodes.append(others);
             }
             _ => unreachable!("neighbours are of one level"),
         }
+
         self.keys.all.append(&mut right.keys.all);
         self.keys.rebuild_heads();
     }
@@ -289,6 +293,7 @@ impl Keys {
         if self.heads.last().is_some_and(|last| *last < head) {
             return self.heads.len()..self.heads.len();
         }
+
         // Branch-free, so that the compiler can vectorize it.
         let before = self.heads.iter().map(|other| u32::from(*other < head)).sum::<u32>() as usize;
         let same = self.heads[before..].iter().take_while(|other| **other == head).count();
@@ -323,6 +328,7 @@ impl Keys {
             Ok(at) => at + usize::from(inclusive),
             Err(at) => at,
         };
+
         let from = match begin {
             Bound::Included(key) => before(key, false),
             Bound::Excluded(key) => before(key, true),
@@ -333,6 +339,7 @@ impl Keys {
             Bound::Excluded(key) => before(key, false),
             Bound::Unbounded => self.all.len(),
         };
+
         (from.min(to)..to, if to < self.all.len() { Break(()) } else { Continue(()) })
     }
 
@@ -342,6 +349,7 @@ impl Keys {
             .all
             .first()
             .map_or(bytes.len(), |first| common_prefix_len(&first.as_slice()[..self.shared], bytes));
+
         insert(&mut self.heads, at, head(bytes, shared));
         insert(&mut self.all, at, key);
         if shared != self.shared {
@@ -363,6 +371,7 @@ impl Keys {
 
     /// Recomputes the shared prefix and the heads.
     fn rebuild_heads(&mut self) {
+        // The keys are sorted, so all share the prefix that the first and the last share.
         if let [first, .., last] = &self.all[..] {
             self.set_shared(common_prefix_len(first.as_slice(), last.as_slice()));
         } else {
@@ -391,10 +400,16 @@ fn common_prefix_len(a: &[u8], b: &[u8]) -> usize {
     a.iter().zip(b).take_while(|(a, b)| a == b).count()
 }
 
+/// Finds a neighbour with which the node at `at` can merge. Returns the position of the left one of the two.
+fn mergeable_pair<V>(nodes: &[Node<V>], at: usize) -> Option<usize> {
+    // For the first node, the subtraction wraps to a position that does not exist.
+    [at.wrapping_sub(1), at].into_iter().find(|left| can_merge(nodes, *left))
+}
+
 /// Whether the nodes at `left` and `left + 1` are small enough to merge.
 fn can_merge<V>(nodes: &[Node<V>], left: usize) -> bool {
-    let len = |node: &Node<V>| node.keys.all.len();
-    matches!(nodes.get(left..).and_then(|rest| rest.first_chunk()), Some([a, b]) if len(a) + len(b) <= MERGED_MAX)
+    let Some([a, b, ..]) = nodes.get(left..) else { return false };
+    a.keys.all.len() + b.keys.all.len() <= MERGED_MAX
 }
 
 fn insert<T>(entries: &mut Vec<T>, at: usize, entry: T) {

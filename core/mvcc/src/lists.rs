@@ -30,6 +30,7 @@ impl<T: Default> Lists<T> {
                 self.chunks.len() - 1
             }
         };
+
         let chunk = &mut self.chunks[at];
         let index = chunk.insert(T::default());
         if chunk.len() == CHUNK {
@@ -49,12 +50,14 @@ impl<T: Default> Lists<T> {
     /// Removes the list with this number. Panics if there is no such list.
     pub fn remove(&mut self, number: usize) -> T {
         let at = number / CHUNK;
-        let chunk = &mut self.chunks[number / CHUNK];
+        let chunk = &mut self.chunks[at];
         if chunk.len() == CHUNK {
             self.open.push(at);
         }
+
         let list = chunk.remove(number % CHUNK);
         if chunk.is_empty() {
+            // An empty slab would keep its memory.
             *chunk = Slab::new();
         }
         list

@@ -63,6 +63,7 @@ impl RowWriter {
             + number_len(state.version)
             + bytes_len(state.value)
             + number_len(state.lease);
+
         self.0.write(len, |buffer| {
             put_bytes(buffer, KEY_TAG, state.key);
             put_number(buffer, CREATE_REVISION_TAG, state.create_revision);

@@ -28,9 +28,14 @@ const ROW_BYTES_MAX: usize = 64 << 10;
 const LARGE_ROW_BYTES: usize = 4 << 10;
 const LARGE_ROW_ODDS: u64 = 16;
 
-/// An entry of the hash table: `[position, hash]`. The position is the value of `RowCache::written` when the row was
-/// added. The hash is that of the user key, or 0 in an empty slot.
+/// An entry of the hash table. For an array, unlike a struct, `vec!` takes zeroed memory from the allocator instead of
+/// writing to the whole table.
 type Slot = [u64; 2];
+/// The field of a [`Slot`] with the value of `RowCache::written` when the row was added.
+const POSITION: usize = 0;
+/// The field of a [`Slot`] with the hash of the user key, or 0 in an empty slot.
+const HASH: usize = 1;
+const EMPTY_SLOT: Slot = [0; 2];
 
 #[derive(Debug)]
 pub(crate) struct RowCache {
@@ -58,7 +63,7 @@ impl RowCache {
     /// Creates an empty cache. `sets` must be a power of two.
     fn new(sets: usize, ring_bytes: usize) -> RowCache {
         RowCache {
-            sets: vec![[[0; 2]; WAYS]; sets],
+            sets: vec![[EMPTY_SLOT; WAYS]; sets],
             ring: vec![0; ring_bytes],
             written: 0,
             end: 0,
@@ -79,9 +84,13 @@ impl RowCache {
         if self.expected.is_empty() {
             return;
         }
-        self.expected.iter().for_each(|hash| prefetch_index(&self.sets, self.set(*hash)));
+
+        for hash in &self.expected {
+            prefetch_index(&self.sets, self.set(*hash));
+        }
+
         let rows: Vec<_> =
-            self.expected.iter().filter_map(|hash| self.offset(self.slot(*hash)?[0])).collect();
+            self.expected.iter().filter_map(|hash| self.offset(self.slot(*hash)?[POSITION])).collect();
         for row in rows {
             (0..=PREFETCH_BYTES / CACHE_LINE_BYTES)
                 .for_each(|line| prefetch_index(&self.ring, row + line * CACHE_LINE_BYTES));
@@ -90,7 +99,7 @@ impl RowCache {
     }
 
     fn slot(&self, hash: u64) -> Option<&Slot> {
-        self.sets[self.set(hash)].iter().find(|slot| slot[1] == hash)
+        self.sets[self.set(hash)].iter().find(|slot| slot[HASH] == hash)
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
@@ -100,9 +109,10 @@ impl RowCache {
     /// Returns the place of the key's row in the ring.
     #[inline]
     fn find(&self, key: &[u8]) -> Option<Range<usize>> {
-        let at = self.offset(self.slot(hash(key))?[0])?;
+        let at = self.offset(self.slot(hash(key))?[POSITION])?;
         let start = at + LENGTH_BYTES;
         let row = start..start + u32::from_le_bytes(*self.ring[at..].first_chunk()?) as usize;
+        // Another key may have the same hash.
         (user_key(&self.ring[row.clone()]) == key).then_some(row)
     }
 
@@ -110,11 +120,16 @@ impl RowCache {
     #[inline]
     pub fn replace<T>(&mut self, key: &[u8], row: &[u8], keep: impl FnOnce(&[u8]) -> T) -> Option<T> {
         // If nothing was ever cached, as in a write-only workload, skip hashing the key.
-        let old = if self.written == 0 { None } else { self.find(key) }?;
+        if self.written == 0 {
+            return None;
+        }
+
+        let old = self.find(key)?;
         if old.len().max(row.len()) > LARGE_ROW_BYTES {
             self.evict(key);
             return None;
         }
+
         let kept = keep(&self.ring[old.clone()]);
         if old.len() == row.len() {
             self.ring[old].copy_from_slice(row);
@@ -136,16 +151,20 @@ impl RowCache {
                 return;
             }
         }
+
+        // A row is read as one slice, so it must not wrap around the end of the ring.
         let left = self.ring.len() - self.end;
         if left < bytes {
             self.written += left as u64;
             self.end = 0;
         }
+
         let hash = hash(user_key(row));
         let set = self.set(hash);
         // Reuse the key's slot if it has one, otherwise evict the oldest.
-        let slot = self.sets[set].iter_mut().min_by_key(|slot| (slot[1] != hash, slot[0]));
+        let slot = self.sets[set].iter_mut().min_by_key(|slot| (slot[HASH] != hash, slot[POSITION]));
         *slot.expect("a set has slots") = [self.written, hash];
+
         let at = self.end;
         self.ring[at..at + LENGTH_BYTES].copy_from_slice(&(row.len() as u32).to_le_bytes());
         self.ring[at + LENGTH_BYTES..at + bytes].copy_from_slice(row);
@@ -157,10 +176,11 @@ impl RowCache {
         if self.written == 0 {
             return;
         }
+
         let hash = hash(key);
         let set = self.set(hash);
-        if let Some(slot) = self.sets[set].iter_mut().find(|slot| slot[1] == hash) {
-            *slot = [0; 2];
+        if let Some(slot) = self.sets[set].iter_mut().find(|slot| slot[HASH] == hash) {
+            *slot = EMPTY_SLOT;
         }
     }
 

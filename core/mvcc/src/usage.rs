@@ -58,10 +58,13 @@ impl Tally {
     pub fn add(&mut self, key: &[u8], sums: Sums) {
         let Some(rest) = key.strip_prefix(&self.prefix[..]) else { return };
         self.total += sums;
+
         let name = group_of(rest, self.depth);
         if let Some(group) = self.groups.get_mut(name) {
-            return *group += sums;
+            *group += sums;
+            return;
         }
+
         self.groups.insert(name.into(), sums);
         self.bytes += name.len() + GROUP_BYTES;
         if self.bytes > self.bytes_max {
@@ -75,12 +78,16 @@ impl Tally {
         let half = all.len() / 2;
         let (lower, median, _) = all.select_nth_unstable(half);
         let median = *median;
+
+        // Many groups may equal the median. Forget only as many of them as lie in the lower half, with the median
+        // itself.
         let mut ties = lower.iter().filter(|worth| **worth == median).count() + 1;
         self.groups.retain(|name, sums| {
             let is_tie = worth(name, sums) == median && ties > 0;
             ties -= usize::from(is_tie);
             worth(name, sums) >= median && !is_tie
         });
+
         self.bytes = self.groups.keys().map(|name| name.len() + GROUP_BYTES).sum();
         self.has_forgotten = true;
     }
@@ -139,10 +146,12 @@ impl UsageWalk {
         for Version { key, bytes, is_live, .. } in self.slice.drain(..) {
             self.tally.add(&key, Sums::of(bytes, is_live));
         }
+
         let Some(next) = self.next.take() else {
             self.result = Some(std::mem::take(&mut self.tally).finish(self.limit));
             return Ok(());
         };
+
         if self.read_bytes == 0 {
             view.read_tx.begin_pass();
         }
@@ -153,6 +162,7 @@ impl UsageWalk {
                 self.next = Some(at.into());
                 break;
             }
+
             self.read_bytes += (backend::row_key::PUT_BYTES + row.len()) as u64;
             let KeyValueRef { key, value, .. } = KeyValueRef::decode(&row)?;
             if self.tally.covers(key) {

@@ -91,7 +91,7 @@ impl KeyState {
     }
 
     fn is_before(&self, change: Revision) -> bool {
-        self.main < change.main || self.main == change.main && i64::from(self.sub) < change.sub
+        self.main < change.main || (self.main == change.main && i64::from(self.sub) < change.sub)
     }
 
     fn at(&self) -> Revision {
@@ -118,6 +118,7 @@ impl EarlierVersions {
         if now.list == NO_LIST {
             now.list = self.lists.insert() as u32;
         }
+
         self.pending.push(*now);
         *now = KeyState { list: now.list, ..by };
         if self.pending.len() == PENDING_MAX {
@@ -129,6 +130,7 @@ impl EarlierVersions {
         for list in self.pending.iter().filter_map(|state| self.lists.get(state.list as usize)) {
             list.prefetch_end();
         }
+
         for state in self.pending.drain(..) {
             self.lists.get_mut(state.list as usize).expect("a key has its list").push(state);
         }
@@ -139,9 +141,11 @@ impl EarlierVersions {
         if now.is_before(before) {
             return now.found().map(|found| Found { is_latest: true, ..found });
         }
+
+        // Pending states are newer than the listed ones, so they are searched first.
         let list = self.lists.get(now.list as usize)?;
-        let is_it = |state: &&KeyState| state.list == now.list && state.is_before(before);
-        if let Some(state) = self.pending.iter().rfind(is_it) {
+        let is_visible = |state: &&KeyState| state.list == now.list && state.is_before(before);
+        if let Some(state) = self.pending.iter().rfind(is_visible) {
             return state.found();
         }
         list.get(list.count_before(before).checked_sub(1)?).found()
@@ -157,6 +161,7 @@ impl EarlierVersions {
     /// kept. etcd deletes the new row, although its index still refers to it.
     pub fn compact(&mut self, now: &mut KeyState, revision: i64, dropped: &mut Dropped) -> bool {
         self.flush_pending();
+
         if let Some(list) = self.lists.get_mut(now.list as usize) {
             let gone = if now.main < revision { list.len() } else { unreachable(list, now, revision) };
             if gone == list.len() {
@@ -167,6 +172,7 @@ impl EarlierVersions {
                 dropped.has_survivor |= list.get(0).main <= revision;
             }
         }
+
         let is_gone = now.main < revision && !now.is_live();
         if is_gone {
             dropped.add(now.row());
@@ -182,9 +188,12 @@ fn unreachable(list: &VersionList, now: &KeyState, revision: i64) -> usize {
     let before = list.count_before(Revision { main: revision, sub: 0 });
     let until = list.count_before(Revision::after(revision));
     match (before..until).find(|index| !list.get(*index).is_live()) {
+        // A tombstone exactly at `revision` is kept, with all that follows it.
         Some(tombstone) => tombstone,
         None if now.main == revision => until,
-        None => until - usize::from(until > 0 && list.get(until - 1).is_live()),
+        // A read at `revision` sees the newest version up to it, if that is a put.
+        None if until > 0 && list.get(until - 1).is_live() => until - 1,
+        None => until,
     }
 }
 

@@ -29,7 +29,7 @@ use std::{collections::VecDeque, sync::Arc};
 
 /// Number of index keys compacted in one step.
 const STEP_KEYS: usize = 500;
-/// Number of dropped rows that one step files.
+/// Number of dropped rows that one step groups by revision; see [`Dropped::file`].
 const STEP_ROWS: usize = 10_000;
 /// By default, a compaction is hashed if at most this many bytes of the database are in use. Reading them takes a moment.
 pub const HASHED_BYTES_MAX: u64 = 64 << 20;
@@ -152,6 +152,7 @@ impl Mvcc {
         if revision > self.current {
             return Err(Reject::FutureRevision);
         }
+
         let compactor = &mut self.compactor;
         let hash_complete = compactor.scheduled == compactor.finished;
         compactor.queue.push_back(Job { revision, previous: self.compacted, hash_complete });
@@ -185,13 +186,17 @@ impl Mvcc {
         let Some((job, phase)) = running else {
             return CompactionStep::Idle;
         };
+
         let (phase, step) = match phase {
             Phase::Index(walk) => self.compact_index(job, walk, buffer),
+            // The reader thread sees only committed rows.
             Phase::Rows(_) if buffer.first_uncommitted().is_some_and(|main| main <= job.revision) => {
                 (phase, CompactionStep::NeedsCommit)
             }
             Phase::Rows(_) | Phase::Reading(_) => (phase, CompactionStep::Read),
             Phase::Committing { marked, removed, hash } if buffer.is_committed(marked) => {
+                // This pass has done the work of the older compactions in the queue too. Report them first, one in
+                // each step.
                 let overtaken = self.compactor.queue.front().filter(|first| first.revision < job.revision);
                 let Some(&Job { revision, .. }) = overtaken else { return self.finish(job, removed, hash) };
 
@@ -203,6 +208,7 @@ impl Mvcc {
             }
             phase @ Phase::Committing { .. } => (phase, CompactionStep::NeedsCommit),
         };
+
         self.compactor.running = Some((job, phase));
         step
     }
@@ -213,6 +219,8 @@ impl Mvcc {
         if self.pins.first_key_value().is_some_and(|(pinned, _)| *pinned < job.revision) {
             return (Phase::Index(walk), CompactionStep::Pause);
         }
+
+        // One key can have millions of versions, so finish the last step's rows before dropping more.
         if !walk.dropped.file(STEP_ROWS) {
             return (Phase::Index(walk), CompactionStep::Again);
         }
@@ -224,11 +232,18 @@ impl Mvcc {
         if !walk.has_ended || !walk.dropped.file(STEP_ROWS) {
             return (Phase::Index(walk), CompactionStep::Again);
         }
-        let dropped = walk.dropped;
+
         let is_hashed = buffer.read_tx().size_in_use() <= self.compactor.hashed_bytes_max;
-        let hasher = is_hashed.then(|| RowHasher::new(job.previous, job.revision, !dropped.has_survivor));
+        let hasher =
+            is_hashed.then(|| RowHasher::new(job.previous, job.revision, !walk.dropped.has_survivor));
         buffer.read_tx().begin_pass();
-        let walk = RowWalk { dropped, hasher, next: Revision::default(), removed: 0, removed_since_pause: 0 };
+        let walk = RowWalk {
+            dropped: walk.dropped,
+            hasher,
+            next: Revision::default(),
+            removed: 0,
+            removed_since_pause: 0,
+        };
         (Phase::Rows(walk), CompactionStep::Again)
     }
 
@@ -238,6 +253,7 @@ impl Mvcc {
         if !matches!(phase, Phase::Rows(_)) {
             return None;
         }
+
         let token = Arc::new(());
         let Phase::Rows(walk) = std::mem::replace(phase, Phase::Reading(token.clone())) else { return None };
         let removed_max = self.compactor.batch_rows - walk.removed_since_pause;
@@ -260,6 +276,7 @@ impl Mvcc {
             // The read belongs to a store that has since been replaced.
             return CompactionStep::Again;
         }
+
         walk.removed += removed.len() as u64;
         walk.removed_since_pause += removed.len();
         for key in removed {
@@ -267,14 +284,15 @@ impl Mvcc {
             assert!(is_old, "a compaction at revision {} removes no later row: {key:?}", job.revision);
             buffer.delete(Bucket::Key, key);
         }
+
         if ended {
             meta::put_compaction_mark(buffer, meta::FINISHED_COMPACT, job.revision);
             self.compactor.finished = Some(job.revision);
-            let removed = walk.removed;
             let hash = walk.hasher.as_ref().map(RowHasher::finish);
-            *phase = Phase::Committing { marked: buffer.ticket(), removed, hash };
+            *phase = Phase::Committing { marked: buffer.ticket(), removed: walk.removed, hash };
             return CompactionStep::NeedsCommit;
         }
+
         let pause = walk.removed_since_pause >= self.compactor.batch_rows;
         if pause {
             walk.removed_since_pause = 0;
@@ -286,7 +304,7 @@ impl Mvcc {
     fn finish(&mut self, job: Job, removed: u64, hash: Option<u32>) -> CompactionStep {
         let Job { revision, previous, hash_complete } = job;
         self.distinct_below = self.distinct_below.max(revision);
-        if let Some(hash) = hash.filter(|_| hash_complete) {
+        if hash_complete && let Some(hash) = hash {
             self.hashes.store(CompactionHash { hash, revision, compact_revision: previous });
         }
         CompactionStep::Finished { revision, removed, hash }
@@ -334,6 +352,7 @@ impl CompactionRead {
     fn load_dropped(&mut self) -> Result<bool, Error> {
         let is_dense = self.walk.dropped.count * DENSE_BYTES_PER_ROW >= self.read_tx.size();
         let get = if is_dense { ReadTx::get_in_pass } else { ReadTx::get };
+
         let mut bytes = 0;
         while self.has_room(bytes) {
             let Some(row) = self.walk.dropped.pop_if(|_| true) else { return Ok(true) };
@@ -356,6 +375,8 @@ impl CompactionRead {
             if row.main > self.revision {
                 return Ok(true);
             }
+
+            // Stored and dropped rows both ascend, so a dropped row is the last one that the walk passes here.
             let passed = std::iter::from_fn(|| self.walk.dropped.pop_if(|dropped| dropped <= row));
             let is_kept = passed.last() != Some(row);
             hasher.row(row, is_kept, &value);
@@ -363,6 +384,7 @@ impl CompactionRead {
                 // Copy the key, because the cursor's slice would keep its whole page in memory.
                 self.removed.push(Bytes::copy_from_slice(&key));
             }
+
             self.walk.next = Revision { main: row.main, sub: row.sub + 1 };
             bytes += key.len() + value.len();
         }

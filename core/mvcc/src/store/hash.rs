@@ -82,14 +82,17 @@ impl Mvcc {
                 current_revision,
             }));
         }
+
         if revision > 0 && revision < self.compacted {
             return Err(Reject::Compacted);
         }
         if revision > current_revision {
             return Err(Reject::FutureRevision);
         }
+
         let hash_revision = if revision == 0 { current_revision } else { revision };
         let hasher = |nothing_kept| RowHasher::new(self.compacted, hash_revision, nothing_kept);
+        // Before the first compaction, it does not matter which rows are kept, so the first pass is left out.
         let was_compacted = self.compacted >= 0;
         Ok(HashJob::Work(Box::new(HashWork {
             view: buffer.view(),
@@ -147,26 +150,34 @@ impl HashWork {
     /// Reads about `bytes` of rows. Returns the hash after the last slice.
     pub fn read_slice(&mut self, mut bytes: usize) -> Result<Option<HashKv>, Error> {
         let RowHasher { compacted: compact_revision, revision: hash_revision, .. } = self.hasher;
-        if self.rows.is_none() {
-            self.view.read_tx.begin_pass();
-        }
-        let mut rows =
-            self.rows.take().map_or_else(|| self.view.rows(self.collects_from.unwrap_or(0), 0), Ok)?;
+        let mut rows = match self.rows.take() {
+            Some(rows) => rows,
+            None => {
+                self.view.read_tx.begin_pass();
+                self.view.rows(self.collects_from.unwrap_or(0), 0)?
+            }
+        };
+
         while let Some((row, value)) = rows.next()?.filter(|(row, _)| row.main <= hash_revision) {
             match self.collects_from {
                 Some(_) => self.collect(row, &value)?,
                 None => self.hash(row, &value)?,
             }
+
             bytes = bytes.saturating_sub(TOMBSTONE_BYTES + value.len());
             if bytes == 0 {
                 self.rows = Some(rows);
                 return Ok(None);
             }
         }
+
+        // After the first pass, the next call starts over to hash the rows.
+        if self.collects_from.take().is_some() {
+            return Ok(None);
+        }
+
         let hash = self.if_nothing_kept.as_ref().unwrap_or(&self.hasher).finish();
-        let result =
-            HashKv { hash, hash_revision, compact_revision, current_revision: self.current_revision };
-        Ok(self.collects_from.take().is_none().then_some(result))
+        Ok(Some(HashKv { hash, hash_revision, compact_revision, current_revision: self.current_revision }))
     }
 
     /// The number of keys that the hash holds in memory.
@@ -180,6 +191,7 @@ impl HashWork {
             true => Newest::Tombstone,
             false => Newest::Put { main: row.main, sub: row.sub as u32 },
         };
+
         match self.changed.entry(Key::new(KeyValueRef::decode(value)?.key)).or_insert(newest) {
             Newest::FinalTombstone => {}
             known => *known = newest,
@@ -195,10 +207,14 @@ impl HashWork {
                 Some(Newest::Put { main, sub }) => (*main, i64::from(*sub)) == (row.main, row.sub),
                 Some(Newest::Tombstone | Newest::FinalTombstone) => false,
             };
-        self.if_nothing_kept.take_if(|_| is_kept);
-        for hasher in self.if_nothing_kept.iter_mut().chain([&mut self.hasher]) {
+
+        if is_kept {
+            self.if_nothing_kept = None;
+        }
+        if let Some(hasher) = &mut self.if_nothing_kept {
             hasher.row(row, is_kept, value);
         }
+        self.hasher.row(row, is_kept, value);
         Ok(())
     }
 }

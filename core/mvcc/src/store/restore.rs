@@ -75,23 +75,32 @@ struct Built {
     first_repeat: Option<i64>,
 }
 
-/// A batch of rows: the concatenated user keys, and for each row the end offset of its key, its state and its lease.
+/// The rows that are passed to the index builder at once.
 #[derive(Debug, Default)]
 struct Batch {
+    /// The user keys of all rows, concatenated.
     keys: Vec<u8>,
-    rows: Vec<(usize, KeyState, i64)>,
+    rows: Vec<BatchRow>,
+}
+
+#[derive(Debug)]
+struct BatchRow {
+    /// The offset in [`Batch::keys`] at which the row's key ends.
+    key_end: usize,
+    state: KeyState,
+    lease: i64,
 }
 
 impl Built {
     fn add(&mut self, batch: &Batch) {
         let mut begin = 0;
-        for (end, state, lease) in &batch.rows {
-            let key = &batch.keys[begin..*end];
+        for BatchRow { key_end, state, lease } in &batch.rows {
+            let key = &batch.keys[begin..*key_end];
             self.leases.attach(key, *lease);
             if !self.index.restore(key, *state) {
                 self.first_repeat.get_or_insert(state.row().main);
             }
-            begin = *end;
+            begin = *key_end;
         }
     }
 }
@@ -105,9 +114,14 @@ impl Default for Indexer {
 impl Indexer {
     /// With `spawn`, a large index is built on a second thread.
     pub fn new(spawn: Option<SpawnThread>) -> Indexer {
-        let work = Builder::Inline(Box::default());
-        let batch = Batch::default();
-        Indexer { work, spawn, batch, rows: 0, last: None, fault: None }
+        Indexer {
+            work: Builder::Inline(Box::default()),
+            spawn,
+            batch: Batch::default(),
+            rows: 0,
+            last: None,
+            fault: None,
+        }
     }
 
     /// Adds all rows of a database.
@@ -130,11 +144,14 @@ impl Indexer {
         if self.last.replace(row.into()) >= Some(row.into()) {
             return Err(corrupt(format!("revision {}.{} does not ascend", row.main, row.sub)).into());
         }
+
+        // A row of revision 0 is no version of a key, so its value need not be a `KeyValue`.
         let kv = if row.main < FIRST_REVISION { KeyValueRef::default() } else { KeyValueRef::decode(value)? };
         let lease = if row.tombstone { 0 } else { kv.lease };
         let state = KeyState::read(row, kv.create_revision, kv.version)?;
+
         self.batch.keys.extend_from_slice(kv.key);
-        self.batch.rows.push((self.batch.keys.len(), state, lease));
+        self.batch.rows.push(BatchRow { key_end: self.batch.keys.len(), state, lease });
         if self.batch.rows.len() == BATCH_ROWS {
             self.flush_batch();
         }
@@ -148,6 +165,7 @@ impl Indexer {
                 built.add(&self.batch);
                 self.batch.keys.clear();
                 self.batch.rows.clear();
+
                 if self.rows >= SPAWN_THRESHOLD_ROWS
                     && let Some(spawn) = self.spawn
                 {
@@ -165,9 +183,11 @@ impl Indexer {
         if let Some(fault) = self.fault {
             return Err(fault);
         }
+
         let built = match self.work {
             Builder::Inline(built) => *built,
             Builder::Thread { batches, built } => {
+                // The thread sends its result only after the channel is closed.
                 drop(batches);
                 built.recv().expect("the thread gives what it has built")
             }
@@ -182,7 +202,9 @@ impl Builder {
         let (batches, queue) = mpsc::sync_channel::<Batch>(BATCHES_MAX);
         let (done, result) = mpsc::sync_channel(1);
         spawn(Box::new(move || {
-            queue.iter().for_each(|batch| built.add(&batch));
+            for batch in &queue {
+                built.add(&batch);
+            }
             // The receiver is gone if a row was malformed.
             let _ = done.send(built);
         }));
@@ -227,16 +249,15 @@ struct Leases {
 }
 
 impl Leases {
+    /// A `lease` of 0 detaches the key.
     fn attach(&mut self, key: &[u8], lease: i64) {
-        match self.attached.get_mut(key) {
-            _ if lease == 0 => self.detach(key),
-            Some(attached) => *attached = lease,
-            None => _ = self.attached.insert(Key::new(key), lease),
+        if lease == 0 {
+            self.attached.remove(key);
+        } else if let Some(attached) = self.attached.get_mut(key) {
+            *attached = lease;
+        } else {
+            self.attached.insert(Key::new(key), lease);
         }
-    }
-
-    fn detach(&mut self, key: &[u8]) {
-        self.attached.remove(key);
     }
 
     fn sorted(self) -> Vec<(Bytes, i64)> {

@@ -109,6 +109,7 @@ impl Mvcc {
         if *done {
             return 0;
         }
+
         let mut walked = 0;
         let mut visit = |key: &[u8], found: Option<Found>| {
             walked += 1;
@@ -116,6 +117,7 @@ impl Mvcc {
                 hits.collect(key, found);
             }
         };
+
         if range.end == RangeEnd::Single {
             visit(&range.key, self.index.find_before(&range.key, *before));
             *done = true;

@@ -130,6 +130,7 @@ impl Write<'_> {
     pub fn put(&mut self, key: &[u8], value: &[u8], lease: i64) {
         self.puts += 1;
         self.mvcc.operations.put_bytes += (key.len() + value.len()) as u64;
+
         let at = self.next();
         let now = self.mvcc.index.put(key, at);
         let kv = self.mvcc.rows.put(&KeyValueRef {
@@ -140,10 +141,13 @@ impl Write<'_> {
             value,
             lease,
         });
+
+        // A watcher that wants `prev_kv` can take the replaced row, and need not read the file.
         let Mvcc { row_cache, rows, replaced, .. } = self.mvcc;
         if let Some(old) = row_cache.replace(key, &kv, |old| rows.copy(old)) {
             replaced.push((at, old));
         }
+
         self.buffer.put_row(at.into(), kv.clone());
         self.mvcc.changes.push(Change {
             revision: at,
@@ -161,16 +165,19 @@ impl Write<'_> {
         let mut at = self.next();
         let Mvcc { index, rows, row_cache, changes, .. } = &mut *self.mvcc;
         let before = at.sub;
+
         index.delete_range(range, |key, last| {
             let kv = rows.tombstone(key);
             row_cache.evict(key);
             self.buffer.put_row(RowKey { tombstone: true, ..at.into() }, kv.clone());
             on_delete(key, last.modified);
             changes.push(Change { revision: at, tombstone: true, kv, created: false });
+
             let tombstone = at;
             at.sub += 1;
             tombstone
         });
+
         self.next_sub = at.sub;
         (at.sub - before) as usize
     }
@@ -229,6 +236,7 @@ impl Write<'_> {
     pub fn end(mut self) {
         self.count();
         self.mvcc.current += i64::from(self.changed());
+        // `drop` panics unless the write looks unchanged.
         self.next_sub = 0;
     }
 

@@ -22,10 +22,12 @@ struct Row {
 pub(crate) struct Dropped {
     /// Lists, each with the number of its versions that are not filed yet. One key can have millions.
     unfiled: Vec<(VersionList, usize)>,
-    /// By their first main revision.
+    /// The filed rows, by the first main revision of their group.
     groups: BTreeMap<i64, Vec<Row>>,
     /// The group that is being taken, in descending order.
-    sorted: (i64, Vec<Row>),
+    sorted: Vec<Row>,
+    /// The first main revision of that group.
+    sorted_from: i64,
     /// True if the index has kept any version up to the compaction's revision.
     pub has_survivor: bool,
     /// The number of rows that have been filed.
@@ -50,7 +52,9 @@ impl Dropped {
     pub fn file(&mut self, mut rows: usize) -> bool {
         while let Some((list, unfiled)) = self.unfiled.pop() {
             let left = unfiled.saturating_sub(rows);
-            (left..unfiled).for_each(|index| self.add(list.get(index).row()));
+            for index in left..unfiled {
+                self.add(list.get(index).row());
+            }
             if left > 0 {
                 self.unfiled.push((list, left));
                 return false;
@@ -63,17 +67,19 @@ impl Dropped {
     /// Takes the lowest row, if it meets the condition. All rows must be filed.
     pub fn pop_if(&mut self, condition: impl FnOnce(RowKey) -> bool) -> Option<RowKey> {
         debug_assert!(self.unfiled.is_empty());
-        if self.sorted.1.is_empty() {
-            self.sorted = self.groups.pop_first()?;
-            self.sorted.1.sort_unstable_by(|a, b| b.cmp(a));
+        if self.sorted.is_empty() {
+            let (from, mut rows) = self.groups.pop_first()?;
+            rows.sort_unstable_by(|a, b| b.cmp(a));
+            self.sorted = rows;
+            self.sorted_from = from;
         }
-        let (first, rows) = &mut self.sorted;
+
         let key = |Row { offset, sub, tombstone }| RowKey {
-            main: *first + i64::from(offset),
+            main: self.sorted_from + i64::from(offset),
             sub: sub.into(),
             tombstone,
         };
-        rows.pop_if(|row| condition(key(*row))).map(key)
+        self.sorted.pop_if(|row| condition(key(*row))).map(key)
     }
 }
 

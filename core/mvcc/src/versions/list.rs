@@ -29,10 +29,8 @@ impl VersionList {
     pub fn get(&self, index: usize) -> KeyState {
         match self {
             VersionList::Puts { created, first_version, revisions } => {
-                let mut state = KeyState::first(Revision { main: revisions[index], sub: 0 });
-                state.created = *created;
-                state.version = first_version + index as i64;
-                state
+                let first = KeyState::first(Revision { main: revisions[index], sub: 0 });
+                KeyState { created: *created, version: first_version + index as i64, ..first }
             }
             VersionList::Full(states) => states[index],
         }
@@ -69,6 +67,7 @@ impl VersionList {
                     *created = state.created;
                     *first_version = state.version;
                 }
+
                 let is_next = first_version.checked_add(revisions.len() as i64) == Some(state.version);
                 if is_next && state.created == *created && state.at().sub == 0 {
                     revisions.push(state.at().main);
@@ -82,8 +81,11 @@ impl VersionList {
 
     /// Removes the oldest `count` versions, which must not be all of them, and returns them.
     pub fn remove_oldest(&mut self, count: usize) -> VersionList {
+        if count == 0 {
+            return VersionList::default();
+        }
+
         let rest = match self {
-            _ if count == 0 => return VersionList::default(),
             VersionList::Puts { created, first_version, revisions } => VersionList::Puts {
                 created: *created,
                 first_version: *first_version + count as i64,

@@ -200,7 +200,10 @@ impl Pair {
     fn stepped(&mut self, step: CompactionStep) {
         if let CompactionStep::Finished { revision, hash, .. } = step {
             let (previous, hashed) = self.previous_compactions.remove(0);
-            if let Some(hash) = hash.filter(|_| !self.repeats && hashed) {
+            if let Some(hash) = hash
+                && hashed
+                && !self.repeats
+            {
                 assert_eq!(hash, self.model.compaction_hash(revision, previous), "compaction at {revision}");
             }
             self.finished = revision;
