@@ -90,6 +90,7 @@ impl Buffer {
             Bucket::Meta => self.forget_meta(&key),
             _ => {}
         }
+
         if bucket != Bucket::Lease {
             self.urgency = Urgency::Immediate;
         }
@@ -149,8 +150,12 @@ impl Buffer {
 
     /// Whether every change that was made before `ticket` was obtained is committed.
     pub fn is_committed(&self, ticket: Ticket) -> bool {
-        self.committed_batches > ticket.0
-            || (ticket == self.ticket() && self.sealed.is_empty() && self.pending() == 0)
+        if self.committed_batches > ticket.0 {
+            return true;
+        }
+
+        // An empty batch is never sealed, so its ticket must not wait for a commit.
+        ticket == self.ticket() && self.sealed.is_empty() && self.pending() == 0
     }
 
     /// Closes the open batch for the committer; `None` when it is empty. Sealed batches commit in order.
@@ -158,6 +163,7 @@ impl Buffer {
         if self.pending() == 0 {
             return None;
         }
+
         let rows = self.rows.seal();
         self.sealed.push_back(rows.len());
         self.meta_ops.clear();
@@ -202,6 +208,7 @@ impl Buffer {
                 return;
             }
         }
+
         self.meta_ops.push(self.open.ops.len());
         self.open.put(Bucket::Meta, key, value);
     }

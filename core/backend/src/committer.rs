@@ -52,6 +52,7 @@ impl Committer {
             }
             tx.commit()?;
         }
+
         Ok(Committer { store, defragmentation: None, replaced: None })
     }
 
@@ -85,6 +86,9 @@ impl Committer {
         let mut tx = self.store.begin();
         write(batch, &mut tx, |_, _| true)?;
         tx.commit_observed(on_phase)?;
+
+        // Only the keys that are already copied need the change. Later steps read the others from this commit or a
+        // newer one.
         if let Some(defragmentation) = &mut self.defragmentation {
             defragmentation.mirror(|tx, copied| write(batch, tx, |bucket, key| copied.covers(bucket, key)));
         }
@@ -114,6 +118,7 @@ impl Committer {
     /// error is fatal.
     pub fn defragment_step(&mut self) -> Result<Option<std::result::Result<ReadTx, Abandoned>>> {
         let Some(defragmentation) = &mut self.defragmentation else { return Ok(None) };
+
         let end = match defragmentation.step(&mut self.store)? {
             Progress::InProgress => return Ok(None),
             Progress::Done(replaced) => {
@@ -125,6 +130,7 @@ impl Committer {
             }
             Progress::Abandoned(error) => Err(Abandoned::Failed(error)),
         };
+
         self.defragmentation = None;
         Ok(Some(end))
     }
@@ -155,6 +161,7 @@ fn write(batch: &Batch, tx: &mut WriteTx<'_>, wanted: impl Fn(&[u8], &[u8]) -> b
             tx.put(bucket, key, &row.value, true)?;
         }
     }
+
     for op in &batch.ops {
         match op {
             Op::Put { bucket, key, value } if wanted(bucket.name(), key) => {

@@ -53,19 +53,23 @@ impl FileHash {
                     none.insert(self.read_tx.cursor(&bucket)?)
                 }
             };
+
             while let Some((key, value)) = cursor.next()? {
                 if skips && [meta::CONSISTENT_INDEX, meta::TERM, meta::STORAGE_VERSION].contains(&&key[..]) {
                     continue;
                 }
+
                 self.hash = crc32c_append(crc32c_append(self.hash, &key), &value);
                 bytes = bytes.saturating_sub(key.len() + value.len());
                 if bytes == 0 {
                     return Ok(None);
                 }
             }
+
             self.cursor = None;
-            self.buckets_done = self.buckets_done + 1;
+            self.buckets_done += 1;
         }
+
         Ok(Some(self.hash))
     }
 }

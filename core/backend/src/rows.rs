@@ -45,6 +45,7 @@ impl Rows {
         if self.tail.first().is_some_and(|first| first.at <= at) {
             return find_in(&self.tail, at);
         }
+
         let (front, back) = self.segments.as_slices();
         find(front, at).or_else(|| find(back, at))
     }
@@ -85,8 +86,10 @@ impl Rows {
         if self.tail.is_empty() {
             return;
         }
+
         self.segments.push_back(Arc::new(std::mem::take(&mut self.tail)));
         self.open_segments += 1;
+
         if self.open_segments > OPEN_SEGMENTS_MAX {
             let first = self.segments.len() - self.open_segments;
             let merged = self.segments.drain(first..).flat_map(|s| s.iter().cloned().collect::<Vec<_>>());
@@ -117,6 +120,7 @@ fn find_in(rows: &[Row], at: RowKey) -> Option<&Bytes> {
     if likely.at == at {
         return Some(&likely.value);
     }
+
     let index = rows.binary_search_by(|row| row.at.cmp(&at)).ok()?;
     Some(&rows[index].value)
 }

@@ -58,12 +58,14 @@ impl RowCursor {
             }
             self.committed = None;
         }
+
+        // Every uncommitted row is greater than every committed one, so the two need no merge.
         while let Some(segment) = self.segments.get(self.segment) {
             if let Some(row) = segment.get(self.index) {
                 self.index += 1;
                 return Ok(Some((row.at, row.value.clone())));
             }
-            self.segment = self.segment + 1;
+            self.segment += 1;
             self.index = 0;
         }
         Ok(None)

@@ -14,7 +14,12 @@ pub enum Value<'a> {
 /// Yields each field with its number, up to the first of another wire type. A field that is cut short yields its start.
 pub fn all(mut message: &[u8]) -> impl Iterator<Item = (u32, Value<'_>)> {
     std::iter::from_fn(move || {
-        let (number, wire_type) = if message.is_empty() { None } else { decode_key(&mut message).ok() }?;
+        if message.is_empty() {
+            return None;
+        }
+
+        // Both wire types go on with a varint: the number itself, or the length of the bytes.
+        let (number, wire_type) = decode_key(&mut message).ok()?;
         let first = decode_varint(&mut message).ok()?;
         match wire_type {
             WireType::Varint => Some((number, Value::Number(first))),

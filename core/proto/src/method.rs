@@ -222,12 +222,14 @@ rpcs! {
 impl Rpc {
     /// For example `etcdserverpb.KV`.
     pub fn service(self) -> &'static str {
-        self.split_path().0
+        let (service, _) = self.split_path();
+        service
     }
 
     /// The name within the service, for example `Put`.
     pub fn name(self) -> &'static str {
-        self.split_path().1
+        let (_, name) = self.split_path();
+        name
     }
 
     fn split_path(self) -> (&'static str, &'static str) {

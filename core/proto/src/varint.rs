@@ -21,11 +21,14 @@ fn put_long_varint(number: u64, out: &mut impl BufMut) {
     let bytes = spread(number) | MORE;
     match encoded_len_varint(number) {
         len @ ..=8 => {
+            // The last byte has no continuation bit.
             let last = 8 * (len - 1);
             out.put_slice(&(bytes & !(0x80 << last)).to_le_bytes()[..len]);
         }
         len => {
             out.put_u64_le(bytes);
+
+            // Bit 63 doubles as the ninth byte's continuation bit: it is set exactly if a tenth byte follows.
             let rest = (number >> 56) as u8;
             out.put_u8(rest);
             if len == 10 {

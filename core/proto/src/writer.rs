@@ -30,9 +30,11 @@ impl SharedWriter {
             }
             &mut self.chunk
         };
+
         encode(buffer);
         debug_assert!(buffer.len() <= len, "{} bytes instead of {len}", buffer.len());
         let message = buffer.split().freeze();
+
         // Splitting updates an atomic reference count, which waits for all earlier writes. Prefetch the space for the
         // next message, so that its writes do not miss the cache.
         for line in 0..=len.min(PREFETCH_BYTES_MAX) / CACHE_LINE_BYTES {

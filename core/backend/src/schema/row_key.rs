@@ -34,13 +34,13 @@ impl RowKey {
             TOMBSTONE_BYTES => bytes[PUT_BYTES] == TOMBSTONE_MARK,
             _ => return None,
         };
+
         let main = i64::from_be_bytes(bytes[..SEPARATOR_OFFSET].try_into().ok()?);
         let sub = i64::from_be_bytes(bytes[SUB_OFFSET..PUT_BYTES].try_into().ok()?);
-        (bytes[SEPARATOR_OFFSET] == SEPARATOR && main >= 0 && sub >= 0).then_some(RowKey {
-            main,
-            sub,
-            tombstone,
-        })
+        if bytes[SEPARATOR_OFFSET] != SEPARATOR || main < 0 || sub < 0 {
+            return None;
+        }
+        Some(RowKey { main, sub, tombstone })
     }
 
     /// Decodes a row key that was read from the file. An error means that the file is corrupt.
