@@ -56,6 +56,7 @@ impl Config {
             lease_timing: state::lease::Timing::default(),
             free_bytes_min: u64::MAX,
         };
+
         let api = api::Config {
             txn_ops_max: 128,
             request_bytes_max: member.request_bytes_max,
@@ -75,6 +76,7 @@ impl Config {
             version: member.release.to_string(),
             unix_origin_ms: 0,
         };
+
         Config {
             member,
             api,

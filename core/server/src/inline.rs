@@ -27,6 +27,7 @@ pub fn single_member_log() -> NodeLog {
         node_id: Some(1),
         context: Some(r#"{"id":1,"peerURLs":["http://127.0.0.1:2380"]}"#.into()),
     };
+
     NodeLog {
         hard_state: HardState::new(1, 0, 1),
         conf_state: ConfState::simple(vec![1], vec![]),
@@ -85,6 +86,7 @@ impl InlineDriver {
             };
             self.job_results.push_back(result);
         }
+
         Ok(others)
     }
 
@@ -126,6 +128,7 @@ impl Driver for InlineDriver {
     }
 
     fn deliver(&mut self, outbox: &mut Outbox) {
+        // The outbox gets this batch in exchange, and must get it empty.
         self.responses.drain(|_, _, _| {});
         mem::swap(&mut self.responses, &mut outbox.batches_mut()[0]);
     }

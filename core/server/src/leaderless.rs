@@ -78,11 +78,13 @@ impl LeaderMonitor {
         self.connected_at_unix_ms.retain(|id, _| !members.is_removed(*id));
         let active = members.iter().filter(|member| connected.is_active(member.id));
         self.connected_at_unix_ms.extend(active.map(|member| (member.id, self.unix_origin_ms + now_ms)));
+
         if has_leader {
             self.had_leader = true;
             self.leaderless_since_ms = None;
             return self.last_report.take().map(|_| LeaderNotice::Found);
         }
+
         let since_ms = *self.leaderless_since_ms.get_or_insert(now_ms);
         let report = self.report(members, connected);
         let due_ms = match &self.last_report {
@@ -94,6 +96,7 @@ impl LeaderMonitor {
         if now_ms < due_ms {
             return None;
         }
+
         self.last_report = Some((now_ms, report.clone()));
         Some(LeaderNotice::Missing(report))
     }
@@ -105,6 +108,7 @@ impl LeaderMonitor {
             name: voter.name_or_id(),
             since_unix_ms: self.connected_at_unix_ms.get(&voter.id).copied(),
         });
+
         let mut silent: Vec<_> = silent.collect();
         silent.sort();
         NoLeader { voters: members.voters().count(), silent }

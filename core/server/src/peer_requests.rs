@@ -45,8 +45,10 @@ pub struct PeerRequests {
 impl PeerRequests {
     /// Asks every peer for its release. Returns false if there is no peer.
     pub fn survey_versions(&mut self, member: &Member) -> bool {
+        // Forget an unfinished survey, so that its late responses are ignored.
         self.versions.clear();
         self.pending.retain(|_, purpose| !matches!(purpose, Purpose::Survey { .. }));
+
         let settings = member.settings();
         for peer in member.state().members().iter().filter(|peer| peer.id != settings.member_id) {
             let request = Request {
@@ -61,6 +63,7 @@ impl PeerRequests {
             };
             self.queue(Purpose::Survey { peer: peer.id }, request);
         }
+
         self.is_surveying()
     }
 
@@ -77,6 +80,7 @@ impl PeerRequests {
     }
 
     fn queue(&mut self, purpose: Purpose, request: Request) {
+        // Each requester numbers its own tokens. The driver gets a unique one, and `purpose` keeps the original.
         self.last_token += 1;
         self.pending.insert(self.last_token, purpose);
         self.unsent.push(Request { token: self.last_token, ..request });
@@ -102,9 +106,13 @@ impl PeerRequests {
             Purpose::Upkeep { token } => return Some(Completed::Upkeep { token, result }),
             Purpose::Survey { peer } => peer,
         };
+
         let body = result.ok().filter(|response| response.status == 200).map(|response| response.body);
         self.versions.insert(peer, body.and_then(parse_version));
-        (!self.is_surveying()).then(|| Completed::Versions(std::mem::take(&mut self.versions)))
+        if self.is_surveying() {
+            return None;
+        }
+        Some(Completed::Versions(std::mem::take(&mut self.versions)))
     }
 }
 

@@ -72,11 +72,12 @@ impl RootSetup {
         RootSetup { password, phase: Phase::Idle, known: None, reminder_ms: 0 }
     }
 
-    /// Returns true if clients may be served, and then warns if they need no password. Both grounds last for good, so
-    /// they need no read.
+    /// Returns true if clients may be served, and then warns if they need no password. Neither of the two conditions can
+    /// become false again, so no linearizable read is needed.
     pub fn conclude(&self, member: &Member) -> bool {
         let auth = member.state().auth();
         let is_spared = self.password.spares_used_cluster && member.state().revision() > FIRST_REVISION;
+
         if auth.was_ever_enabled() && !auth.is_enabled() {
             let action = "run `etcdctl auth enable`";
             log::warn!(action, see = SEE; "the root password is not used, because authentication was disabled");
@@ -84,6 +85,7 @@ impl RootSetup {
             let action = "give every client a user, then start with --quorate-root-password-file";
             log::warn!(action, see = SEE; "the root password is not used, because this open cluster has held keys");
         }
+
         auth.was_ever_enabled() || is_spared
     }
 
@@ -134,6 +136,7 @@ impl RootSetup {
             }
             Step::Blocked { .. } => {}
         }
+
         let revision = member.state().auth().revision();
         let until_ms = now_ms + member.settings().election_ms;
         self.phase = Phase::Resting { revision, until_ms };
@@ -143,10 +146,11 @@ impl RootSetup {
     fn next_step(&self, member: &Member) -> Step {
         let blocked = |reason: &str| Step::Blocked { reason: reason.to_owned() };
         let state = member.state();
-        let auth = member.state().auth();
+        let auth = state.auth();
         let Some(password) = self.password.text.clone() else {
             return blocked("the root password could not be read; correct it, and restart");
         };
+
         let root = auth.find_user(ROOT);
         // The stored hash is compared even after this member's own entry, since another member's may have come first.
         let job = match root {
@@ -156,14 +160,17 @@ impl RootSetup {
         let Some((_, result)) = self.known.as_ref().filter(|(known, _)| *known == job) else {
             return Step::Compute(job);
         };
+
         Step::Propose(match result {
             SecretResult::Hash(hash) => {
                 // etcd 3.4 ignores the hash, and would set the empty password.
                 let needs_text = state.members().version() == Some(V3_4) || member.settings().release == V3_4;
-                let password = if needs_text { password } else { String::new() };
-                let name = ROOT.into();
-                let hashed_password = hash.clone();
-                Request::UserAdd(pb::AuthUserAddRequest { name, password, hashed_password, options: None })
+                Request::UserAdd(pb::AuthUserAddRequest {
+                    name: ROOT.into(),
+                    password: if needs_text { password } else { String::new() },
+                    hashed_password: hash.clone(),
+                    options: None,
+                })
             }
             SecretResult::Match(_) if !auth.has_role(ROOT) => {
                 Request::RoleAdd(pb::AuthRoleAddRequest { name: ROOT.into() })

@@ -71,10 +71,12 @@ impl Server {
         let is_only_voter = log.conf_state.voters == [id];
         let timers = Timers::new(&config, now_ms);
         let leader_monitor = LeaderMonitor::new(id, config.member.election_ms, config.api.unix_origin_ms);
+
         let node = Node::new(&config.raft, log).map_err(restart::Error::from)?;
         let consensus = Consensus::new(node, RequestIds::new(id, unix_ms));
         let compaction = config.auto_compaction.map(|policy| AutoCompaction::new(policy, now_ms));
         let mut member = Member::new(config.member, consensus, state, compaction, snapshot_index, unix_ms);
+
         let upkeep = Upkeep::new(config.upkeep, &mut member, now_ms);
         if is_only_voter && !upkeep.is_suspended(&member) {
             member.campaign_once_applied();
@@ -83,6 +85,7 @@ impl Server {
             member.publish_as_auto();
         }
         let caretaker = Caretaker::new(config.caretaker, &mut member, now_ms);
+
         Ok(Server {
             member,
             api: Api::new(config.api, config.budget, unix_ms ^ id, config.hash_secret),
@@ -112,7 +115,9 @@ impl Server {
 
         driver.client_events(self);
         self.take_job_results(driver)?;
-        peer_events.into_iter().for_each(|event| self.on_peer_event(event, driver));
+        for event in peer_events {
+            self.on_peer_event(event, driver);
+        }
         self.upkeep.check_log(&mut self.member)?;
         driver.http_requests(self);
         self.run_timers(driver)?;
@@ -121,6 +126,7 @@ impl Server {
         // Dispatch before answering, so that the disk and the peers work while the responses are encoded.
         self.dispatch(driver);
         self.answer(driver)?;
+        // Answering can queue further jobs, and responses to peers.
         self.dispatch(driver);
         self.deliver(driver);
 
@@ -138,6 +144,7 @@ impl Server {
         self.now_ms = driver.now_ms();
         driver.client_events(self);
         driver.http_requests(self);
+
         self.answer(driver)?;
         self.with_api(Api::end_expired);
         self.deliver(driver);
@@ -149,6 +156,7 @@ impl Server {
         if self.api.has_work() || self.has_more_results {
             return self.now_ms;
         }
+
         let wake_ms = self.member.wake_ms().unwrap_or(u64::MAX).min(self.timers.next_tick_ms());
         if self.api.needs_memory(&self.member) { wake_ms.min(self.now_ms + MEMORY_POLL_MS) } else { wake_ms }
     }
@@ -180,6 +188,7 @@ impl Server {
     fn member_notes(&self) -> Vec<MemberNote> {
         let mut notes = self.caretaker.member_notes(&self.member, self.now_ms);
         for (id, step) in self.upkeep.repair_steps(&self.member) {
+            // A repair's step replaces the caretaker's note on the same member.
             let Some(member) = self.member.state().members().get(id) else { continue };
             notes.retain(|note| note.id != Some(id));
             notes.push(MemberNote {
@@ -272,42 +281,59 @@ impl Server {
             return Ok(());
         }
         self.read_wall_clock(driver);
+
+        // Another process may be this member, so raft and the caretaker stand still.
         if self.upkeep.is_suspended(&self.member) {
             if self.upkeep.is_clone() {
                 self.departure.get_or_insert((now_ms, Rejoin::Cloned));
             }
             return self.with_upkeep(Upkeep::tick);
         }
-        (0..ticks).for_each(|_| self.member.tick());
+
+        for _ in 0..ticks {
+            self.member.tick();
+        }
         self.with_api(Api::tick);
+
+        // A member under repair runs on an empty log or database, on which the caretaker must not act.
         if let Some(repair) = self.upkeep.repair() {
             if repair.is_removed() {
                 self.departure.get_or_insert((now_ms, Rejoin::Removed));
             }
             return self.with_upkeep(Upkeep::tick);
         }
+
         let has_leader = self.member.consensus().status().leader != 0;
         if self.timers.take_leaderless_timeout(has_leader, now_ms) {
             self.with_api(Api::no_leader);
         }
+
         let connected = self.api.connected_mut();
         if let Some(notice) =
             self.leader_monitor.tick(has_leader, self.member.state().members(), connected, now_ms)
         {
             driver.notify_leader(notice);
         }
+
         if let Some(reason) = self.caretaker.tick(&mut self.member, connected, now_ms) {
             self.departure.get_or_insert((now_ms, reason));
         }
         self.with_upkeep(Upkeep::tick)?;
         self.update_refusal();
+
+        // This follows the API's tick, which would drop the setup's proposal because no call waits for it.
         if self.has_joined()
-            && let Some(job) = self.root_setup.as_mut().and_then(|it| it.tick(&mut self.member, now_ms))
+            && let Some(setup) = &mut self.root_setup
+            && let Some(job) = setup.tick(&mut self.member, now_ms)
         {
             driver.execute(Output::Secret(job));
         }
-        let connected = self.api.connected_mut().active_count();
-        (0..self.timers.take_advance(connected, has_leader, now_ms)).for_each(|_| self.member.tick());
+
+        let connected_peers = self.api.connected_mut().active_count();
+        for _ in 0..self.timers.take_advance(connected_peers, has_leader, now_ms) {
+            self.member.tick();
+        }
+
         if self.timers.take_purge(now_ms) {
             driver.execute(Output::Purge(self.retention()));
         }
@@ -325,8 +351,12 @@ impl Server {
         driver.observe(Phase::BeforeApply, self);
         let index = self.member.applied_index();
         let revision = self.member.state().revision();
+
+        // A member whose hash differs from a majority's must not spread its data through snapshots.
         self.member.withhold_database(self.upkeep.is_outvoted(), &mut self.out);
         self.member.turn(self.now_ms, &mut self.out)?;
+
+        // Start the jobs so far, so that they do not wait for the long entry.
         if self.member.has_long_entry() {
             self.dispatch(driver);
         }
@@ -337,10 +367,12 @@ impl Server {
             self.read_clock(driver);
             self.member.long_entry_applied(applied, &mut self.out);
         }
+
         self.with_upkeep(Upkeep::after_apply)?;
         if let Some(setup) = &mut self.root_setup {
             setup.after_apply(&mut self.out);
         }
+
         let applied_entries = self.member.applied_index() > index;
         let changed_keys = self.member.state().revision() > revision;
         driver.observe(Phase::AfterApply { applied_entries, changed_keys }, self);
@@ -351,7 +383,11 @@ impl Server {
         let calls = self.out.replies.len() + self.out.readable.len();
         self.with_api(Api::after_turn);
         driver.observe(Phase::Answered { calls }, self);
-        self.api.take_fault().map_or(Ok(()), |fault| Err(fault.into()))
+
+        match self.api.take_fault() {
+            Some(fault) => Err(fault.into()),
+            None => Ok(()),
+        }
     }
 
     fn deliver(&mut self, driver: &mut impl Driver) {

@@ -27,6 +27,7 @@ impl Shutdown {
         if self.logging_since_ms.is_none() && !self.hand_over(drained, member, peers, now_ms) {
             return false;
         }
+
         // The last batch reaches the database file only if the log has its entries.
         member.node_mut().stop_applying_early();
         let since_ms = *self.logging_since_ms.get_or_insert(now_ms);
@@ -39,13 +40,14 @@ impl Shutdown {
         if !drained && now_ms - self.began_ms < member.settings().request_timeout_ms {
             return false;
         }
+
         let elapsed_ms = now_ms - self.since_ms;
-        let timed_out = elapsed_ms >= member.settings().request_timeout_ms;
         let Some(transferee) = self.transferee else {
             self.since_ms = now_ms;
             self.transferee = start_transfer(member, peers);
             return self.transferee.is_none();
         };
+
         let local = hex(member.settings().member_id);
         if member.consensus().status().leader == transferee {
             log::info!(
@@ -55,6 +57,8 @@ impl Shutdown {
             );
             return true;
         }
+
+        let timed_out = elapsed_ms >= member.settings().request_timeout_ms;
         if timed_out {
             log::warn!(
                 "local-member-id":% = local, error = "etcdserver: request timed out, leader transfer took too long";
@@ -77,6 +81,7 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
         );
         return None;
     }
+
     let voters: Vec<u64> = member.state().members().voters().map(|m| m.id).filter(|m| *m != id).collect();
     if voters.is_empty() {
         log::info!(
@@ -85,6 +90,7 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
         );
         return None;
     }
+
     let among = |reluctance| {
         let has_it = |id: &u64| member.consensus().node().reluctance_of(*id) == reluctance;
         peers.longest_active(&voters.iter().copied().filter(has_it).collect::<Vec<_>>())
@@ -95,6 +101,7 @@ fn start_transfer(member: &mut Member, peers: &Connected) -> Option<u64> {
         log::warn!("local-member-id":% = local, error = "etcdserver: unhealthy cluster"; "leadership transfer failed");
         return None;
     };
+
     log::info!(
         "local-member-id":% = local, "current-leader-member-id":% = local,
         "transferee-member-id":% = hex(transferee); "leadership transfer starting"

@@ -50,6 +50,7 @@ impl Timers {
     pub fn take_ticks(&mut self, now_ms: u64) -> u64 {
         let Some(late_ms) = now_ms.checked_sub(self.next_tick_ms) else { return 0 };
         let missed = late_ms / self.heartbeat_ms;
+        // Advance by whole intervals, so that late turns do not make the ticks drift.
         self.next_tick_ms += (missed + 1) * self.heartbeat_ms;
         1 + missed.min(MISSED_TICKS_MAX)
     }
@@ -59,6 +60,7 @@ impl Timers {
         if connected_peers < ADVANCE_PEERS_MIN {
             return 0;
         }
+
         let until_ms = self.advance_until_ms.take();
         let advances = until_ms.is_some_and(|until_ms| now_ms < until_ms) && !has_leader;
         if advances { self.election_ticks.saturating_sub(TICKS_LEFT_AFTER_ADVANCE) } else { 0 }
@@ -70,6 +72,7 @@ impl Timers {
             self.leaderless_since_ms = None;
             return false;
         }
+
         let since_ms = self.leaderless_since_ms.get_or_insert(now_ms);
         let due = now_ms - *since_ms >= LEADERLESS_TIMEOUTS_MAX * self.election_ms;
         if due {

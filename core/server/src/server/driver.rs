@@ -95,14 +95,20 @@ impl<'a> RaftOnly<'a> {
     pub fn turn(&mut self, logged: Vec<LogDone>, messages: Vec<Message>, driver: &mut impl Driver) {
         let now_ms = driver.now_ms();
         self.raft.set_time(now_ms);
-        logged.into_iter().for_each(|done| self.raft.log_done(done, now_ms, self.out));
+        for done in logged {
+            self.raft.log_done(done, now_ms, self.out);
+        }
         if self.is_suspended {
             return;
         }
+
         for refused in messages.iter().filter_map(|message| self.raft.step(message).err()) {
             driver.execute(Output::MessageRefused(refused));
         }
-        (0..self.timers.take_ticks(now_ms)).for_each(|_| self.raft.tick());
+
+        for _ in 0..self.timers.take_ticks(now_ms) {
+            self.raft.tick();
+        }
         self.raft.turn(now_ms, self.out);
         dispatch_raft(self.out, driver);
     }
@@ -110,7 +116,9 @@ impl<'a> RaftOnly<'a> {
 
 /// Hands over raft's log jobs and messages.
 pub(super) fn dispatch_raft(out: &mut Outputs, driver: &mut impl Driver) {
-    out.log.drain(..).for_each(|job| driver.execute(Output::Log(job)));
+    for job in out.log.drain(..) {
+        driver.execute(Output::Log(job));
+    }
     if !out.messages.is_empty() {
         driver.execute(Output::Messages(std::mem::take(&mut out.messages)));
     }

@@ -47,6 +47,7 @@ impl Server {
         // Count only the bytes that job results add. Otherwise client responses already in the outbox could use up the
         // limit in every turn, and keep the log writer's results waiting.
         let bytes_max = self.outbox.bytes() + RESULT_BYTES_PER_TURN_MAX;
+
         self.has_more_results = false;
         for _ in 0..RESULTS_PER_TURN_MAX {
             let Some(result) = driver.job_result(self) else { return Ok(()) };
@@ -55,6 +56,8 @@ impl Server {
                 break;
             }
         }
+
+        // The driver may hold more results, so the next turn is due at once.
         self.has_more_results = true;
         Ok(())
     }
@@ -62,7 +65,9 @@ impl Server {
     fn on_job_result(&mut self, result: JobResult) -> Result<(), Fault> {
         match result {
             JobResult::Logged(all) => {
-                all.into_iter().for_each(|done| self.member.log_done(done, &mut self.out))
+                for done in all {
+                    self.member.log_done(done, &mut self.out);
+                }
             }
             JobResult::Committed(read_tx) => self.member.committed(read_tx, &mut self.out),
             JobResult::Installed(state) => {
@@ -73,6 +78,7 @@ impl Server {
                 let outcome = self.member.defragmentation_ended(read_tx);
                 self.with_api(|api, cx| api.defragmented(&outcome, cx));
             }
+
             JobResult::Read(
                 done @ (ReadDone::History(_) | ReadDone::Compaction(_) | ReadDone::Rows | ReadDone::Log(_)),
             ) => {
@@ -86,13 +92,16 @@ impl Server {
             JobResult::Read(ReadDone::Usage { tag, walk }) => {
                 self.out.reads.extend(self.api.walks().on_slice(tag, walk, &mut self.member, self.now_ms))
             }
+            JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
+
             JobResult::DiskSpace(measured) => {
                 self.upkeep.on_disk_space(measured);
+                // The disk may have no room for the WAL segments that are kept for followers.
                 if self.retention().is_pressed(measured.log, measured.database) {
                     self.timers.hasten_purge();
                 }
             }
-            JobResult::Read(done) => self.with_api(|api, cx| api.read_done(done, cx)),
+
             JobResult::Secret { ticket: root_password::TOKEN, result } => {
                 if let Some(setup) = &mut self.root_setup {
                     setup.on_job_result(result);
@@ -108,16 +117,22 @@ impl Server {
 
     pub(super) fn on_peer_event(&mut self, event: PeerEvent, driver: &mut impl Driver) {
         match event {
+            // While another process may be this member, raft must not vote or acknowledge in its name.
             PeerEvent::Messages(_) if self.upkeep.is_suspended(&self.member) => {}
             PeerEvent::Messages(mut messages) => {
+                // Only a member under repair or with restored data drops messages, and neither may serve.
                 if !self.upkeep.may_serve() {
                     messages.retain(|message| self.upkeep.passes(message, &self.member, self.now_ms));
                 }
-                messages.iter().for_each(|message| self.caretaker.on_heard(message.from(), self.now_ms));
+
+                for message in &messages {
+                    self.caretaker.on_heard(message.from(), self.now_ms);
+                }
                 for refused in messages.iter().filter_map(|message| self.member.step(message).err()) {
                     driver.execute(Output::MessageRefused(refused));
                 }
             }
+
             PeerEvent::SnapshotAnnounced { id, message } => {
                 driver.execute(Output::Response(id, self.on_announcement(&message)));
             }
@@ -126,6 +141,7 @@ impl Server {
                 driver.execute(Output::Response(id, response));
             }
             PeerEvent::SnapshotSent { to, delivered } => self.member.snapshot_sent(to, delivered),
+
             PeerEvent::Unreachable(id) => self.member.report_unreachable(id),
             PeerEvent::Refused(_) if self.upkeep.is_suspended(&self.member) => {}
             PeerEvent::Refused(id) => self.member.node_mut().peer_died(id),
@@ -139,10 +155,12 @@ impl Server {
                 self.api.connected_mut().inactive(id)
             }
             PeerEvent::TermTags { id, honored } => self.member.set_honors_tags(id, honored),
+
             PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
             PeerEvent::Stranger { id, urls } => self.upkeep.on_stranger(id, urls, self.now_ms),
             PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),
             PeerEvent::ClusterSize(size) => self.caretaker.set_size(size),
+
             PeerEvent::Request { id, request } => self.on_peer_request(id, &request),
             PeerEvent::Response { token, result } => match self.requests.complete(token, result) {
                 Some(Completed::Versions(versions)) => self.member.versions_known(versions),
@@ -160,10 +178,15 @@ impl Server {
 
     fn on_peer_request(&mut self, id: RequestId, request: &HttpRequest) {
         self.upkeep.observe_request(request);
+
         let route = Route::find(Port::Peer, &request.path);
-        if let Some(refusal) = self.refuse_under_repair(route).filter(|_| request.path != "/version") {
-            return self.outbox.respond(id, refusal);
+        if let Some(refusal) = self.refuse_under_repair(route)
+            && request.path != "/version"
+        {
+            self.outbox.respond(id, refusal);
+            return;
         }
+
         if let Some(route) = route {
             let request =
                 RouteRequest { token: id.0, port: Port::Peer, origin: &Origin::default(), http: request };
@@ -172,11 +195,15 @@ impl Server {
             }
             return;
         }
+
         let response = match notation::path::clean(&request.path).as_str() {
             path if path != request.path => redirect(request, path),
             "/version" if request.method == "GET" => json(&versions(&self.member)),
             "/version" => method_not_allowed("GET"),
-            _ => return self.with_api(|api, cx| api.peer_request(id, request, cx)),
+            _ => {
+                self.with_api(|api, cx| api.peer_request(id, request, cx));
+                return;
+            }
         };
         self.outbox.respond(id, response);
     }

@@ -16,16 +16,29 @@ const EXIT_AFTER_REMOVAL_MS: u64 = 1000;
 impl Server {
     pub(super) fn dispatch(&mut self, driver: &mut impl Driver) {
         dispatch_raft(&mut self.out, driver);
-        self.out.commit.drain(..).for_each(|batch| driver.execute(Output::Commit(batch)));
-        self.out.reads.drain(..).for_each(|job| driver.execute(Output::Read(job)));
-        self.api.take_secrets().into_iter().for_each(|job| driver.execute(Output::Secret(job)));
+        for batch in self.out.commit.drain(..) {
+            driver.execute(Output::Commit(batch));
+        }
+        for job in self.out.reads.drain(..) {
+            driver.execute(Output::Read(job));
+        }
+        for job in self.api.take_secrets() {
+            driver.execute(Output::Secret(job));
+        }
+
         let requested = take(&mut self.out.defragment);
         let automatic = take(&mut self.out.return_space);
-        if requested || automatic && !self.api.is_defragmenting() {
+        if requested || (automatic && !self.api.is_defragmenting()) {
             driver.execute(Output::Defragment { requested, read_tx: self.member.state().read_tx().clone() });
         }
-        self.out.snapshots.drain(..).for_each(|job| driver.execute(Output::Snapshot(job)));
-        self.out.installs.drain(..).for_each(|job| driver.execute(Output::Install(job)));
+
+        for job in self.out.snapshots.drain(..) {
+            driver.execute(Output::Snapshot(job));
+        }
+        for job in self.out.installs.drain(..) {
+            driver.execute(Output::Install(job));
+        }
+
         self.dispatch_notices(driver);
         self.dispatch_peer_http(driver);
     }
@@ -43,7 +56,7 @@ impl Server {
         // An outvoted member that starts too far behind never joins, but the operator must reach its data.
         if !self.is_serving
             && (self.has_joined() || self.api.refusal() == Some(ClientRefusal::Outvoted))
-            && self.root_setup.as_ref().is_none_or(|it| it.conclude(&self.member))
+            && self.root_setup.as_ref().is_none_or(|setup| setup.conclude(&self.member))
         {
             self.root_setup = None;
             self.is_serving = true;
@@ -52,24 +65,41 @@ impl Server {
     }
 
     fn dispatch_peer_http(&mut self, driver: &mut impl Driver) {
+        // Without peers, no response would complete the survey.
         if take(&mut self.out.ask_versions) && !self.requests.survey_versions(&self.member) {
             self.member.versions_known(BTreeMap::new());
         }
+
         if let Some((requests, responses, events)) = self.caretaker.take_outputs() {
-            requests.into_iter().for_each(|request| self.requests.queue_for_caretaker(request));
+            for request in requests {
+                self.requests.queue_for_caretaker(request);
+            }
             self.outbox.responses.extend(responses);
-            events.into_iter().for_each(|event| driver.execute(Output::Auto(event)));
+            for event in events {
+                driver.execute(Output::Auto(event));
+            }
         }
+
         let upkeep = self.upkeep.outputs();
         if !upkeep.is_empty() {
-            upkeep.requests.drain(..).for_each(|request| self.requests.queue_for_upkeep(request));
+            for request in upkeep.requests.drain(..) {
+                self.requests.queue_for_upkeep(request);
+            }
             self.outbox.responses.append(&mut upkeep.responses);
-            upkeep.events.drain(..).for_each(|event| driver.execute(Output::Upkeep(event)));
+            for event in upkeep.events.drain(..) {
+                driver.execute(Output::Upkeep(event));
+            }
         }
+
         for (id, response) in self.outbox.responses.drain(..) {
             driver.execute(Output::Response(id, response));
         }
-        self.outbox.requests.drain(..).for_each(|request| self.requests.queue_for_api(request));
-        self.requests.take_unsent().into_iter().for_each(|request| driver.execute(Output::Request(request)));
+
+        for request in self.outbox.requests.drain(..) {
+            self.requests.queue_for_api(request);
+        }
+        for request in self.requests.take_unsent() {
+            driver.execute(Output::Request(request));
+        }
     }
 }

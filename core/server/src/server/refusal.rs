@@ -24,7 +24,7 @@ impl Server {
             return Some(ClientRefusal::Outvoted);
         }
 
-        // The data is still stale when the successor goes out of sight.
+        // The data stays stale even if the cluster that succeeds this one becomes unreachable.
         let has_successor =
             self.api.refusal() == Some(ClientRefusal::Superseded) || self.caretaker.knows_successor();
         let is_superseded = has_successor && !self.caretaker.has_live_leader(&self.member);

@@ -1,7 +1,7 @@
 //! The table of the HTTP endpoints under `/quorate/`, which etcd lacks, and the checks that precede their handlers.
 //!
 //! A request is checked for its method, for its caller's role, and for a repair in progress, in that order. On the peer
-//! port, a repair refuses every request first, whatever its path.
+//! port, a repair refuses a request first, even for a path that is not in the table, except `/version`.
 
 mod load;
 mod operator;
@@ -119,6 +119,7 @@ impl Server {
             Some(refusal) => RouteReply::Now(refusal),
             None => (route.handler)(self, request),
         };
+
         match reply {
             RouteReply::Now(response) if route.is_uncached => {
                 RouteReply::Now(with_headers(response, vec![("Cache-Control", "no-store".into())]))
@@ -131,15 +132,17 @@ impl Server {
         if request.http.method != route.method {
             return Some(method_not_allowed(route.method));
         }
+
         let allowed = self.with_api(|api, cx| api.check_role(route.role, request.origin, request.http, cx));
         if let Err(status) = allowed {
             let http_status = if status.code == code::PERMISSION_DENIED { 403 } else { 401 };
             return Some(text_error(http_status, &status.message));
         }
+
         self.refuse_under_repair(Some(route))
     }
 
-    /// A member under repair runs on stand-ins, which no client or peer must take for its data.
+    /// A member under repair runs on an empty log or database, which no client or peer must take for its data.
     pub(super) fn refuse_under_repair(&self, route: Option<&Route>) -> Option<HttpResponse> {
         let is_served =
             self.upkeep.repair().is_none() || route.is_some_and(|route| route.is_served_under_repair);

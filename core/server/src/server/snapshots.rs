@@ -21,7 +21,7 @@ impl Server {
             return text_error(status, reason);
         }
 
-        // The snapshot is compared with the newest write in the file, and a light batch would wait for a second.
+        // The snapshot is compared with the newest write in the file, so do not wait for the commit interval.
         if self.upkeep.repair().is_none() {
             self.member.force_commit(&mut self.out);
         }
@@ -38,6 +38,9 @@ impl Server {
         if let Some((status, reason)) = self.refuse_snapshot(message) {
             return text_error(status, reason);
         }
+
+        // A snapshot that lacks a write committed here comes from another history. Installing it would lose that
+        // write.
         if self.upkeep.repair().is_none() && self.is_of_other_past(message, driver) {
             let index = self.member.state().consistent_index();
             self.member.node_mut().shun(message.from(), message.term(), index);
@@ -80,7 +83,7 @@ impl Server {
         None
     }
 
-    /// A failed read proves nothing, so raft's word that the member is behind holds then.
+    /// A failed read proves nothing. The result is then false, which trusts raft that the member is merely behind.
     fn is_of_other_past(&self, message: &Message, driver: &impl Driver) -> bool {
         let Some((files, index)) = driver.files().zip(snapshot_index(message)) else { return false };
         let own = self.member.state().read_tx();

@@ -277,11 +277,13 @@ impl Hosts {
         let is_receiver = |host: &Host| hears(host) && host.member().settings().member_id == message.to();
         for (index, host) in self.all.iter_mut().enumerate().filter(|(_, host)| is_receiver(host)) {
             let mut message = message.clone();
-            for entry in message.entries.iter_mut().filter(|_| host.garbles_entries) {
-                let mut data = entry.data().to_vec();
-                if let Some(at) = data.windows(6).position(|window| window == b"value?") {
-                    data[at + 5] = index as u8;
-                    entry.data = Some(data.into());
+            if host.garbles_entries {
+                for entry in &mut message.entries {
+                    let mut data = entry.data().to_vec();
+                    if let Some(at) = data.windows(6).position(|window| window == b"value?") {
+                        data[at + 5] = index as u8;
+                        entry.data = Some(data.into());
+                    }
                 }
             }
             host.driver.peer_events.push(PeerEvent::Messages(vec![message]));

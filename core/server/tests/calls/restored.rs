@@ -190,7 +190,11 @@ fn a_third_member_decides_between_two_backups() {
 fn a_restore_host_by_host_takes_nothing_from_the_old_cluster_and_serves_after_the_last_host() {
     for is_go in [false, true] {
         let mut hosts = Hosts::found("abc", |_| {});
-        hosts.all.iter_mut().filter(|_| is_go).for_each(|host| host.interceptor = like_go);
+        if is_go {
+            for host in &mut hosts.all {
+                host.interceptor = like_go;
+            }
+        }
         hosts.put(0, "good");
         let backup = backup(&mut hosts);
         hosts.put(0, "wrong");

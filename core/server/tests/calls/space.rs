@@ -153,7 +153,8 @@ fn the_leader_disarms_only_the_nospace_alarms_of_non_members() {
 #[test]
 fn the_alarm_of_a_go_member_stays_and_is_reported() {
     let mut hosts = Hosts::found("abc", |config| {
-        config.upkeep.space.disarm_after_ms = Some(1000).filter(|_| config.upkeep.process.number != 2);
+        config.upkeep.space.disarm_after_ms =
+            if config.upkeep.process.number == 2 { None } else { Some(1000) };
     });
     hosts.all[2].interceptor = like_go;
     let go = id(&hosts.all[2]);

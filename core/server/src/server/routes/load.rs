@@ -23,6 +23,7 @@ pub(super) fn usage(server: &mut Server, request: &RouteRequest<'_>) -> RouteRep
     let number = |name| value(name)?.parse::<usize>().ok().filter(|number| *number > 0);
     let prefix = value("prefix").and_then(|literal| unquote(literal.as_bytes()));
     let walk = value("walk").and_then(|id| u64::from_str_radix(&id, 16).ok());
+
     RouteReply::Now(match (walk, prefix, number("depth"), number("limit")) {
         (Some(id), None, None, None) => poll(server, id),
         (None, Some(prefix), ..) if prefix.len() > PREFIX_BYTES_MAX => {

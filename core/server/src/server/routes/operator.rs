@@ -18,10 +18,11 @@ use notation::path::query_values;
 /// Describes the member for `quorate restore`. Only the client port, which also shows the command line, names the
 /// directories.
 pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
-    let shown = |dir: &Option<String>| dir.clone().filter(|_| request.port == Port::Client);
+    let shown = |dir: &Option<String>| if request.port == Port::Client { dir.clone() } else { None };
     let member = &server.member;
     let process = server.upkeep.process();
     let settings = member.settings();
+
     let mut survivor = Survivor {
         data_dir: shown(&process.data_dir),
         wal_dir: shown(&process.wal_dir),
@@ -36,6 +37,7 @@ pub(super) fn log(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply
     if server.upkeep.is_outvoted() {
         survivor.suspects.push(settings.member_id);
     }
+
     RouteReply::Now(json(&survivor))
 }
 
@@ -51,6 +53,7 @@ pub(super) fn rivals(server: &mut Server, _: &RouteRequest<'_>) -> RouteReply {
 pub(super) fn keep(server: &mut Server, request: &RouteRequest<'_>) -> RouteReply {
     let own = server.member.settings().cluster_id;
     let named = request.http.query.strip_prefix("cluster=").and_then(|id| u64::from_str_radix(id, 16).ok());
+
     RouteReply::Now(match named {
         None => text_error(400, "the only parameter is cluster=ID, in hexadecimal"),
         Some(id) if id != own => text_error(409, &format!("this member belongs to cluster {own:x}")),
@@ -68,6 +71,7 @@ pub(super) fn stoppable(server: &mut Server, request: &RouteRequest<'_>) -> Rout
             "the parameters are member=NAME-or-ID and action=reserve|leave|dry-run|cancel|cancel-leaving",
         ));
     };
+
     server.ask_stoppable(request.token, name.as_deref(), action);
     RouteReply::AfterVerdict(action)
 }
@@ -98,10 +102,17 @@ pub fn verdict_response(action: StopAction, verdict: Verdict) -> HttpResponse {
 fn parse_stop_query(query: &str) -> Option<(Option<String>, StopAction)> {
     let name = query_values(query, "member").pop();
     let action = query_values(query, "action").pop();
+
+    // An unknown, repeated or empty parameter makes the two counts differ.
     let parts = if query.is_empty() { 0 } else { query.split('&').count() };
-    if parts != name.iter().chain(&action).filter(|value| !value.is_empty()).count() {
+    let known_parts = name.iter().chain(&action).filter(|value| !value.is_empty()).count();
+    if parts != known_parts {
         return None;
     }
-    let action = action.map_or(Ok(StopAction::Reserve), |action| serde_json::from_value(action.into()));
-    Some((name, action.ok()?))
+
+    let action = match action {
+        Some(action) => serde_json::from_value(action.into()).ok()?,
+        None => StopAction::Reserve,
+    };
+    Some((name, action))
 }

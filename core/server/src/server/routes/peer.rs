@@ -29,6 +29,7 @@ pub(super) fn stoppable(server: &mut Server, request: &RouteRequest<'_>) -> Rout
         Ok(query) => query,
         Err(refusal) => return RouteReply::Now(refusal),
     };
+
     let action = query.action;
     server.caretaker.on_stop_query(RequestId(request.token), query, &server.member, server.now_ms);
     RouteReply::AfterVerdict(action)
