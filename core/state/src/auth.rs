@@ -80,6 +80,7 @@ impl Auth {
             }
             None => 0,
         };
+
         let mut auth = Auth {
             enabled,
             // Only a change writes this row, in Go too.
@@ -89,10 +90,13 @@ impl Auth {
             roles: BTreeMap::new(),
             grants: BTreeSet::new(),
         };
+
         if revision == 0 {
             auth.revision = FIRST_REVISION;
             auth.put_revision(buffer);
         }
+
+        // Load the roles first, because a user's permissions are computed from them.
         for (key, row) in rows::all(read_tx, Bucket::AuthRoles)? {
             let role = Role::decode(row).map_err(|e| Error::row(Bucket::AuthRoles, e))?;
             auth.roles.insert(stored_name(Bucket::AuthRoles, &key, &role.name)?.to_owned(), role);
@@ -158,6 +162,7 @@ impl Auth {
     /// has a different range end, the grant is added as a new permission.
     pub fn is_overridden(&self, role: &str, granted: &Permission) -> bool {
         let Some(Role { key_permission: held, .. }) = self.roles.get(role) else { return false };
+
         let differs = |other: &Permission| {
             other.key == granted.key
                 && other.range_end == granted.range_end
@@ -201,13 +206,15 @@ impl Auth {
             let granted = permissions().filter(|permission| kinds.contains(&permission.perm_type));
             Ranges::new(granted.map(|permission| (&permission.key, &permission.range_end)))
         };
+
         let reads = merged(Type::Read);
         let writes = merged(Type::Write);
         Account { is_root: has_role(&row, ROOT), row, reads, writes }
     }
 }
 
-/// A row repeats its key as `name`. Damage would not have changed both alike.
+/// Reads the name of a user or role from its row's key. The row repeats the key as `name`, and damage would not have
+/// changed both alike. So if they agree, a name that is not UTF-8 was stored that way.
 fn stored_name<'a>(bucket: Bucket, key: &'a [u8], name: &[u8]) -> Result<&'a str, Error> {
     rows::text(bucket, key).map_err(|damage| {
         if key == name { Error::NameNotText(key.escape_ascii().to_string()) } else { damage }

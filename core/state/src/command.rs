@@ -91,8 +91,8 @@ pub enum Command<'a> {
     Downgrade(membershippb::DowngradeInfoSetRequest),
     /// A request of the Auth service.
     Auth(request::Request),
-    /// Go etcd up to 3.6 proposes names that are not UTF-8, for any client. No stored name is such a one, so the request has
-    /// no effect unless it stores its text, and root has sent it.
+    /// An auth request with a name that is not UTF-8, which Go etcd up to 3.6 proposes for any client. No stored name
+    /// matches it, so the request has an effect only if it stores its text and root has sent it.
     UndecodableAuth {
         error: prost::DecodeError,
         stores_text: bool,
@@ -141,6 +141,7 @@ pub fn request_id(mut data: &[u8]) -> Option<u64> {
             _ => skip_field(wire_type, tag, &mut data, DecodeContext::default()).ok()?,
         }
     }
+
     Some(id).filter(|id| *id != 0)
 }
 
@@ -162,13 +163,15 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
     let mut caller = Caller::default();
     let mut command = None;
     let mut unknown = None;
+
     while !rest.is_empty() {
         let (tag, wire_type) = decode_key(&mut rest)?;
         match (tag, wire_type) {
+            // The request's own ID takes precedence over the ID in its header, which is field 100.
             (1, WireType::Varint) => {
-                let old = decode_varint(&mut rest)?;
-                if old != 0 {
-                    id = old;
+                let own_id = decode_varint(&mut rest)?;
+                if own_id != 0 {
+                    id = own_id;
                 }
             }
             (_, WireType::LengthDelimited) => {
@@ -188,6 +191,7 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
             _ => skip_field(wire_type, tag, &mut rest, DecodeContext::default())?,
         }
     }
+
     match (command, unknown) {
         (Some(command), _) => Ok(Request { id, caller, command }),
         (None, Some(tag)) => Err(Unreadable::UnknownRequest(tag)),
@@ -198,13 +202,16 @@ fn read_internal(data: &Bytes) -> Result<Request<'_>, Unreadable> {
 /// Decodes the command in field `tag`. `body` is the field's content, a slice of `data`. Returns `None` for a field
 /// that no release of etcd defines.
 fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Command<'a>>, Unreadable> {
+    // A put borrows from the entry, so it is spared the reference count of `slice_ref`.
     if tag == 4 {
         return Ok(Some(Command::Put(Put::read(body)?)));
     }
+
     let body = data.slice_ref(body);
     Ok(Some(match tag {
         2 => v2_command(RequestV2::decode(body)?)?,
         3 => {
+            // A range has no effect, but this is also the field of a v2 request's path, on which decoding must fail.
             pb::RangeRequest::decode(body)?;
             Command::Nothing
         }
@@ -230,6 +237,7 @@ fn payload<'a>(tag: u32, body: &'a [u8], data: &'a Bytes) -> Result<Option<Comma
             }
         }
         1302 => Command::Downgrade(membershippb::DowngradeInfoSetRequest::decode(body)?),
+        // `DowngradeVersionTestRequest`.
         9900 => Command::Nothing,
         _ => match request::Request::read(tag, &body) {
             Ok(request) => return Ok(request.map(Command::Auth)),
@@ -254,12 +262,12 @@ fn decode_key(data: &mut &[u8]) -> Result<(u32, WireType), prost::DecodeError> {
 /// Like prost's function, with an inlined path for one or two bytes.
 #[inline(always)]
 fn decode_varint(data: &mut &[u8]) -> Result<u64, prost::DecodeError> {
-    let number;
-    (number, *data) = match **data {
+    let (number, rest) = match **data {
         [low @ ..0x80, ref rest @ ..] => (u64::from(low), rest),
         [low, high @ ..0x80, ref rest @ ..] => (u64::from(low & 0x7f) | u64::from(high) << 7, rest),
         _ => return prost::encoding::decode_varint(data),
     };
+    *data = rest;
     Ok(number)
 }
 
@@ -322,9 +330,11 @@ fn v2_command(request: RequestV2) -> Result<Command<'static>, Unreadable> {
         "SYNC" | "QGET" => return Ok(Command::Nothing),
         _ => return Err(user_data()),
     }
+
     if request.path() == "/0/version" {
         return Ok(Command::ClusterVersion(request.val().to_owned()));
     }
+
     let member = request
         .path()
         .strip_prefix("/0/members/")

@@ -73,6 +73,7 @@ impl Leases {
             let lease = Lease { id, ttl: ttl.max(ttl_min_s), remaining_ttl, keys: BTreeSet::new() };
             leases.by_id.insert(id, lease);
         }
+
         for (key, id) in attachments {
             leases.attach(&key, id);
         }
@@ -112,6 +113,7 @@ impl Leases {
         if self.by_id.contains_key(&id) {
             return Err(Reject::LeaseExists);
         }
+
         let lease = Lease { id, ttl: ttl.max(self.ttl_min_s), remaining_ttl: 0, keys: BTreeSet::new() };
         buffer.put(Bucket::Lease, rows::be64(id as u64), lease.row());
         let ttl = lease.ttl;
@@ -146,6 +148,7 @@ impl Leases {
             return;
         }
         let Some(lease) = self.by_id.get_mut(&lease) else { return };
+
         // Copy the key, so that it does not keep its whole log entry in memory.
         let key = Bytes::copy_from_slice(key);
         self.by_key.insert(key.clone(), lease.id);
@@ -153,6 +156,7 @@ impl Leases {
     }
 
     pub(crate) fn detach(&mut self, key: &[u8]) {
+        // Every put and delete comes here. Without leased keys, it is spared the hashing.
         if self.by_key.is_empty() {
             return;
         }

@@ -50,10 +50,12 @@ impl State {
             }
             self.sealed_index = self.index;
         }
+
         if self.conf_state_changed {
             self.put_meta(meta::CONF_STATE, self.members.conf_state_row());
             self.conf_state_changed = false;
         }
+
         self.store.buffer.seal()
     }
 
@@ -192,6 +194,7 @@ impl State {
     ) -> Result<(), version::MigrationError> {
         let current = self.storage_version().ok_or(version::MigrationError::Undetected)?;
         version::migration(current, target, log_version)?;
+
         match version::storage_row(target) {
             Some(text) => self.put_meta(meta::STORAGE_VERSION, text),
             None => self.store.buffer.delete(Bucket::Meta, Bytes::from_static(meta::STORAGE_VERSION)),

@@ -135,6 +135,7 @@ impl Membership {
         for (key, _) in rows::all(read_tx, Bucket::MembersRemoved)? {
             membership.removed.insert(row::parse_id(Bucket::MembersRemoved, &key)?);
         }
+
         if let Some(value) = read_tx.get(Bucket::Cluster.name(), VERSION_KEY)? {
             let text = rows::text(Bucket::Cluster, &value)?;
             membership.version = Some(Version::parse(text).map_err(|e| Error::row(Bucket::Cluster, e))?);
@@ -158,6 +159,7 @@ impl Membership {
                 }
             }
         }
+
         for member in self.members.values() {
             save(buffer, member);
         }
@@ -239,6 +241,7 @@ impl Membership {
     ) -> Result<(), Unreadable> {
         match self.members.get_mut(&id) {
             Some(member) => {
+                // A start publishes 0, which must not end the reservation of a member that leaves for good.
                 if member.is_leaving() && attributes.stop_reservation == 0 {
                     attributes.stop_reservation = Attributes::LEAVING;
                 }

@@ -47,12 +47,13 @@ pub struct FileState {
     pub has_alarm: bool,
 }
 
-/// A replay outruns the compactions in it, so a follower's file can pass its quota while those of the other members have
-/// room. That must not stop the writes of the whole cluster. So the NOSPACE alarm waits for these steps.
+/// The step for which the NOSPACE alarm waits. A follower that catches up applies entries faster than it compacts, so
+/// its file can pass the quota while the other members have room. That must not stop the writes of the whole cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Deferral {
     Replaying,
-    /// The compactions up to this revision, and then a defragmentation. Later compactions may never leave a gap.
+    /// Waits for the compactions up to this revision, and then for a defragmentation. It does not wait for later
+    /// compactions, which may follow one another without a pause.
     MakingRoom {
         revision: i64,
     },
@@ -98,7 +99,11 @@ impl Space {
 
     /// True if the caller must propose the NOSPACE alarm; false while it is deferred, or an earlier proposal is in flight.
     pub fn begin_alarm(&mut self) -> bool {
-        self.deferral.is_none() && !std::mem::replace(&mut self.alarm_in_flight, true)
+        if self.deferral.is_some() || self.alarm_in_flight {
+            return false;
+        }
+        self.alarm_in_flight = true;
+        true
     }
 
     /// True while a compaction or a defragmentation is about to make room.
@@ -129,12 +134,14 @@ impl Space {
             self.refill_from = None;
             return false;
         }
+
         // The quota applies to the file's size, so a file near the quota does not wait.
         let may_wait =
             !is_urgent && !self.wants_copy && used > LARGE_BYTES && self.has_room(LARGE_BYTES, size);
         if may_wait && self.may_refill(size - used, now_ms) {
             return false;
         }
+
         self.refill_from = None;
         self.is_defragmenting = true;
         self.last_defragmentation = (now_ms, DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS));
@@ -152,10 +159,14 @@ impl Space {
     fn is_urgent(&self, FileState { size, used, has_alarm, .. }: FileState) -> bool {
         let free = (size - used).saturating_sub(self.leftover_bytes);
         let quota = self.quota_bytes;
-        reaches(size, NEARLY_FULL_PERCENT, quota)
-            && free > self.free_bytes_min.min(NEARLY_FULL_FREE_BYTES_MIN)
-            && (reaches(free, NEARLY_FULL_FREE_PERCENT, quota)
-                || has_alarm && !reaches(used, NEARLY_FULL_PERCENT, quota))
+        let is_nearly_full = reaches(size, NEARLY_FULL_PERCENT, quota);
+        if !is_nearly_full || free <= self.free_bytes_min.min(NEARLY_FULL_FREE_BYTES_MIN) {
+            return false;
+        }
+
+        let makes_much_room = reaches(free, NEARLY_FULL_FREE_PERCENT, quota);
+        let ends_alarm = has_alarm && !reaches(used, NEARLY_FULL_PERCENT, quota);
+        makes_much_room || ends_alarm
     }
 
     /// False once the free space has shrunk too slowly over a whole window.
@@ -165,6 +176,7 @@ impl Space {
         if elapsed_ms < REFILL_WINDOW_MS {
             return true;
         }
+
         self.refill_from = Some((now_ms, free));
         free_before.saturating_sub(free) / elapsed_ms * REFILL_MS >= free
     }

@@ -58,9 +58,11 @@ impl Version {
     /// `X.Y.Z`, with an optional pre-release or build suffix, which is dropped.
     pub fn parse(text: &str) -> Result<Version, Error> {
         let numbers = text.split(['-', '+']).next().unwrap_or_default();
-        let mut parts = numbers
-            .split('.')
-            .map(|part| part.parse::<u64>().ok().filter(|_| part.bytes().all(|b| b.is_ascii_digit())));
+        let mut parts = numbers.split('.').map(|part| {
+            let is_digits = part.bytes().all(|b| b.is_ascii_digit());
+            if is_digits { part.parse::<u64>().ok() } else { None }
+        });
+
         match (parts.next(), parts.next(), parts.next(), parts.next()) {
             (Some(Some(major)), Some(Some(minor)), Some(Some(patch)), None) => {
                 Ok(Version { major, minor, patch })
@@ -124,6 +126,7 @@ pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec
     if from.major != to.major {
         return Err(MigrationError::MajorChange);
     }
+
     let mut steps = Vec::new();
     let mut at = from;
     while at != to {
@@ -134,9 +137,11 @@ pub fn migration(from: Version, to: Version, log: Option<Version>) -> Result<Vec
         if !(V3_6..=V3_7).contains(&changed) {
             return Err(MigrationError::Unsupported(changed));
         }
+
         steps.push(next);
         at = next;
     }
+
     match log {
         Some(log) if to < from && to < log => Err(MigrationError::NewerEntries { to, log }),
         _ => Ok(steps),
@@ -163,6 +168,7 @@ pub fn entry_version(entry: &raftpb::Entry) -> Option<Version> {
     if entry.r#type() != raftpb::EntryType::EntryNormal {
         return None;
     }
+
     let data = entry.data.clone().unwrap_or_default();
     let test = pb::InternalRaftRequest::decode(data).ok()?.downgrade_version_test?;
     let version = Version::parse(&test.ver).unwrap_or(V3_6);

@@ -32,7 +32,8 @@ impl Auth {
     pub(crate) fn apply(
         &mut self,
         buffer: &mut Buffer,
-        (index, cluster): (u64, Option<Version>),
+        index: u64,
+        cluster: Option<Version>,
         caller: &Caller,
         request: Request,
         checks: ApplyChecks,
@@ -41,6 +42,7 @@ impl Auth {
         if !self.can_store(&request) {
             return Err(Refusal::TooLarge);
         }
+
         match request {
             Request::Enable => self.enable(buffer),
             Request::Disable => self.disable(buffer),
@@ -91,6 +93,7 @@ impl Auth {
         if request.needs_root() {
             self.check_root(caller)?;
         }
+
         let Request::RoleGrantPermission(grant) = request else { return Ok(()) };
         let permission = grant.perm.as_ref().ok_or(Refusal::PermissionNotGiven)?;
         if checks == ApplyChecks::AnyGrant || ranges::is_valid(&permission.key, &permission.range_end) {
@@ -131,6 +134,7 @@ impl Auth {
     fn put_role(&mut self, buffer: &mut Buffer, name: &str, row: Role) {
         buffer.put(Bucket::AuthRoles, row.name.clone(), row.encode_to_vec().into());
         self.roles.insert(name.to_owned(), row);
+
         let rows: Vec<User> = self.users_with(name).cloned().collect();
         for row in rows {
             let name = String::from_utf8_lossy(&row.name).into_owned();
@@ -148,10 +152,12 @@ impl Auth {
             log::info!("authentication is already enabled; ignored auth enable request");
             return DONE;
         }
+
         let root = self.row(ROOT).map_err(|_| Refusal::RootUserNotExist)?;
         if !has_role(root, ROOT) {
             return Err(Refusal::RootRoleNotExist);
         }
+
         self.put_enabled(buffer, true);
         log::info!("enabled authentication");
         DONE
@@ -161,6 +167,7 @@ impl Auth {
         if !self.enabled {
             return DONE;
         }
+
         self.put_enabled(buffer, false);
         self.raise_revision(buffer);
         log::info!("disabled authentication");
@@ -173,6 +180,7 @@ impl Auth {
             Refusal::NoPassword => Refusal::Failed,
             refusal => refusal,
         })?;
+
         // All members must derive the same token. etcd 3.4 uses this entry's index, later releases the previous one.
         let named = if cluster == Some(V3_4) { index } else { index - 1 };
         let token = (!simple_token.is_empty()).then(|| format!("{simple_token}.{named}"));
@@ -188,11 +196,13 @@ impl Auth {
         if self.users.contains_key(&name) {
             return Err(Refusal::UserExists);
         }
+
         let mut user =
             User { name: name.clone().into(), options: Some(options.unwrap_or_default()), ..User::default() };
         if !has_no_password(&user) {
             user.password = stored_password(index, &password, &hashed_password)?;
         }
+
         self.put_user(buffer, user);
         self.raise_revision(buffer);
         log::info!("user-name" = name.as_str(); "added a user");
@@ -204,6 +214,7 @@ impl Auth {
             log::error!("user-name" = user.as_str(); "cannot delete 'root' user");
             return Err(Refusal::InvalidManagement);
         }
+
         let row = self.remove_user(&user).ok_or(Refusal::UserNotFound)?;
         buffer.delete(Bucket::AuthUsers, row.name);
         self.raise_revision(buffer);
@@ -212,10 +223,13 @@ impl Auth {
     }
 
     fn user(&self, caller: &Caller, name: &str) -> Done {
-        match self.check_root(caller) {
-            Err(refusal) if name != caller.name => return Err(refusal),
-            _ => {}
+        // Every user may look itself up.
+        if let Err(refusal) = self.check_root(caller)
+            && name != caller.name
+        {
+            return Err(refusal);
         }
+
         let roles = self.row(name)?.roles.clone();
         Ok((Response::User(pb::AuthUserGetResponse { header: None, roles }), None))
     }
@@ -228,10 +242,12 @@ impl Auth {
     ) -> Done {
         let pb::AuthUserChangePasswordRequest { name: user, password, hashed_password } = request;
         let mut row = self.row(&user)?.clone();
-        row.password = match has_no_password(&row) {
-            true => Bytes::new(),
-            false => stored_password(index, &password, &hashed_password)?,
+        row.password = if has_no_password(&row) {
+            Bytes::new()
+        } else {
+            stored_password(index, &password, &hashed_password)?
         };
+
         log::info!("user-name" = user.as_str(), "user-roles":? = row.roles; "changed a password of a user");
         self.put_user(buffer, row);
         self.raise_revision(buffer);
@@ -240,9 +256,11 @@ impl Auth {
 
     fn grant_role(&mut self, buffer: &mut Buffer, user: &str, role: String) -> Done {
         let mut row = self.row(user)?.clone();
+        // The role `root` works by its name alone, so it needs no row.
         if role != ROOT && !self.roles.contains_key(&role) {
             return Err(Refusal::RoleNotFound);
         }
+
         let Err(at) = row.roles.binary_search(&role) else {
             log::warn!(
                 "user-name" = user, "user-roles":? = row.roles, "duplicate-role-name" = role.as_str();
@@ -250,11 +268,13 @@ impl Auth {
             );
             return DONE;
         };
+
         row.roles.insert(at, role.clone());
         log::info!(
             "user-name" = user, "user-roles":? = row.roles, "added-role-name" = role.as_str();
             "granted a role to a user"
         );
+
         self.put_user(buffer, row);
         self.raise_revision(buffer);
         DONE
@@ -265,16 +285,19 @@ impl Auth {
             log::error!("user-name" = user, "role-name" = role; "'root' user cannot revoke 'root' role");
             return Err(Refusal::InvalidManagement);
         }
+
         let old = self.row(user)?;
         if !has_role(old, role) {
             return Err(Refusal::RoleNotGranted);
         }
+
         let row = without_role(old, role);
         log::info!(
             "user-name" = user, "old-user-roles":? = old.roles, "new-user-roles":? = row.roles,
             "revoked-role-name" = role;
             "revoked a role from a user"
         );
+
         self.put_user(buffer, row);
         self.raise_revision(buffer);
         DONE
@@ -287,6 +310,7 @@ impl Auth {
         if self.roles.contains_key(&name) {
             return Err(Refusal::RoleExists);
         }
+
         let row = Role { name: name.clone().into(), key_permission: Vec::new() };
         self.put_role(buffer, &name, row);
         self.raise_revision(buffer);
@@ -299,30 +323,37 @@ impl Auth {
             log::error!("role-name" = name; "cannot delete 'root' role");
             return Err(Refusal::InvalidManagement);
         }
+
         let row = self.roles.remove(name).ok_or(Refusal::RoleNotFound)?;
         buffer.delete(Bucket::AuthRoles, row.name);
+
         let rows: Vec<User> = self.users_with(name).map(|user| without_role(user, name)).collect();
         for row in rows {
             self.put_user(buffer, row);
         }
+
         self.raise_revision(buffer);
         log::info!("role-name" = name; "deleted a role");
         DONE
     }
 
     fn role(&self, caller: &Caller, name: &str) -> Done {
+        // Every user may look up its own roles.
         let granted = || self.row(&caller.name).is_ok_and(|user| has_role(user, name));
-        match self.check_root(caller) {
-            Err(refusal) if !granted() => return Err(refusal),
-            _ => {}
+        if let Err(refusal) = self.check_root(caller)
+            && !granted()
+        {
+            return Err(refusal);
         }
+
         let role = self.roles.get(name).ok_or(Refusal::RoleNotFound)?;
         let perm = match name {
-            ROOT => {
-                let key = Bytes::new();
-                let range_end = Bytes::from_static(b"\0");
-                vec![Permission { perm_type: Type::Readwrite as i32, key, range_end }]
-            }
+            // This role allows everything, whatever permissions its row holds.
+            ROOT => vec![Permission {
+                perm_type: Type::Readwrite as i32,
+                key: Bytes::new(),
+                range_end: Bytes::from_static(b"\0"),
+            }],
             _ => role.key_permission.clone(),
         };
         Ok((Response::Role(pb::AuthRoleGetResponse { header: None, perm }), None))
@@ -332,6 +363,7 @@ impl Auth {
         let permission = request.perm.ok_or(Refusal::PermissionNotGiven)?;
         let mut role = self.roles.get(&request.name).ok_or(Refusal::RoleNotFound)?.clone();
         let permissions = &mut role.key_permission;
+
         // As in etcd, only the first permission with this key can be updated. If its range end differs, the grant is
         // added as a new permission.
         let first = permissions.partition_point(|other| other.key < permission.key);
@@ -344,6 +376,7 @@ impl Auth {
                 permissions.insert(behind, permission);
             }
         }
+
         self.put_role(buffer, &request.name, role);
         self.raise_revision(buffer);
         log::info!("role-name" = request.name.as_str(); "granted/updated a permission to a user");
@@ -362,6 +395,7 @@ impl Auth {
         if role.key_permission.len() == before {
             return Err(Refusal::PermissionNotGranted);
         }
+
         self.put_role(buffer, &request.role, role);
         self.raise_revision(buffer);
         log::info!("role-name" = request.role.as_str(); "revoked a permission on range");
@@ -381,6 +415,7 @@ fn stored_password(index: u64, password: &str, hashed: &str) -> Result<Bytes, Re
     if password.is_empty() || !hashed.is_empty() {
         return STANDARD.decode(hashed).map(Bytes::from).map_err(|_| Refusal::NoPassword);
     }
+
     let digest = Sha1::new().chain_update(index.to_be_bytes()).chain_update(password).finalize();
     let salt = digest[..16].try_into().expect("a digest has 20 bytes");
     let hash = bcrypt::hash_with_salt(password, OLD_PASSWORD_COST, salt).map_err(|_| Refusal::NoPassword)?;

@@ -37,6 +37,7 @@ impl Auth {
         if caller.name.is_empty() {
             return Err(Refusal::UserEmpty);
         }
+
         let account = self.users.get(&caller.name).ok_or(Refusal::UserNotFound)?;
         if account.is_root { Ok(()) } else { Err(Refusal::Denied) }
     }
@@ -52,6 +53,7 @@ impl Auth {
         if !self.enabled {
             return Ok(());
         }
+
         let account = self.current_account(caller)?;
         if account.is_root || account.ranges(access).cover(key, range_end) {
             Ok(())
@@ -94,6 +96,7 @@ impl Auth {
         if self.check_root(caller).is_ok() {
             return Ok(());
         }
+
         for lease in leases.into_iter().filter(|lease| !lease.keys.is_empty()) {
             if !self.current_account(caller)?.ranges(access).cover_all(&lease.keys) {
                 return Err(Refusal::Denied);
@@ -114,12 +117,14 @@ impl Auth {
         lease: i64,
         checks: ApplyChecks,
     ) -> Result<(), Refusal> {
+        // In these older Go releases, even root needs the current auth revision to revoke a lease with keys.
         if self.enabled
             && checks <= ApplyChecks::CurrentRoot
             && leases.get(lease).is_some_and(|lease| !lease.keys.is_empty())
         {
             self.current_account(caller)?;
         }
+
         self.check_lease(caller, leases, lease)
     }
 
@@ -154,14 +159,16 @@ impl Auth {
         if !self.enabled {
             return Ok(());
         }
+
         for compare in &request.compare {
             self.check(caller, Access::Read, &compare.key, &compare.range_end)?;
         }
-        let ops = request.success.iter().chain(&request.failure);
-        ops.into_iter().try_for_each(|op: &RequestOp| match &op.request {
+
+        request.success.iter().chain(&request.failure).try_for_each(|op: &RequestOp| match &op.request {
             Some(Request::RequestRange(range)) => {
                 self.check(caller, Access::Read, &range.key, &range.range_end)
             }
+            // Older Go releases check neither a put's lease and `prev_kv`, nor nested transactions; see `ApplyChecks`.
             Some(Request::RequestPut(put)) if checks.is_all() => self.check_put(caller, leases, put.into()),
             Some(Request::RequestPut(put)) => self.check(caller, Access::Write, &put.key, b""),
             Some(Request::RequestDeleteRange(request)) => self.check_delete(caller, request),

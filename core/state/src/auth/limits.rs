@@ -37,6 +37,8 @@ impl Auth {
             Request::RoleGrantPermission(grant) => ("", role(&grant.name) + grant.encoded_len()),
             _ => return true,
         };
+
+        // The name becomes the row's key.
         new_name.len() <= backend::KEY_MAX && record_bytes <= record_bytes_max
     }
 }

@@ -67,6 +67,8 @@ impl Backward {
             if self.free == 0 {
                 self.begin_chunk(bytes.len());
             }
+
+            // The chunk fills from its end, so it takes the end of `bytes` first.
             let (before, fitting) = bytes.split_at(bytes.len().saturating_sub(self.free));
             self.chunk[self.free - fitting.len()..self.free].copy_from_slice(fitting);
             self.free -= fitting.len();
@@ -110,6 +112,7 @@ impl Backward {
 
     fn begin_chunk(&mut self, needed: usize) {
         self.end_chunk();
+
         // Leave room for a tag and a length too, so that a message with a single row fits in one chunk.
         let room =
             (needed + 2 * VARINT_BYTES_MAX).max(self.stored_len()).clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX);

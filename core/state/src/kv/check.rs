@@ -21,6 +21,7 @@ pub fn range(request: &RangeRequest) -> Result<(), Invalid> {
 
 pub fn range_stream(request: &RangeRequest) -> Result<(), Invalid> {
     range(request)?;
+
     if request.sort_order != SortOrder::None as i32 && !super::select::is_in_key_order(request) {
         return Err(Invalid::StreamSortOrder);
     }
@@ -67,7 +68,9 @@ pub(crate) fn ignore_flags(request: &TxnRequest) -> Result<(), Invalid> {
 /// the corresponding key at the start of `txn`. Fails as described at [`ignore_flags`].
 fn deleted_from<'a>(txn: &'a TxnRequest, before: Option<&'a [u8]>) -> Result<Option<&'a [u8]>, Invalid> {
     let lower = |a: Option<&'a [u8]>, b| a.into_iter().chain(b).min();
+
     let mut after = before;
+    // Either branch may run, so both start from `before`, and the lower result counts.
     for branch in [&txn.success, &txn.failure] {
         let mut from = before;
         for op in branch {
@@ -85,6 +88,7 @@ fn deleted_from<'a>(txn: &'a TxnRequest, before: Option<&'a [u8]>) -> Result<Opt
                 _ => {}
             }
         }
+
         after = lower(after, from);
     }
     Ok(after)
@@ -95,6 +99,7 @@ fn shape(request: &TxnRequest, ops_max: usize) -> Result<(), Invalid> {
     let Some(left) = ops_max.checked_sub(ops) else {
         return Err(Invalid::TooManyOps);
     };
+
     if request.compare.iter().any(|compare| compare.key.is_empty()) {
         return Err(Invalid::EmptyKey);
     }

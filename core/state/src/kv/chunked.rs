@@ -51,14 +51,11 @@ impl ChunkedResponse {
         sections: Vec<Section>,
         len: usize,
     ) -> ChunkedResponse {
-        let skeleton_left = skeleton.iter().map(Bytes::len).sum();
-        let skeleton = skeleton.into();
-        let sections = sections.into();
         ChunkedResponse {
             view,
-            skeleton,
-            skeleton_left,
-            sections,
+            skeleton_left: skeleton.iter().map(Bytes::len).sum(),
+            skeleton: skeleton.into(),
+            sections: sections.into(),
             encoded_rows: 0,
             row_offset: 0,
             remaining: len,
@@ -127,11 +124,11 @@ impl ChunkedResponse {
     /// Appends the next part of the skeleton or the next row. Returns false at the end.
     fn encode_next(&mut self, chunk: &mut Vec<u8>) -> Result<bool, Error> {
         let section = self.sections.front();
-        let before = self.skeleton_left - section.map_or(0, |section| section.skeleton_after);
-        if before > 0
+        let before_section = self.skeleton_left - section.map_or(0, |section| section.skeleton_after);
+        if before_section > 0
             && let Some(mut front) = self.skeleton.pop_front()
         {
-            let skeleton = front.split_to(front.len().min(before));
+            let skeleton = front.split_to(front.len().min(before_section));
             chunk.extend_from_slice(&skeleton);
             self.skeleton_left -= skeleton.len();
             if !front.is_empty() {
@@ -139,6 +136,7 @@ impl ChunkedResponse {
             }
             return Ok(true);
         }
+
         let Some(section) = section else { return Ok(false) };
         if let Some(at) = section.rows.get(self.encoded_rows) {
             self.encode_row(section.tag, &stored_row(&self.view, *at)?, chunk);

@@ -52,7 +52,11 @@ impl KvStore {
             Command::Txn(request) => self.cold_rows_of_txn(request, &mut rows)?,
             _ => {}
         }
-        Ok((!rows.is_empty()).then(|| ColdRows { view: self.buffer.view(), rows }))
+
+        if rows.is_empty() {
+            return Ok(None);
+        }
+        Ok(Some(ColdRows { view: self.buffer.view(), rows }))
     }
 
     fn cold_row_of_put(&self, request: Put<'_>, rows: &mut Vec<Revision>) -> Result<(), Error> {
@@ -74,6 +78,7 @@ impl KvStore {
                 self.push_if_cold(at, rows)?;
             }
         }
+
         for op in ops(request) {
             match &op.request {
                 Some(Request::RequestPut(request)) => self.cold_row_of_put(request.into(), rows)?,

@@ -23,8 +23,10 @@ pub(super) fn all(write: &Write<'_>, compares: &[Compare]) -> Result<bool, Error
             many = write.range(range(compare), 0, Collect::Keys(usize::MAX)).keys;
             &many
         };
+
         let row = |at| write.value(at).map_err(Error::from_mvcc);
-        if !(if keys.is_empty() { absent_holds(compare) } else { keys_hold(compare, keys, &row)? }) {
+        let holds = if keys.is_empty() { absent_holds(compare) } else { keys_hold(compare, keys, &row)? };
+        if !holds {
             return Ok(false);
         }
     }
@@ -86,6 +88,7 @@ fn key_holds(
             })
         }
     };
+
     Ok(result_holds(compare, ordering))
 }
 
@@ -95,6 +98,7 @@ fn number(compare: &Compare, stored: impl FnOnce(CompareTarget) -> i64) -> Order
     let Ok(target) = CompareTarget::try_from(compare.target) else {
         return Ordering::Equal;
     };
+
     let given = match (target, &compare.target_union) {
         (CompareTarget::Version, Some(TargetUnion::Version(given)))
         | (CompareTarget::Create, Some(TargetUnion::CreateRevision(given)))

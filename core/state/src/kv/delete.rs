@@ -27,5 +27,6 @@ pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: pb::D
             previous.push(last);
         }
     });
+
     Draft { revision: write.revision(), part: Part::DeleteRange { deleted: deleted as i64, previous } }
 }

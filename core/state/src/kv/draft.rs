@@ -53,10 +53,12 @@ impl Part {
     /// Applies filters, sorting and the limit to hits that were collected according to [`select::collect`].
     fn of(request: RangeRequest, hits: Hits) -> Part {
         let Hits { count, mut keys, mut rows, .. } = hits;
+        // A scan collects bare rows only if the request needs neither filters nor sorting.
         if keys.is_empty() {
             let more = select::apply_limit(&request, &mut rows);
             return Part::Range { rows: Rows::stored(request, rows), more, count };
         }
+
         let more = select::select(&request, &mut keys);
         Part::Range { rows: Rows::of(request, keys), more, count }
     }
@@ -113,6 +115,7 @@ impl Draft {
                     lists.push(&rows[..])
                 }
                 Part::Put { previous } => lists.push(previous.as_slice()),
+                // Reversed, so that the first response is popped first.
                 Part::Txn { responses, .. } => drafts.extend(responses.iter().flatten().rev()),
                 Part::Deferred(..) | Part::Found(..) | Part::Range { .. } => {}
             }
@@ -158,7 +161,9 @@ impl Draft {
         match &self.part {
             Part::Deferred(request, before) => visit(request, *before),
             Part::Txn { responses, .. } => {
-                responses.iter().flatten().for_each(|draft| draft.each_deferred(visit))
+                for draft in responses.iter().flatten() {
+                    draft.each_deferred(visit);
+                }
             }
             _ => {}
         }
@@ -168,7 +173,11 @@ impl Draft {
     pub fn fill(&mut self, found: &mut impl Iterator<Item = Part>) {
         match &mut self.part {
             Part::Deferred(..) => self.part = found.next().expect("all ranges were read"),
-            Part::Txn { responses, .. } => responses.iter_mut().flatten().for_each(|draft| draft.fill(found)),
+            Part::Txn { responses, .. } => {
+                for draft in responses.iter_mut().flatten() {
+                    draft.fill(found);
+                }
+            }
             _ => {}
         }
     }

@@ -32,16 +32,19 @@ impl<'a> Writes<'a> {
 }
 
 fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
+    // Collect the list's own deletes first, because they conflict with earlier puts too.
     let mut writes = Writes::default();
     for op in ops {
         if let Some(Request::RequestDeleteRange(delete)) = &op.request {
             writes.deletes.add_request(delete);
         }
     }
+
     for op in ops {
         let Some(Request::RequestTxn(txn)) = &op.request else { continue };
         let success = collect(&txn.success)?;
         let failure = collect(&txn.failure)?;
+
         for key in &success.puts {
             writes.put(key)?;
         }
@@ -52,9 +55,12 @@ fn collect(ops: &[RequestOp]) -> Result<Writes<'_>, Invalid> {
                 writes.put(key)?;
             }
         }
+
+        // Add these only now, so that one branch's deletes do not conflict with the other's puts.
         writes.deletes.merge(success.deletes);
         writes.deletes.merge(failure.deletes);
     }
+
     for op in ops {
         if let Some(Request::RequestPut(put)) = &op.request {
             writes.put(&put.key)?;
@@ -89,17 +95,19 @@ impl Intervals {
         if begin >= end {
             return;
         }
+
         // Merge all intervals that overlap or touch the new one.
-        while let Some((b, e)) = self.by_begin.range(..=end.clone()).next_back() {
-            if *e < begin {
+        while let Some((other_begin, other_end)) = self.by_begin.range(..=end.clone()).next_back() {
+            if *other_end < begin {
                 break;
             }
-            let b = b.clone();
-            let e = e.clone();
-            self.by_begin.remove(&b);
-            begin = begin.min(b);
-            end = end.max(e);
+
+            end = end.max(other_end.clone());
+            let other_begin = other_begin.clone();
+            self.by_begin.remove(&other_begin);
+            begin = begin.min(other_begin);
         }
+
         self.by_begin.insert(begin, end);
     }
 

@@ -74,6 +74,7 @@ impl RangeFetch {
     pub(super) fn new(draft: Draft, view: View) -> RangeFetch {
         let stage = if draft.len() > SHORT_ROWS_MAX { FetchStage::Measuring } else { FetchStage::Short };
         let is_small = draft.len() < LARGE_ROWS;
+
         RangeFetch {
             bytes: draft.bytes(),
             draft,
@@ -110,17 +111,21 @@ impl RangeFetch {
     /// Does one job.
     pub fn run(mut self, bounds: Bounds) -> Result<Fetched, Error> {
         match self.advance(bounds) {
-            Ok(fetched) => Ok(fetched.unwrap_or_else(|| Fetched::Unfinished(Box::new(self)))),
+            Ok(Some(fetched)) => Ok(fetched),
+            Ok(None) => Ok(Fetched::Unfinished(Box::new(self))),
             Err(EncodeError::TooLarge(bytes)) => Ok(Fetched::TooLarge { bytes }),
             Err(EncodeError::Cold) => unreachable!("a view reads what is not in memory"),
             Err(EncodeError::Fault(fault)) => Err(fault),
         }
     }
 
+    /// Returns `None` if another job must follow.
     fn advance(&mut self, bounds: Bounds) -> Result<Option<Fetched>, EncodeError> {
         self.draft.select();
+
         if self.stage == FetchStage::Short {
             match self.encode_short(bounds) {
+                // A small response has not waited for memory. End the job, so that this one can before it is built.
                 Err(EncodeError::TooLarge(_)) if self.is_small => {
                     self.is_small = false;
                     return Ok(None);
@@ -129,6 +134,7 @@ impl RangeFetch {
                 finished => return Ok(Some(Fetched::Reply(finished?))),
             }
         }
+
         if self.stage == FetchStage::Measuring {
             if !self.measure_slice(bounds)? {
                 return Ok(None);
@@ -138,6 +144,7 @@ impl RangeFetch {
                 return Ok(None);
             }
         }
+
         self.encode_measured(bounds).map(Some)
     }
 
@@ -146,10 +153,13 @@ impl RangeFetch {
         let read = Cell::new(0);
         let row = |at| match read.get() {
             0..SHORT_UNCHUNKED_BYTES => {
-                Ok(stored_row(&self.view, at).inspect(|row| read.set(read.get() + row.len()))?)
+                let row = stored_row(&self.view, at)?;
+                read.set(read.get() + row.len());
+                Ok(row)
             }
             bytes => Err(EncodeError::TooLarge(bytes)),
         };
+
         let short = bounds
             .chunked
             .map_or(SHORT_UNCHUNKED_BYTES, |bytes_max| bytes_max.min(SHORT_CHUNKS * self.first_chunk_bytes));
@@ -163,6 +173,7 @@ impl RangeFetch {
         self.lengths.resize(lists.len(), 0);
         let before: usize = self.lengths.iter().sum();
         let mut bytes: usize = 0;
+
         while let Some(rows) = lists.get(self.next.0) {
             for at in &rows[self.next.1..] {
                 if before + bytes > bounds.chunked.unwrap_or(bounds.whole) {
@@ -171,6 +182,7 @@ impl RangeFetch {
                 if bytes >= SLICE_BYTES {
                     return Ok(false);
                 }
+
                 let len = row_len(&stored_row(&self.view, *at)?);
                 self.lengths[self.next.0] += len;
                 self.next.1 += 1;
@@ -186,11 +198,13 @@ impl RangeFetch {
         let row = |at| Ok(stored_row(&self.view, at)?);
         let (skeleton, sections, len) =
             Writer::new(bounds, &row).skip_rows(&self.lengths).write(&self.draft.part)?;
+
         let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, len));
         rest.limit_chunks(self.first_chunk_bytes);
         if bounds.chunked.is_none() {
             rest.disable_chunking();
         }
+
         let first = KvReply::new(self.draft.revision, vec![rest.next_chunk()?]);
         Ok(if rest.remaining() > 0 { Fetched::Chunked { first, rest } } else { Fetched::Reply(first) })
     }

@@ -22,24 +22,27 @@ impl KvStore {
     }
 
     fn keys_visited_by_txn(&self, request: &TxnRequest, max: usize) -> usize {
-        let compares = request.compare.iter();
-        let compared =
-            compares.fold(0, |keys, compare| keys + self.keys(&compare.key, &compare.range_end, max - keys));
-        ops(request).fold(compared, |keys, op| {
-            let max = max - keys;
-            keys + match &op.request {
-                Some(Request::RequestDeleteRange(range)) => self.keys(&range.key, &range.range_end, max),
-                Some(Request::RequestTxn(nested)) => self.keys_visited_by_txn(nested, max),
+        let mut keys = 0;
+        for compare in &request.compare {
+            keys += self.keys(&compare.key, &compare.range_end, max - keys);
+        }
+
+        for op in ops(request) {
+            let left = max - keys;
+            keys += match &op.request {
+                Some(Request::RequestDeleteRange(range)) => self.keys(&range.key, &range.range_end, left),
+                Some(Request::RequestTxn(nested)) => self.keys_visited_by_txn(nested, left),
                 // Long range reads are deferred until after the apply.
                 Some(Request::RequestRange(_) | Request::RequestPut(_)) | None => 0,
-            }
-        })
+            };
+        }
+        keys
     }
 
     fn keys(&self, key: &Bytes, range_end: &Bytes, max: usize) -> usize {
-        match range_end.is_empty() {
-            true => 0,
-            false => self.mvcc.keys_within(&KeyRange::new(key.clone(), range_end.clone()), max),
+        if range_end.is_empty() {
+            return 0;
         }
+        self.mvcc.keys_within(&KeyRange::new(key.clone(), range_end.clone()), max)
     }
 }

@@ -11,6 +11,7 @@ use proto::mvccpb::KeyValue;
 impl KvStore {
     pub(crate) fn put(&mut self, request: Put<'_>) -> Result<Reply, Failure> {
         check(&self.leases, request, |key| self.mvcc.row(key, self.mvcc.revision()).is_some())?;
+
         let mut write = self.mvcc.write(&mut self.buffer);
         let draft = execute(&mut write, &mut self.leases, request);
         write.end();
@@ -43,6 +44,7 @@ pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: Put<'
     } else {
         None
     };
+
     let kept;
     if ignore_value || ignore_lease {
         // The key may be gone: an open-ended delete earlier in the transaction may have removed it after the check. The
@@ -58,7 +60,10 @@ pub(super) fn execute(write: &mut Write<'_>, leases: &mut Leases, request: Put<'
             lease = kept.lease;
         }
     }
+
     leases.attach(key, lease);
     write.put(key, value, lease);
-    Ok(Draft { revision: write.revision(), part: Part::Put { previous: previous.filter(|_| prev_kv) } })
+
+    let previous = if prev_kv { previous } else { None };
+    Ok(Draft { revision: write.revision(), part: Part::Put { previous } })
 }

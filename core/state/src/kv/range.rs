@@ -66,6 +66,7 @@ impl KvStore {
             self.mvcc.count_read(1);
             return Ok(RangeStart::Reply(reply));
         }
+
         let task = RangeTask::of_range(self, request)?;
         self.begin(task)
     }
@@ -80,6 +81,7 @@ impl KvStore {
         match self.step_range(&mut task)? {
             RangeStep::Reply(reply) => return Ok(RangeStart::Reply(reply)),
             RangeStep::Again => {}
+            // A `RangeStart` cannot carry a fetch, so the task's next step returns it.
             RangeStep::Fetch(fetch) => task.fetch_later(fetch),
         }
         Ok(RangeStart::Task(Box::new(task)))
@@ -90,19 +92,23 @@ impl KvStore {
         if !select::is_one_row(request) {
             return Ok(None);
         }
+
         let revision = self.mvcc.revision();
         let at = self.mvcc.readable(request.revision)?;
         let Some(row) = self.mvcc.row(&request.key, at) else {
             return Ok(Some(KvReply::new(revision, Vec::new())));
         };
-        let row = self.buffer.row_without_waiting(row.into());
-        let row = row.filter(|row| !self.is_memory_short || row.len() <= SMALL_BYTES);
-        if at == revision
-            && let Some(row) = &row
-        {
-            self.mvcc.cache_row(row);
+
+        let Some(row) = self.buffer.row_without_waiting(row.into()) else { return Ok(None) };
+        if self.is_memory_short && row.len() > SMALL_BYTES {
+            return Ok(None);
         }
-        Ok(row.map(|row| KvReply::one(revision, row)))
+
+        // The row cache holds only the current version of a key.
+        if at == revision {
+            self.mvcc.cache_row(&row);
+        }
+        Ok(Some(KvReply::one(revision, row)))
     }
 
     /// Scans up to `keys_max` more keys for `request`, and returns how many it walked.
@@ -122,9 +128,11 @@ impl KvStore {
 
     /// Encodes the response if it is small and its values are in memory; otherwise returns a job for a reader thread.
     pub(super) fn respond(&mut self, mut draft: Draft) -> Result<KvResponse, Error> {
+        // The response to a plain put is only a header.
         if let Part::Put { previous: None } = draft.part {
             return Ok(KvResponse::Reply(KvReply::new(draft.revision, Vec::new())));
         }
+
         if draft.len() <= INLINE_ROWS_MAX {
             draft.select();
             let row = |at| self.row_in_memory(at)?.ok_or(EncodeError::Cold);
@@ -135,6 +143,7 @@ impl KvStore {
                 Err(EncodeError::TooLarge(_) | EncodeError::Cold) => {}
             }
         }
+
         Ok(KvResponse::Fetch(Box::new(RangeFetch::new(draft, self.buffer.view()))))
     }
 

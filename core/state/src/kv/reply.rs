@@ -27,12 +27,15 @@ impl HeaderFields {
         let HeaderFields { cluster_id, member_id, raft_term } = self;
         out.put_slice(&[HEADER_TAG, 0]);
         let start = out.len();
+
+        // The tags are those of the varint fields 1 to 4.
         for (tag, number) in [(8, cluster_id), (16, member_id), (24, revision as u64), (32, raft_term)] {
             if number != 0 {
                 out.put_u8(tag);
                 put_varint(number, out);
             }
         }
+
         // The four fields have at most 44 bytes, so their length fits in one.
         out[start - 1] = (out.len() - start) as u8;
     }

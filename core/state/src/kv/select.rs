@@ -32,6 +32,7 @@ pub(super) fn collect(request: &RangeRequest) -> Collect {
         Ok(limit) if limit > 0 && is_in_key_order(request) && !filtered => limit.saturating_add(1),
         _ => usize::MAX,
     };
+
     if request.count_only {
         Collect::Nothing
     } else if needs_rows(request) && is_in_key_order(request) && !filtered {
@@ -70,9 +71,11 @@ pub(super) fn select(request: &RangeRequest, found: &mut Vec<KeyInfo>) -> bool {
     if sorts_by_value(request) {
         return false;
     }
+
     if let Some(order) = sort_order(request) {
         let descending = order == SortOrder::Descend;
         match SortTarget::try_from(request.sort_target) {
+            // The index yields ascending keys, and only a descending sort by key gets here.
             Ok(SortTarget::Key) => found.reverse(),
             Ok(SortTarget::Version) => sort(found, descending, |info| info.version),
             Ok(SortTarget::Create) => sort(found, descending, |info| info.created.main),
@@ -80,6 +83,7 @@ pub(super) fn select(request: &RangeRequest, found: &mut Vec<KeyInfo>) -> bool {
             Ok(SortTarget::Value) | Err(_) => {}
         }
     }
+
     apply_limit(request, found)
 }
 
@@ -109,6 +113,7 @@ fn filter(request: &RangeRequest, found: &mut Vec<KeyInfo>) {
     if !has_filters(request) {
         return;
     }
+
     let within =
         |revision: i64, min: i64, max: i64| (min == 0 || revision >= min) && (max == 0 || revision <= max);
     found.retain(|info| {

@@ -82,6 +82,7 @@ impl KvStore {
     ) -> Result<RangeStream, Failure> {
         request.revision = self.mvcc.readable(request.revision)?;
         self.mvcc.count_read(1);
+
         // A negative limit means no limit and a single chunk.
         let chunk_keys = if request.limit < 0 || request.count_only { usize::MAX } else { FIRST_CHUNK_KEYS };
         Ok(RangeStream {
@@ -130,32 +131,38 @@ impl KvStore {
                 Scan::new(stream.rest(), self.mvcc.pin(request.revision)?, collect)
             }
         };
+
         // Walk as many keys as a turn allows, even for a small chunk, because many keys in the index may be deleted.
         self.scan_for(request, &mut scan, KEYS_PER_TURN_MAX);
         if !scan.done && (request.count_only || scan.hits.keys.len() <= wanted) {
             stream.phase = Phase::Chunk(Some(scan));
             return Ok(StreamStep::Again);
         }
+
         self.mvcc.unpin(scan.revision);
-        let beyond = scan.hits.keys.len() > wanted;
-        if sorts && beyond {
+        let has_more = scan.hits.keys.len() > wanted;
+        if sorts && has_more {
             return Ok(StreamStep::TooManyToSort);
         }
         if sorts {
             let draft = Draft::range(stream.header_revision, request.clone(), scan.hits);
             return Ok(StreamStep::of(self.respond(draft)?, true));
         }
+
         let mut keys = scan.hits.keys;
         keys.truncate(wanted);
         let count = stream.sent + keys.len() as i64;
-        if !beyond {
+        if !has_more {
             let count = if request.count_only { scan.hits.count } else { count };
             return self.chunk(stream, keys, Some((false, count)));
         }
+
         let limit_reached = request.limit > 0 && count == request.limit;
         if !limit_reached {
             return self.chunk(stream, keys, None);
         }
+
+        // `count` includes the keys beyond the limit, so the last chunk waits until they are counted.
         let rest = stream.after(keys.last().map(|info| &info.key));
         let counting = Scan::new(rest, self.mvcc.pin(request.revision)?, Collect::Nothing);
         stream.phase = Phase::Count { scan: counting, bytes: keys_bytes(&keys), keys };
@@ -174,6 +181,7 @@ impl KvStore {
             stream.phase = Phase::Count { scan, keys, bytes };
             return Ok(StreamStep::Again);
         }
+
         self.mvcc.unpin(scan.revision);
         let count = stream.sent + keys.len() as i64 + scan.hits.count;
         self.chunk(stream, keys, Some((true, count)))
@@ -193,6 +201,7 @@ impl KvStore {
             stream.request.key = successor(&keys[keys.len() - 1].key);
             stream.phase = Phase::Chunk(None);
         }
+
         let part = Part::Range { rows: Rows::of(stream.request.clone(), keys), more, count };
         Ok(StreamStep::of(self.respond(Draft { revision: stream.header_revision, part })?, last))
     }
@@ -210,9 +219,11 @@ impl RangeStream {
 
     /// Adapts the size of the next chunk to the encoded size of the previous one.
     pub fn sent_bytes(&mut self, bytes: usize) {
+        // `usize::MAX` stands for a single chunk, so the doubling below must not reach it.
         if self.chunk_keys == usize::MAX {
             return;
         }
+
         if bytes < self.target_bytes / 2 {
             self.chunk_keys = self.chunk_keys.saturating_mul(2).min(usize::MAX / 2);
         } else if bytes > self.target_bytes.saturating_mul(2) {

@@ -76,9 +76,8 @@ pub enum RangeStep {
 impl RangeTask {
     pub(super) fn of_range(store: &mut KvStore, request: RangeRequest) -> Result<RangeTask, Reject> {
         let pinned = store.mvcc.pin(request.revision)?;
-        let pending = Some(request.clone());
-        let ranges = vec![PendingRange { request, before: None }];
-        Ok(RangeTask { request: pending, ..RangeTask::new(store, pinned, None, ranges) })
+        let ranges = vec![PendingRange { request: request.clone(), before: None }];
+        Ok(RangeTask { request: Some(request), ..RangeTask::new(store, pinned, None, ranges) })
     }
 
     /// Both branches of `request` must contain only ranges.
@@ -86,6 +85,7 @@ impl RangeTask {
         let current = store.mvcc.revision();
         let compacted = store.mvcc.compact_revision();
         let TxnRequest { compare, success, failure } = request;
+
         let revisions = success.iter().chain(&failure).filter_map(|op| match &op.request {
             Some(Request::RequestRange(range)) => Some(range.revision),
             _ => None,
@@ -93,6 +93,7 @@ impl RangeTask {
         // Ignore unreadable revisions here; they are rejected only if their branch is chosen.
         let lowest = revisions.filter(|at| (compacted.max(1)..current).contains(at)).min();
         let pinned = store.mvcc.pin(lowest.unwrap_or(current))?;
+
         let txn = Txn { compacted, compares: compare.into(), success, failure, succeeded: None };
         Ok(RangeTask::new(store, pinned, Some(txn), Vec::new()))
     }
@@ -108,10 +109,9 @@ impl RangeTask {
     }
 
     fn new(store: &KvStore, pinned: i64, txn: Option<Txn>, ranges: Vec<PendingRange>) -> RangeTask {
-        let revision = store.mvcc.revision();
         RangeTask {
             request: None,
-            revision,
+            revision: store.mvcc.revision(),
             pinned: Some(pinned),
             txn,
             ranges,
@@ -156,6 +156,7 @@ impl RangeTask {
         let Some(txn) = &mut self.txn else { return Ok(()) };
         txn.succeeded = Some(succeeded);
         self.scan = None;
+
         let branch = std::mem::take(if succeeded { &mut txn.success } else { &mut txn.failure });
         for op in branch {
             if let Some(Request::RequestRange(range)) = op.request {
@@ -172,6 +173,7 @@ impl RangeTask {
             written.fill(&mut found.into_iter().flatten().map(|draft| draft.part));
             return written;
         }
+
         match &self.txn {
             Some(Txn { succeeded, .. }) => {
                 let part = Part::Txn { succeeded: *succeeded == Some(true), responses: found };
@@ -187,6 +189,7 @@ impl KvStore {
         if let Some(fetch) = task.fetch.take() {
             return Ok(RangeStep::Fetch(fetch));
         }
+
         let step = self.turn(task);
         if !matches!(step, Ok(RangeStep::Again)) {
             self.end_range(task);
@@ -218,6 +221,7 @@ impl KvStore {
             };
             left = left.saturating_sub(cost);
         }
+
         Ok(RangeStep::Again)
     }
 
@@ -236,12 +240,15 @@ impl KvStore {
                 }
             }
         });
+
         let walked = self.scan_for(request, scan, keys);
         if scan.done {
             let hits = std::mem::take(&mut scan.hits);
             task.found.push(Some(Draft::range(task.revision, request.clone(), hits)));
             task.scan = None;
         }
+
+        // An empty range costs one key too, so that a turn takes a bounded number of them.
         walked + 1
     }
 
@@ -252,23 +259,30 @@ impl KvStore {
             task.choose(true)?;
             return Ok(0);
         };
+
         let price = if compare::needs_rows(compare) { KEYS_PER_TURN_MAX / VALUES_PER_TURN_MAX } else { 1 };
         let scan = task.scan.get_or_insert_with(|| {
             Scan::new(compare::range(compare), task.revision, Collect::Keys(usize::MAX))
         });
         let walked = self.mvcc.step_scan(scan, keys.div_ceil(price));
+
         let found = std::mem::take(&mut scan.hits.keys);
         let holds = if scan.done && scan.hits.count == 0 {
             compare::absent_holds(compare)
         } else {
             compare::keys_hold(compare, &found, &|at| self.row(at))?
         };
-        task.compared += u64::from(!holds || scan.done);
+
+        if !holds || scan.done {
+            task.compared += 1;
+        }
         if !holds {
             task.choose(false)?;
         } else if scan.done {
             task.scan = None;
-            task.txn.as_mut().and_then(|txn| txn.compares.pop_front());
+            if let Some(txn) = &mut task.txn {
+                txn.compares.pop_front();
+            }
         }
         Ok((walked + 1) * price)
     }

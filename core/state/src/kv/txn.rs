@@ -34,13 +34,16 @@ pub(super) fn ops(request: &TxnRequest) -> impl Iterator<Item = &RequestOp> {
 impl KvStore {
     pub(crate) fn txn(&mut self, request: TxnRequest, range_keys_max: usize) -> Result<Reply, Failure> {
         let compacted = self.mvcc.compact_revision();
+        // Start above 0, which marks a deferred range below.
         let mut left = range_keys_max.max(1);
+
         let mut write = self.mvcc.write(&mut self.buffer);
         let done = run(&mut write, &mut self.leases, compacted, request, &mut left);
         let changed = write.changed();
         write.end();
         assert!(!changed || !matches!(done, Err(Failure::Reject(_))), "a refused transaction wrote");
         let draft = done?;
+
         // `left`, the number of keys that ranges may still visit, is 0 if and only if a range was deferred.
         if left == 0 {
             return Ok(Reply::Deferred(Box::new(self.defer_ranges(draft))));
@@ -58,9 +61,11 @@ fn run(
 ) -> Result<Draft, Failure> {
     let mut path = Vec::with_capacity(1);
     decide(write, &request, &mut path)?;
+
     let checks = Checks { write, leases, compacted };
     checks.branch(&request, &mut path.iter().copied())?;
     write.count();
+
     let mut draft = execute(write, leases, request, &mut path.iter().copied(), keys_left)?;
     draft.revision = write.revision();
     Ok(draft)
@@ -135,6 +140,7 @@ fn execute(
 ) -> Result<Draft, Error> {
     let succeeded = next(path);
     let ops = if succeeded { request.success } else { request.failure };
+
     let mut responses = Vec::with_capacity(ops.len());
     for op in ops {
         responses.push(match op.request {
@@ -145,6 +151,7 @@ fn execute(
             None => None,
         });
     }
+
     // A nested response has an empty header; the outermost gets its revision from the caller.
     Ok(Draft { revision: 0, part: Part::Txn { succeeded, responses } })
 }
@@ -163,6 +170,7 @@ fn range(write: &Write<'_>, request: pb::RangeRequest, keys_left: &mut usize) ->
             };
         }
     }
+
     let hits = write.range(keys, request.revision, select::collect(&request));
     Draft::range(write.revision(), request, hits)
 }

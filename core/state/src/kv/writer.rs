@@ -55,6 +55,7 @@ impl<'a> Writer<'a> {
     pub fn write(mut self, part: &Part) -> Result<(Vec<Bytes>, Vec<Section>, usize), EncodeError> {
         self.part(part)?;
         self.check()?;
+
         let len = self.out.len();
         let mut sections = self.skipped_rows.unwrap_or_default();
         sections.reverse();
@@ -79,6 +80,7 @@ impl<'a> Writer<'a> {
                     }
                     self.out.wrap(Tag::bytes(3), end);
                 }
+
                 self.out.number(Tag::varint(2), u64::from(*succeeded));
                 Ok(())
             }
@@ -89,9 +91,12 @@ impl<'a> Writer<'a> {
     fn nested(&mut self, draft: &Draft) -> Result<(), EncodeError> {
         let end = self.out.len();
         self.part(&draft.part)?;
+
         let header = self.out.len();
         self.out.number(Tag::varint(3), draft.revision as u64);
         self.out.wrap(Tag::bytes(1), header);
+
+        // The response's field in `ResponseOp`.
         let field = match draft.part {
             Part::Deferred(..) | Part::Found(..) | Part::Range { .. } => 1,
             Part::Put { .. } => 2,
@@ -125,6 +130,7 @@ impl<'a> Writer<'a> {
                     (rows, more) = self.sort(request, &rows)?;
                 }
                 self.out.number(Tag::varint(3), u64::from(more));
+
                 if !request.keys_only {
                     return self.rows(KVS, &rows, None);
                 }
@@ -138,6 +144,7 @@ impl<'a> Writer<'a> {
     }
 
     fn stored(&mut self, tag: Tag, rows: &[Revision]) -> Result<(), EncodeError> {
+        // The response is written backwards, so this list's length is the last one left.
         let length = self.lengths.split_off_last().copied();
         self.rows(tag, rows, length)
     }
@@ -148,9 +155,13 @@ impl<'a> Writer<'a> {
         let Some(sections) = &mut self.skipped_rows else {
             return rows.iter().rev().try_for_each(|at| self.row(tag, &read(*at)?));
         };
+
         sections.push(Section { tag, rows: rows.to_vec(), skeleton_after: self.out.stored_len() });
-        let measure = || rows.iter().map(|at| read(*at).map(|row| row_len(&row))).sum();
-        self.out.skip(length.map_or_else(measure, Ok)?);
+        let length = match length {
+            Some(length) => length,
+            None => rows.iter().map(|at| read(*at).map(|row| row_len(&row))).sum::<Result<usize, _>>()?,
+        };
+        self.out.skip(length);
         self.check()
     }
 
@@ -160,8 +171,8 @@ impl<'a> Writer<'a> {
     }
 
     fn check(&self) -> Result<(), EncodeError> {
-        let Bounds { whole, chunked: pieces } = self.bounds;
-        let fits = self.out.len() <= pieces.unwrap_or(whole) && self.out.stored_len() <= whole;
+        let Bounds { whole, chunked } = self.bounds;
+        let fits = self.out.len() <= chunked.unwrap_or(whole) && self.out.stored_len() <= whole;
         if fits { Ok(()) } else { Err(EncodeError::TooLarge(self.out.len())) }
     }
 
@@ -177,6 +188,7 @@ impl<'a> Writer<'a> {
             }
             values.push((*at, decode_row(row)?.value));
         }
+
         let more = select::sort_by_value(request, &mut values, |(_, value)| value);
         Ok((values.into_iter().map(|(at, _)| at).collect(), more))
     }

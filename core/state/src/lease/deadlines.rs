@@ -91,6 +91,7 @@ impl Deadlines {
     pub fn promote(&mut self, leases: &Leases, now_ms: u64, extend_ms: u64) {
         self.demote();
         self.primary = true;
+
         for lease in leases.iter() {
             self.set(lease, now_ms, end_of(lease, now_ms.saturating_add(extend_ms)));
         }
@@ -111,7 +112,9 @@ impl Deadlines {
     pub fn observe(&mut self, event: &Event, leases: &Leases, now_ms: u64) {
         match event {
             Event::Granted { id, .. } => {
-                if let Some(lease) = leases.get(*id).filter(|_| self.primary) {
+                if let Some(lease) = leases.get(*id)
+                    && self.primary
+                {
                     self.set(lease, now_ms, end_of(lease, now_ms));
                 }
             }
@@ -137,13 +140,16 @@ impl Deadlines {
         if deadline.at_ms <= now_ms {
             return Renewal::Expired;
         }
+        // A new leader would restart the lease from its checkpoint, and so cut this renewal short.
         if self.timing.checkpoint_ms.is_some() && leases.get(id).is_some_and(|lease| lease.remaining_ttl > 0)
         {
             return Renewal::ClearCheckpoint;
         }
+
         let ttl = deadline.ttl;
-        let at_ms = now_ms.saturating_add(ms(deadline.ttl));
+        let at_ms = now_ms.saturating_add(ms(ttl));
         deadline.at_ms = at_ms;
+
         // Reordering `by_time` is the main cost of a renewal. Skip it while the lease's item is at most half a TTL early.
         if !(at_ms - ms(ttl) / 2..=at_ms).contains(&deadline.wake_ms) {
             self.move_end(id, at_ms);
@@ -179,9 +185,11 @@ impl Deadlines {
             if wake_ms > now_ms || ids.len() == EXPIRED_MAX {
                 break;
             }
+
             self.by_time.pop_first();
             let deadline = self.by_id.get_mut(&id).expect("only known leases are waited for");
             if wake_ms < deadline.at_ms {
+                // A renewal has left the item early. Move it to the actual expiry.
                 deadline.wake_ms = deadline.at_ms;
             } else {
                 deadline.wake_ms = now_ms.saturating_add(self.timing.retry_ms.max(1));
@@ -201,9 +209,11 @@ impl Deadlines {
             if due_ms > now_ms {
                 break;
             }
+
             self.checkpoints.pop_first();
             let deadline = self.by_id.get_mut(&id).expect("only known leases have checkpoints");
             deadline.checkpoint_ms = None;
+
             let left_ms = deadline.at_ms.saturating_sub(now_ms);
             let remaining = left_ms.div_ceil(1000) as i64;
             let ttl = leases.get(id).map_or(0, |lease| lease.ttl);
@@ -248,9 +258,11 @@ impl Deadlines {
     fn plan_checkpoint(&mut self, lease: &Lease, now_ms: u64) {
         let Some(period_ms) = self.timing.checkpoint_ms else { return };
         let Some(deadline) = self.by_id.get_mut(&lease.id) else { return };
+
         if let Some(due) = deadline.checkpoint_ms.take() {
             self.checkpoints.remove(&(due, lease.id));
         }
+
         if ms(lease.effective_ttl()) > period_ms {
             let due = now_ms.saturating_add(period_ms);
             deadline.checkpoint_ms = Some(due);
@@ -268,6 +280,7 @@ impl Deadlines {
         let mut window_ms = order.first().map_or(0, |(at, _)| *at);
         let mut window_end_ms = window_ms + 1000;
         let mut ends = 0;
+
         for (at_ms, id) in order {
             if at_ms > window_end_ms {
                 window_ms = at_ms;
@@ -275,10 +288,12 @@ impl Deadlines {
                 ends = 1;
                 continue;
             }
+
             ends += 1;
             if ends <= SPREAD_PER_S {
                 continue;
             }
+
             let delay_ms = (1000 * ends / SPREAD_PER_S).saturating_sub(at_ms - window_ms);
             window_end_ms = window_ms + delay_ms;
             let lease = leases.get(id).expect("deadlines are of these leases");

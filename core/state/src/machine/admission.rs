@@ -51,6 +51,7 @@ impl State {
         if data.len() > ENTRY_BYTES_MAX {
             return Err(Inadmissible::TooLarge(data.len()));
         }
+
         match entry.r#type.map_or(Ok(raftpb::EntryType::EntryNormal), raftpb::EntryType::try_from) {
             Ok(raftpb::EntryType::EntryNormal) => self.admits_request(&data),
             Ok(raftpb::EntryType::EntryConfChange) => admits_change(data),
@@ -64,6 +65,7 @@ impl State {
         if id == 0 {
             return Err(Inadmissible::NoId);
         }
+
         match command {
             Command::ClusterVersion(text) => {
                 let version = Version::parse(&text)?;
@@ -76,7 +78,9 @@ impl State {
             {
                 return Err(Unreadable::UnknownMember(member).into());
             }
-            Command::Downgrade(request) if request.enabled => drop(Version::parse(&request.ver)?),
+            Command::Downgrade(request) if request.enabled => {
+                Version::parse(&request.ver)?;
+            }
             Command::Auth(request) if !self.auth.may_propose(&request) => {
                 return Err(Inadmissible::LargeAuthRow);
             }
@@ -117,6 +121,7 @@ fn admits_change(data: Bytes) -> Result<(), Inadmissible> {
     if change.node_id() == 0 {
         return Err(Inadmissible::MemberZero);
     }
+
     match Change::read(&change)? {
         Change::Add(member::Member { peer_urls, .. }) | Change::Update { peer_urls, .. } => {
             member::peer_urls(&peer_urls).map_err(Inadmissible::Urls)?;

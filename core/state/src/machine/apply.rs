@@ -80,6 +80,7 @@ impl State {
         if fresh && self.index != 0 && index != self.index + 1 {
             return Err(Error::Gap { index, applied: self.index }.into());
         }
+
         self.applied_term = entry.term();
         self.store.mvcc.clear_changes();
         let (request_id, outcome) = match entry.r#type() {
@@ -89,10 +90,12 @@ impl State {
                 return Err(Error::Entry { index, reason: Unreadable::ChangeV2 }.into());
             }
         };
+
         if fresh {
             self.index = index;
             self.term = entry.term();
         }
+
         let Outcome { op, result, effect, lease } = outcome;
         Ok(Applied { request_id, op, result, revision: self.store.mvcc.revision(), effect, lease, fresh })
     }
@@ -105,17 +108,21 @@ impl State {
         keys_max: Option<usize>,
     ) -> Result<(u64, Outcome), Stop> {
         let done = Outcome::reply(Reply::Done);
+        // An entry without data is a new leader's no-op.
         let Some(data) = entry.data.as_ref().filter(|data| !data.is_empty()) else {
             return Ok((0, done));
         };
         if !fresh && !self.replay_members {
             return Ok((0, done));
         }
+
         let index = entry.index();
         let command::Request { id, caller, command } =
             command::read(data).map_err(|reason| Error::Entry { index, reason })?;
         let op = command.op();
+
         let outcome = match command {
+            // The version and the attributes belong to the membership, so a replay that rebuilds it applies them too.
             Command::ClusterVersion(text) => self.set_cluster_version(index, text)?,
             Command::MemberAttributes { member, attributes } => {
                 self.members
@@ -136,6 +143,7 @@ impl State {
                         return Err(Stop::Cold(rows));
                     }
                 }
+
                 match self.refusal(&caller, &command, context) {
                     Some(reject) => Outcome::refused(reject),
                     None => self.execute(index, &caller, command, context)?,
@@ -156,6 +164,7 @@ impl State {
         if by_alarm.is_some() || !self.auth.is_enabled() {
             return by_alarm;
         }
+
         let auth = &self.auth;
         let leases = &self.store.leases;
         let checked = match command {
@@ -202,6 +211,7 @@ impl State {
             | Command::UndecodableAuth { .. }
             | Command::Nothing => false,
         };
+
         if changes_keys && self.alarms.any(AlarmType::Corrupt) {
             Some(Reject::Corrupt)
         } else if space::needs_space(command) && self.alarms.any(AlarmType::Nospace) {
@@ -225,7 +235,7 @@ impl State {
                 self.within_quota(cost, context, outcome)
             }
             Command::Txn(request) => {
-                let cost = context.quota_bytes.map_or(0, |_| space::txn_cost(&request));
+                let cost = if context.quota_bytes.is_some() { space::txn_cost(&request) } else { 0 };
                 let outcome = Outcome::of(self.store.txn(request, self.options.txn_keys_max))?;
                 self.within_quota(cost, context, outcome)
             }
@@ -255,6 +265,7 @@ impl State {
                 Outcome::reply(Reply::Done)
             }
             Command::Auth(request) => self.change_auth(index, caller, request, self.checks(context)),
+            // Go members store this text, and this member cannot. Skipping the entry would make it diverge.
             Command::UndecodableAuth { error, stores_text: true } if self.auth.check_root(caller).is_ok() => {
                 return Err(Error::Entry { index, reason: error.into() });
             }
@@ -272,15 +283,10 @@ impl State {
         request: auth::Request,
         checks: ApplyChecks,
     ) -> Outcome {
-        match self.auth.apply(
-            &mut self.store.buffer,
-            (index, self.members.version()),
-            caller,
-            request,
-            checks,
-        ) {
-            Ok((answer, event)) => {
-                let reply = Reply::Auth { revision: self.store.mvcc.revision(), response: answer };
+        match self.auth.apply(&mut self.store.buffer, index, self.members.version(), caller, request, checks)
+        {
+            Ok((response, event)) => {
+                let reply = Reply::Auth { revision: self.store.mvcc.revision(), response };
                 Outcome { effect: event.map(Effect::Auth), ..Outcome::reply(reply) }
             }
             Err(refusal) => Outcome::refused(refusal.into()),
@@ -292,6 +298,7 @@ impl State {
     #[inline]
     fn within_quota(&mut self, cost: u64, context: &Context, mut outcome: Outcome) -> Outcome {
         if outcome.result.is_ok() && !space::available(cost, context.backend_bytes, context.quota_bytes) {
+            // The reply is dropped, so nobody else would release the revision that it has pinned.
             if let Ok(Reply::Deferred(deferred)) = &outcome.result {
                 self.discard_deferred(deferred);
             }
@@ -303,9 +310,10 @@ impl State {
 
     fn compact(&mut self, request: &pb::CompactionRequest) -> Outcome {
         let result = self.store.mvcc.compact(&mut self.store.buffer, request.revision);
-        let scheduled = result.is_ok();
-        let effect = (scheduled || (request.physical && result == Err(mvcc::Reject::Compacted)))
-            .then_some(Effect::Compaction { physical: request.physical });
+        let awaits_earlier = request.physical && result == Err(mvcc::Reject::Compacted);
+        let effect =
+            (result.is_ok() || awaits_earlier).then_some(Effect::Compaction { physical: request.physical });
+
         let response = pb::CompactionResponse { header: header(self.store.mvcc.revision()) };
         let result = result.map(|()| Reply::Compaction(response)).map_err(Reject::from);
         Outcome { op: None, result, effect, lease: None }
@@ -321,14 +329,13 @@ impl State {
                 self.alarms.activate(&mut self.store.buffer, member_id, alarm);
                 this()
             }
-            Ok(AlarmAction::Deactivate)
-                if self.alarms.deactivate(&mut self.store.buffer, member_id, alarm) =>
-            {
-                this()
+            Ok(AlarmAction::Deactivate) => {
+                let was_active = self.alarms.deactivate(&mut self.store.buffer, member_id, alarm);
+                if was_active { this() } else { Vec::new() }
             }
-            Ok(AlarmAction::Deactivate) => Vec::new(),
             Err(_) => return Outcome::refused(Reject::UnknownAlarmAction),
         };
+
         Outcome::reply(Reply::Alarm(pb::AlarmResponse { header: header(self.store.mvcc.revision()), alarms }))
     }
 
@@ -338,6 +345,7 @@ impl State {
         if server.minor_only() < version {
             return Err(Error::ClusterNewer { server, cluster: version });
         }
+
         let from = self.members.version().map(|before| before.to_string());
         self.members.set_version(&mut self.store.buffer, version);
         let effect = Some(Effect::ClusterVersion { from, to: version.to_string() });
@@ -349,7 +357,9 @@ impl State {
         let fault = |reason| Error::Entry { index, reason };
         let data = entry.data.clone().unwrap_or_default();
         let mut conf_change = raftpb::ConfChange::decode(data).map_err(|e| fault(e.into()))?;
-        let result = if fresh || self.replay_members {
+
+        let is_due = fresh || self.replay_members;
+        let result = if is_due {
             let change = Change::read(&conf_change).map_err(fault)?;
             let valid = self.members.validate(&change);
             if valid.is_ok() {
@@ -360,11 +370,13 @@ impl State {
         } else {
             Ok(())
         };
+
         // Node ID 0 makes raft ignore the change. That is needed for a rejected change, and for a replayed one, which
         // raft's initial configuration already includes.
-        if result.is_err() || !(fresh || self.replay_members) {
+        if result.is_err() || !is_due {
             conf_change.node_id = Some(0);
         }
+
         let request_id = conf_change.id();
         let result = result.map(|()| Reply::Members(self.members.to_proto()));
         let effect = Some(Effect::ConfChange(conf_change));

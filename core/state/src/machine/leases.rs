@@ -8,6 +8,7 @@ impl State {
     pub(super) fn lease_grant(&mut self, request: pb::LeaseGrantRequest) -> Result<(Reply, Event), Reject> {
         let id = request.id;
         let ttl = self.store.leases.grant(&mut self.store.buffer, id, request.ttl)?;
+
         let response = pb::LeaseGrantResponse {
             header: header(self.store.mvcc.revision()),
             id,
@@ -24,16 +25,19 @@ impl State {
     ) -> Result<(Reply, Event), Failure> {
         let id = request.id;
         let keys = self.store.leases.remove(&mut self.store.buffer, id)?;
+
         let mut write = self.store.mvcc.write(&mut self.store.buffer);
         let mut deleted = 0;
         for key in &keys {
             deleted += write.delete_range(&KeyRange { key: key.clone(), end: RangeEnd::Single }, |_, _| {});
         }
         write.end();
+
         if deleted != keys.len() {
             let reason = format!("{} keys of lease {id:x}, {deleted} of them alive", keys.len());
             return Err(Error::Inconsistent(reason).into());
         }
+
         let response = pb::LeaseRevokeResponse { header: header(self.store.mvcc.revision()) };
         Ok((Reply::LeaseRevoke(response), Event::Revoked { id }))
     }
@@ -43,6 +47,7 @@ impl State {
     pub(super) fn lease_checkpoint(&mut self, request: pb::LeaseCheckpointRequest) -> (Reply, Event) {
         let persist = self.options.checkpoint_persist
             || self.members.version().is_some_and(|version| version >= crate::version::V3_6);
+
         let mut ids = Vec::with_capacity(request.checkpoints.len());
         for checkpoint in request.checkpoints {
             self.store.leases.checkpoint(
@@ -53,6 +58,7 @@ impl State {
             );
             ids.push(checkpoint.id);
         }
+
         let response = pb::LeaseCheckpointResponse { header: header(self.store.mvcc.revision()) };
         (Reply::LeaseCheckpoint(response), Event::Checkpointed { ids })
     }

@@ -31,10 +31,13 @@ impl State {
             Command::Auth(request) => auth.check_request(caller, request, checks).is_ok(),
             _ => true,
         };
+
+        // Compare the checks of the newest release with those of the oldest.
         self.may_have_older_go() && passes(ApplyChecks::All) != passes(ApplyChecks::AnyGrant)
     }
 
-    /// The reason not to propose a command beside older Go members, or for a caller who is no user.
+    /// Predicts a command's rejection before it is proposed. It is asked beside older Go members, and for a caller that
+    /// is no user.
     pub fn foresee_refusal(&self, caller: &Caller, command: &Command<'_>) -> Option<Reject> {
         self.refusal(caller, command, &Context::default()).or_else(|| match command {
             Command::Auth(request) => self.auth.foresee(caller, request).err().map(Reject::from),

@@ -70,17 +70,20 @@ impl State {
         let index = meta::number(&read_tx, meta::CONSISTENT_INDEX)?;
         let term = meta::number(&read_tx, meta::TERM)?;
         let storage_version = read_storage_version(&read_tx)?;
-        let mut buffer = Buffer::new(read_tx.clone());
+
         let Restored { mut mvcc, leases, resume_compaction } =
             Mvcc::restore(&read_tx, rows).map_err(Error::from_mvcc)?;
         mvcc.set_row_cache_bytes(options.row_cache_bytes);
         mvcc.set_compaction_batch(options.compaction_batch_rows);
         mvcc.set_hashed_bytes_max(options.compaction_hashed_bytes_max);
         let leases = Leases::restore(&read_tx, options.lease_ttl_min_s, leases)?;
+
+        let mut buffer = Buffer::new(read_tx.clone());
         let (members, replay_members) = open_members(&read_tx, &mut buffer, storage_version, &options)?;
         if let Some(cluster) = members.version().filter(|cluster| *cluster > options.release.minor_only()) {
             return Err(Error::ClusterNewer { server: options.release, cluster });
         }
+
         let auth = Auth::restore(&read_tx, &mut buffer)?;
         let mut state = State {
             alarms: Alarms::restore(&read_tx)?,
@@ -96,6 +99,8 @@ impl State {
             conf_state_changed: false,
             replay_members,
         };
+
+        // The last run scheduled this compaction, but did not finish it.
         if let Some(revision) = resume_compaction {
             state
                 .store
@@ -111,6 +116,7 @@ fn read_storage_version(read_tx: &ReadTx) -> Result<Option<Version>, Error> {
     let Some(row) = read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION)? else {
         return Ok(None);
     };
+
     let fault = |reason| Error::row(Bucket::Meta, reason);
     let storage = Version::parse(rows::text(Bucket::Meta, &row)?).map_err(fault)?;
     version::storage_supported(storage).map_err(fault)?;
@@ -136,9 +142,11 @@ fn open_members(
                 reason => Error::row(Bucket::Members, reason),
             })?
         }
+        // Without a snapshot, the replay begins at the first entry and adds every member.
         None if legacy && options.replay_from == 0 => Membership::new(options.learners_max),
         _ => return Ok((stored, false)),
     };
+
     let members = members.with_downgrade_of(stored);
     members.overwrite_rows(read_tx, buffer)?;
     Ok((members, true))

@@ -46,11 +46,14 @@ impl Change {
         if kind == ConfChangeType::ConfChangeRemoveNode {
             return Ok(Change::Remove(id));
         }
+
         let context = change.context.as_deref().unwrap_or_default();
         let member = Member::from_json(context).map_err(Unreadable::ChangeContext)?;
         if member.id != id {
             return Err(Unreadable::ChangeOfOther { id, context_id: member.id });
         }
+
+        // To raft, a promotion is the addition of a voter. Only the context tells them apart.
         let promotes = super::json::Object::parse(context).and_then(|object| object.bool("isPromote"))?;
         Ok(match kind {
             ConfChangeType::ConfChangeUpdateNode => Change::Update { id, peer_urls: member.peer_urls },
@@ -76,6 +79,7 @@ impl Membership {
         if self.removed.contains(id) {
             return Err(Reject::MemberNotFound);
         }
+
         match change {
             Change::Add(member) => self.validate_add(member),
             Change::Promote(id) => match self.members.get(id) {
@@ -96,6 +100,7 @@ impl Membership {
             return Err(Reject::MemberExists);
         }
         self.urls_free(&member.peer_urls, None)?;
+
         let learners = self.iter().filter(|member| member.is_learner).count();
         if member.is_learner && learners + 1 > self.learners_max {
             return Err(Reject::TooManyLearners);

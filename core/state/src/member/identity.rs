@@ -7,8 +7,11 @@ use sha1::{Digest, Sha1};
 pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -> u64 {
     let mut urls: Vec<&str> = peer_urls.iter().map(String::as_str).collect();
     urls.sort_unstable();
+
     let mut hash = Sha1::new();
-    urls.iter().for_each(|url| hash.update(url));
+    for url in urls {
+        hash.update(url);
+    }
     hash.update(token);
     if let Some(seconds) = unix_seconds {
         hash.update(seconds.to_string());
@@ -20,8 +23,11 @@ pub fn member_id(peer_urls: &[String], token: &str, unix_seconds: Option<i64>) -
 pub fn cluster_id(member_ids: &[u64]) -> u64 {
     let mut ids = member_ids.to_vec();
     ids.sort_unstable();
+
     let mut hash = Sha1::new();
-    ids.iter().for_each(|id| hash.update(id.to_be_bytes()));
+    for id in ids {
+        hash.update(id.to_be_bytes());
+    }
     first_8(hash)
 }
 

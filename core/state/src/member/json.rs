@@ -17,6 +17,7 @@ pub(super) fn push_strs(out: &mut String, texts: &[String]) {
         out.push_str("null");
         return;
     }
+
     for (i, text) in texts.iter().enumerate() {
         out.push(if i == 0 { '[' } else { ',' });
         push_str(out, text);
@@ -66,11 +67,11 @@ impl Object {
 
     /// `None` if the field is absent, `Err` if it has another type.
     fn get<T>(&self, name: &'static str, read: impl Fn(&Value) -> Option<T>) -> Result<Option<T>, JsonError> {
-        self.field(name)
-            .map(|value| {
-                read(value).ok_or_else(|| JsonError::FieldType { name, value: Box::new(value.clone()) })
-            })
-            .transpose()
+        let Some(value) = self.field(name) else { return Ok(None) };
+        match read(value) {
+            Some(typed) => Ok(Some(typed)),
+            None => Err(JsonError::FieldType { name, value: Box::new(value.clone()) }),
+        }
     }
 }
 

@@ -33,6 +33,7 @@ impl Member {
             out.push_str(",\"isLearner\":true");
         }
         self.attributes.push_fields(&mut out);
+
         out.push_str(more);
         out.push('}');
         out
@@ -81,6 +82,7 @@ impl Attributes {
             out.push_str(",\"clientURLs\":");
             json::push_strs(out, &self.client_urls);
         }
+
         if self.is_auto {
             out.push_str(",\"quorateAuto\":true");
         }
@@ -118,6 +120,7 @@ pub(super) fn conf_state(conf: &ConfState) -> Bytes {
             write!(out, "\"{name}\":[{}],", list.join(",")).expect("writing to a string cannot fail");
         }
     }
+
     write!(out, "\"auto_leave\":{}}}", conf.auto_leave()).expect("writing to a string cannot fail");
     out.into()
 }

@@ -36,7 +36,10 @@ impl Membership {
     /// [`Membership::validate_downgrade`].
     pub fn downgrade_target(&self, text: &str) -> Result<Version, DowngradeRefusal> {
         let target = Version::parse_target(text).map_err(|_| DowngradeRefusal::WrongFormat)?;
-        self.version().map(|_| target).ok_or(DowngradeRefusal::VersionUnavailable)
+        if self.version().is_none() {
+            return Err(DowngradeRefusal::VersionUnavailable);
+        }
+        Ok(target)
     }
 
     /// Checks that the cluster can be downgraded to `target` now.
@@ -52,6 +55,7 @@ impl Membership {
     /// Returns the cluster version to propose, if it should change. `servers` has each member's version, with `None`
     /// for a member that gave no valid response. Fails if the downgrade in progress has an invalid target.
     pub fn decide_version(&self, servers: &[Option<Version>]) -> Result<Option<Version>, version::Error> {
+        // `None` orders first, so the lowest version is unknown if any member's is.
         let lowest = servers.iter().copied().min().flatten().map(Version::minor_only);
         let Some(cluster) = self.version() else {
             return Ok(Some(lowest.unwrap_or(version::UNDECIDED)));
@@ -59,10 +63,12 @@ impl Membership {
         let Some(lowest) = lowest else {
             return Ok(None);
         };
+
         if !self.downgrade().enabled {
             let rises = cluster < lowest && version::cluster_version_may_change(cluster, lowest);
             return Ok(rises.then_some(lowest));
         }
+
         let target = Version::parse(&self.downgrade().target)?;
         if target == cluster {
             return Ok(None);

@@ -12,6 +12,7 @@ pub fn peer_urls(urls: &[String]) -> Result<Vec<String>, BadUrls> {
     if urls.is_empty() {
         return Err(BadUrls);
     }
+
     let good = urls.iter().map(|url| Url::parse(url).map(|url| url.to_string()));
     let mut good = good.collect::<Result<Vec<_>, _>>().map_err(|_| BadUrls)?;
     good.sort_unstable();

@@ -21,7 +21,6 @@ const NEVER: &str = "0001-01-01T00:00:00Z";
 impl Membership {
     /// The store's JSON, for a snapshot.
     pub fn to_v2(&self) -> Bytes {
-        let mut cluster = Tree::default();
         let mut members = Tree::default();
         for member in self.iter() {
             let mut one = Tree::default();
@@ -29,21 +28,26 @@ impl Membership {
             json::push_strs(&mut raft, &member.peer_urls);
             raft.push_str(if member.is_learner { ",\"isLearner\":true}" } else { "}" });
             one.file("raftAttributes", raft);
-            if !member.attributes.client_urls.is_empty() || member.attributes.is_auto || member.is_reserved()
-            {
+
+            let has_own_attributes = member.attributes.is_auto || member.is_reserved();
+            if !member.attributes.client_urls.is_empty() || has_own_attributes {
                 one.file("attributes", member.attributes.to_json());
             }
             members.dir(&format!("{:x}", member.id), one);
         }
+
         let mut removed = Tree::default();
         for id in self.removed() {
             removed.file(&format!("{id:x}"), String::new());
         }
+
+        let mut cluster = Tree::default();
         cluster.dir("members", members);
         cluster.dir("removed_members", removed);
         if let Some(version) = self.version() {
             cluster.file("version", version.to_string());
         }
+
         let mut root = Tree::default();
         root.dir("0", cluster);
         root.dir("1", Tree::default());
@@ -56,12 +60,16 @@ impl Membership {
         let store: Value =
             serde_json::from_slice(bytes).map_err(|error| Unreadable::V2Syntax(error.into()))?;
         let root = &store["Root"];
+
+        // `/0` holds the cluster. `/2` holds the v2 API's users and roles, and loses nothing while its directories are
+        // empty.
         for (name, node) in children(root) {
             let expected = name == "0" || (name == "2" && children(node).all(|(_, child)| empty(child)));
             if !expected && !empty(node) {
                 return Err(Unreadable::V2UserData(name.to_owned()));
             }
         }
+
         let cluster = &root["Children"]["0"];
         let mut membership = Membership::new(learners_max);
         for (name, node) in children(&cluster["Children"]["members"]) {
@@ -85,6 +93,7 @@ fn read_member(name: &str, node: &Value) -> Result<Member, Unreadable> {
         Some(text) => Attributes::from_json(text.as_bytes())?,
         None => Attributes::default(),
     };
+
     let member = Member::from_json(raft.as_bytes())?;
     Ok(Member { id: parse_id(name)?, attributes, ..member })
 }
