@@ -47,6 +47,13 @@ pub enum LeaderNotice {
     Found,
 }
 
+/// The last [`LeaderNotice::Missing`], and its time.
+#[derive(Debug)]
+struct LastReport {
+    at_ms: u64,
+    report: NoLeader,
+}
+
 #[derive(Debug, Default)]
 pub struct LeaderMonitor {
     election_ms: u64,
@@ -56,7 +63,7 @@ pub struct LeaderMonitor {
     connected_at_unix_ms: BTreeMap<u64, u64>,
     had_leader: bool,
     leaderless_since_ms: Option<u64>,
-    last_report: Option<(u64, NoLeader)>,
+    last_report: Option<LastReport>,
 }
 
 impl LeaderMonitor {
@@ -88,8 +95,8 @@ impl LeaderMonitor {
         let since_ms = *self.leaderless_since_ms.get_or_insert(now_ms);
         let report = self.report(members, connected);
         let due_ms = match &self.last_report {
-            Some((at_ms, last)) if *last == report => at_ms + REPEAT_MS,
-            Some((at_ms, _)) => at_ms + self.election_ms,
+            Some(last) if last.report == report => last.at_ms + REPEAT_MS,
+            Some(last) => last.at_ms + self.election_ms,
             None if self.had_leader && report.answering() < report.needed() => since_ms + self.election_ms,
             None => since_ms + PATIENT_TIMEOUTS * self.election_ms,
         };
@@ -97,7 +104,7 @@ impl LeaderMonitor {
             return None;
         }
 
-        self.last_report = Some((now_ms, report.clone()));
+        self.last_report = Some(LastReport { at_ms: now_ms, report: report.clone() });
         Some(LeaderNotice::Missing(report))
     }
 

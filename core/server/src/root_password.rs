@@ -41,9 +41,14 @@ impl fmt::Debug for RootPassword {
 pub(crate) struct RootSetup {
     password: RootPassword,
     phase: Phase,
-    /// The last password job that has ended.
-    known: Option<(Secret, SecretResult)>,
+    last_job: Option<FinishedJob>,
     reminder_ms: u64,
+}
+
+#[derive(Debug)]
+struct FinishedJob {
+    job: Secret,
+    result: SecretResult,
 }
 
 #[derive(Debug)]
@@ -69,7 +74,7 @@ enum Step {
 
 impl RootSetup {
     pub fn new(password: RootPassword) -> RootSetup {
-        RootSetup { password, phase: Phase::Idle, known: None, reminder_ms: 0 }
+        RootSetup { password, phase: Phase::Idle, last_job: None, reminder_ms: 0 }
     }
 
     /// Returns true if clients may be served, and then warns if they need no password. Neither of the two conditions can
@@ -100,7 +105,7 @@ impl RootSetup {
 
     pub fn on_job_result(&mut self, result: SecretResult) {
         if let Phase::Computing(job) = std::mem::replace(&mut self.phase, Phase::Idle) {
-            self.known = Some((job, result));
+            self.last_job = Some(FinishedJob { job, result });
         }
     }
 
@@ -157,7 +162,7 @@ impl RootSetup {
             Some(root) => Secret::Compare { password: password.clone(), hash: root.password.clone() },
             None => Secret::Hash { password: password.clone() },
         };
-        let Some((_, result)) = self.known.as_ref().filter(|(known, _)| *known == job) else {
+        let Some(FinishedJob { result, .. }) = self.last_job.as_ref().filter(|last| last.job == job) else {
             return Step::Compute(job);
         };
 

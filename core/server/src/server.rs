@@ -57,9 +57,16 @@ pub struct Server {
     now_ms: u64,
     /// True if the last turn reached its limit of job results.
     has_more_results: bool,
-    /// The time at which the server will exit. Set, with the reason, once this member no longer belongs to its cluster.
-    departure: Option<(u64, Rejoin)>,
+    /// Set once this member no longer belongs to its cluster. The first reason stays.
+    departure: Option<Departure>,
     shutdown: Option<Shutdown>,
+}
+
+/// The time at which the server will exit, and the reason.
+#[derive(Clone, Copy, Debug)]
+struct Departure {
+    at_ms: u64,
+    reason: Rejoin,
 }
 
 impl Server {
@@ -285,7 +292,7 @@ impl Server {
         // Another process may be this member, so raft and the caretaker stand still.
         if self.upkeep.is_suspended(&self.member) {
             if self.upkeep.is_clone() {
-                self.departure.get_or_insert((now_ms, Rejoin::Cloned));
+                self.departure.get_or_insert(Departure { at_ms: now_ms, reason: Rejoin::Cloned });
             }
             return self.with_upkeep(Upkeep::tick);
         }
@@ -298,7 +305,7 @@ impl Server {
         // A member under repair runs on an empty log or database, on which the caretaker must not act.
         if let Some(repair) = self.upkeep.repair() {
             if repair.is_removed() {
-                self.departure.get_or_insert((now_ms, Rejoin::Removed));
+                self.departure.get_or_insert(Departure { at_ms: now_ms, reason: Rejoin::Removed });
             }
             return self.with_upkeep(Upkeep::tick);
         }
@@ -316,7 +323,7 @@ impl Server {
         }
 
         if let Some(reason) = self.caretaker.tick(&mut self.member, connected, now_ms) {
-            self.departure.get_or_insert((now_ms, reason));
+            self.departure.get_or_insert(Departure { at_ms: now_ms, reason });
         }
         self.with_upkeep(Upkeep::tick)?;
         self.update_refusal();
@@ -397,24 +404,30 @@ impl Server {
     }
 
     fn exit(&mut self, driver: &mut impl Driver) -> Option<Exit> {
-        let Some(shutdown) = &mut self.shutdown else {
-            if self.upkeep.needs_restart() {
-                return Some(Exit::Restart);
-            }
-            if self.upkeep.is_stray() {
-                return Some(Exit::Stray);
-            }
-            // A removed member does not wait for its open calls: no cluster will complete them.
-            let (_, reason) = self.departure.filter(|(at_ms, _)| self.now_ms >= *at_ms)?;
-            return Some(match reason {
-                Rejoin::Removed if self.member.is_as_restored() => Exit::Removed,
-                _ if self.caretaker.is_auto() => Exit::Rejoin(reason),
-                Rejoin::Cloned => Exit::Cloned,
-                _ => Exit::Removed,
-            });
-        };
-        let drained = driver.drain_connections() && self.api.is_idle();
-        let complete = shutdown.advance(drained, &mut self.member, self.api.connected_mut(), self.now_ms);
-        complete.then_some(Exit::ShutDown)
+        if let Some(shutdown) = &mut self.shutdown {
+            let drained = driver.drain_connections() && self.api.is_idle();
+            let complete = shutdown.advance(drained, &mut self.member, self.api.connected_mut(), self.now_ms);
+            return complete.then_some(Exit::ShutDown);
+        }
+
+        if self.upkeep.needs_restart() {
+            return Some(Exit::Restart);
+        }
+        if self.upkeep.is_stray() {
+            return Some(Exit::Stray);
+        }
+
+        // A removed member does not wait for its open calls: no cluster will complete them.
+        let Departure { at_ms, reason } = self.departure?;
+        if self.now_ms < at_ms {
+            return None;
+        }
+        Some(match reason {
+            // Rejoining would set the restored data aside. That is left to the operator, even under `auto`.
+            Rejoin::Removed if self.member.is_as_restored() => Exit::Removed,
+            _ if self.caretaker.is_auto() => Exit::Rejoin(reason),
+            Rejoin::Cloned => Exit::Cloned,
+            _ => Exit::Removed,
+        })
     }
 }

@@ -1,7 +1,7 @@
 //! Routes each input to the part of the server that waits for it.
 
 use super::{
-    Server,
+    Departure, Server,
     driver::Driver,
     routes::{Port, Route, RouteReply, RouteRequest},
 };
@@ -156,7 +156,9 @@ impl Server {
             }
             PeerEvent::TermTags { id, honored } => self.member.set_honors_tags(id, honored),
 
-            PeerEvent::Removed => self.departure = self.departure.or(Some((self.now_ms, Rejoin::Removed))),
+            PeerEvent::Removed => {
+                self.departure.get_or_insert(Departure { at_ms: self.now_ms, reason: Rejoin::Removed });
+            }
             PeerEvent::Stranger { id, urls } => self.upkeep.on_stranger(id, urls, self.now_ms),
             PeerEvent::Addresses(addresses) => self.caretaker.on_addresses(addresses),
             PeerEvent::ClusterSize(size) => self.caretaker.set_size(size),

@@ -1,7 +1,7 @@
 //! Hands the outputs of the member and the API to the driver.
 
 use super::{
-    Server,
+    Departure, Server,
     driver::{Driver, dispatch_raft},
 };
 use crate::io::Output;
@@ -48,7 +48,8 @@ impl Server {
             if matches!(notice, Notice::MembersChanged(_) | Notice::SnapshotInstalled { .. })
                 && self.member.state().members().is_removed(self.member.settings().member_id)
             {
-                self.departure.get_or_insert((self.now_ms + EXIT_AFTER_REMOVAL_MS, Rejoin::Removed));
+                let at_ms = self.now_ms + EXIT_AFTER_REMOVAL_MS;
+                self.departure.get_or_insert(Departure { at_ms, reason: Rejoin::Removed });
             }
             driver.notify(notice, &self.member);
         }

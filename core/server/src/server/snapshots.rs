@@ -17,8 +17,8 @@ const TEXT: &str = "text/plain; charset=utf-8";
 impl Server {
     /// Decides whether the database of this snapshot is worth receiving.
     pub(super) fn on_announcement(&mut self, message: &Message) -> HttpResponse {
-        if let Some((status, reason)) = self.refuse_snapshot(message) {
-            return text_error(status, reason);
+        if let Some(refusal) = self.refuse_snapshot(message) {
+            return refusal;
         }
 
         // The snapshot is compared with the newest write in the file, so do not wait for the commit interval.
@@ -35,8 +35,8 @@ impl Server {
         checked: Option<Box<Checked>>,
         driver: &impl Driver,
     ) -> HttpResponse {
-        if let Some((status, reason)) = self.refuse_snapshot(message) {
-            return text_error(status, reason);
+        if let Some(refusal) = self.refuse_snapshot(message) {
+            return refusal;
         }
 
         // A snapshot that lacks a write committed here comes from another history. Installing it would lose that
@@ -53,32 +53,32 @@ impl Server {
         }
     }
 
-    fn refuse_snapshot(&mut self, message: &Message) -> Option<(u16, &'static str)> {
+    fn refuse_snapshot(&mut self, message: &Message) -> Option<HttpResponse> {
         if self.upkeep.is_suspended(&self.member) {
-            return Some((503, "another process may be this member"));
+            return Some(text_error(503, "another process may be this member"));
         }
         // Otherwise a member with a hung disk would collect databases, each of which it would have to keep.
         if self.member.installing_index().is_some() {
-            return Some((503, "this member is still installing an earlier snapshot"));
+            return Some(text_error(503, "this member is still installing an earlier snapshot"));
         }
 
         let passes = self.upkeep.passes(message, &self.member, self.now_ms);
         if self.upkeep.repair().is_some() {
-            return (!passes).then_some((503, "this member is being repaired"));
+            return if passes { None } else { Some(text_error(503, "this member is being repaired")) };
         }
         if !passes {
-            return Some((SNAPSHOT_UNWANTED, "this member was restored from a backup"));
+            return Some(text_error(SNAPSHOT_UNWANTED, "this member was restored from a backup"));
         }
 
         // Raft would ignore it.
         if message.term() < self.member.consensus().status().term {
-            return Some((503, "the sender is no longer the leader"));
+            return Some(text_error(503, "the sender is no longer the leader"));
         }
 
         if self.upkeep.is_outvoted() {
             log::error!(see = "docs/recovery.md"; "refused a snapshot, because this member's data differs from a majority's");
             self.upkeep.on_snapshot_refused(snapshot_index(message).unwrap_or(0));
-            return Some((SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
+            return Some(text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA));
         }
         None
     }
