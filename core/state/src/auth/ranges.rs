@@ -8,8 +8,12 @@ use std::collections::BTreeSet;
 /// A range end of one zero byte means that the range is unbounded.
 const OPEN: &[u8] = b"\0";
 
-/// An inclusive start and an exclusive end; `None` is unbounded.
-type Range = (Bytes, Option<Bytes>);
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Range {
+    begin: Bytes,
+    /// Exclusive; `None` is unbounded.
+    end: Option<Bytes>,
+}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Ranges(Vec<Range>);
@@ -24,18 +28,20 @@ impl Ranges {
     pub fn new<'a>(given: impl Iterator<Item = (&'a Bytes, &'a Bytes)>) -> Ranges {
         let mut ranges: Vec<Range> = given
             .filter(|(key, range_end)| is_valid(key, range_end))
-            .map(|(key, range_end)| (key.clone(), end(key, range_end)))
+            .map(|(key, range_end)| Range { begin: key.clone(), end: end(key, range_end) })
             .collect();
-        ranges.sort_by(|a, b| a.0.cmp(&b.0));
+        ranges.sort_by(|a, b| a.begin.cmp(&b.begin));
+
         let mut merged: Vec<Range> = Vec::with_capacity(ranges.len());
-        for (begin, end) in ranges {
-            match merged.last_mut() {
-                Some((_, None)) => break,
-                Some((_, Some(last))) if begin <= *last => match end {
+        for Range { begin, end } in ranges {
+            match merged.last() {
+                // An unbounded range covers all that begin later.
+                Some(Range { end: None, .. }) => break,
+                Some(Range { end: Some(last), .. }) if begin <= *last => match end {
                     Some(end) if end <= *last => {}
-                    end => merged.last_mut().expect("there is a last").1 = end,
+                    end => merged.last_mut().expect("there is a last").end = end,
                 },
-                _ => merged.push((begin, end)),
+                _ => merged.push(Range { begin, end }),
             }
         }
         Ranges(merged)
@@ -46,8 +52,10 @@ impl Ranges {
         let mut next = keys.first();
         while let Some(key) = next {
             match self.last_from(key) {
-                Some((_, None)) => return true,
-                Some((_, Some(end))) if key < end => next = keys.range::<Bytes, _>(end..).next(),
+                Some(Range { end: None, .. }) => return true,
+                Some(Range { end: Some(end), .. }) if key < end => {
+                    next = keys.range::<Bytes, _>(end..).next()
+                }
                 _ => return false,
             }
         }
@@ -56,13 +64,14 @@ impl Ranges {
 
     /// The last range that begins at or before `key`.
     fn last_from(&self, key: &[u8]) -> Option<&Range> {
-        self.0[..self.0.partition_point(|(begin, _)| begin[..] <= *key)].last()
+        self.0[..self.0.partition_point(|range| range.begin[..] <= *key)].last()
     }
 
     /// True if these ranges contain all keys of a request's range.
     pub fn cover(&self, key: &[u8], range_end: &[u8]) -> bool {
-        let Some((_, last)) = self.last_from(key) else { return false };
-        let Some(last) = last else { return true };
+        // The ranges do not touch, so a single one must contain the whole request.
+        let Some(range) = self.last_from(key) else { return false };
+        let Some(last) = &range.end else { return true };
         match range_end {
             [] => *key < last[..],
             OPEN => false,
