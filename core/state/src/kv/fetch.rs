@@ -8,7 +8,7 @@ use super::{
     draft::Draft,
     reply::{EncodeError, KvReply, row_len},
     stored_row,
-    writer::{self, Bounds, Writer},
+    writer::{self, Bounds, Writer, Written},
 };
 use crate::Error;
 use backend::View;
@@ -49,8 +49,10 @@ pub struct RangeFetch {
     stage: FetchStage,
     /// The encoded bytes of each of the draft's lists of stored rows, as far as they are measured.
     lengths: Vec<usize>,
-    /// The number of the list at which measuring continues, and of the row in it.
-    next: (usize, usize),
+    /// The list at which measuring continues.
+    next_list: usize,
+    /// The first row of that list that is not measured yet.
+    next_row: usize,
 }
 
 /// The result of [`RangeFetch::run`].
@@ -83,7 +85,8 @@ impl RangeFetch {
             first_chunk_bytes: CHUNK_BYTES,
             stage,
             lengths: Vec::new(),
-            next: (0, 0),
+            next_list: 0,
+            next_row: 0,
         }
     }
 
@@ -174,8 +177,8 @@ impl RangeFetch {
         let before: usize = self.lengths.iter().sum();
         let mut bytes: usize = 0;
 
-        while let Some(rows) = lists.get(self.next.0) {
-            for at in &rows[self.next.1..] {
+        while let Some(rows) = lists.get(self.next_list) {
+            for at in &rows[self.next_row..] {
                 if before + bytes > bounds.chunked.unwrap_or(bounds.whole) {
                     return Err(EncodeError::TooLarge(before + bytes));
                 }
@@ -184,11 +187,12 @@ impl RangeFetch {
                 }
 
                 let len = row_len(&stored_row(&self.view, *at)?);
-                self.lengths[self.next.0] += len;
-                self.next.1 += 1;
+                self.lengths[self.next_list] += len;
+                self.next_row += 1;
                 bytes += len;
             }
-            self.next = (self.next.0 + 1, 0);
+            self.next_list += 1;
+            self.next_row = 0;
         }
         Ok(true)
     }
@@ -196,7 +200,7 @@ impl RangeFetch {
     /// Encodes the first chunk, or everything if the caller cannot take chunks.
     fn encode_measured(&self, bounds: Bounds) -> Result<Fetched, EncodeError> {
         let row = |at| Ok(stored_row(&self.view, at)?);
-        let (skeleton, sections, len) =
+        let Written { skeleton, sections, len } =
             Writer::new(bounds, &row).skip_rows(&self.lengths).write(&self.draft.part)?;
 
         let mut rest = Box::new(ChunkedResponse::new(self.view.clone(), skeleton, sections, len));

@@ -52,6 +52,13 @@ enum Phase {
     Done,
 }
 
+/// The fields of a range response that only a stream's last message sets.
+#[derive(Clone, Copy, Default)]
+struct Totals {
+    more: bool,
+    count: i64,
+}
+
 /// The result of one step of a stream.
 #[derive(Debug)]
 pub enum StreamStep {
@@ -154,7 +161,7 @@ impl KvStore {
         let count = stream.sent + keys.len() as i64;
         if !has_more {
             let count = if request.count_only { scan.hits.count } else { count };
-            return self.chunk(stream, keys, Some((false, count)));
+            return self.chunk(stream, keys, Some(Totals { more: false, count }));
         }
 
         let limit_reached = request.limit > 0 && count == request.limit;
@@ -184,24 +191,24 @@ impl KvStore {
 
         self.mvcc.unpin(scan.revision);
         let count = stream.sent + keys.len() as i64 + scan.hits.count;
-        self.chunk(stream, keys, Some((true, count)))
+        self.chunk(stream, keys, Some(Totals { more: true, count }))
     }
 
-    /// Builds a message from `keys`. For the final message, `last` holds its `more` and `count` fields.
+    /// Builds a message from `keys`. With `totals`, it is the last one.
     fn chunk(
         &mut self,
         stream: &mut RangeStream,
         keys: Vec<KeyInfo>,
-        last: Option<(bool, i64)>,
+        totals: Option<Totals>,
     ) -> Result<StreamStep, Failure> {
-        let (more, count) = last.unwrap_or((false, 0));
-        let last = last.is_some();
+        let last = totals.is_some();
         stream.sent += keys.len() as i64;
         if !last {
             stream.request.key = successor(&keys[keys.len() - 1].key);
             stream.phase = Phase::Chunk(None);
         }
 
+        let Totals { more, count } = totals.unwrap_or_default();
         let part = Part::Range { rows: Rows::of(stream.request.clone(), keys), more, count };
         Ok(StreamStep::of(self.respond(Draft { revision: stream.header_revision, part })?, last))
     }

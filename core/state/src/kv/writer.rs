@@ -30,6 +30,16 @@ impl Bounds {
     }
 }
 
+/// The result of [`Writer::write`].
+pub(super) struct Written {
+    /// The encoded response, without the skipped rows.
+    pub skeleton: Vec<Bytes>,
+    /// The skipped rows, in the order of the response.
+    pub sections: Vec<Section>,
+    /// The encoded bytes of both together.
+    pub len: usize,
+}
+
 /// Encodes one response. The field numbers in its methods come from `rpc.proto`.
 pub(super) struct Writer<'a> {
     out: Backward,
@@ -51,15 +61,14 @@ impl<'a> Writer<'a> {
         Writer { skipped_rows: Some(Vec::new()), lengths, ..self }
     }
 
-    /// Returns the written bytes, the sections of skipped rows, and the total length of both.
-    pub fn write(mut self, part: &Part) -> Result<(Vec<Bytes>, Vec<Section>, usize), EncodeError> {
+    pub fn write(mut self, part: &Part) -> Result<Written, EncodeError> {
         self.part(part)?;
         self.check()?;
 
         let len = self.out.len();
         let mut sections = self.skipped_rows.unwrap_or_default();
         sections.reverse();
-        Ok((self.out.finish(), sections, len))
+        Ok(Written { skeleton: self.out.finish(), sections, len })
     }
 
     fn part(&mut self, part: &Part) -> Result<(), EncodeError> {
@@ -200,6 +209,6 @@ pub(super) fn encode(
     bytes_max: usize,
     row: &dyn Fn(Revision) -> Result<Bytes, EncodeError>,
 ) -> Result<KvReply, EncodeError> {
-    let (skeleton, ..) = Writer::new(Bounds::whole(bytes_max), row).write(&draft.part)?;
+    let Written { skeleton, .. } = Writer::new(Bounds::whole(bytes_max), row).write(&draft.part)?;
     Ok(KvReply::new(draft.revision, skeleton))
 }
