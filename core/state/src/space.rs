@@ -69,12 +69,25 @@ pub struct Space {
     is_defragmenting: bool,
     /// See [`Space::want_copy`].
     wants_copy: bool,
-    /// The start of the last automatic defragmentation, and the pause that follows it.
-    last_defragmentation: (u64, u64),
+    pause: Pause,
     /// The bytes that the last defragmentation has left free, and that another one would not remove either.
     leftover_bytes: u64,
-    /// The time and the free bytes at the start of the current measurement.
-    refill_from: Option<(u64, u64)>,
+    /// The start of the window over which the rate of refilling is measured.
+    refill_from: Option<FreeSample>,
+}
+
+/// The pause that counts from the start of the last automatic defragmentation.
+#[derive(Clone, Copy, Debug, Default)]
+struct Pause {
+    started_ms: u64,
+    length_ms: u64,
+}
+
+/// The free bytes of the file at one time.
+#[derive(Clone, Copy, Debug)]
+struct FreeSample {
+    at_ms: u64,
+    free: u64,
 }
 
 impl Space {
@@ -86,7 +99,7 @@ impl Space {
             deferral: None,
             is_defragmenting: false,
             wants_copy: false,
-            last_defragmentation: (0, 0),
+            pause: Pause::default(),
             leftover_bytes: 0,
             refill_from: None,
         }
@@ -128,8 +141,8 @@ impl Space {
         let FileState { size, used, .. } = file;
         let is_urgent = self.is_urgent(file);
         let worthwhile = is_urgent || self.wants_copy || size - used > self.free_bytes_min.max(size / 3);
-        let (started_ms, pause_ms) = self.last_defragmentation;
-        let due_ms = started_ms + if is_urgent { pause_ms / NEARLY_FULL_SPEEDUP } else { pause_ms };
+        let Pause { started_ms, length_ms } = self.pause;
+        let due_ms = started_ms + if is_urgent { length_ms / NEARLY_FULL_SPEEDUP } else { length_ms };
         if !worthwhile || file.is_changing || self.is_defragmenting || now_ms < due_ms {
             self.refill_from = None;
             return false;
@@ -144,7 +157,10 @@ impl Space {
 
         self.refill_from = None;
         self.is_defragmenting = true;
-        self.last_defragmentation = (now_ms, DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS));
+        self.pause = Pause {
+            started_ms: now_ms,
+            length_ms: DEFRAGMENT_INTERVAL_MS.max(used / DEFRAGMENT_BYTES_PER_MS),
+        };
         true
     }
 
@@ -171,14 +187,16 @@ impl Space {
 
     /// False once the free space has shrunk too slowly over a whole window.
     fn may_refill(&mut self, free: u64, now_ms: u64) -> bool {
-        let (since_ms, free_before) = *self.refill_from.get_or_insert((now_ms, free));
-        let elapsed_ms = now_ms.saturating_sub(since_ms);
+        let current = FreeSample { at_ms: now_ms, free };
+        let before = *self.refill_from.get_or_insert(current);
+        let elapsed_ms = now_ms.saturating_sub(before.at_ms);
         if elapsed_ms < REFILL_WINDOW_MS {
             return true;
         }
 
-        self.refill_from = Some((now_ms, free));
-        free_before.saturating_sub(free) / elapsed_ms * REFILL_MS >= free
+        self.refill_from = Some(current);
+        let refilled_per_ms = before.free.saturating_sub(free) / elapsed_ms;
+        refilled_per_ms * REFILL_MS >= free
     }
 }
 
