@@ -56,8 +56,9 @@ pub fn verify(
         hash.update(chunk);
         consume(chunk, offset)
     })?;
+
     let mut stored = [0; BYTES as usize];
     let computed = hash.finalize().into();
     file.read_at(&mut stored, end)?;
-    Ok(Some(Mismatch { stored, computed }).filter(|sums| sums.stored != sums.computed))
+    Ok((stored != computed).then_some(Mismatch { stored, computed }))
 }

@@ -24,6 +24,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
     files::must_exist(path)?;
     let open = || Store::open(Arc::new(RealDisk), path, bolt::Options::default());
     let mut store = files::open(files::timeout(&run.flags), open)?;
+
     let started = Instant::now();
     let (size, in_use) = sizes(&store.reader());
     log::info!(
@@ -32,6 +33,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
         "current-db-size-in-use-bytes" = in_use, "current-db-size-in-use":% = si_size(in_use);
         "defragmenting"
     );
+
     let mut defragmentation = Defragmentation::begin(&store, false);
     loop {
         match defragmentation.step(&mut store) {
@@ -40,6 +42,7 @@ fn defragment(run: &Invocation, path: &Path) -> Outcome {
             Ok(Progress::Abandoned(error)) | Err(error) => return Err(Failure::new(exit::ERROR, error)),
         }
     }
+
     let (new_size, new_in_use) = sizes(&store.reader());
     log::info!(
         path:% = path.display(),

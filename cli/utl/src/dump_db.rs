@@ -24,7 +24,11 @@ fn open(run: &Invocation) -> Result<(PathBuf, ReadTx), Failure> {
 }
 
 pub fn buckets(run: &Invocation) -> Outcome {
-    let buckets = open(run)?.1.buckets().map_err(exit::with(exit::ERROR))?;
+    let (_, read_tx) = open(run)?;
+    let buckets = read_tx.buckets().map_err(exit::with(exit::ERROR))?;
+    // Release the database before the output, which may block.
+    drop(read_tx);
+
     buckets.iter().try_for_each(|name| write_line(&String::from_utf8_lossy(name)))
 }
 
@@ -41,10 +45,12 @@ pub fn bucket(run: &Invocation) -> Outcome {
         let text = format!("got nil bucket for {}", String::from_utf8_lossy(name));
         return Err(Failure::new(exit::ERROR, text));
     }
+
     let known = Bucket::ALL.into_iter().find(|bucket| run.flags.bool("decode") && bucket.name() == name);
     let schema = Schema::new();
     let mut rows = read_tx.cursor(name).map_err(exit::with(exit::ERROR))?;
     rows.seek_end().map_err(exit::with(exit::ERROR))?;
+
     let mut left = match run.flags.uint("limit") {
         0 => u64::MAX,
         limit => limit,
@@ -53,9 +59,13 @@ pub fn bucket(run: &Invocation) -> Outcome {
         && let Some((key, value)) = rows.previous().map_err(exit::with(exit::ERROR))?
     {
         let plain = || format!("key={}, value={}", quote(&key), quote(&value));
-        let line =
-            known.map_or_else(|| Ok(plain()), |bucket| decode_row(bucket, &key, &value, &schema, plain));
-        write_line(&line.map_err(exit::with(exit::ERROR))?)?;
+        let line = match known {
+            Some(bucket) => {
+                decode_row(bucket, &key, &value, &schema, plain).map_err(exit::with(exit::ERROR))?
+            }
+            None => plain(),
+        };
+        write_line(&line)?;
         left -= 1;
     }
     Ok(())

@@ -29,6 +29,7 @@ pub fn run(run: &Invocation) -> Outcome {
     if run.flags.bool("raw") {
         return raw(&wal_dir, first.unwrap_or(0));
     }
+
     let after = match first {
         Some(first) => {
             write_line(&format!("Start dumping log entries from index {first}."))?;
@@ -36,12 +37,14 @@ pub fn run(run: &Invocation) -> Outcome {
         }
         None => print_last_snapshot(&wal_dir)?,
     };
+
     let mut log = Log::default();
     visit_records(&RealDisk, &wal_dir, |record| {
         log.replay(record, after);
         Ok::<(), wal::Error>(())
     })
     .map_err(|error| Failure::new(exit::ERROR, format!("Failed reading WAL: {error}")))?;
+
     let end = run.flags.uint("end-index");
     log.entries.retain(|entry| entry.index() < end);
     log.show(run)
@@ -53,6 +56,7 @@ fn print_last_snapshot(wal_dir: &std::path::Path) -> Result<u64, Failure> {
     let last = snapshots.last().cloned().unwrap_or_default();
     let term = last.term();
     let index = last.index();
+
     let voters: Vec<String> = last.conf_state.unwrap_or_default().voters.into_iter().map(hex).collect();
     let text = match index {
         0 => "empty".to_owned(),
@@ -100,6 +104,7 @@ impl Log {
         if let Some(last) = self.entries.last() {
             write_line(&format!("lastIndex={}", last.index()))?;
         }
+
         let mut decoder = match run.flags.string("stream-decoder") {
             "" => None,
             command => Some(
@@ -110,6 +115,7 @@ impl Log {
         };
         let more = if decoder.is_some() { "\tdecoder_status\tdecoded_data" } else { "" };
         write_line(&format!("{:4}\t{:>10}\ttype\tdata{more}", "term", "index"))?;
+
         let types = run.flags.string("entry-type");
         let schema = Schema::new();
         let mut count = 0;
@@ -119,15 +125,15 @@ impl Log {
             count += 1;
             let mut line = format!("{:4}\t{:10}\t{}", entry.term(), entry.index(), data(entry, &schema));
             if let Some(decoder) = &mut decoder {
-                line.push_str(
-                    &decoder
-                        .annotate(entry)
-                        .map_err(notation::os_context("call the stream decoder"))
-                        .map_err(exit::with(exit::ERROR))?,
-                );
+                let columns = decoder
+                    .annotate(entry)
+                    .map_err(notation::os_context("call the stream decoder"))
+                    .map_err(exit::with(exit::ERROR))?;
+                line.push_str(&columns);
             }
             write_line(&line)?;
         }
+
         if let Some(decoder) = decoder {
             decoder.end().map_err(exit::with(exit::ERROR))?;
         }
@@ -144,6 +150,7 @@ fn matches_type(entry: &Entry, kind: &str) -> bool {
     if entry.r#type() != EntryType::EntryNormal {
         return kind == "ConfigChange";
     }
+
     let request = request(entry);
     let has = |part: fn(&InternalRaftRequest) -> bool| request.as_ref().is_some_and(part);
     match kind {
@@ -172,6 +179,7 @@ fn data(entry: &Entry, schema: &Schema) -> String {
         let method = kind.map_or("???", |kind| kind.as_str_name());
         return format!("conf\tmethod={method} id={}", hex(change.node_id()));
     }
+
     let text = request(entry).and_then(|mut request| {
         if let Some(change) = &mut request.auth_user_change_password
             && !change.password.is_empty()
@@ -209,6 +217,7 @@ impl Decoder {
         }
         line.push('\n');
         self.input.write_all(line.as_bytes())?;
+
         line.clear();
         self.output.read_line(&mut line)?;
         let line = line.trim_end_matches('\n');
@@ -220,6 +229,7 @@ impl Decoder {
 
     fn end(self) -> std::io::Result<()> {
         let Decoder { mut child, input, .. } = self;
+        // The decoder waits for more entries until its input is closed.
         drop(input);
         child.wait().map(drop)
     }

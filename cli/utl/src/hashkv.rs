@@ -26,11 +26,13 @@ fn hash(run: &Invocation) -> Result<HashKv, exit::Failure> {
     let mut buffer = Buffer::new(read_tx);
     let rows = Indexer::read(buffer.read_tx()).map_err(fault(exit::ERROR))?;
     let restored = Mvcc::restore(buffer.read_tx(), rows).map_err(fault(exit::ERROR))?;
+
     let mut mvcc = restored.mvcc;
     if let Some(revision) = restored.resume_compaction {
         // Apply a scheduled compaction in memory, because a member would resume it at startup.
         mvcc.compact(&mut buffer, revision).map_err(exit::with(exit::ERROR))?;
     }
+
     match mvcc.hash_kv(&mut buffer, run.flags.int("rev")).map_err(exit::with(exit::ERROR))? {
         HashJob::Done(hash) => Ok(hash),
         HashJob::Work(work) => {

@@ -23,6 +23,7 @@ pub fn run(run: &Invocation) -> Outcome {
     let data_dir = Path::new(run.flags.string("data-dir"));
     let path = files::backend(data_dir);
     files::must_exist(&path)?;
+
     let open = || Committer::open(Arc::new(RealDisk), &path, bolt::Options::default());
     let mut backend = files::open(files::timeout(&run.flags), open)?;
     let read_tx = backend.reader();
@@ -32,10 +33,12 @@ pub fn run(run: &Invocation) -> Outcome {
         );
         return Err(Failure::new(exit::ERROR, "missing term information"));
     };
+
     if current == target {
         log::info!("storage-version":% = target.short(); "storage version up-to-date");
         return Ok(());
     }
+
     let log_version = log_version(&files::wal(data_dir)).map_err(|error| {
         log::error!(error:% = error; "Failed to finalize config");
         Failure::new(exit::ERROR, error)
@@ -46,6 +49,7 @@ pub fn run(run: &Invocation) -> Outcome {
             "Changing major storage version is not supported"
         );
     }
+
     match migration(current, target, log_version) {
         Ok(steps) => {
             commit(&mut backend, target)?;
@@ -73,6 +77,7 @@ fn target(text: &str) -> Result<Version, String> {
     let Some((major, minor)) = text.split_once('.').filter(|(_, minor)| !minor.contains('.')) else {
         return Err(format!("wrong target version format, expected \"X.Y\", got {}", quote(text)));
     };
+
     let number = |text| match parse_int(text, 10) {
         Ok(number) => u64::try_from(number).map_err(|_| format!("failed to parse target version: {text}")),
         Err(error) => Err(format!("failed to parse target version: {error}")),
@@ -112,6 +117,7 @@ fn commit(backend: &mut Committer, version: Version) -> Outcome {
         Some(row) => buffer.put(Bucket::Meta, key, row),
         None => buffer.delete(Bucket::Meta, key),
     }
+
     let Some(batch) = buffer.seal() else { unreachable!("it holds one change") };
     backend.commit_unlogged(&batch).map_err(exit::with(exit::ERROR))
 }

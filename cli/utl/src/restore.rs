@@ -33,8 +33,10 @@ const TEMPORARY_MEMBER: &str = "member.restoring";
 const TEMPORARY_WAL: &str = "wal.restoring";
 /// The directory that a new file system has in its root.
 const LOST_AND_FOUND: &str = "lost+found";
-/// The files of a host that waits for a cluster under `auto`. The first one shows that it is such a host.
-const NEWCOMER_FILES: [&str; 3] = ["newcomer.json", "aside", "fixtures"];
+/// The file that identifies a newcomer: a host that waits for a cluster under `auto`.
+const NEWCOMER_MARKER: &str = "newcomer.json";
+/// The files that a newcomer may have in its data directory.
+const NEWCOMER_FILES: [&str; 3] = [NEWCOMER_MARKER, "aside", "fixtures"];
 
 /// The parameters of a restore.
 #[derive(Debug)]
@@ -60,6 +62,7 @@ pub fn run(run: &Invocation) -> Outcome {
     if (flags.uint("bump-revision") > 0) != flags.bool("mark-compacted") {
         return Err(Failure::new(exit::BAD_ARGS, "--mark-compacted required if --revision-bump > 0"));
     }
+
     let name = flags.string("name");
     let data_dir = match flags.string("data-dir") {
         "" => PathBuf::from(format!("{name}.etcd")),
@@ -78,8 +81,10 @@ pub fn run(run: &Invocation) -> Outcome {
         bump: i64::try_from(flags.uint("bump-revision")).map_err(exit::with(exit::ERROR))?,
         segment_bytes: wal::SEGMENT_BYTES,
     };
+
     let disk: Arc<dyn Disk> = Arc::new(RealDisk);
     restore.check(&*disk).map_err(exit::with(exit::ERROR))?;
+
     let map_size = flags.uint("initial-memory-map-size");
     restore.log("restoring snapshot", map_size);
     restore.run(&disk).map_err(exit::with(exit::ERROR))?;
@@ -90,12 +95,13 @@ pub fn run(run: &Invocation) -> Outcome {
 /// Builds the initial cluster from the flags, and checks that it includes this member.
 fn cluster(run: &Invocation) -> Result<NewCluster, String> {
     let flags = &run.flags;
-    let name = run.flags.string("name");
+    let name = flags.string("name");
     let advertised =
         parse_urls(flags.string("initial-advertise-peer-urls")).map_err(|error| error.to_string())?;
     let members =
         InitialMembers::parse(flags.string("initial-cluster")).map_err(|error| error.to_string())?;
     initial_cluster::check(&members, name, &advertised, resolver()).map_err(|error| error.to_string())?;
+
     Ok(NewCluster {
         token: flags.string("initial-cluster-token").to_owned(),
         name: name.to_owned(),
@@ -107,26 +113,25 @@ impl Restore {
     /// Refuses a data directory that is not empty, and a WAL directory that holds a log. The data directory may be the
     /// root of a new volume or that of a newcomer, and may hold the WAL directory.
     fn check(&self, disk: &dyn Disk) -> Result<(), String> {
-        let is_newcomer = disk.exists(&self.data_dir.join(NEWCOMER_FILES[0])).unwrap_or(false);
+        let is_newcomer = disk.exists(&self.data_dir.join(NEWCOMER_MARKER)).unwrap_or(false);
+        let is_wal_dir =
+            |name: &str| name != "member" && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name));
         let is_allowed = |name: &String| {
-            name == LOST_AND_FOUND
-                || is_newcomer && NEWCOMER_FILES.contains(&name.as_str())
-                || (name != "member" && absolute(&self.wal_dir) == absolute(&self.data_dir.join(name)))
+            let is_newcomer_file = is_newcomer && NEWCOMER_FILES.contains(&name.as_str());
+            name == LOST_AND_FOUND || is_newcomer_file || is_wal_dir(name)
         };
+
         if disk.exists(&self.data_dir).map_err(|error| error.to_string())? {
             let refusal = format!(
                 "data-dir {} not empty or could not be read",
                 quote(self.data_dir.display().to_string())
             );
-            if !disk
-                .list(&self.data_dir)
-                .map_err(|error| format!("{refusal}: {error}"))?
-                .iter()
-                .all(is_allowed)
-            {
+            let names = disk.list(&self.data_dir).map_err(|error| format!("{refusal}: {error}"))?;
+            if !names.iter().all(is_allowed) {
                 return Err(refusal);
             }
         }
+
         if wal::Wal::exists(disk, &self.wal_dir).map_err(|error| error.to_string())? {
             return Err(format!("wal-dir {} exists", quote(self.wal_dir.display().to_string())));
         }
@@ -149,6 +154,7 @@ impl Restore {
     fn run(&self, disk: &Arc<dyn Disk>) -> Result<(), String> {
         let member_dir = self.member_dir();
         let temporary = member_dir.with_file_name(TEMPORARY_MEMBER);
+
         let result = match absolute(&self.wal_dir).strip_prefix(absolute(&member_dir)) {
             Ok(within) => self
                 .write_files(disk, &temporary, &temporary.join(within))
@@ -171,6 +177,7 @@ impl Restore {
             // Move the WAL last, in case of a crash in between. A member with only the WAL would start without the data.
             publish_wal(&**disk, &temporary_wal, &self.wal_dir).inspect_err(|_| remove(&**disk, member_dir))
         });
+
         remove(&**disk, &temporary_wal);
         if result.is_err() && !had_wal_dir && disk.list(&self.wal_dir).is_ok_and(|names| names.is_empty()) {
             remove(&**disk, &self.wal_dir);
@@ -185,10 +192,12 @@ impl Restore {
         image::copy(&**disk, &self.snapshot, &database, self.verify_checksum)?;
         image::check(&**disk, &database)
             .map_err(|cause| format!("{} is not an etcd database: {cause}", self.snapshot.display()))?;
+
         let members = self.cluster.members();
         restored::write_database(disk, &database, &members, EntryId::FIRST, self.bump)
             .map_err(|error| error.to_string())?;
         let id = self.cluster.local_id().map_err(|error| error.to_string())?;
+
         // Remove the WAL of an interrupted restore.
         for name in wal::segment_names(&**disk, wal_dir).map_err(|error| error.to_string())? {
             disk.remove_file(&wal_dir.join(name)).map_err(|error| error.to_string())?;
@@ -200,6 +209,7 @@ impl Restore {
             first: EntryId::FIRST,
         };
         log.write(disk, &members, id).map_err(|error| error.to_string())?;
+
         for dir in [&snap_dir, member_dir] {
             disk.sync_dir(dir).map_err(|error| error.to_string())?;
         }
@@ -226,7 +236,11 @@ fn publish_wal(disk: &dyn Disk, temporary: &Path, dir: &Path) -> Result<(), Stri
     disk::ancestors::sync(disk, dir, DIRECTORIES_SYNCED)
         .and_then(|()| wal::move_segments(disk, temporary, dir))
         .map_err(|error| error.to_string())
-        .inspect_err(|_| names.iter().for_each(|name| _ = disk.remove_file(&dir.join(name))))
+        .inspect_err(|_| {
+            for name in &names {
+                let _missing = disk.remove_file(&dir.join(name));
+            }
+        })
 }
 
 /// Removes a directory that the restore has made. A failure is ignored, so that it does not hide an earlier error.

@@ -29,12 +29,14 @@ pub fn run(run: &Invocation) -> Outcome {
     // As in Go, a missing file is reported before an invalid format.
     files::must_exist(&path)?;
     let format = Format::of(&run.flags)?;
+
     // As in Go, wait for the file lock without a timeout.
     let opened = files::open(None, || match Store::read(&RealDisk, &path, files::CACHE_BYTES) {
         Err(locked @ bolt::Error::Locked(_)) => Err(locked),
         opened => Ok(opened),
     })?;
     let read_tx = opened.map_err(unreadable)?;
+
     let problems = read_tx.check().map_err(unreadable)?;
     let wrong_checksum = check_trailer(&path).map_err(exit::with(exit::ERROR))?;
     if !problems.is_empty() {
@@ -47,6 +49,7 @@ pub fn run(run: &Invocation) -> Outcome {
     if let Some(reason) = wrong_checksum {
         return Err(Failure::new(exit::ERROR, damaged(&reason)));
     }
+
     show(format, &summary(&read_tx).map_err(unreadable)?)
 }
 
@@ -84,6 +87,7 @@ fn summary(read_tx: &ReadTx) -> backend::Result<[Item; 5]> {
     let size = read_tx.size();
     let version = read_tx.get(Bucket::Meta.name(), meta::STORAGE_VERSION)?.unwrap_or_default();
     let version = String::from_utf8_lossy(&version).into_owned();
+
     Ok([
         Item { cell: format!("{hash:x}"), ..Item::number("hash", "Hash", "hash", i64::from(hash)) },
         Item::number("revision", "Revision", "revision", revision),
@@ -103,6 +107,7 @@ fn summary(read_tx: &ReadTx) -> backend::Result<[Item; 5]> {
 fn keys(read_tx: &ReadTx) -> backend::Result<(i64, usize)> {
     let mut revision = 0;
     let mut live: HashSet<Box<[u8]>> = HashSet::new();
+
     let mut rows = read_tx.cursor(Bucket::Key.name())?;
     while let Some((row, value)) = rows.next()? {
         let row = RowKey::read(&row)?;
@@ -114,5 +119,6 @@ fn keys(read_tx: &ReadTx) -> backend::Result<(i64, usize)> {
             live.insert(key.into());
         }
     }
+
     Ok((revision, live.len()))
 }

@@ -27,6 +27,7 @@ pub fn restored(data_dir: &Path, wal_dir: &Path) -> Outcome {
     if !ENABLING_VALUES.contains(&setting.as_str()) {
         return Ok(());
     }
+
     log::info!("data-dir":% = data_dir.display(); "verification of persisted state");
     let read_tx = files::read(&files::backend(data_dir), None)?;
     report(data_dir, check(&read_tx, wal_dir, true))
@@ -54,9 +55,11 @@ fn check(read_tx: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> 
         Wal::read(&RealDisk, wal, &snapshot).map_err(|error| text(&error))?;
     let index = meta::number(read_tx, meta::CONSISTENT_INDEX).map_err(|error| text(&error))?;
     let term = meta::number(read_tx, meta::TERM).map_err(|error| text(&error))?;
+
     // Quorate may log a new commit index only with the next entries. An entry that it has applied was committed.
     let is_logged = entries.iter().any(|entry| (entry.index(), entry.term()) == (index, term));
     let commit = if is_logged && !exact { state.commit().max(index) } else { state.commit() };
+
     for (name, stored, logged, log_name) in [
         ("backend.ConsistentIndex", index, commit, "WAL.HardState.commit"),
         ("backend.Term", term, state.term(), "WAL.HardState.term"),
@@ -68,10 +71,12 @@ fn check(read_tx: &bolt::ReadTx, wal: &Path, exact: bool) -> Result<(), String> 
             return Err(format!("{name} ({stored}) must be <= {log_name} ({logged})"));
         }
     }
+
     if index < snapshot.index() {
         let last = snapshot.index();
         return Err(format!("backend.ConsistentIndex ({index}) must be >= last snapshot index ({last})"));
     }
+
     log::info!(
         "backend-consistent-index" = index, "hardstate-commit" = state.commit();
         "verification: consistentIndex OK"

@@ -22,10 +22,12 @@ pub fn copy(disk: &dyn Disk, snapshot: &Path, target: &Path, verify_checksum: bo
     if len < checksum::BYTES {
         return Err(format!("seek {}: invalid argument", snapshot.display()));
     }
+
     let has_checksum = checksum::trailer_bytes(len) == checksum::BYTES;
     if verify_checksum && !has_checksum {
         return Err("snapshot missing hash but --skip-hash-check=false".into());
     }
+
     let end = if has_checksum { len - checksum::BYTES } else { len };
     let copy = disk.open(target, OpenMode::Truncate).map_err(text)?;
     let write = |chunk: &[u8], offset| copy.write_at(chunk, offset);
@@ -45,11 +47,9 @@ pub fn check(disk: &dyn Disk, database: &Path) -> Result<(), String> {
     let describe = |error| restored::Error::of_database(error).to_string();
     let read_tx = bolt::Store::read(disk, database, CACHE_BYTES).map_err(describe)?;
     let buckets = read_tx.buckets().map_err(describe)?;
-    match [Bucket::Key, Bucket::Meta]
-        .map(Bucket::name)
-        .into_iter()
-        .find(|name| !buckets.iter().any(|bucket| bucket == name))
-    {
+
+    let required = [Bucket::Key, Bucket::Meta].map(Bucket::name);
+    match required.into_iter().find(|name| !buckets.iter().any(|bucket| bucket == name)) {
         Some(name) => Err(format!("it has no bucket \"{}\"", name.escape_ascii())),
         None => Ok(()),
     }
