@@ -18,6 +18,7 @@ pub fn check_advertised(config: &Config, url: &str) -> Result<(), &'static str> 
         Security::IfConfigured => config.tls.is_some(),
         security => security == Security::Required,
     };
+
     if matches!(config.login, Login::Anonymous) {
         Ok(())
     } else if !has_tls(&advertised) && given().all(|endpoint| has_tls(&endpoint)) {

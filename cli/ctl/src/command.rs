@@ -52,6 +52,7 @@ use cobra::{completion, help};
 /// The command fails.
 pub fn run(run: Invocation, argv: &[Arg]) -> Outcome {
     program::remember(run.path.commands[0].name());
+
     // After these commands fail, the endpoints are probed for hints regardless of the error message. The commands print
     // a separate error for each endpoint, so their final message may not name the cause.
     let per_endpoint = matches!(
@@ -76,12 +77,14 @@ pub fn block_on(command: impl Future<Output = Outcome>) -> Outcome {
         .build()
         .map_err(notation::os_context("start the event loop"))
         .map_err(exit::with(exit::ERROR))?;
+
     let outcome = runtime.block_on(async {
         match command.await {
             Err(failure) if hints::may_explain(&failure) => Err(hints::report(failure).await),
             outcome => outcome,
         }
     });
+
     // Do not wait for blocking tasks: a name lookup that hangs must not delay the exit.
     runtime.shutdown_background();
     outcome

@@ -16,6 +16,7 @@ pub fn endpoints(flags: &Flags) -> Result<Vec<String>, Failure> {
     if domain.is_empty() {
         return Ok(Vec::new());
     }
+
     let found = srv::client_endpoints(domain, name).map_err(exit::with(exit::ERROR))?;
     let mut endpoints: Vec<String> = found.into_iter().map(|(endpoint, _)| endpoint).collect();
     if !flags.bool("insecure-discovery") {

@@ -42,10 +42,13 @@ pub async fn report(failure: Failure) -> Failure {
     if let Some(message) = &failure.message {
         complain!("Error: {message}");
     }
+
     let probes: JoinSet<_> = config.endpoints.iter().map(|endpoint| hint(client.clone(), endpoint)).collect();
     let mut hints: Vec<String> = probes.join_all().await.into_iter().flatten().collect();
     hints.sort();
-    hints.iter().for_each(|hint| complain!("Hint: {hint}"));
+    for hint in hints {
+        complain!("Hint: {hint}");
+    }
     Failure::silent(failure.code)
 }
 
@@ -65,6 +68,7 @@ async fn hint(client: Client, endpoint: &str) -> Option<String> {
             }
         }
     };
+
     let silent = "no answer; the host is unreachable or stalled, or the member has started and still waits for a quorum, \
                   which its log would say; see docs/errors.md";
     let text =

@@ -47,7 +47,9 @@ impl log::Log for Logger {
     }
 
     fn log(&self, record: &log::Record) {
-        if let Some(level) = Level::of(record.metadata()).filter(|_| self.enabled(record.metadata())) {
+        if let Some(level) = Level::of(record.metadata())
+            && self.enabled(record.metadata())
+        {
             write(&Line { logger: Some(record.target()), stack: None, ..Line::new(level, record) });
         }
     }

@@ -84,7 +84,9 @@ impl Printer {
     pub fn show(&self, response: &dyn Printable) -> Outcome {
         let bytes = self.render(response)?;
         if self.format == Format::Simple {
-            response.simple_errors().iter().for_each(|line| complain!("{line}"));
+            for line in response.simple_errors() {
+                complain!("{line}");
+            }
         }
         write_out(&bytes)
     }

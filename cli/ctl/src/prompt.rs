@@ -76,6 +76,7 @@ fn read_line(mut input: impl Read, interrupt: Option<u8>) -> io::Result<String> 
         }
         line.push(byte[0]);
     }
+
     line.pop_if(|last| *last == b'\r');
     String::from_utf8(line).map_err(|_| invalid("password is not valid UTF-8"))
 }

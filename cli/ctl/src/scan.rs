@@ -21,6 +21,7 @@ impl<'a> Scanner<'a> {
         if quote != b'"' && quote != b'`' {
             return None;
         }
+
         let mut at = 1;
         loop {
             let byte = *self.rest.get(at)?;
@@ -31,6 +32,7 @@ impl<'a> Scanner<'a> {
                 break;
             }
         }
+
         let (literal, rest) = self.rest.split_at_checked(at)?;
         self.rest = rest;
         unquote(literal)
@@ -48,7 +50,11 @@ impl<'a> Scanner<'a> {
     /// Consumes `byte`, like a literal character in a format string.
     pub fn literal(&mut self, byte: u8) -> Option<()> {
         let (first, rest) = self.rest.split_first()?;
-        (*first == byte).then(|| self.rest = rest)
+        if *first != byte {
+            return None;
+        }
+        self.rest = rest;
+        Some(())
     }
 
     /// Consumes one or more spaces, like a space in a format string. Also matches at the end of the line.
@@ -88,6 +94,7 @@ pub fn words(line: &[u8]) -> Result<Vec<Vec<u8>>, &'static str> {
             at += 1;
             continue;
         };
+
         let word = &rest[..length];
         words.push(match word[0] {
             b'"' => unquote(word).ok_or("invalid syntax")?,

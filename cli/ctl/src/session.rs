@@ -50,17 +50,21 @@ impl Session {
     pub fn open<A>(run: &mut Invocation<A>) -> Result<Session, Failure> {
         read_environment(run)?;
         let flags = &run.flags;
+        // This precedes `--debug`, which prints the values of the flags.
         refuse_secrets(flags)?;
+
         logging::install(if flags.bool("debug") { Level::Debug } else { environment_level() });
         if flags.bool("debug") {
             print_flags(run);
         }
         refuse_empty(flags)?;
+
         let raw_endpoints = flags.strings("endpoints").to_vec();
         let mut endpoints = discovery::endpoints(flags)?;
         if endpoints.is_empty() {
             endpoints = raw_endpoints.iter().map(|endpoint| endpoint.trim().to_owned()).collect();
         }
+
         let config = Config {
             endpoints,
             dial_timeout: flags.duration("dial-timeout").to_std(),
@@ -73,6 +77,7 @@ impl Session {
             ..Config::default()
         };
         hints::remember(&config);
+
         let format = Format::of(flags)?;
         let style = Style { hex: flags.bool("hex"), value_only: false };
         let command_timeout = flags.duration("command-timeout").to_std();
@@ -92,7 +97,8 @@ impl Session {
         Client::connect(self.config.clone()).await.map_err(exit::with(exit::BAD_CONNECTION))
     }
 
-    /// A secret has another CA for the peer port. Without one, the client's settings are the best that is known.
+    /// Returns a session for requests to peer URLs. With `--secret-file` it uses the peer CA, which differs from the
+    /// client CA. Otherwise it keeps the client's TLS settings, since no others are known.
     pub(crate) fn for_peer_port(&self) -> Session {
         let mut session = self.clone();
         if let Ok(keyring) = Keyring::open(&self.secret_file) {
@@ -158,11 +164,13 @@ fn read_environment<A>(run: &mut Invocation<A>) -> Result<(), Failure> {
             used.push(name);
         }
     }
+
     for (name, _) in std::env::vars_os() {
         let name = name.to_string_lossy();
         if used.iter().any(|used| *used == name) {
             continue;
         }
+
         if shadowed.iter().any(|shadowed| *shadowed == name) {
             let message = "conflicting environment variable is shadowed by corresponding command-line flag \
                            (either unset environment variable or disable flag))";
@@ -175,6 +183,7 @@ fn read_environment<A>(run: &mut Invocation<A>) -> Result<(), Failure> {
             );
             return Err(Failure::silent(exit::ERROR));
         }
+
         if name.starts_with("ETCDCTL_") {
             // Go's etcdctl logs the value too, which may be a password.
             let pair = format!("{name}=<hidden>");
@@ -197,7 +206,9 @@ fn print_flags<A>(run: &Invocation<A>) {
     // Go's etcdctl lacks this flag.
     names.retain(|name| *name != SECRET_FILE || run.flags.changed(name));
     names.sort_unstable();
-    names.iter().for_each(|name| complain!("{}={}", variable(name), run.flags.text(name)));
+    for name in names {
+        complain!("{}={}", variable(name), run.flags.text(name));
+    }
 }
 
 /// Reads the client's log level from `ETCD_CLIENT_DEBUG`.
@@ -208,12 +219,11 @@ fn environment_level() -> Level {
 /// # Errors
 /// A flag's value contains a cluster's secret, which an error would repeat. A password may be any text.
 pub fn refuse_secrets(flags: &Flags) -> Result<(), Failure> {
-    let mut names = flags.given().filter(|name| !name.ends_with("user") && !name.ends_with("password"));
-    names
-        .try_for_each(|name| {
-            secret::refuse_as_argument(&flags.text(name)).map_err(|error| format!("--{name}: {error}"))
-        })
-        .map_err(exit::with(exit::BAD_ARGS))
+    for name in flags.given().filter(|name| !name.ends_with("user") && !name.ends_with("password")) {
+        secret::refuse_as_argument(&flags.text(name))
+            .map_err(|error| Failure::new(exit::BAD_ARGS, format!("--{name}: {error}")))?;
+    }
+    Ok(())
 }
 
 /// Refuses TLS file flags that are explicitly set to an empty string.
@@ -238,11 +248,13 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
     let certificate = file("cert");
     let key = file("key");
     let authorities = file("cacert");
+
     let given = certificate.is_some() || key.is_some() || authorities.is_some();
     let identity = if prefix.is_empty() { identity(flags)? } else { None };
     if given && identity.is_some() {
         return Err(Failure::new(exit::BAD_ARGS, "give either --secret-file, or --cacert, --cert and --key"));
     }
+
     // Only the discovered endpoints are verified against the discovery domain. The destination of `make-mirror`, whose
     // flags have the prefix `dest-`, is not.
     let server_name = if prefix.is_empty() { discovery::server_name(flags) } else { None };
@@ -250,6 +262,7 @@ pub fn load_tls(flags: &Flags, prefix: &str, trust_anybody: bool) -> Result<Opti
     if !given && flags.bool(&format!("{prefix}insecure-transport")) && !trust_anybody {
         return Ok(None);
     }
+
     let pair = (certificate.is_some() || key.is_some())
         .then(|| KeyPairFiles { certificate: certificate.unwrap_or_default(), key: key.unwrap_or_default() });
     let settings = Settings {
@@ -269,6 +282,7 @@ fn identity(flags: &Flags) -> Result<Option<Arc<Identity>>, Failure> {
     if path.is_empty() {
         return Ok(None);
     }
+
     let keyring = Keyring::open(path.as_ref()).map_err(exit::with(exit::BAD_ARGS))?;
     let logs_in = ["user", "auth-jwt-token"].iter().any(|name| !flags.string(name).is_empty());
     let user = (!logs_in).then(|| state::auth::ROOT.to_owned());
@@ -285,6 +299,7 @@ fn login(flags: &Flags) -> Result<Login, Failure> {
     if user.is_empty() {
         return Ok(Login::Anonymous);
     }
+
     let (user, password) = match (password, user.split_once(':')) {
         ("", Some((user, password))) => (user, password.to_owned()),
         ("", None) => (user, prompt::password("Password: ").map_err(exit::with(exit::ERROR))?),

@@ -28,7 +28,6 @@ impl Shell {
     /// Takes the connection flags that no variable has set. A password or a token is never copied.
     #[must_use]
     pub fn new(given: &Flags, variables: BTreeSet<String>) -> Shell {
-        let mut flags = String::new();
         let names = [
             "secret-file",
             "cacert",
@@ -40,12 +39,17 @@ impl Shell {
             "user",
             "auth-jwt-token",
         ];
-        for name in
-            names.into_iter().filter(|name| given.changed(name) && !variables.contains(&variable(name)))
-        {
+
+        let mut flags = String::new();
+        for name in names {
+            if !given.changed(name) || variables.contains(&variable(name)) {
+                continue;
+            }
+
             let text = given.text(name);
             flags += &match name {
                 "auth-jwt-token" => format!(" --{name} \"$TOKEN\""),
+                // Without `--password`, the text after a colon is the password.
                 "user" if given.string("password").is_empty() => {
                     format!(" --user {}", argument(text.split(':').next().unwrap_or_default()))
                 }
@@ -53,6 +57,7 @@ impl Shell {
                 _ => format!(" --{name} {}", argument(text)),
             };
         }
+
         let value = |name| if name == "endpoints" { given.strings(name).join(",") } else { given.text(name) };
         let names = ["endpoints", "discovery-srv", "discovery-srv-name"].into_iter();
         let cluster = names.filter(|name| given.changed(name)).map(|name| (name, value(name))).collect();
@@ -67,6 +72,7 @@ impl Shell {
         for (flag, value) in options.iter().chain(&[("endpoints", endpoints.as_str())]) {
             line = match variable(flag) {
                 _ if value.is_empty() => line,
+                // The flag would conflict with its exported variable, so the line overrides the variable.
                 name if self.variables.contains(&name) => format!("{name}={} {line}", argument(value)),
                 _ => format!("{line} --{flag} {}", argument(value)),
             };

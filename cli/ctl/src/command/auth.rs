@@ -37,6 +37,7 @@ async fn enable_with_root_role(client: &Client, call: CallOptions) -> Result<(),
         Err(error) if error.is(EtcdError::RootRoleMissing) => {}
         other => return other.map(drop),
     }
+
     client.call(&method::ROLE_ADD, call, pb::AuthRoleAddRequest { name: ROOT.into() }).await?;
     let grant = pb::AuthUserGrantRoleRequest { user: ROOT.into(), role: ROOT.into() };
     client.call(&method::USER_GRANT_ROLE, call, grant).await?;

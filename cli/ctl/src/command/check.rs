@@ -46,10 +46,12 @@ pub async fn perf(run: &mut Invocation) -> Outcome {
     let stats = check
         .write(Load { puts, key_bytes: 256, value_bytes: 1024, spread_over: Some(PERF_DURATION) })
         .await?;
+
     match check.delete_keys().await {
         Ok(revision) => check.reclaim_space(run, revision).await?,
         Err(error) => write_line(&format!("FAIL: Cleanup failed during key deletion: ERROR({error})"))?,
     }
+
     let (text, passed) = stats.verdict(rate);
     if passed { write_line(&text) } else { Err(fail(&text)) }
 }
@@ -58,13 +60,18 @@ pub async fn datascale(run: &mut Invocation) -> Outcome {
     let check = Check::begin(run, "").await?;
     let Size { clients, pairs, .. } = *check.size;
     let before = check.resident_bytes("before").await?;
+
     write_line(&format!(
         "Start data scale check for work load [{pairs} key-value pairs, 1024 bytes per key-value, {clients} concurrent clients]."
     ))?;
     let stats =
         check.write(Load { puts: pairs, key_bytes: 512, value_bytes: 512, spread_over: None }).await?;
+
+    // A failure to read the memory is returned only after the cleanup, so that no keys are left behind.
     let after = check.resident_bytes("after").await;
-    check.reclaim_space(run, check.delete_keys().await.map_err(exit::with(exit::ERROR))?).await?;
+    let revision = check.delete_keys().await.map_err(exit::with(exit::ERROR))?;
+    check.reclaim_space(run, revision).await?;
+
     let megabytes = (after? - before) / f64::from(1 << 20);
     match stats.error_lines() {
         Some(text) => Err(fail(&text)),
@@ -95,8 +102,10 @@ impl Check {
         let size = SIZES.iter().find(|size| size.names.contains(&load));
         let size =
             size.ok_or_else(|| Failure::new(exit::BAD_FEATURE, format!("unknown load option {load}")))?;
+
         let session = Session::open(run)?;
         let client = session.client().await?;
+
         let (key, end) = range_of(prefix.as_bytes(), true, false);
         let request =
             pb::RangeRequest { key: key.into(), range_end: end.into(), limit: 1, ..Default::default() };
@@ -109,6 +118,7 @@ impl Check {
                 format!("prefix {} has keys. Delete with {command} first", quote(&prefix)),
             ));
         }
+
         Ok(Check { session, client, size, prefix })
     }
 
@@ -117,6 +127,7 @@ impl Check {
         for _ in 0..self.size.clients {
             clients.push(self.session.client().await?);
         }
+
         let Some(stats) = load.run(clients, &self.prefix).await.map_err(exit::with(exit::ERROR))? else {
             self.delete_keys().await.map_err(exit::with(exit::ERROR))?;
             return Err(Failure::new(
@@ -146,7 +157,11 @@ impl Check {
             self.client.call(&method::COMPACT, call(), request).await.map_err(exit::with(exit::ERROR))?;
             write_line(&format!("Compacted with revision {revision}"))?;
         }
-        for endpoint in self.client.endpoints().iter().filter(|_| run.flags.bool("auto-defrag")) {
+
+        if !run.flags.bool("auto-defrag") {
+            return Ok(());
+        }
+        for endpoint in self.client.endpoints() {
             write_line(&format!("Defragmenting {}", quote(endpoint)))?;
             let member =
                 Client::connect(self.session.config_for(endpoint)).await.map_err(exit::with(exit::ERROR))?;

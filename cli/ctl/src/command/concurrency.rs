@@ -75,6 +75,7 @@ pub async fn acquire(ticket: &Ticket, signals: &mut Signals, expired: &str) -> R
         },
         () = signals.next() => "context canceled".to_owned(),
     };
+
     // Ignore a failure to leave, so that the original error is reported. A key left behind expires with its lease.
     let _also_failed = ticket.leave().await;
     Err(Failure::new(exit::ERROR, reason))

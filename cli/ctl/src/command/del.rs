@@ -27,11 +27,13 @@ pub async fn request(flags: &Flags, args: &[Arg]) -> Result<pb::DeleteRangeReque
     if args.is_empty() || args.len() > 2 {
         return Err(bad_args("del command needs one argument as key and an optional argument as range_end"));
     }
+
     let prefix = flags.bool("prefix");
     let from_key = flags.bool("from-key");
     if prefix && from_key {
         return Err(bad_args("`--prefix` and `--from-key` cannot be set at the same time, choose one"));
     }
+
     let (key, mut end) = range_of(&args[0], prefix, from_key);
     if let Some(given) = args.get(1) {
         if prefix || from_key {
@@ -51,5 +53,6 @@ pub async fn request(flags: &Flags, args: &[Arg]) -> Result<pb::DeleteRangeReque
         }
         end.clone_from(given);
     }
+
     Ok(pb::DeleteRangeRequest { key: key.into(), range_end: end.into(), prev_kv: flags.bool("prev-kv") })
 }

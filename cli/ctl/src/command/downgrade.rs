@@ -29,6 +29,7 @@ pub async fn run(run: &mut Invocation, step: Step) -> Outcome {
         (_, [version]) => text(version),
         _ => return Err(bad_args("too many arguments")),
     };
+
     let request = pb::DowngradeRequest { action: action as i32, version };
     let (session, response) = super::call(run, &method::DOWNGRADE, true, request).await?;
     session.printer.show(&Downgraded { action: name, response })

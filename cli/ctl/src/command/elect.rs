@@ -22,6 +22,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         }
     };
     let listen = run.flags.bool("listen");
+
     let session = Session::open(run)?;
     let client = session.client().await?;
     match proposal {
@@ -40,6 +41,7 @@ fn failure(error: Error) -> Failure {
 async fn observe(session: &Session, client: &Client, name: &[u8]) -> Outcome {
     let _lease = SessionLease::grant(client, TTL).await.map_err(failure)?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
+
     let mut observer = Observer::new(client, name);
     loop {
         tokio::select! {
@@ -56,8 +58,11 @@ async fn observe(session: &Session, client: &Client, name: &[u8]) -> Outcome {
 async fn campaign(session: &Session, client: &Client, name: &[u8], proposal: &[u8]) -> Outcome {
     let mut lease = SessionLease::grant(client, TTL).await.map_err(failure)?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
+
     let ticket = Ticket::enqueue(client, name, lease.id, proposal).await.map_err(failure)?;
-    session.printer.show(&acquire(&ticket, &mut signals, EXPIRED).await?.response)?;
+    let head = acquire(&ticket, &mut signals, EXPIRED).await?;
+    session.printer.show(&head.response)?;
+
     tokio::select! {
         () = signals.next() => ticket.leave().await.map_err(failure),
         () = lease.lost() => Err(Failure::new(exit::ERROR, EXPIRED)),

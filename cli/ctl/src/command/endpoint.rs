@@ -36,10 +36,12 @@ pub async fn health(run: &mut Invocation) -> Outcome {
         let config = Config { logger: logging::CLIENT, ..session.config_for(&endpoint) };
         checks.spawn(check(config, session.call(), endpoint));
     }
+
     let mut results = Vec::new();
     while let Some(health) = checks.join_next().await {
         results.push(health.map_err(exit::with(exit::ERROR))?);
     }
+
     let failed = results.iter().any(|health| !health.error.is_empty());
     session.printer.show(&HealthResults(results))?;
     if failed { Err(Failure::new(exit::ERROR, "unhealthy cluster")) } else { Ok(()) }
@@ -53,10 +55,12 @@ async fn check(config: Config, call: CallOptions, endpoint: String) -> Health {
             return Health { endpoint, healthy: false, took: String::new(), error };
         }
     };
+
     let start = Instant::now();
     let request = pb::RangeRequest { key: PROBE_KEY.into(), ..pb::RangeRequest::default() };
     let result = client.call(&method::RANGE, call, request).await;
     let took = go_time(start.elapsed());
+
     let error = match result {
         // "permission denied" counts as healthy, because that read went through consensus too.
         Err(error) if !error.is(EtcdError::PermissionDenied) => error.to_string(),
@@ -72,6 +76,7 @@ fn alarm_text(alarms: &[pb::AlarmMember]) -> String {
     if alarms.is_empty() {
         return String::new();
     }
+
     let names = alarms.iter().map(|alarm| match AlarmType::try_from(alarm.alarm) {
         Ok(AlarmType::Nospace) => "NOSPACE ",
         Ok(AlarmType::Corrupt) => "CORRUPT ",
@@ -86,6 +91,7 @@ fn go_time(time: Duration) -> String {
 
 pub async fn status(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
+
     let mut statuses = Vec::new();
     let mut failed = false;
     for endpoint in endpoints(run, &session).await? {
@@ -98,6 +104,7 @@ pub async fn status(run: &mut Invocation) -> Outcome {
             }
         }
     }
+
     session.printer.show(&Statuses(statuses))?;
     if failed { Err(Failure::silent(exit::ERROR)) } else { Ok(()) }
 }
@@ -105,6 +112,7 @@ pub async fn status(run: &mut Invocation) -> Outcome {
 pub async fn hash(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
     let revision = run.flags.int("rev");
+
     let mut hashes = Vec::new();
     let mut failure = None;
     for endpoint in endpoints(run, &session).await? {
@@ -117,18 +125,21 @@ pub async fn hash(run: &mut Invocation) -> Outcome {
             }
         }
     }
+
     session.printer.show(&Hashes(hashes))?;
     failure.map_or(Ok(()), Err)
 }
 
 pub async fn defrag(run: &mut Invocation) -> Outcome {
     let session = Session::open(run)?;
+
     let mut failed = false;
     for endpoint in endpoints(run, &session).await? {
         let client = session.client_for(&endpoint).await?;
         let start = Instant::now();
         let result = client.call(&method::DEFRAGMENT, session.call(), pb::DefragmentRequest {}).await;
         let took = go_time(start.elapsed());
+
         match result {
             Ok(_) => write_line(&format!("Finished defragmenting etcd member[{endpoint}]. took {took}"))?,
             Err(error) => {
@@ -137,5 +148,6 @@ pub async fn defrag(run: &mut Invocation) -> Outcome {
             }
         }
     }
+
     if failed { Err(Failure::silent(exit::ERROR)) } else { Ok(()) }
 }

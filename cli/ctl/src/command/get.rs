@@ -16,12 +16,14 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let request = request(&run.flags, &run.args)?;
     let mut session = Session::open(run)?;
     let client = session.client().await?;
+
     let response = if run.flags.bool("stream") {
         streamed(&client, session.call(), request).await
     } else {
         client.call(&method::RANGE, session.call(), request).await
     };
     let response = response.map_err(exit::with(exit::ERROR))?;
+
     let format = session.printer.format;
     if run.flags.bool("count-only") && format != Format::Fields {
         return Err(bad_args("--count-only is only for `--write-out=fields`"));
@@ -62,6 +64,7 @@ pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::RangeRequest, Failure>
     let Some(key) = args.first() else {
         return Err(bad_args("get command needs one argument as key and an optional argument as range_end"));
     };
+
     let prefix = flags.bool("prefix");
     let from_key = flags.bool("from-key");
     if prefix && from_key {
@@ -76,6 +79,7 @@ pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::RangeRequest, Failure>
             "too many arguments, only accept one argument when `--prefix` or `--from-key` is set",
         ));
     }
+
     let (sort_order, sort_target) = sort(flags)?;
     let (key, mut end) = range_of(key, prefix, from_key);
     if let Some(given) = args.get(1) {
@@ -83,6 +87,7 @@ pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::RangeRequest, Failure>
     }
     let (min_create, max_create) = bounds(flags, "create", "Create")?;
     let (min_mod, max_mod) = bounds(flags, "mod", "Mod")?;
+
     Ok(pb::RangeRequest {
         key: key.into(),
         range_end: end.into(),
@@ -110,6 +115,7 @@ fn sort(flags: &Flags) -> Result<(SortOrder, SortTarget), Failure> {
             return Err(Failure::new(exit::BAD_FEATURE, text));
         }
     };
+
     let target = match flags.string("sort-by").to_uppercase().as_str() {
         "" | "KEY" => SortTarget::Key,
         "CREATE" => SortTarget::Create,
@@ -121,6 +127,7 @@ fn sort(flags: &Flags) -> Result<(SortOrder, SortTarget), Failure> {
             return Err(Failure::new(exit::BAD_FEATURE, text));
         }
     };
+
     // Do not request an ascending sort by key. Keys arrive in that order anyway, and a sort would make the server fetch
     // all keys of the range.
     let natural = order == SortOrder::Ascend && target == SortTarget::Key;

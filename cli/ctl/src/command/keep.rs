@@ -24,8 +24,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
         _ => return Err(bad_args("at most one cluster ID is needed")),
     };
     let session = Session::open(run)?;
+
     let mut errors = Vec::new();
-    let mut calm = None;
+    let mut no_rival = None;
     for endpoint in &session.config.endpoints {
         let answer = match winner {
             Some(id) => {
@@ -36,15 +37,17 @@ pub async fn run(run: &mut Invocation) -> Outcome {
             }
             None => ask::<Vec<Side>>(&session, endpoint, "GET", rivals::PATH).await,
         };
+
         match answer.as_deref() {
             Ok([]) => errors.push(format!("{endpoint}: invalid response: it lists no cluster")),
             // Another endpoint may have met a rival that this one has not.
-            Ok([own]) => calm = Some(format!("Cluster {} has no rival.", hex(own.cluster_id))),
+            Ok([own]) => no_rival = Some(format!("Cluster {} has no rival.", hex(own.cluster_id))),
             Ok(sides) => return write_line(&comparison(sides, &Shell::of_caller(&run.flags))),
             Err(error) => errors.push(format!("{endpoint}: {error}")),
         }
     }
-    match calm {
+
+    match no_rival {
         Some(line) => write_line(&line),
         None => Err(Failure::new(exit::ERROR, errors.join("; "))),
     }
@@ -61,6 +64,7 @@ async fn ask<T: DeserializeOwned>(
     let page = http::request(&client, method, endpoint, path, session.call())
         .await
         .map_err(|error| error.to_string())?;
+
     let reason = page.body.trim();
     match page.status {
         200 => serde_json::from_str(reason).map_err(|error| format!("invalid response: {error}")),
@@ -91,12 +95,14 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
         "Members of the others that are down now may have further writes, and give those up too.".to_owned(),
         "So does a later cluster with the same ID. Give each later `etcdutl snapshot restore` a new --initial-cluster-token.".to_owned(),
     ];
+
     for side in sides {
         let id = hex(side.cluster_id);
         if !side.answers {
             lines.push(format!("\nCluster {id}: does not answer."));
             continue;
         }
+
         let origin = match side.is_recovered {
             true => "recovered",
             false if sides.iter().any(|other| other.is_recovered || !other.answers) => "original",
@@ -108,6 +114,8 @@ fn comparison(sides: &[Side], shell: &Shell) -> String {
             Some(count) => format!("  Revisions that only it has: {count}"),
             None => "  It may have writes that the other lacks.".to_owned(),
         });
+
+        // The first side is the cluster of the member that has answered.
         let is_stranger = side.is_stranger || sides[1..].iter().all(|rival| rival.is_stranger);
         lines.push(match side.has_leader {
             _ if is_stranger => "  No restore has recorded a common past. To keep it, stop each member of the other cluster, and run\n  \

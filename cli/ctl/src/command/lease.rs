@@ -16,6 +16,7 @@ use cobra::parse::Arg;
 pub async fn grant(run: &mut Invocation) -> Outcome {
     let [ttl] = run.args.as_slice() else { return Err(bad_args("lease grant command needs TTL argument")) };
     let ttl = parse_int(&text(ttl), 10).map_err(|error| bad_args(format!("bad TTL ({error})")))?;
+
     let session = Session::open(run)?;
     let request = pb::LeaseGrantRequest { ttl, id: 0 };
     let client = session.client().await?;
@@ -29,6 +30,7 @@ pub async fn grant(run: &mut Invocation) -> Outcome {
 pub async fn revoke(run: &mut Invocation) -> Outcome {
     let [id] = run.args.as_slice() else { return Err(bad_args("lease revoke command needs 1 argument")) };
     let id = lease_id(id)?;
+
     let session = Session::open(run)?;
     let client = session.client().await?;
     let response = client
@@ -44,6 +46,7 @@ pub async fn time_to_live(run: &mut Invocation) -> Outcome {
     };
     let id = id.clone();
     let keys = run.flags.bool("keys");
+
     let session = Session::open(run)?;
     let client = session.client().await?;
     let request = pb::LeaseTimeToLiveRequest { id: lease_id(&id)?, keys };
@@ -69,6 +72,7 @@ pub async fn keep_alive(run: &mut Invocation) -> Outcome {
         return Err(bad_args("lease keep-alive command needs lease ID as argument"));
     };
     let id = lease_id(id)?;
+
     let session = Session::open(run)?;
     let client = session.client().await?;
     if run.flags.bool("once") {
@@ -77,6 +81,7 @@ pub async fn keep_alive(run: &mut Invocation) -> Outcome {
             .map_err(exit::with(exit::BAD_CONNECTION))?;
         return session.printer.show(&KeptAlive(response));
     }
+
     let mut renewals = KeepAlive::new(&client, id);
     while let Some(response) = renewals.next().await {
         session.printer.show(&KeptAlive(response))?;

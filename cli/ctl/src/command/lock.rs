@@ -26,17 +26,22 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let name = name.clone();
     let command = command.to_vec();
     let ttl = run.flags.int("ttl");
+
     let session = Session::open(run)?;
     let client = session.client().await?;
     let mut lease = SessionLease::grant(&client, ttl).await.map_err(exit::with(exit::ERROR))?;
     let mut signals = Signals::catch().map_err(exit::with(exit::ERROR))?;
+
     let ticket = Ticket::enqueue(&client, &name, lease.id, b"").await.map_err(exit::with(exit::ERROR))?;
     let head = acquire(&ticket, &mut signals, "mutex: session is expired").await?;
+
     if let Some((program, args)) = command.split_first() {
+        // The lock is released even if the command fails, and the command's error takes precedence.
         let child = run_child(program, args, &ticket, head.revision).await;
         let unlocked = ticket.leave().await.map_err(exit::with(exit::ERROR));
         return child.and(unlocked);
     }
+
     session.printer.show(&head.response)?;
     tokio::select! {
         () = signals.next() => ticket.leave().await.map_err(exit::with(exit::ERROR)),
@@ -48,6 +53,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
 async fn run_child(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) -> Outcome {
     let mut command = tokio::process::Command::new(OsString::from_vec(program.clone()));
     command.args(args.iter().cloned().map(OsString::from_vec)).stdin(Stdio::null());
+
     let ours = [
         (KEY_VARIABLE, OsString::from_vec(ticket.key.clone())),
         (REVISION_VARIABLE, revision.to_string().into()),
@@ -56,6 +62,7 @@ async fn run_child(program: &Arg, args: &[Arg], ticket: &Ticket, revision: i64) 
     for (name, value) in ours.into_iter().filter(|(name, _)| std::env::var_os(name).is_none()) {
         command.env(name, value);
     }
+
     match command.status().await {
         Ok(status) => child_outcome(status),
         Err(error) => Err(Failure::new(exit::ERROR, spawn_text(program, &error))),

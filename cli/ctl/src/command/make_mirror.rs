@@ -27,11 +27,13 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     };
     let destination = text(destination);
     let login = login(&run.flags)?;
+
     let session = Session::open(run)?;
     let tls = load_tls(&run.flags, "dest-", false)?;
     let config = Config { endpoints: vec![destination], login, tls, ..session.config.clone() };
     let to = Client::connect(config).await.map_err(exit::with(exit::BAD_CONNECTION))?;
     let from = session.client().await?;
+
     let mirror = Mirror::new(from, to, &run.flags)?;
     let error = tokio::select! {
         error = mirror.copy() => error,
@@ -46,6 +48,7 @@ fn login(flags: &Flags) -> Result<Login, Failure> {
     if user.is_empty() {
         return Ok(Login::Anonymous);
     }
+
     let (user, password) = match (password, user.split_once(':')) {
         ("", Some((user, password))) => (user, password.to_owned()),
         ("", None) => (user, prompt::password("Destination Password: ").map_err(exit::with(exit::ERROR))?),
@@ -79,20 +82,21 @@ impl Mirror {
     fn new(from: Client, to: Client, flags: &Flags) -> Result<Mirror, Failure> {
         let prefix = flags.string("prefix");
         let replacement = flags.string("dest-prefix");
-        let root = flags.bool("no-dest-prefix");
-        if root && !replacement.is_empty() {
+        let drops_prefix = flags.bool("no-dest-prefix");
+        if drops_prefix && !replacement.is_empty() {
             return Err(bad_args(
                 "`--dest-prefix` and `--no-dest-prefix` cannot be set at the same time, choose one",
             ));
         }
+
         // Revision 1 has no changes, so `--rev 1` is treated like no `--rev`.
         let start = (flags.int("rev") - 1).max(0);
-        let keep = start == 0 && !root && replacement.is_empty();
+        let keeps_prefix = start == 0 && !drops_prefix && replacement.is_empty();
         Ok(Mirror {
             from,
             to,
             prefix: prefix.as_bytes().to_vec(),
-            replacement: if keep { prefix } else { replacement }.as_bytes().to_vec(),
+            replacement: if keeps_prefix { prefix } else { replacement }.as_bytes().to_vec(),
             start,
             max_operations: usize::try_from(flags.uint("max-txn-ops")).unwrap_or(usize::MAX),
             copied: Cell::new(0),
@@ -110,6 +114,7 @@ impl Mirror {
 
     async fn try_copy(&self) -> Result<(), Error> {
         let seen = if self.start == 0 { self.copy_keys().await? } else { self.start };
+
         let (key, end) = self.range();
         let request = pb::WatchCreateRequest {
             key: key.into(),
@@ -140,6 +145,7 @@ impl Mirror {
         let probe = pb::RangeRequest { key: key.clone().into(), ..pb::RangeRequest::default() };
         let response = self.from.call(&method::RANGE, CallOptions::default(), probe).await?;
         let revision = response.header.unwrap_or_default().revision;
+
         loop {
             let request = pb::RangeRequest {
                 key: key.into(),
@@ -149,6 +155,7 @@ impl Mirror {
                 ..pb::RangeRequest::default()
             };
             let page = self.from.call(&method::RANGE, CallOptions::default(), request).await?;
+
             let last = page.kvs.last().map(|kv| kv.key.clone());
             for kv in page.kvs {
                 let request = pb::PutRequest {
@@ -159,7 +166,9 @@ impl Mirror {
                 self.to.call(&method::PUT, CallOptions::default(), request).await?;
                 self.copied.set(self.copied.get() + 1);
             }
+
             match last {
+                // The next page begins at the smallest key after `last`.
                 Some(last) if page.more => key = [last.as_ref(), b"\0"].concat(),
                 _ => return Ok(revision),
             }
@@ -172,10 +181,11 @@ impl Mirror {
         let mut revision = 0;
         for event in notification.events {
             let kv = event.kv.unwrap_or_default();
-            let next = revision != 0 && kv.mod_revision > revision;
-            if next || operations.len() == self.max_operations {
+            let starts_revision = revision != 0 && kv.mod_revision > revision;
+            if starts_revision || operations.len() == self.max_operations {
                 self.commit(std::mem::take(&mut operations)).await?;
             }
+
             revision = kv.mod_revision;
             let key = self.renamed(&kv.key).into();
             operations.push(if event.r#type == EventType::Delete as i32 {
@@ -188,6 +198,7 @@ impl Mirror {
             });
             self.copied.set(self.copied.get() + 1);
         }
+
         if operations.is_empty() { Ok(()) } else { self.commit(operations).await }
     }
 

@@ -19,11 +19,14 @@ pub async fn list(run: &mut Invocation) -> Outcome {
     let client = session.client().await?;
     let response =
         client.call(&method::MEMBER_LIST, session.call(), request).await.map_err(exit::with(exit::ERROR))?;
-    let Some(mut table) = response.table().filter(|_| session.printer.format == Format::Table) else {
-        return session.printer.show(&response);
-    };
-    member_notes::annotate(&mut table, &member_notes::fetch(&client).await);
-    write_out(table.draw().as_bytes())
+
+    if session.printer.format == Format::Table
+        && let Some(mut table) = response.table()
+    {
+        member_notes::annotate(&mut table, &member_notes::fetch(&client).await);
+        return write_out(table.draw().as_bytes());
+    }
+    session.printer.show(&response)
 }
 
 pub async fn add(run: &mut Invocation) -> Outcome {
@@ -38,11 +41,15 @@ pub async fn add(run: &mut Invocation) -> Outcome {
             return Err(bad_args(error));
         }
     };
+
     let given = run.flags.string("peer-urls").to_owned();
     let request = pb::MemberAddRequest { peer_ur_ls: peer_urls(run)?, is_learner: run.flags.bool("learner") };
     check_urls(&request.peer_ur_ls)?;
+
+    // A learner does not count towards the quorum, so adding one needs no warning.
     let change = (!request.is_learner).then_some(Change::AddVoter);
     let (session, response) = request_change(run, &method::MEMBER_ADD, change, request).await?;
+
     let environment = environment(&name, &given, &response);
     session.printer.show(&MemberChange::Added(response))?;
     if session.printer.format == Format::Simple {
@@ -59,6 +66,7 @@ pub(super) fn environment(name: &str, peer_urls: &str, response: &pb::MemberAddR
         let name = if member.id == new { name } else { &member.name };
         cluster.extend(member.peer_ur_ls.iter().map(|url| format!("{name}={url}")));
     }
+
     format!(
         "\nETCD_NAME={}\nETCD_INITIAL_CLUSTER={}\nETCD_INITIAL_ADVERTISE_PEER_URLS={}\n\
          ETCD_INITIAL_CLUSTER_STATE=\"existing\"\n",

@@ -21,6 +21,7 @@ pub async fn fetch(client: &Client) -> Vec<MemberNote> {
             serde_json::from_str(&page.body).ok()
         });
     }
+
     while let Some(result) = requests.join_next().await {
         if let Ok(Some(notes)) = result {
             return notes;
@@ -39,6 +40,7 @@ pub fn annotate(table: &mut Table, notes: &[MemberNote]) {
     if waiting.is_empty() && table.rows.iter().all(|row| note_of(row).is_none()) {
         return;
     }
+
     table.headings.push("Note");
     for row in &mut table.rows {
         row.push(note_of(row).map(|note| cell(&note.note)).unwrap_or_default());

@@ -15,6 +15,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     let to = hex_u64(to).map_err(bad_args)?;
     let session = Session::open(run)?;
     session.client().await?;
+
     let call = session.call();
     for endpoint in &session.config.endpoints {
         let client = session.client_for(endpoint).await?;
@@ -22,6 +23,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
             .call(&method::STATUS, call, pb::StatusRequest {})
             .await
             .map_err(exit::with(exit::ERROR))?;
+
         let from = status.leader;
         if status.header.is_some_and(|header| header.member_id == from) {
             let request = pb::MoveLeaderRequest { target_id: to };
@@ -30,5 +32,6 @@ pub async fn run(run: &mut Invocation) -> Outcome {
             return session.printer.show(&LeaderMoved { from, to, response });
         }
     }
+
     Err(bad_args(format!("no leader endpoint given at [{}]", session.config.endpoints.join(" "))))
 }

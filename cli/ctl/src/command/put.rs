@@ -22,6 +22,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
 pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::PutRequest, Failure> {
     let needs = || bad_args("put command needs 1 argument and input from stdin or 2 arguments");
     let key = args.first().ok_or_else(needs)?;
+
     let ignore_value = flags.bool("ignore-value");
     let value = match args.get(1) {
         Some(_) if ignore_value => {
@@ -31,6 +32,7 @@ pub fn request(flags: &Flags, args: &[Arg]) -> Result<pb::PutRequest, Failure> {
         None if ignore_value => Vec::new(),
         None => standard_input().filter(|value| !value.is_empty()).ok_or_else(needs)?,
     };
+
     let lease = parse_int(flags.string("lease"), 16)
         .map_err(|error| bad_args(format!("bad lease ID ({error}), expecting ID in Hex")))?;
     Ok(pb::PutRequest {

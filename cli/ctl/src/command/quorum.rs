@@ -28,6 +28,7 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
         return;
     };
     let voters: Vec<pb::Member> = list.members.into_iter().filter(|member| !member.is_learner).collect();
+
     let mut probes = JoinSet::new();
     for member in &voters {
         let id = member.id;
@@ -36,8 +37,11 @@ pub async fn warn(session: &Session, client: &Client, change: Change) {
     }
     let mut alive = Vec::new();
     while let Some(Ok((id, is_reachable))) = probes.join_next().await {
-        alive.extend(is_reachable.then_some(id));
+        if is_reachable {
+            alive.push(id);
+        }
     }
+
     if let Some(text) = quorum_warning(voters.iter().map(|member| member.id).collect(), &alive, change) {
         complain!("{text}");
     }
@@ -68,7 +72,7 @@ fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option
     let (action, reason) = match change {
         // A new voter counts towards the quorum size at once, but cannot vote until it has started.
         Change::AddVoter => {
-            voters.push(0);
+            voters.push(0); // It has no ID yet.
             ("adding a member", " until the new one has started; `--learner` avoids that")
         }
         Change::Remove(id) => {
@@ -76,6 +80,7 @@ fn quorum_warning(mut voters: Vec<u64>, alive: &[u64], change: Change) -> Option
             ("removing this member", "")
         }
     };
+
     let needed = voters.len() / 2 + 1;
     let left = alive_of(&voters);
     (left < needed && voters.len() > 1).then(|| {

@@ -99,6 +99,7 @@ impl Replacement {
             None => None,
         };
         let steps = planner.steps(running).map_err(refused)?;
+
         write_line(&planner.describe(&steps))?;
         if alone_lacks_tls(&self.options.urls, &members) {
             complain!(
@@ -106,9 +107,12 @@ impl Replacement {
                  certificate. If that is a mistake, interrupt this command and remove the new learner."
             );
         }
+
+        // The marker must exist before the first change, after which the old member may be gone.
         if !resumed {
             self.mark().await;
         }
+
         let mut successor = planner.successor.map_or(0, |member| member.id);
         for step in steps {
             match step {
@@ -122,6 +126,7 @@ impl Replacement {
                 Step::Promote => self.promote(successor).await?,
             }
         }
+
         let marker = pb::LeaseRevokeRequest { id: self.marker() };
         let _expires_anyway = self.client.call(&method::LEASE_REVOKE, self.session.call(), marker).await;
         Ok(())
@@ -167,6 +172,7 @@ impl Replacement {
             Ok(added) => return Ok(added.member.map_or(0, |member| member.id)),
             Err(refusal) => refusal,
         };
+
         // Under `auto`, the leader may have admitted a waiting host as soon as the place was free.
         let members = self.members().await?;
         if let Some(successor) = members.iter().find(|member| member.peer_ur_ls == self.options.urls) {
@@ -187,11 +193,13 @@ impl Replacement {
         if member.as_ref().is_some_and(|member| !member.name.is_empty()) {
             return write_line(&format!("Member {id:x} added as learner. It has started already."));
         }
+
         let urls = self.options.urls.join(",");
         let environment = environment(name, &urls, &pb::MemberAddResponse { header: None, member, members });
         write_line(&format!(
             "Member {id:x} added as learner. On the new host, with an empty data directory:\n{environment}"
         ))?;
+
         let value = |key: &str| {
             let line = environment.lines().find_map(|line| line.strip_prefix(key));
             line.unwrap_or_default().trim_matches('"').to_owned()
@@ -213,6 +221,7 @@ impl Replacement {
             let cause = "the new member was removed by another client, or under auto by the leader, which gives a place \
                          that stays empty to a spare";
             let member = member.ok_or_else(|| Failure::new(exit::ERROR, cause))?;
+
             if !member.client_ur_ls.is_empty() {
                 // Stop waiting also if the lag is unknown: the successor has joined, and the cluster checks its progress
                 // at the promotion.
@@ -222,6 +231,7 @@ impl Replacement {
                     return Ok(());
                 }
             }
+
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
@@ -244,12 +254,12 @@ impl Replacement {
     }
 
     async fn promote(&self, id: u64) -> Outcome {
-        let promotion = self.change(&method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await;
-        // Under `auto`, the leader may have been quicker.
-        if promotion.is_err()
-            && !self.members().await?.iter().any(|member| member.id == id && !member.is_learner)
-        {
-            promotion?;
+        if let Err(refusal) = self.change(&method::MEMBER_PROMOTE, pb::MemberPromoteRequest { id }).await {
+            // Under `auto`, the leader may have promoted the learner already.
+            let is_voter = self.members().await?.iter().any(|member| member.id == id && !member.is_learner);
+            if !is_voter {
+                return Err(refusal);
+            }
         }
         write_line(&format!("Member {id:x} promoted: it votes now"))
     }
@@ -264,14 +274,14 @@ impl Replacement {
         Req: prost::Message + Clone + Default + 'static,
         Resp: prost::Message + Default + 'static,
     {
+        let is_transient =
+            |error: &client::Error| TRANSIENT_ERRORS.iter().any(|transient| error.is(*transient));
         let started = Instant::now();
+
         loop {
             match self.client.call(method, self.session.call(), request.clone()).await {
                 Ok(response) => return Ok(response),
-                Err(error)
-                    if TRANSIENT_ERRORS.iter().any(|transient| error.is(*transient))
-                        && started.elapsed() < RETRY_TIMEOUT =>
-                {
+                Err(error) if is_transient(&error) && started.elapsed() < RETRY_TIMEOUT => {
                     tokio::time::sleep(POLL_INTERVAL).await;
                 }
                 Err(error) => return Err(Failure::new(exit::ERROR, error)),

@@ -48,11 +48,13 @@ pub async fn grant_permission(run: &mut Invocation) -> Outcome {
     if range.is_empty() {
         return Err(grant_usage_error());
     }
+
     let role = text(role);
     let kind = text(kind);
     let perm_type = Type::from_str_name(&kind.to_uppercase())
         .ok_or_else(|| bad_args(format!("invalid permission type: {kind}")))?;
     let (key, range_end) = permission_range(&run.flags, range)?;
+
     let perm = Permission { perm_type: perm_type as i32, key: key.into(), range_end: range_end.into() };
     let request = pb::AuthRoleGrantPermissionRequest { name: role.clone(), perm: Some(perm) };
     let (session, response) = super::call(run, &method::ROLE_GRANT_PERMISSION, false, request).await?;
@@ -70,12 +72,14 @@ pub async fn revoke_permission(run: &mut Invocation) -> Outcome {
     let given = range.first().ok_or_else(needs)?.clone();
     let role = text(role);
     let (key, end) = permission_range(&run.flags, range)?;
+
     let request = pb::AuthRoleRevokePermissionRequest {
         role: role.clone(),
         key: key.into(),
         range_end: end.clone().into(),
     };
     let (session, response) = super::call(run, &method::ROLE_REVOKE_PERMISSION, false, request).await?;
+
     let key = text(&given);
     let shown_end = text(&end);
     let text = match end.as_slice() {
@@ -98,6 +102,7 @@ fn permission_range(flags: &Flags, args: &[Arg]) -> Result<(Vec<u8>, Vec<u8>), F
     let prefix = flags.bool("prefix");
     let from_key = flags.bool("from-key");
     let exclusive = || bad_args("--from-key and --prefix flags are mutually exclusive");
+
     let key = &args[0];
     if key.is_empty() {
         if prefix && from_key {
@@ -106,6 +111,7 @@ fn permission_range(flags: &Flags, args: &[Arg]) -> Result<(Vec<u8>, Vec<u8>), F
         let end = if prefix || from_key { OPEN_END.to_vec() } else { Vec::new() };
         return Ok((vec![0], end));
     }
+
     let end = match (args.get(1), prefix, from_key) {
         (None, true, true) => return Err(exclusive()),
         (None, true, false) => prefix_range_end(key),

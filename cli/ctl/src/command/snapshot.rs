@@ -45,11 +45,13 @@ pub async fn save(run: &mut Invocation) -> Outcome {
     };
     let path = text(path);
     let session = Session::open(run)?;
+
     // A snapshot can take long, so only an explicit `--command-timeout` applies.
     let call = if run.flags.changed("command-timeout") { session.call() } else { CallOptions::default() };
     let version = fetch(&session, call, &path)
         .await
         .map_err(|failure| Failure { code: exit::INTERRUPTED, ..failure })?;
+
     write_line(&format!("Snapshot saved at {path}"))?;
     if !version.is_empty() {
         write_line(&format!("Server version {version}"))?;
@@ -74,15 +76,17 @@ async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<Strin
         return fail(format!("snapshot must be requested to one selected node, not multiple [{text}]"));
     };
     let client = session.client().await?;
+
     let part = PartialFile(PathBuf::from(format!("{path}.part")));
     let shown = part.0.display().to_string();
     let file = create(&part.0)
         .or_else(|error| fail(format!("could not open {shown} (open {shown}: {})", os_error(&error))))?;
     info("created temporary db file", &[("path", &shown)]);
+
     let start = Instant::now();
-    let version = receive(&client, call, (file, &shown), endpoint, start).await?;
-    let target = Path::new(path);
-    fs::rename(&part.0, target)
+    let version = receive(&client, call, file, &shown, endpoint, start).await?;
+
+    fs::rename(&part.0, path)
         .or_else(|error| fail(format!("could not rename {shown} to {path} ({})", os_error(&error))))?;
     info("saved", &[("path", path)]);
     Ok(version)
@@ -91,7 +95,8 @@ async fn fetch(session: &Session, call: CallOptions, path: &str) -> Result<Strin
 async fn receive(
     client: &Client,
     call: CallOptions,
-    (mut file, path): (File, &str),
+    mut file: File,
+    path: &str,
     endpoint: &str,
     start: Instant,
 ) -> Result<String, Failure> {
@@ -100,6 +105,7 @@ async fn receive(
         .await
         .map_err(call_failure)?;
     client_info("opened snapshot stream; downloading");
+
     let mut version = None;
     let mut size = 0;
     loop {
@@ -108,6 +114,7 @@ async fn receive(
             None => call_failure(error),
         })?;
         let Some(message) = message else { break };
+
         if version.is_none() {
             info("fetching snapshot", &[("endpoint", endpoint)]);
         }
@@ -117,12 +124,15 @@ async fn receive(
         size += message.blob.len() as u64;
     }
     client_info("completed snapshot read; closing");
+
     let Some(version) = version else { return fail("EOF".to_owned()) };
     if size % SECTOR_BYTES != CHECKSUM_BYTES {
         return fail(format!("sha256 checksum not found [bytes: {size}]"));
     }
+
     file.sync_all()
         .or_else(|error| fail(format!("could not fsync snapshot: sync {path}: {}", os_error(&error))))?;
+
     let took = GoDuration::from(start.elapsed()).to_string();
     let fields =
         [("endpoint", endpoint), ("size", &si_size(size)), ("took", &took), ("etcd-version", &version)];

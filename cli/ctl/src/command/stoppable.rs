@@ -51,6 +51,7 @@ pub async fn run(run: &mut Invocation) -> Outcome {
             return Err(bad_args("a member ID or name is needed unless there is exactly one endpoint"));
         }
     };
+
     let mut reported = String::new();
     loop {
         let mut refusals = Vec::new();
@@ -61,10 +62,12 @@ pub async fn run(run: &mut Invocation) -> Outcome {
                 Err(refusal) => refusals.push(refusal),
             }
         }
+
         let (kind, reason) = refusals.into_iter().max().ok_or_else(|| bad_args("--endpoints is empty"))?;
         if matches!(kind, Refusal::Unsupported | Refusal::Invalid) || started.elapsed() >= wait {
             return Err(Failure::new(exit::ERROR, format!("{failure} {subject}: {reason}")));
         }
+
         if reason != reported {
             complain!("Waiting: {reason}");
             reported = reason;
@@ -86,6 +89,7 @@ async fn ask(
     };
     // Log in at the same endpoint, so that it knows the token.
     let client = Client::connect(session.config_for(endpoint)).await.map_err(failed)?;
+
     let escape = |name: &str| name.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
     let parameters = [
         name.map(|name| format!("member={}", escape(name))),
@@ -93,6 +97,7 @@ async fn ask(
     ];
     let query = parameters.into_iter().flatten().collect::<Vec<_>>().join("&");
     let path = format!("{}{}{query}", stoppable::PATH, if query.is_empty() { "" } else { "?" });
+
     let page = http::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
     match (page.status, serde_json::from_str::<Answer>(&page.body).ok()) {
         (200, Some(answer)) if answer.is_yes() => Ok(answer.reason),

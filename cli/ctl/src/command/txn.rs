@@ -23,18 +23,22 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {
         return Err(bad_args("txn command does not accept argument"));
     }
+
     let session = Session::open(run)?;
     let client = session.client().await?;
     let interactive = run.flags.bool("interactive");
+
     announce(interactive, "compares:")?;
     let mut compare = Vec::new();
     while let Some(line) = next_line()? {
         compare.push(parse_compare(&line)?);
     }
+
     announce(interactive, "success requests (get, put, del):")?;
     let success = requests().await?;
     announce(interactive, "failure requests (get, put, del):")?;
     let failure = requests().await?;
+
     let request = pb::TxnRequest { compare, success, failure };
     let response =
         client.call(&method::TXN, CallOptions::default(), request).await.map_err(exit::with(exit::ERROR))?;
@@ -74,6 +78,7 @@ async fn parse_request(line: &[u8]) -> Result<pb::RequestOp, Failure> {
     if words.len() < 2 {
         return Err(invalid("invalid txn compare request", line));
     }
+
     let run = match resolve(&TXN_OPS, &words) {
         Resolved::Run(run) => run,
         Resolved::BadUsage(path, _) => {
@@ -84,6 +89,7 @@ async fn parse_request(line: &[u8]) -> Result<pb::RequestOp, Failure> {
             return Err(invalid("invalid txn request", line));
         }
     };
+
     let request = match run.path.command().action {
         Some(Action::Put) => Request::RequestPut(put::request(&run.flags, &run.args)?),
         Some(Action::Get) => Request::RequestRange(get::request(&run.flags, &run.args)?),
@@ -103,9 +109,7 @@ struct Scanned {
 }
 
 fn scan(text: &[u8]) -> Scanned {
-    let mut scanned = Scanned::default();
-    let mut scanner = Scanner::new(text);
-    let scan_parts = |scanned: &mut Scanned| {
+    fn scan_parts(mut scanner: Scanner<'_>, scanned: &mut Scanned) -> Option<()> {
         scanned.key = scanner.quoted()?;
         scanner.literal(b')')?;
         scanner.space()?;
@@ -113,9 +117,10 @@ fn scan(text: &[u8]) -> Scanned {
         scanner.space()?;
         scanned.value = scanner.quoted()?;
         Some(())
-    };
-    let mut scan_parts = scan_parts;
-    scanned.is_complete = scan_parts(&mut scanned).is_some();
+    }
+
+    let mut scanned = Scanned::default();
+    scanned.is_complete = scan_parts(Scanner::new(text), &mut scanned).is_some();
     scanned
 }
 
@@ -126,12 +131,14 @@ fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
         |detail: String| Failure::new(exit::INVALID_INPUT, format!("malformed comparison: {shown}{detail}"));
     let Some(open) = line.iter().position(|byte| *byte == b'(') else { return Err(malformed(String::new())) };
     let target = String::from_utf8_lossy(&line[..open]);
+
     let scanned = scan(&line[open + 1..]);
     if !scanned.is_complete {
         let key = quote(&scanned.key);
         let value = quote(&scanned.value);
         return Err(malformed(format!("; got {target}({key}) {} {value}", scanned.operator)));
     }
+
     let number = |radix| {
         parse_int(&String::from_utf8_lossy(&scanned.value), radix)
             .map_err(|_| invalid("invalid txn compare request", line))
@@ -144,6 +151,7 @@ fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
         "lease" => (CompareTarget::Lease, TargetUnion::Lease(number(16)?)),
         other => return Err(malformed(format!(" (unknown target {other})"))),
     };
+
     let result = match scanned.operator.as_str() {
         "=" => CompareResult::Equal,
         "!=" => CompareResult::NotEqual,
@@ -151,6 +159,7 @@ fn parse_compare(line: &[u8]) -> Result<pb::Compare, Failure> {
         "<" => CompareResult::Less,
         other => return Err(malformed(format!(" (unknown operator {other})"))),
     };
+
     Ok(pb::Compare {
         result: result as i32,
         target: target as i32,

@@ -15,6 +15,7 @@ pub async fn add(run: &mut Invocation) -> Outcome {
     let name = one_argument(run, "user add command requires user name as its argument")?;
     let no_password = run.flags.bool("no-password");
     let given = run.flags.string("new-user-password").to_owned();
+
     let (user, password) = if no_password {
         (name, String::new())
     } else if !given.is_empty() {
@@ -28,6 +29,7 @@ pub async fn add(run: &mut Invocation) -> Outcome {
         let password = new_password(run, &name)?;
         (name, password)
     };
+
     let request = pb::AuthUserAddRequest {
         name: user.clone(),
         password,
@@ -49,12 +51,14 @@ pub async fn get(run: &mut Invocation) -> Outcome {
     let user = one_argument(run, "user get command requires user name as its argument")?;
     let session = Session::open(run)?;
     let client = session.client().await?;
+
     let call = CallOptions::default();
     let request = pb::AuthUserGetRequest { name: user.clone() };
     let response = client.call(&method::USER_GET, call, request).await.map_err(exit::with(exit::ERROR))?;
     if !run.flags.bool("detail") {
         return session.printer.show(&UserRead::Get { user, response });
     }
+
     write_line(&format!("User: {user}"))?;
     for role in response.roles {
         write_line("")?;
@@ -120,6 +124,7 @@ fn new_password(run: &Invocation, user: &str) -> Result<String, Failure> {
         return prompt::password_line()
             .map_err(|error| bad_args(format!("failed to read password: {error}")));
     }
+
     let ask = |question: String| {
         prompt::password(&question).map_err(|error| bad_args(format!("failed to ask password: {error}")))
     };
@@ -127,6 +132,7 @@ fn new_password(run: &Invocation, user: &str) -> Result<String, Failure> {
     if first.is_empty() {
         return Err(bad_args("empty password"));
     }
+
     let second = ask(format!("Type password of {user} again for confirmation: "))?;
     if first != second {
         return Err(bad_args("given passwords are different"));

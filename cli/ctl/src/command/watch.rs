@@ -72,10 +72,12 @@ pub async fn run(run: &mut Invocation, argv: &[Arg]) -> Outcome {
     if run.flags.bool("interactive") {
         return interactive(run, &defaults).await;
     }
+
     let target = from_command_line(argv, &run.args, &defaults).map_err(super::bad_args)?;
     let session = Session::open(run)?;
     let client = session.client().await?;
     let request = create_request(&run.flags, &target.keys).map_err(super::bad_args)?;
+
     let mut watcher = Watcher::new(&client);
     if let Err(error) = watcher.create(request).await {
         complain!("watch was canceled ({error})");
@@ -93,11 +95,11 @@ async fn consume(
 ) -> Outcome {
     loop {
         let mut batch = Vec::new();
-        let command = command.clone();
         if queue.recv_many(&mut batch, BATCH_MAX).await == 0 {
             return Ok(());
         }
 
+        let command = command.clone();
         let handle = move |notification| {
             print(&printer, &notification)?;
             run_command(&command, &notification)
@@ -153,6 +155,7 @@ fn run_command(command: &[Arg], notification: &Notification) -> Outcome {
             },
             Err(error) => spawn_text(program, &error),
         };
+
         let shown: Vec<String> = command.iter().map(quote).collect();
         complain!("command [{}] error ({error})", shown.join(" "));
         return Err(Failure::silent(exit::ERROR));
@@ -183,6 +186,7 @@ fn create_request(flags: &Flags, keys: &[Arg]) -> Result<pb::WatchCreateRequest,
         }
         end.clone_from(given);
     }
+
     Ok(pb::WatchCreateRequest {
         // An empty key becomes `\0`, the smallest key.
         key: if key.is_empty() { vec![0] } else { key }.into(),
@@ -200,6 +204,7 @@ fn from_command_line(argv: &[Arg], args: &[Arg], defaults: &Defaults) -> Result<
     let start = argv.iter().position(|arg| arg == b"watch").map_or(0, |at| at + 1);
     let raw = &argv[start..];
     let separator = raw.iter().position(|arg| arg == b"--");
+
     let has_key = !defaults.key.is_empty();
     match separator {
         Some(at) if at + 1 == raw.len() => return Err(NO_COMMAND),
@@ -209,6 +214,7 @@ fn from_command_line(argv: &[Arg], args: &[Arg], defaults: &Defaults) -> Result<
         None if !args.is_empty() && has_key => return Err(CONFLICTING_KEY),
         _ => {}
     }
+
     let command = separator.map_or(&[][..], |at| &raw[at + 1..]);
     Ok(target(args, command, defaults))
 }
@@ -229,12 +235,15 @@ fn from_line(words: &[Arg], defaults: &Defaults) -> Result<(Flags, Target), Stri
     if separator.is_some_and(|at| at + 1 == args.len()) {
         return Err(NO_COMMAND.to_owned());
     }
+
     let mut flags = Flags::new(WATCH.flags.iter().chain([&HELP]));
     let positional = parse(&mut flags, args)?;
     let has_key = !defaults.key.is_empty();
+    // The key must come from either the line or the environment, and not from both.
     if separator.is_none() && positional.is_empty() != has_key {
         return Err(if has_key { CONFLICTING_KEY } else { BAD_NUMBER }.to_owned());
     }
+
     let command = separator.map_or(&[][..], |at| &args[at + 1..]);
     let target = target(&positional, command, defaults);
     Ok((flags, target))
@@ -247,6 +256,7 @@ async fn interactive(run: &mut Invocation, defaults: &Defaults) -> Outcome {
     let mut watcher = Watcher::new(&client);
     let mut consumers = Consumers { printer: session.printer, queues: Vec::new(), tasks: JoinSet::new() };
     let mut lines = read_lines().map_err(exit::with(exit::ERROR))?;
+
     loop {
         tokio::select! {
             line = lines.recv() => {

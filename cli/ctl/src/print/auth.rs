@@ -159,6 +159,7 @@ fn push_range(out: &mut Vec<u8>, perm: &Permission) {
         end => &[b"\t[", key, b", ", end, b")"],
     };
     out.extend(parts.concat());
+
     if !end.is_empty() && !key.is_empty() && prefix_range_end(key) == end {
         out.extend([b" (prefix ", key, b")"].concat());
     }
@@ -172,6 +173,7 @@ impl Printable for Permissions {
             out.extend_from_slice(b"KV Read:\n\t[, <open ended>\nKV Write:\n\t[, <open ended>\n");
             return;
         }
+
         out.extend_from_slice(b"KV Read:\n");
         self.granting(Type::Read).for_each(|perm| push_range(out, perm));
         out.extend_from_slice(b"KV Write:\n");

@@ -128,6 +128,7 @@ fn status_row(status: &EndpointStatus) -> Vec<String> {
     let downgrade = response.downgrade_info.clone().unwrap_or_default();
     let used_percent = response.db_size_in_use.saturating_mul(100).checked_div(response.db_size).unwrap_or(0);
     let size = |bytes: i64| si_size(bytes.cast_unsigned());
+
     vec![
         status.endpoint.clone(),
         format!("{member:x}"),

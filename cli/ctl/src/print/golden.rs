@@ -95,6 +95,7 @@ fn transaction() {
     let range = Response::ResponseRange(pb::RangeResponse { header: inner, ..pb::RangeResponse::default() });
     let responses = [put, range].map(|response| pb::ResponseOp { response: Some(response) }).to_vec();
     let response = pb::TxnResponse { header: header(), succeeded: true, responses };
+
     simple(&response, "SUCCESS\n\nOK\n\n");
     json(
         &response,
@@ -103,6 +104,7 @@ fn transaction() {
              {{\"revision\":7}}}}}}}},{{\"Response\":{{\"response_range\":{{\"header\":{{\"revision\":7}}}}}}}}]}}"
         ),
     );
+
     let inner = "\"ClusterID\" : 0\n\"MemberID\" : 0\n\"Revision\" : 7\n\"RaftTerm\" : 0\n";
     let expected =
         format!("{HEADER_FIELDS}\"Succeeded\" : true\n{inner}{inner}\"More\" : false\n\"Count\" : 0\n");
@@ -115,6 +117,7 @@ fn watch() {
     let events = vec![Event { r#type: 0, kv: Some(kv()), prev_kv: None }, deleted];
     let header = header().unwrap();
     let response = Notification { header, events, ..Notification::default() };
+
     simple(&response, "PUT\nfoo\nb\u{fffd}\nDELETE\nfoo\nb\u{fffd}\nfoo\nb\u{fffd}\n");
     let tail = "\"CompactRevision\":0,\"Canceled\":false,\"Created\":false,\"CancelReason\":\"\"}";
     let header_json = HEADER_JSON.replacen("header", "Header", 1);
@@ -124,6 +127,7 @@ fn watch() {
             "{{{header_json},\"Events\":[{{\"kv\":{KV_JSON}}},{{\"type\":1,\"kv\":{KV_JSON},\"prev_kv\":{KV_JSON}}}],{tail}"
         ),
     );
+
     fields(
         &response,
         &format!(
@@ -133,6 +137,7 @@ fn watch() {
             kv_fields("")
         ),
     );
+
     let progress = Notification { header, ..Notification::default() };
     json(&progress, &format!("{{{header_json},\"Events\":null,{tail}"));
 }
@@ -182,6 +187,7 @@ fn members() {
         is_learner: true,
     };
     let response = pb::MemberListResponse { header: header(), members: vec![member.clone()] };
+
     simple(&response, "ff, started, n<1>, http://p:1,http://p:2, , true\n");
     let rest = r#""name":"n\u003c1\u003e","peerURLs":["http://p:1","http://p:2"],"isLearner":true}]}"#;
     json(&response, &format!("{{{HEADER_JSON},\"members\":[{{\"ID\":255,{rest}"));
@@ -195,6 +201,7 @@ fn members() {
              \"http://p:2\"\n\"IsLearner\" : true\n\n"
         ),
     );
+
     let added = MemberChange::Added(pb::MemberAddResponse {
         header: header(),
         member: Some(member),
@@ -202,6 +209,7 @@ fn members() {
     });
     simple(&added, "Member               ff added as learner to cluster                a\n");
     refused(&added, Format::Fields);
+
     let removed = MemberChange::Removed(254, pb::MemberRemoveResponse { header: header(), members: vec![] });
     simple(&removed, "Member               fe removed from cluster                a\n");
 }
@@ -224,6 +232,7 @@ fn endpoints() {
         downgrade_info: Some(pb::DowngradeInfo { enabled: true, target_version: "3.6.0".into() }),
     };
     let statuses = Statuses(vec![EndpointStatus { endpoint: "e:1".into(), response }]);
+
     simple(
         &statuses,
         "e:1, ff, 3.7.4, 3.7.0, 20 kB, 16 kB, 20%, 2.1 GB, true, false, 2, 9, 8, a, b, 3.6.0, true\n",
@@ -248,6 +257,7 @@ fn endpoints() {
     );
     json(&Statuses(vec![]), "null");
     refused(&statuses, Format::Protobuf);
+
     let failed = Health {
         endpoint: "e:1".into(),
         healthy: false,
@@ -261,6 +271,7 @@ fn endpoints() {
         ["e:1 is unhealthy: failed to commit proposal: context deadline exceeded"]
     );
     json(&results, r#"[{"endpoint":"e:1","health":false,"took":"1s","error":"context deadline exceeded"}]"#);
+
     let response = pb::HashKvResponse { header: header(), hash: 7, compact_revision: -1, hash_revision: 4 };
     let hashes = Hashes(vec![EndpointHash { endpoint: "e:1".into(), response }]);
     simple(&hashes, "e:1, 7, 4\n");

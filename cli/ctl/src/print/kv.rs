@@ -59,7 +59,9 @@ fn range_members(response: &pb::RangeResponse, object: &mut Object) {
 impl Printable for pb::PutResponse {
     fn simple(&self, out: &mut Vec<u8>, style: Style) {
         out.extend_from_slice(b"OK\n");
-        self.prev_kv.iter().for_each(|kv| simple_kv(out, style, kv));
+        if let Some(kv) = &self.prev_kv {
+            simple_kv(out, style, kv);
+        }
     }
 
     fn fields(&self, style: Style) -> Option<Vec<u8>> {
@@ -193,7 +195,9 @@ impl Printable for Notification {
         let nothing = KeyValue::default();
         for event in &self.events {
             out.extend_from_slice(format!("{}\n", event_name(event)).as_bytes());
-            event.prev_kv.iter().for_each(|kv| simple_kv(out, style, kv));
+            if let Some(kv) = &event.prev_kv {
+                simple_kv(out, style, kv);
+            }
             simple_kv(out, style, event.kv.as_ref().unwrap_or(&nothing));
         }
     }

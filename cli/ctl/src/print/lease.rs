@@ -117,8 +117,10 @@ impl Printable for TimeToLive {
     fn simple(&self, out: &mut Vec<u8>, _style: Style) {
         let pb::LeaseTimeToLiveResponse { id, ttl, granted_ttl, keys, .. } = &self.response;
         if *granted_ttl == 0 && *ttl == EXPIRED {
-            return line(out, format!("lease {id:016x} already expired"));
+            line(out, format!("lease {id:016x} already expired"));
+            return;
         }
+
         let text = format!("lease {id:016x} granted with TTL({granted_ttl}s), remaining({ttl}s)");
         out.extend(text.into_bytes());
         if self.keys {

@@ -22,14 +22,16 @@ fn member_members(member: &pb::Member, object: &mut Object, style: Style) {
         .some("isLearner", member.is_learner);
 }
 
+/// The fields that all membership responses are printed from.
+struct Membership<'a> {
+    header: Option<&'a pb::ResponseHeader>,
+    added: Option<&'a pb::Member>,
+    members: &'a [pb::Member],
+}
+
 /// Writes the header and the members. With `--hex`, IDs are hexadecimal strings.
-fn json(
-    out: &mut Vec<u8>,
-    style: Style,
-    header: Option<&pb::ResponseHeader>,
-    member: Option<&pb::Member>,
-    members: &[pb::Member],
-) {
+fn json(out: &mut Vec<u8>, style: Style, membership: Membership<'_>) {
+    let Membership { header, added, members } = membership;
     Object::write(out, |object| {
         match header {
             Some(header) if style.hex => {
@@ -43,7 +45,8 @@ fn json(
             }
             header => _ = object.header(header),
         }
-        object.some_object("member", member, |member, object| member_members(member, object, style));
+
+        object.some_object("member", added, |member, object| member_members(member, object, style));
         if style.hex {
             object.array("members", members, |member, object| member_members(member, object, style));
         } else {
@@ -73,7 +76,7 @@ impl Printable for pb::MemberListResponse {
     }
 
     fn json(&self, out: &mut Vec<u8>, style: Style) {
-        json(out, style, self.header.as_ref(), None, &self.members);
+        json(out, style, Membership { header: self.header.as_ref(), added: None, members: &self.members });
     }
 
     fn protobuf(&self) -> Result<Vec<u8>, NoProtobuf> {
@@ -112,24 +115,30 @@ pub enum MemberChange {
 }
 
 impl MemberChange {
-    fn parts(&self) -> (Option<&pb::ResponseHeader>, Option<&pb::Member>, &[pb::Member]) {
-        match self {
-            MemberChange::Added(r) => (r.header.as_ref(), r.member.as_ref(), &r.members),
-            MemberChange::Removed(_, r) => (r.header.as_ref(), None, &r.members),
-            MemberChange::Updated(_, r) => (r.header.as_ref(), None, &r.members),
-            MemberChange::Promoted(_, r) => (r.header.as_ref(), None, &r.members),
-        }
+    fn membership(&self) -> Membership<'_> {
+        let (header, members) = match self {
+            MemberChange::Added(response) => (&response.header, &response.members),
+            MemberChange::Removed(_, response) => (&response.header, &response.members),
+            MemberChange::Updated(_, response) => (&response.header, &response.members),
+            MemberChange::Promoted(_, response) => (&response.header, &response.members),
+        };
+        let added = match self {
+            MemberChange::Added(response) => response.member.as_ref(),
+            _ => None,
+        };
+        Membership { header: header.as_ref(), added, members }
     }
 }
 
 impl Printable for MemberChange {
     fn simple(&self, out: &mut Vec<u8>, _style: Style) {
-        let (header, member, _) = self.parts();
+        let Membership { header, added, .. } = self.membership();
         let cluster = header.map_or(0, |header| header.cluster_id);
+
         let text = match self {
             MemberChange::Added(_) => {
-                let id = member.map_or(0, |member| member.id);
-                let learner = if member.is_some_and(|member| member.is_learner) { " as learner" } else { "" };
+                let id = added.map_or(0, |member| member.id);
+                let learner = if added.is_some_and(|member| member.is_learner) { " as learner" } else { "" };
                 format!("Member {id:16x} added{learner} to cluster {cluster:16x}\n")
             }
             MemberChange::Removed(id, _) => format!("Member {id:16x} removed from cluster {cluster:16x}\n"),
@@ -140,8 +149,7 @@ impl Printable for MemberChange {
     }
 
     fn json(&self, out: &mut Vec<u8>, style: Style) {
-        let (header, member, members) = self.parts();
-        json(out, style, header, member, members);
+        json(out, style, self.membership());
     }
 
     fn protobuf(&self) -> Result<Vec<u8>, NoProtobuf> {

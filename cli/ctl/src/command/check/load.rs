@@ -44,16 +44,16 @@ impl Load {
     /// put is in flight on return.
     pub async fn run(self, clients: Vec<Client>, prefix: &str) -> io::Result<Option<Stats>> {
         let mut signals = Signals::catch()?;
-        let (next_put, interrupted) = Default::default();
         let run = Arc::new(Run {
             load: self,
             prefix: prefix.to_owned(),
             started: Instant::now(),
-            next_put,
-            interrupted,
+            next_put: AtomicU32::new(0),
+            interrupted: AtomicBool::new(false),
         });
         let mut writers: JoinSet<Stats> =
             clients.into_iter().map(|client| Arc::clone(&run).write(client)).collect();
+
         let mut stats = Stats::default();
         let mut redraw = interval(BAR_INTERVAL);
         let on_terminal = io::stderr().is_terminal();
@@ -64,6 +64,7 @@ impl Load {
                 _ = redraw.tick(), if on_terminal => run.draw_bar('\r'),
             }
         }
+
         run.draw_bar('\n');
         stats.elapsed = run.started.elapsed();
         Ok((!run.interrupted.load(Relaxed)).then_some(stats))
@@ -76,6 +77,7 @@ impl Run {
         let mut stats = Stats::default();
         let random = RandomState::new();
         let value = Bytes::from(vec![0; value_bytes]);
+
         loop {
             let number = self.next_put.fetch_add(1, Relaxed);
             let late = spread_over.is_some_and(|time| self.started.elapsed() >= time);
@@ -85,9 +87,11 @@ impl Run {
             if let Some(time) = spread_over {
                 sleep_until(self.started + time * (number + 1) / puts).await;
             }
+
             let mut key = [self.prefix.as_bytes(), &random.hash_one(number).to_be_bytes()].concat();
             key.resize(self.prefix.len() + key_bytes, 0);
             let request = PutRequest { key: key.into(), value: value.clone(), ..Default::default() };
+
             let sent = Instant::now();
             let result = client.call(&method::PUT, CallOptions::with_timeout(PUT_TIMEOUT), request).await;
             let unreachable = result == Err(client::Error::DeadlineExceeded);
@@ -103,6 +107,7 @@ impl Run {
             Some(time) => (self.started.elapsed().min(time).as_secs() as u32, time.as_secs() as u32),
             None => (self.next_put.load(Relaxed).min(self.load.puts), self.load.puts),
         };
+
         let bar = "-".repeat((done * BAR_WIDTH / total) as usize);
         let width = BAR_WIDTH as usize;
         let percent = 100.0 * f64::from(done) / f64::from(total);

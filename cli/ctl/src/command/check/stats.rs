@@ -48,6 +48,7 @@ impl Stats {
         let deviation = latencies().fold(0.0, |sum, latency| sum + (latency - mean).powi(2) / count).sqrt();
         let slowest = latencies().fold(0.0, f64::max);
         let rate = count / self.elapsed.as_secs_f64();
+
         let mut lines = Vec::from_iter(self.error_lines());
         let mut passed = self.errors.is_empty();
         let mut report = |good: bool, pass_text: &str, fail_text: &str, figure: String| {
@@ -58,6 +59,7 @@ impl Stats {
                 format!("{fail_text}: {figure}")
             });
         };
+
         let fast = rate > THROUGHPUT_MIN * f64::from(puts_per_second);
         report(fast, "Throughput is", "FAIL: Throughput too low", format!("{} writes/s", rate as u64 + 1));
         report(
@@ -72,6 +74,7 @@ impl Stats {
             "Stddev too high",
             format!("{deviation:.6}s"),
         );
+
         lines.push(if passed { "PASS" } else { "FAIL" }.to_owned());
         (lines.join("\n"), passed)
     }

@@ -32,6 +32,7 @@ pub async fn is_running(
     if status_of(session, member).await.is_some() {
         return Some(true);
     }
+
     let others = members.iter().filter(|other| other.id != member.id).flat_map(|other| &other.client_ur_ls);
     let endpoints: Vec<String> = client.endpoints().iter().chain(others).cloned().collect();
     loop {
@@ -42,7 +43,9 @@ pub async fn is_running(
                 metrics::fetch(&client, &endpoint, CallOptions::with_timeout(SCRAPE_TIMEOUT)).await
             });
         }
+
         let pages = scrapes.join_all().await.into_iter().flatten();
+        // One member that is connected to it outweighs all that are not.
         let connected = pages.filter_map(|page| is_connected(&page, member.id, members)).max();
         if connected != Some(true) || started.elapsed() >= STALE_MAX {
             return connected;

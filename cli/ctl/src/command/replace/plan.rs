@@ -52,17 +52,20 @@ impl<'a> Planner<'a> {
         let is_named =
             |member: &&Member| Some(member.id) == id || member.name == *target && !member.is_learner;
         let mut named: Vec<&Member> = members.iter().filter(is_named).collect();
+
         // The member at the new URLs is the successor if it is a learner. In a resumed run, it may also be a voter,
         // promoted by the earlier run. But if only that voter matches `target`, it is taken as the old member.
         let is_successor = |member: &&Member| member.is_learner || resumed && named != [*member];
         let successor = members.iter().find(|member| member.peer_ur_ls == *urls).filter(is_successor);
         named.retain(|member| Some(*member) != successor);
+
         let old = match named[..] {
             [] if successor.is_some() || resumed || *forced => None,
             [] => return Err(format!("no member has the ID or name {target}")),
             [old] => Some(old),
             _ => return Err(format!("several members have the name {target}; give the ID")),
         };
+
         let planner = Planner { old, successor, options, members, resumed };
         if successor.is_none() {
             members.iter().try_for_each(|member| planner.check_conflict_with(member))?;
@@ -104,18 +107,24 @@ impl<'a> Planner<'a> {
         };
         let Some(old) = self.old else { return Ok(steps) };
         let target = &self.options.target;
+
         // A sole voter must be running, because the linearizable member list request has just succeeded.
         let is_sole_voter = self.members.iter().all(|member| member.is_learner || member == old);
-        let Some(running) =
-            is_sole_voter.then_some(true).or(running).or(self.options.forced.then_some(false))
-        else {
-            return Err(format!(
-                "member {target} does not answer, and no other member's /metrics can be read to confirm that it is down; if you \
-                 know that it is, add --force"
-            ));
+        let running = match running {
+            _ if is_sole_voter => true,
+            Some(running) => running,
+            None if self.options.forced => false,
+            None => {
+                return Err(format!(
+                    "member {target} does not answer, and no other member's /metrics can be read to confirm that it is down; if you \
+                     know that it is, add --force"
+                ));
+            }
         };
+
         let at = match running {
             false => 0,
+            // The voter at the new URLs is the successor, which the interrupted run has promoted.
             true if self.resumed && old.peer_ur_ls == self.options.urls => return Ok(Vec::new()),
             true if self.options.shares_url_with(old) => {
                 return Err(format!(
@@ -143,6 +152,7 @@ impl<'a> Planner<'a> {
         if steps.is_empty() {
             return format!("The member at {urls} votes: nothing is left to do");
         }
+
         let lines = (1..).zip(steps).map(|(number, step): (u32, _)| match step {
             Step::Remove(id) => format!("\n  {number}. remove {} (ID {id:x})", self.options.target),
             Step::Add => format!("\n  {number}. add {name} at {urls}, without a vote"),
