@@ -1,7 +1,9 @@
-//! Plans and carries out a restore. `quorate restore`, `backup seed` and `cluster recover` are its fronts.
+//! Plans and carries out a restore, for the commands `quorate restore`, `backup seed` and `cluster recover`.
 //!
-//! A front reads each [`Source`], asks who is still [`running`], and lets [`choice`] pick one. The [`Plan`] then says what
-//! is given up, and writes the data of the [`Host`]. It lives here because `etcdctl` links nothing of `tools/`.
+//! A command reads each [`Source`], looks for members that are still [`running`], and lets [`choice`] pick one source.
+//! The [`Plan`] then says which writes are lost, and replaces the data of the [`Host`].
+//!
+//! The planner is in this crate because `etcdctl` links nothing of `tools/`.
 
 pub mod choice;
 mod directory;
@@ -18,6 +20,7 @@ pub use source::{Damage, Data, Kind, Shipped, Source, salvage};
 
 use cobra::exit::{self, Failure};
 
+/// The failure of a command that has not changed any data yet.
 pub fn refused(cause: impl std::fmt::Display) -> Failure {
     Failure::new(exit::ERROR, format!("nothing was changed: {cause}"))
 }

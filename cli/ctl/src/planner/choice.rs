@@ -1,24 +1,25 @@
 //! Decides whether one source contains another, and so which one is restored.
 //!
-//! The keys decide wherever compaction has left them. Where it has not, and for a running member, the ends of the logs
-//! do, but only within one cluster. Everything else is a doubt for the operator.
+//! Sources are compared by their keys, as far as compaction has left them. Beyond that, and for a running member, they
+//! are compared by their last log entries, but only within one cluster. In any other case the operator must choose.
 
 use std::cmp::Reverse;
 
 use member::restart::recover::{Fate, Likeness, RecoveryPoint, Remains};
 use messages::log::EntryId;
 
-use super::source::{Data, Kind, Source, usable};
+use super::source::{Candidate, Data, Kind, Source, usable};
 
-/// Marks the point with which a restore to an earlier moment lists all later entries.
+/// The last entry of the point with which a point-in-time restore gives up all later entries of the old cluster.
 pub(super) const ANY_END: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
 
 /// Why the operator must name a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Doubt {
     NothingIntact,
+    /// No source supersedes all others.
     Unrelated,
-    /// The unused result of an earlier command is newer than all that this one names.
+    /// An earlier restore, whose result has had no write yet, used newer data than any that this command names.
     Corrected,
     /// A source may have wrong keys, and then so may one that contains it.
     Suspect,
@@ -39,72 +40,101 @@ pub enum Loss {
     Other,
 }
 
-/// The sources that the operator's flags leave in question.
+/// The sources that may be chosen, according to the operator's flags.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Among {
     All,
     /// The sources in `--from`. The data of the last rehearsal must not win against them.
     Given,
-    /// Only a backup has an earlier moment.
+    /// The continuous backups, since only they allow a point-in-time restore.
     Backups,
+}
+
+/// Decides between sources that each supersede all others. The greatest rank wins; the fields count in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// Sources with the same keys may still differ in leases and members, so the more up-to-date log counts first.
+    last_entry: EntryId,
+    /// A damaged source was read only in part.
+    is_intact: bool,
+    /// Only breaks a tie, since it says nothing about the data.
+    kind: Kind,
+}
+
+impl Rank {
+    fn of(candidate: &Candidate<'_>) -> Rank {
+        Rank {
+            last_entry: candidate.data.point.last,
+            is_intact: candidate.source.damage.is_none(),
+            kind: candidate.source.kind,
+        }
+    }
 }
 
 /// Returns the position of the source that contains all others.
 pub fn newest(sources: &[Source], among: Among) -> Result<usize, Doubt> {
-    let is_in_question = |kind| match among {
+    let is_eligible = |kind: Kind| match among {
         Among::All => true,
-        Among::Given => kind < Kind::Replaced,
+        Among::Given => !kind.is_in_data_dir(),
         Among::Backups => kind == Kind::Backup,
     };
-    let mut all: Vec<_> = usable(sources).filter(|(_, source, _)| is_in_question(source.kind)).collect();
+    let mut all: Vec<_> = usable(sources).filter(|it| is_eligible(it.source.kind)).collect();
     if all.is_empty() {
         return Err(Doubt::NothingIntact);
     }
-    if all.iter().any(|(.., data)| is_suspect(data, sources)) {
+    if all.iter().any(|it| is_suspect(it.data, sources)) {
         return Err(Doubt::Suspect);
     }
 
-    // Sources with the same keys may still differ in leases and members, so the end of the log counts first.
-    all.sort_by_key(|(_, source, data)| Reverse((data.point.last, source.damage.is_none(), source.kind)));
-    let best = all.iter().find(|(.., data)| all.iter().all(|(.., other)| supersedes(data, other)));
-    let &(at, _, data) = best.ok_or(Doubt::Unrelated)?;
+    all.sort_by_key(|it| Reverse(Rank::of(it)));
+    let best = all.iter().find(|it| all.iter().all(|other| supersedes(it.data, other.data)));
+    let &Candidate { at, data, .. } = best.ok_or(Doubt::Unrelated)?;
 
-    // The operator may have corrected `--from`. But that result may also be the last copy of its source.
+    // If the result of an earlier restore wins, the operator may have changed `--from` to older data on purpose. But
+    // that result may also be the last copy of its source, so neither is dropped without asking.
     let mut originals =
-        all.iter().filter(|(_, it, data)| it.kind < Kind::Replaced || !data.is_just_restored());
-    let has_given = all.iter().any(|(_, it, _)| it.kind.is_given());
-    if has_given && data.is_just_restored() && !originals.any(|(.., it)| contains(it, data).is_some()) {
+        all.iter().filter(|it| !it.source.kind.is_in_data_dir() || !it.data.is_just_restored());
+    let has_given = all.iter().any(|it| it.source.kind.is_given());
+    if has_given && data.is_just_restored() && !originals.any(|it| contains(it.data, data).is_some()) {
         return Err(Doubt::Corrected);
     }
 
-    let is_short = among != Among::Backups && sources.iter().any(|other| may_have_had_more(other, data));
-    if is_short { Err(Doubt::Damaged(at)) } else { Ok(at) }
+    let may_lack_writes =
+        among != Among::Backups && sources.iter().any(|other| may_have_had_more(other, data));
+    if may_lack_writes { Err(Doubt::Damaged(at)) } else { Ok(at) }
 }
 
 /// True if a majority has contradicted this source, or the alarm CORRUPT may mean it.
 pub fn is_suspect(Data { facts, .. }: &Data, sources: &[Source]) -> bool {
     match facts.member_id {
-        // A database does not tell whose it is.
+        // A database file does not record its member's ID, so any alarm may apply to it.
         0 => !facts.suspects.is_empty(),
-        id => facts.suspects.contains(&0) || usable(sources).any(|(.., it)| it.facts.suspects.contains(&id)),
+        // An alarm for the ID 0 applies to all members.
+        id => facts.suspects.contains(&0) || usable(sources).any(|it| it.data.facts.suspects.contains(&id)),
     }
 }
 
+/// True if `source` is damaged, and its unreadable part may have writes that `chosen` lacks.
 fn may_have_had_more(source: &Source, chosen: &Data) -> bool {
+    let Some(damage) = &source.damage else { return false };
     // Damage to this host's own data is the usual reason for a restore.
-    let Some(damage) = source.damage.as_ref().filter(|_| source.kind < Kind::Replaced) else { return false };
+    if source.kind.is_in_data_dir() {
+        return false;
+    }
+
     let is_same_log = source.data.as_ref().is_none_or(|data| is_of(&data.point, &chosen.point));
     !is_same_log || damage.end.is_none_or(|end| end > chosen.point.last.index)
 }
 
-/// True if `newer` may be preferred without a question.
+/// True if `newer` may be preferred to `older` without asking the operator.
 fn supersedes(newer: &Data, older: &Data) -> bool {
-    // The operator is sent to that member's host, where the keys are compared.
-    if newer.remains.is_none() && !older.is_member() && newer.revision() > older.revision() {
+    // Choosing a running member only sends the operator to its host, where the keys are compared.
+    if newer.is_running() && !older.is_member() && newer.revision() > older.revision() {
         return true;
     }
 
-    // A cluster that was taken back is contained in the past that it has abandoned, until its first write.
+    // A cluster that was rolled back on purpose is a prefix of the history that it has abandoned, until its first
+    // write. Preferring the longer history would undo the rollback.
     let is_descendant = newer.kept_points().any(|point| is_of(&older.point, point));
     let may_be_taken_back = match older.unchanged_origin() {
         _ if older.is_reset && !newer.is_member() => true,
@@ -113,13 +143,14 @@ fn supersedes(newer: &Data, older: &Data) -> bool {
     };
 
     match loss(newer, older) {
-        // A snapshot or a backup may be of any past, so it needs proof against a member.
+        // A snapshot or a backup may come from a diverged history, so only its keys can prove that it contains a member.
         Loss::Unproven(_) | Loss::Overruled if older.is_member() && !newer.is_member() => false,
         Loss::Later | Loss::Other => false,
         _ => !may_be_taken_back || older.is_blank() || contains(older, newer).is_some(),
     }
 }
 
+/// Returns the loss of `other` if `chosen` is restored.
 pub fn loss(chosen: &Data, other: &Data) -> Loss {
     if let Some(loss) = contains(chosen, other) {
         loss
@@ -143,32 +174,34 @@ pub fn fork(one: &Data, other: &Data) -> Option<i64> {
 
 /// True if a restore of `cluster` has shown this data to the operator, who has given it up.
 pub fn is_listed(cluster: &Data, old: &Data) -> bool {
+    // A member that was running during that restore has reported its last entry, but no digest.
+    let is_same_running_member = |listed: &RecoveryPoint| {
+        listed.digest.is_none() && listed.member_id == old.point.member_id && listed.last == old.point.last
+    };
+
     cluster.points().any(|listed| match listed.fate {
         Fate::Kept => false,
-        _ if listed.digest == old.point.digest => true,
-        // The member was running, and has shown only its log.
-        _ if listed.digest.is_none()
-            && (listed.member_id, listed.last) == (old.point.member_id, old.point.last) =>
-        {
-            true
-        }
+        _ if listed.digest == old.point.digest || is_same_running_member(listed) => true,
         Fate::Later => {
-            is_of(&old.point, listed)
-                && listed.first_revision == old.point.first_revision
-                && (listed.last == ANY_END || listed.spans(old.revision()) && fork(cluster, old).is_none())
+            if !is_of(&old.point, listed) || listed.first_revision != old.point.first_revision {
+                return false;
+            }
+            listed.last == ANY_END || (listed.spans(old.revision()) && fork(cluster, old).is_none())
         }
         Fate::Other => false,
     })
 }
 
-/// True if both points are of one cluster. A file does not name its cluster, but lists the members.
+/// True if both points belong to one cluster. A database file has no cluster ID, but lists the members.
 pub(super) fn is_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
-    let ids = [end.cluster_id, later.cluster_id];
+    let ids_agree = end.cluster_id == 0 || later.cluster_id == 0 || end.cluster_id == later.cluster_id;
     // All members may have been replaced since a snapshot was saved.
-    let is_outlived = end.member_id == 0 && end.member_ids.iter().any(|id| later.removed_ids.contains(id));
-    (ids.contains(&0) || ids[0] == ids[1]) && (later.knows(&end.member_ids) || is_outlived)
+    let has_removed_member =
+        end.member_id == 0 && end.member_ids.iter().any(|id| later.removed_ids.contains(id));
+    ids_agree && (later.knows(&end.member_ids) || has_removed_member)
 }
 
+/// True if the log that ends at `later` can include the last entry of `end`, judged by cluster, term and index.
 fn is_in_log_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
     let EntryId { term, index } = end.last;
     // A database of etcd 3.4 has no term.
@@ -186,6 +219,7 @@ fn contains(newer: &Data, older: &Data) -> Option<Loss> {
     source.into_iter().chain([&older.point]).find_map(|end| reaches(newer, older, end))
 }
 
+/// True if `newer` has all committed entries of `older`, and a leader of a later term has replaced the rest.
 fn overrules(newer: &Data, older: &Data) -> bool {
     let committed = RecoveryPoint {
         last: EntryId { index: older.facts.commit, ..older.point.last },
@@ -206,9 +240,10 @@ fn reaches(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Loss> {
     let revision = end.old_revision;
     let is_in_log = newer.kept_points().any(|kept| is_in_log_of(end, kept) && kept.spans(revision));
     let (Some(new), Some(old)) = (&newer.remains, &older.remains) else {
-        // A running member tells no revision for the entries that it has not applied.
-        let is_unapplied = newer.remains.is_none() && newer.facts.commit < end.last.index;
-        return (is_in_log || is_unapplied && is_in_log_of(end, &newer.point)).then_some(Loss::Nothing);
+        // A running member reports no revision for the entries that it has not applied.
+        let is_unapplied = newer.is_running() && newer.facts.commit < end.last.index;
+        let has_entry = is_in_log || (is_unapplied && is_in_log_of(end, &newer.point));
+        return has_entry.then_some(Loss::Nothing);
     };
 
     let at_revision =
@@ -220,7 +255,9 @@ fn reaches(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Loss> {
     // Users and leases change without a revision.
     let auth = |it: &Remains| (it.state.auth().revision(), it.state.auth().is_enabled());
     let has_later_entries = !is_in_log && at_revision().any(|kept| is_of(end, kept));
-    if newer.revision() < revision || newer.is_blank() || auth(new) < auth(old) || has_later_entries {
+    let lacks_writes = newer.revision() < revision || newer.is_blank();
+    let lacks_auth_changes = auth(new) < auth(old);
+    if lacks_writes || lacks_auth_changes || has_later_entries {
         return None;
     }
 

@@ -9,6 +9,9 @@ use std::sync::Arc;
 use std::{fs, io, thread};
 use terminal::argument;
 
+/// The permission bits that let a file's group or other users write.
+const SHARED_WRITE: u32 = 0o022;
+
 /// A `--data-dir` and its `--wal-dir`.
 #[derive(Clone, Debug)]
 pub struct Directory {
@@ -39,7 +42,7 @@ impl Directory {
         aside.layout().backend().exists().then_some(aside)
     }
 
-    /// The IDs of the member and of its cluster, if the log still tells them.
+    /// The IDs of the member and of its cluster, if the WAL's metadata can be read.
     #[must_use]
     pub fn log_ids(&self) -> Option<(u64, u64)> {
         wal::find_metadata(&RealDisk, &self.layout().wal_dir).map(|ids| (ids.node_id(), ids.cluster_id()))
@@ -51,9 +54,15 @@ impl Directory {
         if let Ok(database) = fs::metadata(self.layout().backend()) {
             return Ok(database);
         }
+
         let data = std::path::absolute(&self.data)?;
         let own = fs::metadata(&data).map_err(|error| failed("stat", &data, error))?;
-        Ok(data.parent().filter(|_| own.uid() == 0).and_then(|above| fs::metadata(above).ok()).unwrap_or(own))
+        if own.uid() == 0
+            && let Some(parent) = data.parent()
+        {
+            return Ok(fs::metadata(parent).unwrap_or(own));
+        }
+        Ok(own)
     }
 
     /// Puts the data that `prepare` writes in place of the old, and gives it to the member's user.
@@ -71,10 +80,13 @@ impl Directory {
                 for dir in [Path::new(&self.data), &member, &layout.snap_dir, &layout.wal_dir] {
                     hand_over_if_private(dir, &owner)?;
                 }
-                prepared.directories().into_iter().try_for_each(|dir| set_owner(dir, &owner))?;
+                for dir in prepared.directories() {
+                    set_owner(dir, &owner)?;
+                }
             }
             Ok(prepared)
         });
+
         let advice = "Correct that, and run the same command again. It must run as root or as the owner of the data, \
                       and needs free space for a copy of the database and the log.";
         let prepared = prepared
@@ -82,12 +94,14 @@ impl Directory {
         prepared.commit(&RealDisk).map_err(|error| interrupted(&error))
     }
 
-    /// An unreadable directory gives false here, and an error when it is read.
+    /// True if a restore was interrupted here. An unreadable directory gives false, and fails later when it is read.
     #[must_use]
     pub fn is_unfinished(&self) -> bool {
         recover::is_unfinished(&RealDisk, &self.layout()).unwrap_or(false)
     }
 
+    /// Completes an interrupted restore.
+    ///
     /// # Errors
     /// A file cannot be moved.
     pub fn finish(&self) -> Result<(), String> {
@@ -118,7 +132,7 @@ fn interrupted(error: &io::Error) -> String {
 /// Gives a directory to `owner` if only root can write in it. A volume that is shared through its group stays as it is.
 fn hand_over_if_private(dir: &Path, owner: &fs::Metadata) -> io::Result<()> {
     let found = fs::metadata(dir).map_err(|error| failed("stat", dir, error))?;
-    if found.uid() != 0 || found.mode() & 0o022 != 0 {
+    if found.uid() != 0 || found.mode() & SHARED_WRITE != 0 {
         return Ok(());
     }
     chown(dir, Some(owner.uid()), Some(owner.gid())).map_err(|error| failed("chown", dir, error))
@@ -130,8 +144,11 @@ fn set_owner(path: &Path, owner: &fs::Metadata) -> io::Result<()> {
     if found.uid() == owner.uid() {
         return Ok(());
     }
+
     if found.is_dir() {
-        RealDisk.list(path)?.iter().try_for_each(|name| set_owner(&path.join(name), owner))?;
+        for name in RealDisk.list(path)? {
+            set_owner(&path.join(name), owner)?;
+        }
     }
     lchown(path, Some(owner.uid()), Some(owner.gid())).map_err(|error| failed("chown", path, error))
 }

@@ -22,11 +22,12 @@ use tokio::time::timeout;
 
 use super::{Directory, refused};
 
+/// Only the owner may enter a new data directory.
 const DIR_MODE: u32 = 0o700;
-/// A connection to this host's own address needs less time.
+/// The timeout for probing a peer URL. It is short, because the address is this host's own.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The name and the URLs are empty while they are unknown.
+/// The settings of this host's member. The name and the URLs are empty while they are unknown.
 pub struct Host {
     pub directory: Directory,
     pub name: String,
@@ -42,14 +43,17 @@ impl Host {
     pub fn identify(&mut self, members: &[Peer]) -> Outcome {
         let host_name = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
         let old_id = self.directory.log_ids().map(|(member_id, _)| member_id);
-        let old = match (self.name.is_empty(), self.peer_urls.is_empty()) {
-            (false, _) => members.iter().find(|peer| peer.name == self.name),
-            (true, false) => members.iter().find(|peer| peer.peer_urls == self.peer_urls),
-            (true, true) => None,
+        let old = if self.name.is_empty() {
+            let by_urls =
+                members.iter().find(|peer| !self.peer_urls.is_empty() && peer.peer_urls == self.peer_urls);
+            let by_data = members.iter().find(|peer| Some(peer.id) == old_id);
+            let by_host = members.iter().find(|peer| peer.name == host_name.trim());
+            by_urls.or(by_data).or(by_host)
+        } else {
+            members.iter().find(|peer| peer.name == self.name)
         };
-        let by_data = members.iter().find(|peer| Some(peer.id) == old_id);
-        let by_host = members.iter().find(|peer| peer.name == host_name.trim());
-        if let Some(old) = old.or(by_data.or(by_host).filter(|_| self.name.is_empty())) {
+
+        if let Some(old) = old {
             if self.name.is_empty() {
                 self.name.clone_from(&old.name);
             }
@@ -57,6 +61,7 @@ impl Host {
                 self.peer_urls.clone_from(&old.peer_urls);
             }
         }
+
         if self.peer_urls.is_empty() {
             let mut text =
                 "it is not known which member this host runs. Add its name and peer URLs".to_owned();
@@ -76,7 +81,7 @@ impl Host {
         if self.name.is_empty() { "this host's member".into() } else { name(&self.name) }
     }
 
-    /// A process without data holds no lock, but listens.
+    /// Fails if a process listens at a peer URL. The file lock is not enough, since a process without data holds none.
     pub async fn check_stopped(&self) -> Outcome {
         for url in &self.peer_urls {
             if timeout(DIAL_TIMEOUT, client::probe::is_listening(url)).await == Ok(true) {
@@ -93,7 +98,8 @@ impl Host {
     ) -> Result<Recovered, Failure> {
         let data = &self.directory.data;
         let dirs = || [data].into_iter().chain(&self.directory.wal);
-        // The member's user must be able to pass the directories above.
+
+        // Only the data directory itself is private, because the member's user must be able to traverse its parents.
         let dir = dirs()
             .filter_map(|dir| Path::new(dir).parent())
             .try_for_each(fs::create_dir_all)
@@ -106,13 +112,15 @@ impl Host {
 
         write_line(&format!("Writing {} ...", argument(data)))?;
         let recovered = self.directory.replace(prepare).map_err(exit::with(exit::ERROR))?;
-        // This succeeds only if there was no old data.
+
+        // `remove_dir` removes only empty directories, so this succeeds only if there was no old data.
         let is_empty = ["member/wal", "member/snap", "member", ""]
             .iter()
             .all(|dir| fs::remove_dir(recovered.aside.join(dir)).is_ok());
         if !is_empty {
             write_line(&format!("The old data is in {}.", argument(recovered.aside.display().to_string())))?;
         }
+
         if fs::metadata(self.directory.layout().backend()).is_ok_and(|database| database.uid() == 0) {
             let dirs = dirs().map(argument).collect::<Vec<_>>().join(" ");
             write_line(&format!(

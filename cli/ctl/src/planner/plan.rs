@@ -12,15 +12,24 @@ use super::{
     source::{Data, Source},
 };
 
-/// Members under `auto` send the points in each query, whose size is limited. Older data needs consent again.
+/// The number of points that an [`Origin`] keeps beside its own. Members under `auto` send the points in each query,
+/// whose size is limited. Data whose point was dropped needs the operator's consent again.
 const POINTS_MAX: usize = 63;
+
+/// A source that was not chosen, and its loss.
+pub(super) struct Rejected<'a> {
+    pub source: &'a Source,
+    pub data: &'a Data,
+    pub loss: Loss,
+}
 
 pub struct Plan {
     pub sources: Vec<Source>,
+    /// The position of the chosen source.
     at: usize,
     /// One for each source that was compared.
     losses: Vec<Loss>,
-    /// True if the operator has asked the chosen backup for an earlier moment.
+    /// True for a point-in-time restore.
     pub is_earlier: bool,
     /// True for a second cluster beside the original.
     pub is_copy: bool,
@@ -45,19 +54,21 @@ impl Plan {
     }
 
     /// The sources with data, apart from the chosen one.
-    pub(super) fn others(&self) -> impl Iterator<Item = (&Source, &Data, Loss)> {
+    pub(super) fn others(&self) -> impl Iterator<Item = Rejected<'_>> {
         let others =
             self.sources.iter().zip(&self.losses).filter(|(it, _)| !std::ptr::eq(*it, self.chosen()));
-        others.filter_map(|(source, loss)| Some((source, source.data.as_ref()?, *loss)))
+        others.filter_map(|(source, &loss)| Some(Rejected { source, data: source.data.as_ref()?, loss }))
     }
 
-    /// Records what [`super::report::plan`] has shown, and what the sources have inherited.
+    /// Builds the record of this restore: the sources that [`super::report::plan`] has shown, and the points that they
+    /// have inherited from earlier restores.
     fn origin(&self, revision: i64) -> Origin {
         let chosen = self.data();
-        let earlier = chosen.unchanged_origin();
+        let previous = chosen.unchanged_origin();
         let mut point = chosen.last_write().clone();
         if self.is_copy {
-            // This names no cluster, and serves only a command that corrects this one.
+            // The original must not take a copy for its successor, so the point has no IDs. It serves only a later
+            // command that corrects this one.
             let point =
                 RecoveryPoint { cluster_id: 0, member_id: 0, member_ids: Vec::new(), revision, ..point };
             return Origin { point, ..Origin::default() };
@@ -65,21 +76,22 @@ impl Plan {
 
         let mut points: Vec<RecoveryPoint> = chosen.points().filter(|it| **it != point).cloned().collect();
 
-        for (_, other, loss) in self.others() {
+        for Rejected { data: other, loss, .. } in self.others() {
             let is_same_cluster = choice::is_of(&other.point, &point);
-            // A file does not name its cluster.
+            // A database file has no cluster ID, so take it from another source of the same history.
             if point.cluster_id == 0 && is_same_cluster && loss != Loss::Other {
                 point.cluster_id = other.point.cluster_id;
             }
 
             let fate = match loss {
-                // An emptied member has the old IDs, and its log must not stand for the old cluster's.
+                // A member that has restarted empty has the old IDs, but its log is not the old cluster's.
                 _ if is_same_cluster && other.is_blank() => continue,
                 Loss::Nothing => Fate::Kept,
                 Loss::Later => Fate::Later,
                 Loss::Unproven(_) | Loss::Overruled | Loss::Other => Fate::Other,
             };
-            // An earlier moment that is not chosen again has been corrected, and gives up nothing.
+
+            // A point-in-time restore whose result is not chosen again is undone, and gives up nothing.
             for inherited in other.points().filter(|it| it.last != choice::ANY_END) {
                 let listed = RecoveryPoint { fate: fate.max(inherited.fate), ..inherited.clone() };
                 if !points.contains(&listed) && !points.contains(inherited) {
@@ -87,10 +99,12 @@ impl Plan {
                 }
             }
         }
+
         if self.is_earlier {
-            // The old cluster may go on if this restore is abandoned. So no member yields by itself with unseen writes.
+            // The old cluster may go on if this restore is abandoned. So the point ends at the highest revision seen here,
+            // and an old member with later writes does not give up its data automatically.
             let seen =
-                self.others().map(|(_, other, _)| other.last_write()).filter(|it| choice::is_of(it, &point));
+                self.others().map(|other| other.data.last_write()).filter(|it| choice::is_of(it, &point));
             let highest = seen.map(|it| it.old_revision).fold(chosen.revision(), i64::max);
             points.push(RecoveryPoint {
                 last: choice::ANY_END,
@@ -104,14 +118,17 @@ impl Plan {
 
         // The points of earlier restores keep their revision.
         point.revision = revision;
-        points.iter_mut().filter(|it| it.revision == 0).for_each(|it| it.revision = revision);
+        for other in points.iter_mut().filter(|it| it.revision == 0) {
+            other.revision = revision;
+        }
+
+        let is_rollback = self.is_earlier || previous.is_some_and(|origin| !origin.is_newest);
+        let gives_up_writes = self.losses.iter().any(|loss| *loss > Loss::Overruled);
         Origin {
             point,
-            members: earlier.map_or(&chosen.facts.members, |origin| &origin.members).clone(),
+            members: previous.map_or(&chosen.facts.members, |origin| &origin.members).clone(),
             others: points,
-            is_newest: !self.is_earlier
-                && earlier.is_none_or(|origin| origin.is_newest)
-                && self.losses.iter().all(|loss| *loss <= Loss::Overruled),
+            is_newest: !is_rollback && !gives_up_writes,
         }
     }
 
@@ -122,8 +139,8 @@ impl Plan {
         let highest = shipped.chain(stored).max().unwrap_or(0);
         let revision = highest.checked_add(margin).ok_or_else(|| refused("the revision is too large"))?;
 
-        let of_history = self.others().filter(|(.., loss)| *loss != Loss::Other).map(|(source, ..)| source);
-        let backup = [self.chosen()].into_iter().chain(of_history).find_map(|it| it.shipped.as_ref());
+        let same_history = self.others().filter(|it| it.loss != Loss::Other).map(|it| it.source);
+        let backup = [self.chosen()].into_iter().chain(same_history).find_map(|it| it.shipped.as_ref());
         let founder = Founder {
             name: host.name.clone(),
             peer_urls: host.peer_urls.clone(),

@@ -9,13 +9,16 @@ use super::{
     Plan,
     choice::{self, Doubt, Loss},
     host::{Host, identity_flags},
+    plan::Rejected,
     running,
-    source::{Data, Kind, Source, usable},
+    source::{Candidate, Data, Kind, Source, usable},
 };
 use crate::shell::Shell;
 
+/// etcd's default port for clients.
 const CLIENT_PORT: u16 = 2379;
 
+/// Draws a row for each source, followed by the damage that was found.
 pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
     let row = |(at, source): (usize, &Source)| {
         let data = source.data.as_ref();
@@ -39,9 +42,9 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
     let mut text =
         Columns { headings, rows: sources.iter().enumerate().map(row).collect() }.draw(Palette::of_stdout());
     for source in sources {
-        text.extend(
-            source.damage.iter().map(|damage| format!("\n{}: {}\n", argument(&source.name), damage.text)),
-        );
+        if let Some(damage) = &source.damage {
+            text += &format!("\n{}: {}\n", argument(&source.name), damage.text);
+        }
     }
     text
 }
@@ -49,8 +52,8 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
 fn state(source: &Source, sources: &[Source]) -> &'static str {
     // A snapshot or a backup of a suspect member has its keys.
     let shares_suspicion = |data| {
-        let mut suspects = usable(sources).filter(|(.., it)| choice::is_suspect(it, sources));
-        suspects.any(|(.., it)| it.remains.is_some() && choice::loss(data, it) != Loss::Other)
+        let mut suspects = usable(sources).filter(|it| choice::is_suspect(it.data, sources));
+        suspects.any(|it| !it.data.is_running() && choice::loss(data, it.data) != Loss::Other)
     };
 
     match (&source.data, &source.damage) {
@@ -111,10 +114,11 @@ pub fn doubt(doubt: Doubt, sources: &[Source], flag: impl Fn(&str) -> String) ->
     };
 
     let mut text = format!("{cause}. Choose a source, and add its flag:");
-    for (_, source, data) in usable(sources) {
+    for Candidate { source, data, .. } in usable(sources) {
         text += &format!("\n  {}", flag(&source.name));
-        let losses = usable(sources)
-            .filter_map(|(_, it, other)| given_up(data, &it.name, other, choice::loss(data, other)));
+        let losses = usable(sources).filter_map(|other| {
+            given_up(data, &other.source.name, other.data, choice::loss(data, other.data))
+        });
         text.extend(losses.map(|loss| format!("\n      {loss}")));
     }
     text
@@ -131,9 +135,9 @@ pub fn command(data_dir: &str, wal_dir: Option<&str>) -> String {
 
 /// The voters of the old cluster, without this host's.
 fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
-    // A member knows today's hosts better than the older data for which it is given up.
-    let member = plan.others().find(|(_, data, loss)| *loss >= Loss::Later && data.is_member());
-    let hosts = member.map_or(plan.data(), |(_, data, _)| data).hosts();
+    // If a member's data is given up for older data, that member still has the more recent membership.
+    let member = plan.others().find(|it| it.loss >= Loss::Later && it.data.is_member());
+    let hosts = member.map_or(plan.data(), |it| it.data).hosts();
 
     let is_own =
         |peer: &Peer| peer.peer_urls == host.peer_urls || !peer.name.is_empty() && peer.name == host.name;
@@ -168,9 +172,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
              So if you go back to that cluster, move this result aside. Under auto, its members may otherwise yield to it."
         ));
     }
-    lines.extend(
-        plan.others().filter_map(|(source, data, loss)| given_up(plan.data(), &source.name, data, loss)),
-    );
+    lines.extend(plan.others().filter_map(|it| given_up(plan.data(), &it.source.name, it.data, it.loss)));
 
     for source in &plan.sources {
         let name = argument(&source.name);
@@ -182,8 +184,9 @@ pub fn losses(plan: &Plan) -> Vec<String> {
             lines.push(format!("You give up any other history in {name}. `quorate backup list` shows them."));
         }
     }
+
     if !plan.is_copy && plan.data().facts.members.len() > 1 {
-        // Such a past has the same IDs, and a shorter log looks like a part of the longer one.
+        // A history that has diverged in these ways keeps its IDs, so its shorter log looks like a prefix of the longer one.
         lines.push(
             "Members on other hosts are judged by the end of their log. If any has run from a volume snapshot or an etcdutl restore,\n\
              its writes since then may be lost. Stop such a member, also under auto, and use --join, which compares the keys.\n\
@@ -213,26 +216,27 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     ];
     lines.extend(losses(plan));
 
-    for (source, data, loss) in plan.others() {
+    for Rejected { source, data, loss } in plan.others() {
         if source.kind.is_given() && loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
             let name = argument(&source.name);
             lines.push(format!("{name} is older, and is not used. To go back to it, add --use {name}."));
         }
     }
+
     if plan.sources.iter().all(|source| source.kind != Kind::Backup) {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
     }
-    if !plan.is_copy
-        && !usable(&plan.sources)
-            .any(|(_, it, data)| !it.kind.is_given() && data.is_member() && !data.is_just_restored())
-    {
+
+    let knows_current_members = usable(&plan.sources)
+        .any(|it| !it.source.kind.is_given() && it.data.is_member() && !it.data.is_just_restored());
+    if !plan.is_copy && !knows_current_members {
         lines.push(
             "Members that were added after these sources may still have a quorum. Name any in --endpoints."
                 .into(),
         );
     }
 
-    let is_unseen = |peer: &&Peer| usable(&plan.sources).all(|(.., data)| data.facts.member_id != peer.id);
+    let is_unseen = |peer: &&Peer| usable(&plan.sources).all(|it| it.data.facts.member_id != peer.id);
     let unseen: Vec<String> = other_voters(host, plan).into_iter().filter(is_unseen).map(label).collect();
     if !unseen.is_empty() {
         lines.push(format!(
@@ -253,7 +257,10 @@ fn client_url(host: &Host, plan: &Plan) -> String {
         Some(url) => url.clone(),
         // The original may have that port on this very host.
         None if plan.is_copy => "CLIENT_URL".into(),
-        None => format!("{}:{CLIENT_PORT}", peer_url.rsplit_once(':').unwrap_or_default().0),
+        None => {
+            let (scheme_and_host, _port) = peer_url.rsplit_once(':').unwrap_or_default();
+            format!("{scheme_and_host}:{CLIENT_PORT}")
+        }
     }
 }
 

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::{
     refused,
-    source::{Data, Kind, Source, usable},
+    source::{Candidate, Data, Kind, Source, usable},
 };
 use crate::{program, session::Session};
 
@@ -65,11 +65,15 @@ pub async fn find_occupied(session: &Session, peer_urls: Vec<String>) -> Option<
 async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
     // A zero timeout would make every member look dead.
     let timeout = session.config.dial_timeout.max(std::time::Duration::from_secs(1));
-    tokio::time::timeout(timeout, probe::is_listening(&url)).await.ok().filter(|listening| *listening)?;
+    if tokio::time::timeout(timeout, probe::is_listening(&url)).await != Ok(true) {
+        return None;
+    }
+
     let page = anonymous_page(&session, &url, "/members").await.ok();
     if page.as_ref().is_some_and(|page| page.body.trim_end() == EMPTY_HOST) {
         return None;
     }
+
     let members: Vec<serde_json::Value> =
         page.and_then(|page| serde_json::from_str(&page.body).ok()).unwrap_or_default();
     let occupant = if members.iter().any(|member| member["id"] == id) {
@@ -82,7 +86,7 @@ async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
     Some(Listener { id, url, occupant })
 }
 
-/// Adds the member at `endpoint` to the sources, if it tells the end of its log. Fails if it has a leader.
+/// Adds the member at `endpoint` to the sources, if it reports its last log entry. Fails if it has a leader.
 pub async fn ask(endpoint: &str, sources: &mut Vec<Source>, session: &Session) -> Outcome {
     let page = match anonymous_page(session, endpoint, log::PATH).await {
         Ok(page) => page.body,
@@ -126,25 +130,26 @@ fn has_quorum(endpoint: &str) -> Failure {
 const COPY: &str = "For a rehearsal or a copy, leave the cluster running:\n  \
                     quorate restore --copy --data-dir DIR --from SOURCE --name NAME --peer-urls URL";
 
-/// A learner never campaigns, so it remembers a dead leader.
+/// True if the survivor is a voter with a leader. A learner never campaigns, so it remembers a dead leader.
 pub fn has_leader(survivor: &Survivor) -> bool {
     survivor.leader != 0 && survivor.peer(survivor.member_id).is_some_and(|own| own.is_voter)
 }
 
 fn running_members(sources: &[Source]) -> impl Iterator<Item = &Peer> {
-    let running = usable(sources).filter(|(_, source, _)| source.kind == Kind::Running);
-    running.filter_map(|(.., data)| data.facts.peer(data.facts.member_id))
+    let running = usable(sources).filter(|it| it.source.kind == Kind::Running);
+    running.filter_map(|it| it.data.facts.peer(it.data.facts.member_id))
 }
 
-/// The members of all sources, each once. This host's data knows them best, and then the newest source.
+/// The members of all sources, each once. This host's intact data takes precedence, and then the newest source.
 pub fn known_members(sources: &[Source]) -> Vec<Peer> {
     let mut all: Vec<_> = usable(sources).collect();
-    all.sort_by_key(|(_, source, data)| {
-        (source.kind == Kind::Own && source.damage.is_none(), data.facts.last)
+    all.sort_by_key(|it| {
+        let is_own_and_intact = it.source.kind == Kind::Own && it.source.damage.is_none();
+        (is_own_and_intact, it.data.facts.last)
     });
 
     let mut members: Vec<Peer> = Vec::new();
-    for peer in all.into_iter().rev().flat_map(|(.., data)| data.facts.members.iter().chain(data.hosts())) {
+    for peer in all.into_iter().rev().flat_map(|it| it.data.facts.members.iter().chain(it.data.hosts())) {
         if members.iter().all(|known| known.id != peer.id) {
             members.push(peer.clone());
         }
@@ -155,8 +160,7 @@ pub fn known_members(sources: &[Source]) -> Vec<Peer> {
 
 /// The client URLs that any member at this peer URL has published.
 pub(super) fn client_urls(peer_url: &String, sources: &[Source]) -> Vec<String> {
-    let members =
-        usable(sources).flat_map(|(.., data)| &data.remains).flat_map(|it| it.state.members().iter());
+    let members = usable(sources).flat_map(|it| &it.data.remains).flat_map(|it| it.state.members().iter());
     members
         .filter(|it| it.peer_urls.contains(peer_url))
         .flat_map(|it| it.attributes.client_urls.clone())
@@ -172,13 +176,15 @@ pub async fn find(
     is_forced: bool,
     session: &Session,
 ) -> Outcome {
+    // Each member that answers becomes a source, and may name further members.
     let mut members: Vec<Peer> = Vec::new();
     while members.len() < known_members(sources).len() {
         members = known_members(sources);
         ask_members(&members, sources, is_forced, session).await?;
     }
 
-    // A list that has other names for the survivors would show them as unknown members. They have told their peers anyway.
+    // If `listed_urls` has other URLs for the running members, the probe would take them for unknown members. They have
+    // reported their peers anyway.
     let is_listed = |peer: &Peer| peer.peer_urls.iter().any(|url| listed_urls.contains(url));
     if is_forced || !running_members(sources).all(is_listed) {
         return Ok(());
@@ -213,7 +219,7 @@ async fn ask_members(
             continue;
         }
 
-        // A stranger without a leader may be left of a cluster that was restored after these sources were made.
+        // Another cluster without a leader may be the rest of one that was restored after these sources were made.
         if let Some(endpoint) = client_urls(&url, sources).first()
             && let Err(refusal) = ask(endpoint, sources, session).await
             && occupant != Occupant::Stranger
@@ -245,10 +251,10 @@ async fn ask_members(
 
 /// The members that run, or need only a start. This host's own counts if `is_own_enough`.
 pub fn in_place(sources: &[Source], is_own_enough: bool) -> impl Iterator<Item = &Data> {
-    usable(sources).filter_map(move |(_, source, data)| {
+    usable(sources).filter_map(move |Candidate { source, data, .. }| {
         let is_whole = source.damage.is_none() && !data.is_just_restored() && !data.is_blank();
-        (source.kind == Kind::Running || source.kind == Kind::Own && is_own_enough && is_whole)
-            .then_some(data)
+        let can_start = source.kind == Kind::Own && is_own_enough && is_whole;
+        (source.kind == Kind::Running || can_start).then_some(data)
     })
 }
 
@@ -259,6 +265,7 @@ pub fn check_minority(cluster: &Data, survivors: &[u64], advice: &str) -> Outcom
     if 2 * count <= voters {
         return Ok(());
     }
+
     Err(refused(format!(
         "the survivors are a majority ({count} of {voters} voters), so the cluster needs no restore.\nStart them as usual. If \
          they elect no leader, run `quorate doctor`.\n{advice}"

@@ -13,12 +13,16 @@ use terminal::{argument, line};
 
 use super::{Directory, refused};
 
-/// The last kind wins among equally new sources.
+/// The place that a source is read from. Among equally new sources, the last kind wins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
+    /// A running member. It ranks lowest, because it can be restored only on its own host.
     Running,
+    /// A snapshot or a database file.
     File,
+    /// The data directory of another stopped member.
     Directory,
+    /// A continuous backup.
     Backup,
     /// Data that was in `--data-dir` before a restore which is now repeated or corrected.
     Replaced,
@@ -31,8 +35,16 @@ impl Kind {
     pub(super) fn is_given(self) -> bool {
         matches!(self, Kind::File | Kind::Directory | Kind::Backup)
     }
+
+    /// True for this host's data, whether it is in use or set aside.
+    pub(super) fn is_in_data_dir(self) -> bool {
+        matches!(self, Kind::Replaced | Kind::Own)
+    }
 }
 
+/// A member, file or backup that could be restored.
+///
+/// `data` and `damage` are independent: an empty directory has neither, and a partly readable source has both.
 pub struct Source {
     pub name: String,
     pub kind: Kind,
@@ -51,7 +63,7 @@ pub struct Damage {
     pub end: Option<u64>,
 }
 
-/// The facts that only a continuous backup has. A file's time may be that of a download.
+/// The facts that only a continuous backup has. A file has no reliable age, since it may have been downloaded.
 pub struct Shipped {
     pub time: String,
     pub age: String,
@@ -63,14 +75,17 @@ pub struct Shipped {
     pub label: Vec<u8>,
 }
 
+/// The readable part of a source.
 pub struct Data {
+    /// The IDs, the position of the log, and the membership.
     pub facts: Survivor,
-    /// The end, with the entries that are not known to be committed.
+    /// The end of its history, including the entries that are not known to be committed.
     pub point: RecoveryPoint,
+    /// The record of the last restore that this data has gone through.
     pub origin: Option<Origin>,
     /// True if its log begins with `etcdutl snapshot restore`, which leaves no record of what was abandoned.
     pub is_reset: bool,
-    /// `None` for a running member.
+    /// The keys and the rest of the state machine; `None` for a running member.
     pub remains: Option<Remains>,
 }
 
@@ -89,6 +104,11 @@ impl Data {
     #[allow(clippy::misnamed_getters, reason = "a point names its revisions as a restored cluster sees them")]
     pub fn revision(&self) -> i64 {
         self.point.old_revision
+    }
+
+    /// True for a running member, whose keys cannot be compared.
+    pub(super) fn is_running(&self) -> bool {
+        self.remains.is_none()
     }
 
     /// True if nothing was ever stored, as in a member that has come back empty.
@@ -163,6 +183,8 @@ impl Source {
         let mut next = Some(root.clone());
         // With a wrong `--wal-dir`, a command leaves the old log where it was.
         let mut left_log = None;
+
+        // A directory that was read already ends the walk, so that it cannot loop.
         while let Some(directory) = next.take_if(|it| sources.iter().all(|read| read.name != it.data)) {
             let source =
                 Source::directory(&directory, if sources.is_empty() { Kind::Own } else { Kind::Replaced })?;
@@ -241,11 +263,22 @@ fn database_alone(directory: &Directory) -> Result<Data, recover::Error> {
     Data::of_files(remains)
 }
 
-/// The sources that have data, each with its position.
-pub fn usable(sources: &[Source]) -> impl Iterator<Item = (usize, &Source, &Data)> {
-    sources.iter().enumerate().filter_map(|(at, source)| Some((at, source, source.data.as_ref()?)))
+/// A source that has data.
+pub struct Candidate<'a> {
+    /// The position among all sources.
+    pub at: usize,
+    pub source: &'a Source,
+    pub data: &'a Data,
 }
 
+pub fn usable(sources: &[Source]) -> impl Iterator<Item = Candidate<'_>> {
+    sources
+        .iter()
+        .enumerate()
+        .filter_map(|(at, source)| Some(Candidate { at, source, data: source.data.as_ref()? }))
+}
+
+/// The advice for a damaged database file.
 pub fn salvage(file: &Path) -> String {
     let file = argument(file.display().to_string());
     format!(

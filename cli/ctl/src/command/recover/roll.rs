@@ -73,11 +73,17 @@ impl<'a> Roll<'a> {
         if roll.rows.len() == 1 {
             roll.check_minority()?;
         }
-        stopped.iter().try_for_each(|(word, last)| roll.set(word, Status::Claimed(*last)))?;
-        lost.iter().try_for_each(|word| roll.set(word, Status::Lost))?;
+
+        for (word, last) in stopped {
+            roll.set(word, Status::Claimed(*last))?;
+        }
+        for word in lost {
+            roll.set(word, Status::Lost)?;
+        }
         Ok(roll)
     }
 
+    /// Sets the status of the member whose label or hexadecimal ID is `word`.
     fn set(&mut self, word: &str, status: Status<'a>) -> Outcome {
         let id = u64::from_str_radix(word, 16).ok();
         let Some(row) = self.rows.iter_mut().find(|row| row.label == word || Some(row.peer.id) == id) else {
@@ -86,6 +92,7 @@ impl<'a> Roll<'a> {
                 self.labels(|_| true)
             )));
         };
+
         match (row.status, status) {
             (Status::Missing, _) => row.status = status,
             // A running member's own report counts. `ETCDCTL_ENDPOINTS` may name it beside a printed command.
@@ -102,9 +109,9 @@ impl<'a> Roll<'a> {
     /// The planner's choice, unless a member that it could not read claims a later entry.
     fn best(&self) -> &Row<'a> {
         let is_chosen = |row: &Row| row.peer.id == self.plan.data().facts.member_id;
-        let rivals =
+        let candidates =
             self.rows.iter().filter(|row| is_chosen(row) || matches!(row.status, Status::Claimed(_)));
-        rivals.max_by_key(|row| (row.last(), is_chosen(row))).expect("the chosen source is a member")
+        candidates.max_by_key(|row| (row.last(), is_chosen(row))).expect("the chosen source is a member")
     }
 
     fn surviving_voters(&self) -> Vec<u64> {
@@ -185,13 +192,16 @@ impl<'a> Roll<'a> {
     /// Names the best log, and says which writes may be lost.
     pub fn loss(&self) -> String {
         let data = self.plan.data();
+        // Half of the voters intersect every quorum, unless a pending membership change has altered the quorums.
+        let intersects_every_quorum =
+            2 * self.surviving_voters().len() >= data.voters().count() && !data.facts.has_pending_change;
+
         let loss = if matches!(self.best().status, Status::Claimed(_)) {
             "A dry run on its host says what may be lost.".to_owned()
         } else if data.remains.as_ref().is_some_and(|remains| remains.disputed > 0) {
             "May be lost: requests that only an older Go etcd accepts, and writes that reached no survivor."
                 .to_owned()
-        } else if 2 * self.surviving_voters().len() >= data.voters().count() && !data.facts.has_pending_change
-        {
+        } else if intersects_every_quorum {
             "No acknowledged write is lost, because every majority included a survivor, unless its data is an older copy.".to_owned()
         } else {
             format!(
@@ -211,9 +221,9 @@ impl<'a> Roll<'a> {
         let data_dir = facts.and_then(|facts| facts.data_dir.as_deref()).unwrap_or("DATA_DIR");
 
         let mut command = format!("{} cluster recover --data-dir {}", program::name(), list_item(data_dir));
-        command.extend(
-            facts.and_then(|it| it.wal_dir.as_ref()).map(|dir| format!(" --wal-dir {}", list_item(dir))),
-        );
+        if let Some(wal_dir) = facts.and_then(|facts| facts.wal_dir.as_ref()) {
+            command += &format!(" --wal-dir {}", list_item(wal_dir));
+        }
         for row in self.rows.iter().filter(|row| row.peer.id != best.peer.id) {
             command += &match row.last() {
                 Some(last) => format!(" --survivor {}", list_item(&format!("{}={}", row.label, entry(last)))),
