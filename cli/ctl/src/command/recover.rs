@@ -5,6 +5,7 @@ mod roll;
 
 use cobra::exit::{self, Failure, Outcome, write_line};
 use cobra::flag::Flags;
+use messages::log::EntryId;
 use terminal::argument;
 
 use self::roll::Roll;
@@ -12,51 +13,96 @@ use super::bad_args;
 use crate::cli::Invocation;
 use crate::planner::{Directory, Host, Kind, Plan, Source, choice, refused, report, running};
 use crate::program;
-use crate::session::Session;
+use crate::session::{Session, variable};
+
+/// The flags of `cluster recover`.
+struct Options<'a> {
+    /// The name and the last entry of each stopped survivor on another host.
+    survivors: Vec<(&'a str, EntryId)>,
+    lost: &'a [String],
+    /// The stopped survivors on this host. The first one is recovered.
+    directories: Vec<Directory>,
+    revision_bump: i64,
+    /// False if the session has only the default endpoint.
+    has_endpoints: bool,
+    is_dry_run: bool,
+    is_forced: bool,
+    /// The flags that a printed command repeats, quoted, each with a space before it.
+    repeated_flags: String,
+}
+
+impl<'a> Options<'a> {
+    fn parse(flags: &'a Flags) -> Result<Options<'a>, Failure> {
+        let survivors = running::parse_survivors(flags.strings("survivor"))?;
+        let directories = directories(flags)?;
+        let revision_bump = flags.int("bump-revision");
+        if revision_bump <= 0 {
+            return Err(bad_args("--bump-revision must be positive, so that watchers notice the recovery"));
+        }
+
+        let mut repeated_flags = String::new();
+        for flag in ["bump-revision", "force", "secret-file", "cacert", "cert", "key"] {
+            // `etcdctl` refuses a flag beside its variable.
+            if flags.changed(flag) && std::env::var_os(variable(flag)).is_none() {
+                repeated_flags += &format!(" --{flag}={}", argument(flags.text(flag)));
+            }
+        }
+
+        Ok(Options {
+            survivors,
+            lost: flags.strings("lost"),
+            directories,
+            revision_bump,
+            has_endpoints: flags.changed("endpoints") || flags.changed("discovery-srv"),
+            is_dry_run: flags.bool("dry-run"),
+            is_forced: flags.bool("force"),
+            repeated_flags,
+        })
+    }
+}
 
 pub async fn run(run: &mut Invocation) -> Outcome {
     if !run.args.is_empty() {
         return Err(bad_args("no arguments are accepted; name the survivors with --endpoints or --data-dir"));
     }
+    // The session comes first, because it sets the connection flags from the environment.
     let session = Session::open(run)?;
-    let flags = &run.flags;
-    let stopped = running::parse_survivors(flags.strings("survivor"))?;
-    let directories = directories(flags)?;
-    if flags.int("bump-revision") <= 0 {
-        return Err(bad_args("--bump-revision must be positive, so that watchers notice the recovery"));
-    }
-    if let Some(first) = directories.first().filter(|first| !flags.bool("dry-run") && first.is_unfinished()) {
+    let options = Options::parse(&run.flags)?;
+
+    if !options.is_dry_run
+        && let Some(first) = options.directories.first()
+        && first.is_unfinished()
+    {
         first.finish().map_err(exit::with(exit::ERROR))?;
         return write_line(
             "Finished an interrupted recovery. Start the member, and add the others (docs/restore.md).",
         );
     }
 
-    let plan = plan(&directories, flags, &session).await?;
-    let roll = Roll::call(&plan, &stopped, flags.strings("lost"))?;
+    let plan = plan(&options, &session).await?;
+    let roll = Roll::call(&plan, &options.survivors, options.lost)?;
     write_line(&roll.table())?;
+
     roll.check_minority()?;
-    roll.check_listeners(
-        &running::listeners(&session, &plan.data().facts.members).await,
-        flags.bool("force"),
-    )?;
+    let listeners = running::listeners(&session, &plan.data().facts.members).await;
+    roll.check_listeners(&listeners, options.is_forced)?;
     write_line(&[vec![roll.loss()], report::losses(&plan)].concat().join("\n"))?;
 
-    let steps = roll.steps(flags);
-    if flags.bool("dry-run") {
+    let steps = roll.steps(&options.repeated_flags);
+    if options.is_dry_run {
         return write_line(&format!("Dry run: nothing was changed. {steps}"));
     }
     let own = roll.own_member().map_err(|cause| refused(format!("{cause}. {steps}")))?.clone();
 
     let host = Host {
-        directory: directories[0].clone(),
+        directory: options.directories[0].clone(),
         name: own.name,
         peer_urls: own.peer_urls,
         client_urls: Vec::new(),
         listed_urls: Vec::new(),
     };
-    let next_steps = report::next_steps(&host, &plan, flags);
-    let new = plan.write(&host, flags.int("bump-revision"))?;
+    let next_steps = report::next_steps(&host, &plan, &run.flags);
+    let new = plan.write(&host, options.revision_bump)?;
     write_line(&format!(
         "Recovered: {} is the only member ({:x}) of the new cluster {:x}.\nThe revision rose from {} to {}.\n\n{next_steps}",
         host.label(),
@@ -67,9 +113,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     ))
 }
 
-async fn plan(directories: &[Directory], flags: &Flags, session: &Session) -> Result<Plan, Failure> {
+async fn plan(options: &Options<'_>, session: &Session) -> Result<Plan, Failure> {
     let mut sources = Vec::new();
-    for directory in directories {
+    for directory in &options.directories {
         let source =
             Source::directory(directory, if sources.is_empty() { Kind::Own } else { Kind::Directory })?;
         if source.damage.is_some() || source.data.is_none() {
@@ -83,7 +129,7 @@ async fn plan(directories: &[Directory], flags: &Flags, session: &Session) -> Re
     }
 
     // The default endpoint may belong to another cluster than the directories.
-    if directories.is_empty() || flags.changed("endpoints") || flags.changed("discovery-srv") {
+    if options.directories.is_empty() || options.has_endpoints {
         for endpoint in &session.config.endpoints {
             running::ask(endpoint, &mut sources, session).await?;
         }
@@ -111,6 +157,7 @@ fn directories(flags: &Flags) -> Result<Vec<Directory>, Failure> {
             "give one --wal-dir for each --data-dir, in the same order; a member without one has DATA_DIR/member/wal",
         ));
     }
+
     let directory =
         |(at, data): (usize, &String)| Directory { data: data.clone(), wal: wal.get(at).cloned() };
     Ok(data.iter().enumerate().map(directory).collect())

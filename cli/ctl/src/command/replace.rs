@@ -36,15 +36,19 @@ const TRANSIENT_ERRORS: [EtcdError; 2] = [EtcdError::Unhealthy, EtcdError::Learn
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub async fn run(run: &mut Invocation) -> Outcome {
+    let options = parse_options(run)?;
+    let session = Session::open(run)?;
+    Replacement { client: session.client().await?, session, options }.run().await
+}
+
+fn parse_options(run: &Invocation) -> Result<Options, Failure> {
     let [target] = run.args.as_slice() else { return Err(bad_args("one member ID or name is needed")) };
     let target = text(target);
     let mut urls = peer_urls(run)?;
     check_urls(&urls)?;
     urls.sort();
-    let options =
-        Options { target, urls, name: run.flags.string("name").to_owned(), forced: run.flags.bool("force") };
-    let session = Session::open(run)?;
-    Replacement { client: session.client().await?, session, options }.run().await
+
+    Ok(Options { target, urls, name: run.flags.string("name").to_owned(), forced: run.flags.bool("force") })
 }
 
 /// Refuses a successor whose quota cannot hold the database. etcd before 3.6 reports no quota.

@@ -17,7 +17,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The kinds of failure, from the least to the most informative.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Refusal {
+enum RefusalKind {
     /// The endpoint does not know the request.
     Unsupported,
     Unreachable,
@@ -26,24 +26,57 @@ enum Refusal {
     Invalid,
 }
 
+/// An endpoint's answer other than yes. The greatest one is reported.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Refusal {
+    kind: RefusalKind,
+    reason: String,
+}
+
+/// The arguments of `member stoppable`.
+struct Options {
+    /// The member's name or ID; `None` for the member at the only endpoint.
+    name: Option<String>,
+    /// `None` asks for an ordinary reservation.
+    action: Option<StopAction>,
+    wait: Duration,
+}
+
+impl Options {
+    fn parse(run: &Invocation) -> Result<Options, Failure> {
+        let name = match run.args.as_slice() {
+            [] => None,
+            [name] if !name.is_empty() => Some(text(name)),
+            _ => return Err(bad_args("one member ID or name is needed")),
+        };
+
+        let is_dry_run = run.flags.bool("dry-run");
+        let is_cancel = run.flags.bool("cancel");
+        let is_leaving = run.flags.bool("leaving");
+        if is_dry_run && is_cancel {
+            return Err(bad_args("--dry-run and --cancel cannot be combined"));
+        }
+        let action = if is_dry_run {
+            Some(StopAction::DryRun)
+        } else if is_cancel {
+            Some(if is_leaving { StopAction::CancelLeaving } else { StopAction::Cancel })
+        } else {
+            is_leaving.then_some(StopAction::Leave)
+        };
+
+        Ok(Options { name, action, wait: run.flags.duration("wait").to_std() })
+    }
+}
+
 pub async fn run(run: &mut Invocation) -> Outcome {
-    let name = match run.args.as_slice() {
-        [] => None,
-        [name] if !name.is_empty() => Some(text(name)),
-        _ => return Err(bad_args("one member ID or name is needed")),
-    };
-    let action = match ["dry-run", "cancel", "leaving"].map(|flag| run.flags.bool(flag)) {
-        [false, false, false] => None,
-        [false, false, true] => Some(StopAction::Leave),
-        [true, false, _] => Some(StopAction::DryRun),
-        [false, true, false] => Some(StopAction::Cancel),
-        [false, true, true] => Some(StopAction::CancelLeaving),
-        [true, true, _] => return Err(bad_args("--dry-run and --cancel cannot be combined")),
-    };
-    let failure = if run.flags.bool("cancel") { "cannot cancel the reservation of" } else { "do not stop" };
-    let wait = run.flags.duration("wait").to_std();
+    let Options { name, action, wait } = Options::parse(run)?;
     let started = Instant::now();
     let session = Session::open(run)?;
+
+    let failure = match action {
+        Some(StopAction::Cancel | StopAction::CancelLeaving) => "cannot cancel the reservation of",
+        _ => "do not stop",
+    };
     let subject = match (&name, session.config.endpoints.as_slice()) {
         (Some(name), _) => name.clone(),
         (None, [endpoint]) => format!("the member at {endpoint}"),
@@ -63,8 +96,9 @@ pub async fn run(run: &mut Invocation) -> Outcome {
             }
         }
 
-        let (kind, reason) = refusals.into_iter().max().ok_or_else(|| bad_args("--endpoints is empty"))?;
-        if matches!(kind, Refusal::Unsupported | Refusal::Invalid) || started.elapsed() >= wait {
+        let Refusal { kind, reason } =
+            refusals.into_iter().max().ok_or_else(|| bad_args("--endpoints is empty"))?;
+        if matches!(kind, RefusalKind::Unsupported | RefusalKind::Invalid) || started.elapsed() >= wait {
             return Err(Failure::new(exit::ERROR, format!("{failure} {subject}: {reason}")));
         }
 
@@ -82,10 +116,10 @@ async fn ask(
     endpoint: &str,
     name: Option<&str>,
     action: Option<StopAction>,
-) -> Result<String, (Refusal, String)> {
+) -> Result<String, Refusal> {
     let failed = |error: client::Error| {
-        let kind = if error.is_login_refused() { Refusal::Invalid } else { Refusal::Unreachable };
-        (kind, format!("{endpoint}: {error}"))
+        let kind = if error.is_login_refused() { RefusalKind::Invalid } else { RefusalKind::Unreachable };
+        Refusal { kind, reason: format!("{endpoint}: {error}") }
     };
     // Log in at the same endpoint, so that it knows the token.
     let client = Client::connect(session.config_for(endpoint)).await.map_err(failed)?;
@@ -99,25 +133,28 @@ async fn ask(
     let path = format!("{}{}{query}", stoppable::PATH, if query.is_empty() { "" } else { "?" });
 
     let page = http::request(&client, "POST", endpoint, &path, session.call()).await.map_err(failed)?;
+    let refuse = |kind, reason| Err(Refusal { kind, reason });
     match (page.status, serde_json::from_str::<Answer>(&page.body).ok()) {
         (200, Some(answer)) if answer.is_yes() => Ok(answer.reason),
         (404, Some(answer)) => {
-            Err((Refusal::Invalid, format!("{}; see `etcdctl member list`", answer.reason)))
+            refuse(RefusalKind::Invalid, format!("{}; see `etcdctl member list`", answer.reason))
         }
-        (_, Some(answer)) => Err((Refusal::NotNow, answer.reason)),
+        (_, Some(answer)) => refuse(RefusalKind::NotNow, answer.reason),
         (401 | 403, None) => {
-            Err((Refusal::Invalid, format!("{}; this command needs the role root", page.body.trim())))
+            refuse(RefusalKind::Invalid, format!("{}; this command needs the role root", page.body.trim()))
         }
-        (400, None) if action.is_some() => Err((
-            Refusal::Unsupported,
+        (400, None) if action.is_some() => refuse(
+            RefusalKind::Unsupported,
             format!("{endpoint} is an older Quorate, which knows neither --dry-run, --cancel nor --leaving"),
-        )),
-        (404, None) => Err((
-            Refusal::Unsupported,
+        ),
+        (404, None) => refuse(
+            RefusalKind::Unsupported,
             format!(
                 "{endpoint} is Go etcd, a proxy or an older Quorate, which cannot tell; add a Quorate member to --endpoints"
             ),
-        )),
-        (status, None) => Err((Refusal::Unreachable, format!("{endpoint}: unexpected HTTP status {status}"))),
+        ),
+        (status, None) => {
+            refuse(RefusalKind::Unreachable, format!("{endpoint}: unexpected HTTP status {status}"))
+        }
     }
 }

@@ -4,14 +4,13 @@
 mod tests;
 
 use cobra::exit::{Failure, Outcome};
-use cobra::flag::Flags;
 use messages::log::{EntryId, Peer};
 use notation::hex;
 use terminal::{Align, Columns, Palette, name};
 
 use crate::planner::running::{self, Listener, Occupant};
 use crate::planner::{Kind, Plan, Source, refused};
-use crate::{program, session::variable};
+use crate::program;
 
 #[derive(Clone, Copy)]
 enum Status<'a> {
@@ -215,7 +214,7 @@ impl<'a> Roll<'a> {
     }
 
     /// The steps that lead to the recovery, with the exact command.
-    pub fn steps(&self, flags: &Flags) -> String {
+    pub fn steps(&self, repeated_flags: &str) -> String {
         let best = self.best();
         let facts = Some(&self.plan.data().facts).filter(|facts| facts.member_id == best.peer.id);
         let data_dir = facts.and_then(|facts| facts.data_dir.as_deref()).unwrap_or("DATA_DIR");
@@ -230,12 +229,7 @@ impl<'a> Roll<'a> {
                 None => format!(" --lost {}", list_item(&row.label)),
             };
         }
-        for flag in ["bump-revision", "force", "secret-file", "cacert", "cert", "key"] {
-            // `etcdctl` refuses a flag beside its variable.
-            if flags.changed(flag) && std::env::var_os(variable(flag)).is_none() {
-                command += &format!(" --{flag}={}", terminal::argument(flags.text(flag)));
-            }
-        }
+        command += repeated_flags;
 
         format!(
             "Next:\n  1. Make sure that {} will never start with the old data, which could form a second cluster.\n  \
