@@ -1,14 +1,14 @@
 //! `cluster recover`: a restore from the survivors alone. It asks no question. Instead, nothing is changed until the
-//! [`roll`] has every member either as a survivor or as lost.
+//! [`roster`] has every member either as a survivor or as lost.
 
-mod roll;
+mod roster;
 
 use cobra::exit::{self, Failure, Outcome, write_line};
 use cobra::flag::Flags;
 use messages::log::EntryId;
 use terminal::argument;
 
-use self::roll::Roll;
+use self::roster::Roster;
 use super::bad_args;
 use crate::cli::Invocation;
 use crate::planner::{Directory, Host, Kind, Plan, Source, choice, refused, report, running};
@@ -80,19 +80,19 @@ pub async fn run(run: &mut Invocation) -> Outcome {
     }
 
     let plan = plan(&options, &session).await?;
-    let roll = Roll::call(&plan, &options.survivors, options.lost)?;
-    write_line(&roll.table())?;
+    let roster = Roster::new(&plan, &options.survivors, options.lost)?;
+    write_line(&roster.table())?;
 
-    roll.check_minority()?;
+    roster.check_minority()?;
     let listeners = running::listeners(&session, &plan.data().facts.members).await;
-    roll.check_listeners(&listeners, options.is_forced)?;
-    write_line(&[vec![roll.loss()], report::losses(&plan)].concat().join("\n"))?;
+    roster.check_listeners(&listeners, options.is_forced)?;
+    write_line(&[vec![roster.loss()], report::losses(&plan)].concat().join("\n"))?;
 
-    let steps = roll.steps(&options.repeated_flags);
+    let steps = roster.steps(&options.repeated_flags);
     if options.is_dry_run {
         return write_line(&format!("Dry run: nothing was changed. {steps}"));
     }
-    let own = roll.own_member().map_err(|cause| refused(format!("{cause}. {steps}")))?.clone();
+    let own = roster.own_member().map_err(|cause| refused(format!("{cause}. {steps}")))?.clone();
 
     let host = Host {
         directory: options.directories[0].clone(),

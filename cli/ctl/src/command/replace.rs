@@ -13,7 +13,7 @@ use proto::etcdserverpb as pb;
 use sha2::{Digest, Sha256};
 use std::time::{Duration, Instant};
 
-use self::plan::{Options, Planner, Step};
+use self::plan::{Options, ReplacementPlanner, Step};
 use super::member::{check_urls, environment, peer_urls};
 use super::quorum::status_of;
 use super::{bad_args, text};
@@ -97,7 +97,7 @@ impl Replacement {
         let refused = |cause: String| Failure::new(exit::ERROR, format!("nothing was changed: {cause}"));
         let members = self.members().await?;
         let resumed = self.is_marked().await?;
-        let planner = Planner::find(&self.options, &members, resumed).map_err(refused)?;
+        let planner = ReplacementPlanner::find(&self.options, &members, resumed).map_err(refused)?;
         let running = match planner.old {
             Some(old) => liveness::is_running(&self.session, &self.client, old, &members).await,
             None => None,

@@ -30,7 +30,7 @@ pub enum Step {
 }
 
 /// Plans the replacement of `old` by `successor`. Either is `None` if it is not in the member list.
-pub struct Planner<'a> {
+pub struct ReplacementPlanner<'a> {
     pub old: Option<&'a Member>,
     pub successor: Option<&'a Member>,
     options: &'a Options,
@@ -45,8 +45,12 @@ impl Options {
     }
 }
 
-impl<'a> Planner<'a> {
-    pub fn find(options: &'a Options, members: &'a [Member], resumed: bool) -> Result<Planner<'a>, String> {
+impl<'a> ReplacementPlanner<'a> {
+    pub fn find(
+        options: &'a Options,
+        members: &'a [Member],
+        resumed: bool,
+    ) -> Result<ReplacementPlanner<'a>, String> {
         let Options { target, urls, forced, .. } = options;
         let id = parse_member_id(target).ok();
         let is_named =
@@ -66,7 +70,7 @@ impl<'a> Planner<'a> {
             _ => return Err(format!("several members have the name {target}; give the ID")),
         };
 
-        let planner = Planner { old, successor, options, members, resumed };
+        let planner = ReplacementPlanner { old, successor, options, members, resumed };
         if successor.is_none() {
             members.iter().try_for_each(|member| planner.check_conflict_with(member))?;
         }
@@ -189,7 +193,7 @@ mod tests {
             name,
             forced: words.contains(&"force"),
         };
-        let steps = Planner::find(&options, &members, words.contains(&"resumed"))
+        let steps = ReplacementPlanner::find(&options, &members, words.contains(&"resumed"))
             .and_then(|planner| planner.steps(running));
         steps.map_or_else(|cause| cause, |steps| format!("{steps:?}"))
     }

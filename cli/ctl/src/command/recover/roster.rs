@@ -39,21 +39,21 @@ impl Row<'_> {
     }
 }
 
-pub struct Roll<'a> {
+pub struct Roster<'a> {
     plan: &'a Plan,
     rows: Vec<Row<'a>>,
 }
 
-impl<'a> Roll<'a> {
-    pub fn call(plan: &'a Plan, stopped: &[(&str, EntryId)], lost: &[String]) -> Result<Roll<'a>, Failure> {
+impl<'a> Roster<'a> {
+    pub fn new(plan: &'a Plan, stopped: &[(&str, EntryId)], lost: &[String]) -> Result<Roster<'a>, Failure> {
         let newest = &plan.data().facts;
         let row = |peer: &'a Peer| {
             let is_unique = newest.members.iter().filter(|other| other.name == peer.name).count() == 1;
             let label = if is_unique && !peer.name.is_empty() { peer.name.clone() } else { hex(peer.id) };
             Row { peer, label, status: Status::Missing }
         };
-        let mut roll = Roll { plan, rows: newest.members.iter().map(row).collect() };
-        roll.rows.sort_by(|a, b| a.label.cmp(&b.label));
+        let mut roster = Roster { plan, rows: newest.members.iter().map(row).collect() };
+        roster.rows.sort_by(|a, b| a.label.cmp(&b.label));
 
         for (source, facts) in plan.sources.iter().filter_map(|it| Some((it, &it.data.as_ref()?.facts))) {
             if facts.cluster_id != newest.cluster_id || newest.peer(facts.member_id).is_none() {
@@ -65,21 +65,21 @@ impl<'a> Roll<'a> {
                     newest.cluster_id
                 )));
             }
-            roll.set(&hex(facts.member_id), Status::Examined(source))?;
+            roster.set(&hex(facts.member_id), Status::Examined(source))?;
         }
 
         // Check this before the names, which a recovered member no longer knows.
-        if roll.rows.len() == 1 {
-            roll.check_minority()?;
+        if roster.rows.len() == 1 {
+            roster.check_minority()?;
         }
 
         for (word, last) in stopped {
-            roll.set(word, Status::Claimed(*last))?;
+            roster.set(word, Status::Claimed(*last))?;
         }
         for word in lost {
-            roll.set(word, Status::Lost)?;
+            roster.set(word, Status::Lost)?;
         }
-        Ok(roll)
+        Ok(roster)
     }
 
     /// Sets the status of the member whose label or hexadecimal ID is `word`.

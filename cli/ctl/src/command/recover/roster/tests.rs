@@ -22,24 +22,24 @@ fn plan(voters: u64, logs: &[(u64, u64)], has_pending_change: bool) -> Plan {
     Plan::new(sources, at)
 }
 
-fn roll<'a>(plan: &'a Plan, lost: &str) -> Roll<'a> {
-    Roll::call(plan, &[], &lost.split_whitespace().map(String::from).collect::<Vec<_>>()).unwrap()
+fn roster<'a>(plan: &'a Plan, lost: &str) -> Roster<'a> {
+    Roster::new(plan, &[], &lost.split_whitespace().map(String::from).collect::<Vec<_>>()).unwrap()
 }
 
 #[test]
 fn the_term_counts_before_the_index() {
     for (logs, best) in [([(2, 90), (3, 10)], "m2"), ([(3, 9), (3, 10)], "m2"), ([(3, 9), (3, 9)], "m1")] {
         let plan = plan(5, &logs, false);
-        let roll = roll(&plan, "m3 m4 5");
-        assert_eq!((roll.best().label.as_str(), roll.own_member().is_ok()), (best, best == "m1"));
+        let roster = roster(&plan, "m3 m4 5");
+        assert_eq!((roster.best().label.as_str(), roster.own_member().is_ok()), (best, best == "m1"));
     }
 }
 
 #[test]
 fn only_voters_count_for_the_quorum_and_the_loss() {
     let is_lossless = |plan: Plan| {
-        let roll = roll(&plan, "");
-        roll.check_minority().ok().map(|()| roll.loss().contains("No acknowledged write"))
+        let roster = roster(&plan, "");
+        roster.check_minority().ok().map(|()| roster.loss().contains("No acknowledged write"))
     };
     for (voters, count, expected) in
         [(5, 2, Some(false)), (5, 3, None), (4, 2, Some(false)), (4, 3, Some(true)), (1, 4, Some(false))]
@@ -69,7 +69,7 @@ fn force_covers_only_an_unidentified_process_at_a_lost_member() {
     ] {
         let listeners = [Listener { id, url: String::new(), occupant }];
         assert_eq!(
-            [false, true].map(|forced| roll(&plan, "m2").check_listeners(&listeners, forced).is_ok()),
+            [false, true].map(|forced| roster(&plan, "m2").check_listeners(&listeners, forced).is_ok()),
             expected
         );
     }
