@@ -142,8 +142,8 @@ async fn plan(options: &Options<'_>, session: &Session) -> Result<Plan, Failure>
         )));
     }
 
-    let at = choice::newest(&sources, choice::Among::All).map_err(|doubt| {
-        let choices = report::doubt(doubt, &sources, |name| format!("--use {}", argument(name)));
+    let at = choice::newest(&sources, choice::Among::All).map_err(|error| {
+        let choices = report::doubt(error, &sources, |name| format!("--use {}", argument(name)));
         refused(format!("{choices}\nOnly `quorate restore` has that flag (docs/restore.md)."))
     })?;
     Ok(Plan::new(sources, at))

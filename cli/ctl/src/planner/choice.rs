@@ -8,19 +8,19 @@ use std::cmp::Reverse;
 use member::restart::recover::{Fate, Likeness, RecoveryPoint, Remains};
 use messages::log::EntryId;
 
-use super::source::{Candidate, Data, Kind, Source, usable};
+use super::source::{Candidate, Data, Kind, Source, candidates};
 
 /// The last entry of the point with which a point-in-time restore gives up all later entries of the old cluster.
 pub(super) const ANY_END: EntryId = EntryId { term: u64::MAX, index: u64::MAX };
 
 /// Why the operator must name a source.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Doubt {
+pub enum ChoiceError {
     NothingIntact,
     /// No source supersedes all others.
     Unrelated,
     /// An earlier restore, whose result has had no write yet, used newer data than any that this command names.
-    Corrected,
+    NewerAlreadyRestored,
     /// A source may have wrong keys, and then so may one that contains it.
     Suspect,
     /// A damaged source may have more than the newest intact one, which has this position among the sources.
@@ -72,23 +72,23 @@ impl Rank {
 }
 
 /// Returns the position of the source that contains all others.
-pub fn newest(sources: &[Source], among: Among) -> Result<usize, Doubt> {
+pub fn newest(sources: &[Source], among: Among) -> Result<usize, ChoiceError> {
     let is_eligible = |kind: Kind| match among {
         Among::All => true,
         Among::Given => !kind.is_in_data_dir(),
         Among::Backups => kind == Kind::Backup,
     };
-    let mut all: Vec<_> = usable(sources).filter(|it| is_eligible(it.source.kind)).collect();
+    let mut all: Vec<_> = candidates(sources).filter(|it| is_eligible(it.source.kind)).collect();
     if all.is_empty() {
-        return Err(Doubt::NothingIntact);
+        return Err(ChoiceError::NothingIntact);
     }
     if all.iter().any(|it| is_suspect(it.data, sources)) {
-        return Err(Doubt::Suspect);
+        return Err(ChoiceError::Suspect);
     }
 
     all.sort_by_key(|it| Reverse(Rank::of(it)));
     let best = all.iter().find(|it| all.iter().all(|other| supersedes(it.data, other.data)));
-    let &Candidate { at, data, .. } = best.ok_or(Doubt::Unrelated)?;
+    let &Candidate { at, data, .. } = best.ok_or(ChoiceError::Unrelated)?;
 
     // If the result of an earlier restore wins, the operator may have changed `--from` to older data on purpose. But
     // that result may also be the last copy of its source, so neither is dropped without asking.
@@ -96,12 +96,12 @@ pub fn newest(sources: &[Source], among: Among) -> Result<usize, Doubt> {
         all.iter().filter(|it| !it.source.kind.is_in_data_dir() || !it.data.is_just_restored());
     let has_given = all.iter().any(|it| it.source.kind.is_given());
     if has_given && data.is_just_restored() && !originals.any(|it| contains(it.data, data).is_some()) {
-        return Err(Doubt::Corrected);
+        return Err(ChoiceError::NewerAlreadyRestored);
     }
 
     let may_lack_writes =
         among != Among::Backups && sources.iter().any(|other| may_have_had_more(other, data));
-    if may_lack_writes { Err(Doubt::Damaged(at)) } else { Ok(at) }
+    if may_lack_writes { Err(ChoiceError::Damaged(at)) } else { Ok(at) }
 }
 
 /// True if a majority has contradicted this source, or the alarm CORRUPT may mean it.
@@ -110,7 +110,9 @@ pub fn is_suspect(Data { facts, .. }: &Data, sources: &[Source]) -> bool {
         // A database file does not record its member's ID, so any alarm may apply to it.
         0 => !facts.suspects.is_empty(),
         // An alarm for the ID 0 applies to all members.
-        id => facts.suspects.contains(&0) || usable(sources).any(|it| it.data.facts.suspects.contains(&id)),
+        id => {
+            facts.suspects.contains(&0) || candidates(sources).any(|it| it.data.facts.suspects.contains(&id))
+        }
     }
 }
 
@@ -122,7 +124,7 @@ fn may_have_had_more(source: &Source, chosen: &Data) -> bool {
         return false;
     }
 
-    let is_same_log = source.data.as_ref().is_none_or(|data| is_of(&data.point, &chosen.point));
+    let is_same_log = source.data.as_ref().is_none_or(|data| is_same_cluster(&data.point, &chosen.point));
     !is_same_log || damage.end.is_none_or(|end| end > chosen.point.last.index)
 }
 
@@ -135,9 +137,9 @@ fn supersedes(newer: &Data, older: &Data) -> bool {
 
     // A cluster that was rolled back on purpose is a prefix of the history that it has abandoned, until its first
     // write. Preferring the longer history would undo the rollback.
-    let is_descendant = newer.kept_points().any(|point| is_of(&older.point, point));
-    let may_be_taken_back = match older.unchanged_origin() {
-        _ if older.is_reset && !newer.is_member() => true,
+    let is_descendant = newer.kept_points().any(|point| is_same_cluster(&older.point, point));
+    let may_be_rolled_back = match older.unchanged_origin() {
+        _ if older.is_from_etcdutl && !newer.is_member() => true,
         Some(origin) => !is_descendant && !origin.is_newest,
         None => !is_descendant && older.is_member(),
     };
@@ -146,7 +148,7 @@ fn supersedes(newer: &Data, older: &Data) -> bool {
         // A snapshot or a backup may come from a diverged history, so only its keys can prove that it contains a member.
         Loss::Unproven(_) | Loss::Overruled if older.is_member() && !newer.is_member() => false,
         Loss::Later | Loss::Other => false,
-        _ => !may_be_taken_back || older.is_blank() || contains(older, newer).is_some(),
+        _ => !may_be_rolled_back || older.is_blank() || contains(older, newer).is_some(),
     }
 }
 
@@ -164,7 +166,7 @@ pub fn loss(chosen: &Data, other: &Data) -> Loss {
 }
 
 /// The first revision at which two sources are known to differ.
-pub fn fork(one: &Data, other: &Data) -> Option<i64> {
+pub fn divergence(one: &Data, other: &Data) -> Option<i64> {
     let (newer, older) = if one.revision() < other.revision() { (other, one) } else { (one, other) };
     match newer.remains.as_ref()?.compare(older.remains.as_ref()?, older.revision()) {
         Ok(Likeness::Differs(revision)) => Some(revision),
@@ -183,17 +185,17 @@ pub fn is_listed(cluster: &Data, old: &Data) -> bool {
         Fate::Kept => false,
         _ if listed.digest == old.point.digest || is_same_running_member(listed) => true,
         Fate::Later => {
-            if !is_of(&old.point, listed) || listed.first_revision != old.point.first_revision {
+            if !is_same_cluster(&old.point, listed) || listed.first_revision != old.point.first_revision {
                 return false;
             }
-            listed.last == ANY_END || (listed.spans(old.revision()) && fork(cluster, old).is_none())
+            listed.last == ANY_END || (listed.spans(old.revision()) && divergence(cluster, old).is_none())
         }
         Fate::Other => false,
     })
 }
 
 /// True if both points belong to one cluster. A database file has no cluster ID, but lists the members.
-pub(super) fn is_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
+pub(super) fn is_same_cluster(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
     let ids_agree = end.cluster_id == 0 || later.cluster_id == 0 || end.cluster_id == later.cluster_id;
     // All members may have been replaced since a snapshot was saved.
     let has_removed_member =
@@ -205,7 +207,9 @@ pub(super) fn is_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
 fn is_in_log_of(end: &RecoveryPoint, later: &RecoveryPoint) -> bool {
     let EntryId { term, index } = end.last;
     // A database of etcd 3.4 has no term.
-    is_of(end, later) && index <= later.last.index && (term <= later.last.term || later.last.term == 0)
+    is_same_cluster(end, later)
+        && index <= later.last.index
+        && (term <= later.last.term || later.last.term == 0)
 }
 
 /// Returns `None` unless `newer` holds the history of `older`.
@@ -216,7 +220,7 @@ fn contains(newer: &Data, older: &Data) -> Option<Loss> {
 
     // The result of a restore is as good as its source, although its revision and its IDs are new.
     let source = older.unchanged_origin().map(|origin| &origin.point);
-    source.into_iter().chain([&older.point]).find_map(|end| reaches(newer, older, end))
+    source.into_iter().chain([&older.point]).find_map(|end| contains_up_to(newer, older, end))
 }
 
 /// True if `newer` has all committed entries of `older`, and a leader of a later term has replaced the rest.
@@ -232,11 +236,11 @@ fn overrules(newer: &Data, older: &Data) -> bool {
         |it: &RecoveryPoint| is_in_log_of(&committed, it) && it.last.term > committed.last.term;
     committed.last < older.point.last
         && newer.kept_points().any(has_later_leader)
-        && reaches(newer, older, &committed).is_some()
+        && contains_up_to(newer, older, &committed).is_some()
 }
 
 /// Like [`contains`], for the history up to `end`.
-fn reaches(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Loss> {
+fn contains_up_to(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Loss> {
     let revision = end.old_revision;
     let is_in_log = newer.kept_points().any(|kept| is_in_log_of(end, kept) && kept.spans(revision));
     let (Some(new), Some(old)) = (&newer.remains, &older.remains) else {
@@ -254,7 +258,7 @@ fn reaches(newer: &Data, older: &Data, end: &RecoveryPoint) -> Option<Loss> {
 
     // Users and leases change without a revision.
     let auth = |it: &Remains| (it.state.auth().revision(), it.state.auth().is_enabled());
-    let has_later_entries = !is_in_log && at_revision().any(|kept| is_of(end, kept));
+    let has_later_entries = !is_in_log && at_revision().any(|kept| is_same_cluster(end, kept));
     let lacks_writes = newer.revision() < revision || newer.is_blank();
     let lacks_auth_changes = auth(new) < auth(old);
     if lacks_writes || lacks_auth_changes || has_later_entries {

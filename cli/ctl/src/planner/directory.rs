@@ -30,14 +30,14 @@ impl Directory {
         }
     }
 
-    /// The data that the last restore or join here has set aside. If it has no log, it gets `left_log`.
-    pub(super) fn replaced(&self, root: &Directory, left_log: Option<String>) -> Option<Directory> {
+    /// The data that the last restore or join here has set aside. If it has no log, it gets `leftover_wal`.
+    pub(super) fn replaced(&self, root: &Directory, leftover_wal: Option<String>) -> Option<Directory> {
         let name = fs::read_to_string(Path::new(&self.data).join("member").join(recover::REPLACED)).ok()?;
         let data = Path::new(&root.data).join("aside").join(name).display().to_string();
         let mut aside = Directory { data, wal: None };
 
         if matches!(wal::Wal::exists(&RealDisk, &aside.layout().wal_dir), Ok(false)) {
-            aside.wal = left_log;
+            aside.wal = leftover_wal;
         }
         aside.layout().backend().exists().then_some(aside)
     }

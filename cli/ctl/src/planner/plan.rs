@@ -54,7 +54,7 @@ impl Plan {
     }
 
     /// The sources with data, apart from the chosen one.
-    pub(super) fn others(&self) -> impl Iterator<Item = Rejected<'_>> {
+    pub(super) fn rejected(&self) -> impl Iterator<Item = Rejected<'_>> {
         let others =
             self.sources.iter().zip(&self.losses).filter(|(it, _)| !std::ptr::eq(*it, self.chosen()));
         others.filter_map(|(source, &loss)| Some(Rejected { source, data: source.data.as_ref()?, loss }))
@@ -76,8 +76,8 @@ impl Plan {
 
         let mut points: Vec<RecoveryPoint> = chosen.points().filter(|it| **it != point).cloned().collect();
 
-        for Rejected { data: other, loss, .. } in self.others() {
-            let is_same_cluster = choice::is_of(&other.point, &point);
+        for Rejected { data: other, loss, .. } in self.rejected() {
+            let is_same_cluster = choice::is_same_cluster(&other.point, &point);
             // A database file has no cluster ID, so take it from another source of the same history.
             if point.cluster_id == 0 && is_same_cluster && loss != Loss::Other {
                 point.cluster_id = other.point.cluster_id;
@@ -103,8 +103,10 @@ impl Plan {
         if self.is_earlier {
             // The old cluster may go on if this restore is abandoned. So the point ends at the highest revision seen here,
             // and an old member with later writes does not give up its data automatically.
-            let seen =
-                self.others().map(|other| other.data.last_write()).filter(|it| choice::is_of(it, &point));
+            let seen = self
+                .rejected()
+                .map(|other| other.data.last_write())
+                .filter(|it| choice::is_same_cluster(it, &point));
             let highest = seen.map(|it| it.old_revision).fold(chosen.revision(), i64::max);
             points.push(RecoveryPoint {
                 last: choice::ANY_END,
@@ -139,7 +141,7 @@ impl Plan {
         let highest = shipped.chain(stored).max().unwrap_or(0);
         let revision = highest.checked_add(margin).ok_or_else(|| refused("the revision is too large"))?;
 
-        let same_history = self.others().filter(|it| it.loss != Loss::Other).map(|it| it.source);
+        let same_history = self.rejected().filter(|it| it.loss != Loss::Other).map(|it| it.source);
         let backup = [self.chosen()].into_iter().chain(same_history).find_map(|it| it.shipped.as_ref());
         let founder = Founder {
             name: host.name.clone(),

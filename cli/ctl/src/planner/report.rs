@@ -7,11 +7,11 @@ use terminal::{Align, Columns, Palette, argument, counted, name};
 
 use super::{
     Plan,
-    choice::{self, Doubt, Loss},
+    choice::{self, ChoiceError, Loss},
     host::{Host, identity_flags},
     plan::Rejected,
     running,
-    source::{Candidate, Data, Kind, Source, usable},
+    source::{Candidate, Data, Kind, Source, candidates},
 };
 use crate::shell::Shell;
 
@@ -52,7 +52,7 @@ pub fn table(sources: &[Source], chosen: Option<usize>) -> String {
 fn state(source: &Source, sources: &[Source]) -> &'static str {
     // A snapshot or a backup of a suspect member has its keys.
     let shares_suspicion = |data| {
-        let mut suspects = usable(sources).filter(|it| choice::is_suspect(it.data, sources));
+        let mut suspects = candidates(sources).filter(|it| choice::is_suspect(it.data, sources));
         suspects.any(|it| !it.data.is_running() && choice::loss(data, it.data) != Loss::Other)
     };
 
@@ -87,36 +87,41 @@ pub fn given_up(chosen: &Data, name: &str, other: &Data, loss: Loss) -> Option<S
         }
         (Loss::Later, _) => format!("You give up later changes in {name}, up to revision {last}."),
         (Loss::Other, _) => {
-            let fork =
-                choice::fork(chosen, other).map(|first| format!(" It differs from revision {first} on."));
-            format!("You give up other data in {name}, up to revision {last}.{}", fork.unwrap_or_default())
+            let divergence = choice::divergence(chosen, other)
+                .map(|first| format!(" It differs from revision {first} on."));
+            format!(
+                "You give up other data in {name}, up to revision {last}.{}",
+                divergence.unwrap_or_default()
+            )
         }
     })
 }
 
 /// Shows each choice with its loss. `flag` writes the text that chooses the source with this name.
-pub fn doubt(doubt: Doubt, sources: &[Source], flag: impl Fn(&str) -> String) -> String {
-    let cause = match doubt {
-        Doubt::NothingIntact => {
+pub fn doubt(error: ChoiceError, sources: &[Source], flag: impl Fn(&str) -> String) -> String {
+    let cause = match error {
+        ChoiceError::NothingIntact => {
             return "no source has intact data. Name a backup or a snapshot with --from, or run this on a host that has data.".into();
         }
-        Doubt::Damaged(at) => {
+        ChoiceError::Damaged(at) => {
             return format!(
                 "a damaged source may have later writes. If you cannot mend it, take the newest state that works, by adding:\n  {}",
                 flag(&sources[at].name)
             );
         }
-        Doubt::Suspect => "a source was outvoted by its cluster's majority, or is under the alarm CORRUPT",
-        Doubt::Corrected => "an earlier command has restored newer data than this one names",
-        Doubt::Unrelated => {
+        ChoiceError::Suspect => {
+            "a source was outvoted by its cluster's majority, or is under the alarm CORRUPT"
+        }
+        ChoiceError::NewerAlreadyRestored => "an earlier command has restored newer data than this one names",
+        ChoiceError::Unrelated => {
             "the data may be of different clusters, have different pasts, or be taken back on purpose"
         }
     };
 
     let mut text = format!("{cause}. Choose a source, and add its flag:");
-    for Candidate { source, data, .. } in usable(sources) {
+    for Candidate { source, data, .. } in candidates(sources) {
         text += &format!("\n  {}", flag(&source.name));
-        let losses = usable(sources).filter_map(|other| {
+        let losses = candidates(sources).filter_map(|other| {
             given_up(data, &other.source.name, other.data, choice::loss(data, other.data))
         });
         text.extend(losses.map(|loss| format!("\n      {loss}")));
@@ -136,7 +141,7 @@ pub fn command(data_dir: &str, wal_dir: Option<&str>) -> String {
 /// The voters of the old cluster, without this host's.
 fn other_voters<'a>(host: &Host, plan: &'a Plan) -> Vec<&'a Peer> {
     // If a member's data is given up for older data, that member still has the more recent membership.
-    let member = plan.others().find(|it| it.loss >= Loss::Later && it.data.is_member());
+    let member = plan.rejected().find(|it| it.loss >= Loss::Later && it.data.is_member());
     let hosts = member.map_or(plan.data(), |it| it.data).hosts();
 
     let is_own =
@@ -172,7 +177,7 @@ pub fn losses(plan: &Plan) -> Vec<String> {
              So if you go back to that cluster, move this result aside. Under auto, its members may otherwise yield to it."
         ));
     }
-    lines.extend(plan.others().filter_map(|it| given_up(plan.data(), &it.source.name, it.data, it.loss)));
+    lines.extend(plan.rejected().filter_map(|it| given_up(plan.data(), &it.source.name, it.data, it.loss)));
 
     for source in &plan.sources {
         let name = argument(&source.name);
@@ -216,7 +221,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
     ];
     lines.extend(losses(plan));
 
-    for Rejected { source, data, loss } in plan.others() {
+    for Rejected { source, data, loss } in plan.rejected() {
         if source.kind.is_given() && loss < Loss::Overruled && data.point.digest != plan.data().point.digest {
             let name = argument(&source.name);
             lines.push(format!("{name} is older, and is not used. To go back to it, add --use {name}."));
@@ -227,7 +232,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
         lines.push("If you have a continuous backup, name it with --from: it may be newer.".into());
     }
 
-    let knows_current_members = usable(&plan.sources)
+    let knows_current_members = candidates(&plan.sources)
         .any(|it| !it.source.kind.is_given() && it.data.is_member() && !it.data.is_just_restored());
     if !plan.is_copy && !knows_current_members {
         lines.push(
@@ -236,7 +241,7 @@ pub fn plan(host: &Host, plan: &Plan) -> String {
         );
     }
 
-    let is_unseen = |peer: &&Peer| usable(&plan.sources).all(|it| it.data.facts.member_id != peer.id);
+    let is_unseen = |peer: &&Peer| candidates(&plan.sources).all(|it| it.data.facts.member_id != peer.id);
     let unseen: Vec<String> = other_voters(host, plan).into_iter().filter(is_unseen).map(label).collect();
     if !unseen.is_empty() {
         lines.push(format!(

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::{
     refused,
-    source::{Candidate, Data, Kind, Source, usable},
+    source::{Candidate, Data, Kind, Source, candidates},
 };
 use crate::{program, session::Session};
 
@@ -37,7 +37,7 @@ pub struct Listener {
 pub enum Occupant {
     Member,
     /// It belongs to a cluster that does not list the member.
-    Stranger,
+    OtherCluster,
     /// It lists no members, for example because it requires a peer certificate.
     Unidentified,
 }
@@ -81,7 +81,7 @@ async fn listener(session: Session, id: u64, url: String) -> Option<Listener> {
     } else if members.is_empty() {
         Occupant::Unidentified
     } else {
-        Occupant::Stranger
+        Occupant::OtherCluster
     };
     Some(Listener { id, url, occupant })
 }
@@ -136,13 +136,13 @@ pub fn has_leader(survivor: &Survivor) -> bool {
 }
 
 fn running_members(sources: &[Source]) -> impl Iterator<Item = &Peer> {
-    let running = usable(sources).filter(|it| it.source.kind == Kind::Running);
+    let running = candidates(sources).filter(|it| it.source.kind == Kind::Running);
     running.filter_map(|it| it.data.facts.peer(it.data.facts.member_id))
 }
 
 /// The members of all sources, each once. This host's intact data takes precedence, and then the newest source.
 pub fn known_members(sources: &[Source]) -> Vec<Peer> {
-    let mut all: Vec<_> = usable(sources).collect();
+    let mut all: Vec<_> = candidates(sources).collect();
     all.sort_by_key(|it| {
         let is_own_and_intact = it.source.kind == Kind::Own && it.source.damage.is_none();
         (is_own_and_intact, it.data.facts.last)
@@ -160,7 +160,8 @@ pub fn known_members(sources: &[Source]) -> Vec<Peer> {
 
 /// The client URLs that any member at this peer URL has published.
 pub(super) fn client_urls(peer_url: &String, sources: &[Source]) -> Vec<String> {
-    let members = usable(sources).flat_map(|it| &it.data.remains).flat_map(|it| it.state.members().iter());
+    let members =
+        candidates(sources).flat_map(|it| &it.data.remains).flat_map(|it| it.state.members().iter());
     members
         .filter(|it| it.peer_urls.contains(peer_url))
         .flat_map(|it| it.attributes.client_urls.clone())
@@ -215,14 +216,14 @@ async fn ask_members(
     for Listener { url, occupant, .. } in found {
         let is_asked =
             |sources: &[Source]| running_members(sources).any(|peer| peer.peer_urls.contains(&url));
-        if is_asked(sources) || is_forced && occupant == Occupant::Stranger {
+        if is_asked(sources) || is_forced && occupant == Occupant::OtherCluster {
             continue;
         }
 
         // Another cluster without a leader may be the rest of one that was restored after these sources were made.
         if let Some(endpoint) = client_urls(&url, sources).first()
             && let Err(refusal) = ask(endpoint, sources, session).await
-            && occupant != Occupant::Stranger
+            && occupant != Occupant::OtherCluster
         {
             return Err(refusal);
         }
@@ -240,7 +241,7 @@ async fn ask_members(
             Occupant::Unidentified => format!(
                 "a member may run at {url}.\n{STOP_AND_COMPARE}\nIf that process has no data, add --force.\n{COPY}"
             ),
-            Occupant::Stranger => format!(
+            Occupant::OtherCluster => format!(
                 "another cluster runs at {url}.\nIf that is the restored one, use --join on this host. If its hosts have come back \
                  empty, stop them. If it has nothing to do with this cluster, add --force.\n{COPY}"
             ),
@@ -251,7 +252,7 @@ async fn ask_members(
 
 /// The members that run, or need only a start. This host's own counts if `is_own_enough`.
 pub fn in_place(sources: &[Source], is_own_enough: bool) -> impl Iterator<Item = &Data> {
-    usable(sources).filter_map(move |Candidate { source, data, .. }| {
+    candidates(sources).filter_map(move |Candidate { source, data, .. }| {
         let is_whole = source.damage.is_none() && !data.is_just_restored() && !data.is_blank();
         let can_start = source.kind == Kind::Own && is_own_enough && is_whole;
         (source.kind == Kind::Running || can_start).then_some(data)

@@ -84,7 +84,7 @@ pub struct Data {
     /// The record of the last restore that this data has gone through.
     pub origin: Option<Origin>,
     /// True if its log begins with `etcdutl snapshot restore`, which leaves no record of what was abandoned.
-    pub is_reset: bool,
+    pub is_from_etcdutl: bool,
     /// The keys and the rest of the state machine; `None` for a running member.
     pub remains: Option<Remains>,
 }
@@ -96,7 +96,7 @@ impl Data {
             facts: remains.survivor.clone(),
             point,
             origin: remains.origin(),
-            is_reset: false,
+            is_from_etcdutl: false,
             remains: Some(remains),
         })
     }
@@ -171,7 +171,7 @@ impl Source {
             point: RecoveryPoint::of_log(&facts),
             facts,
             origin: None,
-            is_reset: false,
+            is_from_etcdutl: false,
             remains: None,
         };
         Source { data: Some(data), ..Source::new(endpoint, Kind::Running) }
@@ -182,7 +182,7 @@ impl Source {
         let mut sources: Vec<Source> = Vec::new();
         let mut next = Some(root.clone());
         // With a wrong `--wal-dir`, a command leaves the old log where it was.
-        let mut left_log = None;
+        let mut leftover_wal = None;
 
         // A directory that was read already ends the walk, so that it cannot loop.
         while let Some(directory) = next.take_if(|it| sources.iter().all(|read| read.name != it.data)) {
@@ -192,10 +192,10 @@ impl Source {
             if let Some(data) = &source.data {
                 let has_other_log = !data.is_member() && directory.log_ids().is_some();
                 if has_other_log {
-                    left_log = Some(directory.layout().wal_dir.display().to_string());
+                    leftover_wal = Some(directory.layout().wal_dir.display().to_string());
                 }
                 if has_other_log || data.is_just_restored() {
-                    next = directory.replaced(root, left_log.clone());
+                    next = directory.replaced(root, leftover_wal.clone());
                 }
             }
             sources.push(source);
@@ -236,9 +236,9 @@ impl Source {
             }
         }
 
-        if let Some(Data { facts, is_reset, .. }) = &mut source.data {
+        if let Some(Data { facts, is_from_etcdutl, .. }) = &mut source.data {
             let snapshots = wal::Wal::valid_snapshots(&RealDisk, &layout.wal_dir).unwrap_or_default();
-            *is_reset = snapshots.iter().any(|snapshot| snapshot.term() == EntryId::FIRST.term);
+            *is_from_etcdutl = snapshots.iter().any(|snapshot| snapshot.term() == EntryId::FIRST.term);
 
             facts.data_dir = Some(directory.data.clone());
             facts.wal_dir.clone_from(&directory.wal);
@@ -271,7 +271,7 @@ pub struct Candidate<'a> {
     pub data: &'a Data,
 }
 
-pub fn usable(sources: &[Source]) -> impl Iterator<Item = Candidate<'_>> {
+pub fn candidates(sources: &[Source]) -> impl Iterator<Item = Candidate<'_>> {
     sources
         .iter()
         .enumerate()

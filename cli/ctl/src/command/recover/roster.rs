@@ -131,7 +131,7 @@ impl<'a> Roster<'a> {
         for row in &self.rows {
             for Listener { url, occupant, .. } in listeners.iter().filter(|it| it.id == row.peer.id) {
                 let (finding, advice) = match (occupant, row.status) {
-                    (Occupant::Stranger, _) => (
+                    (Occupant::OtherCluster, _) => (
                         "has lost its address: another cluster answers",
                         "If the cluster is recovered already, add this host to it. Otherwise stop that process.",
                     ),

@@ -65,7 +65,7 @@ fn force_covers_only_an_unidentified_process_at_a_lost_member() {
         (2, Occupant::Unidentified, [false, true]),
         (3, Occupant::Unidentified, [false, false]),
         (2, Occupant::Member, [false, false]),
-        (1, Occupant::Stranger, [false, false]),
+        (1, Occupant::OtherCluster, [false, false]),
     ] {
         let listeners = [Listener { id, url: String::new(), occupant }];
         assert_eq!(
