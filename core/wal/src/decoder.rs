@@ -98,8 +98,10 @@ impl<'a> Decoder<'a> {
     /// The place after the last valid record. If no record of the current segment is valid, a hole in the previous
     /// segment is the likelier cause, and its place is returned.
     pub(crate) fn place(&self) -> Place {
-        let hole = self.early_end.clone().filter(|_| self.window.offset == 0);
-        hole.unwrap_or_else(|| self.place_at(self.window.offset))
+        match &self.early_end {
+            Some(hole) if self.window.offset == 0 => hole.clone(),
+            _ => self.place_at(self.window.offset),
+        }
     }
 
     /// The place of the last record that was returned.
@@ -136,6 +138,7 @@ impl<'a> Decoder<'a> {
             if self.segments.len() <= 1 {
                 return Ok(None);
             }
+
             self.early_end = (self.window.left() > 0).then(|| self.place_at(self.window.offset));
             self.segments = &self.segments[1..];
             self.synced_offset = 0;
@@ -149,26 +152,31 @@ impl<'a> Decoder<'a> {
         if left == 0 {
             return Ok(None);
         }
+
         let head = self.window.peek(&*segment.file, FRAME_BYTES)?;
         let Ok(field) = <[u8; FRAME_BYTES]>::try_from(head) else {
             return Err(Stop::Torn("a frame's length field ends the file"));
         };
         let field = u64::from_le_bytes(field);
         if field == 0 {
+            // The records have ended, and the preallocated zeroes begin.
             return Ok(None);
         }
+
         let (len, pad) = frame_size(field);
         // `len` has 56 bits, so the sum cannot overflow.
         let frame = FRAME_BYTES as u64 + len + pad;
         if frame > left {
             return Err(Stop::Torn("a record is longer than the rest of the file"));
         }
-        let last = self.segments.len() == 1;
+
+        let is_last_segment = self.in_last_segment();
         let offset = self.window.offset;
         let bytes = self.window.peek(&*segment.file, frame as usize)?;
         if bytes.len() < frame as usize {
             return Err(Stop::Torn("the file became shorter"));
         }
+
         let body = &bytes[FRAME_BYTES..];
         match decode(&body[..len as usize], self.crc) {
             // No CRC covers the size of the padding, and a wrong size would hide all later frames.
@@ -178,13 +186,16 @@ impl<'a> Decoder<'a> {
             Ok((record, crc)) => {
                 self.crc = crc;
                 self.record_offset = offset;
-                if record.kind == Kind::Crc as i64 && record.data[..] == offset.to_le_bytes() {
+                let is_sync_point =
+                    record.kind == Kind::Crc as i64 && record.data[..] == offset.to_le_bytes();
+                if is_sync_point {
                     self.synced_offset = offset;
                 }
                 self.window.advance(frame as usize);
                 Ok(Some(record))
             }
-            Err(_) if last && has_zero_sector(body, offset + FRAME_BYTES as u64) => {
+            // Only the last segment can be torn, because a segment is synced before it is cut.
+            Err(_) if is_last_segment && has_zero_sector(body, offset + FRAME_BYTES as u64) => {
                 Err(Stop::Torn("record with an unwritten sector"))
             }
             Err(error) => Err(Stop::Fault(error.at(self.place()))),
@@ -205,6 +216,7 @@ fn decode(bytes: &[u8], crc: u32) -> Result<(Record, u32), Error> {
     let kind = record.r#type();
     let stored = record.crc();
     let data = record.data.unwrap_or_default();
+
     let after = if kind == Kind::Crc as i64 {
         // The running CRC is 0 before the first segment that is read. That segment's CRC record cannot be verified, and
         // only sets the starting value.
@@ -219,6 +231,7 @@ fn decode(bytes: &[u8], crc: u32) -> Result<(Record, u32), Error> {
         }
         after
     };
+
     Ok((Record { kind, data }, after))
 }
 
@@ -269,6 +282,7 @@ impl Window {
     fn fill(&mut self, file: &dyn File, count: usize) -> io::Result<()> {
         self.bytes.drain(..self.start);
         self.start = 0;
+
         let have = self.bytes.len();
         let target = (count.max(WINDOW_BYTES) as u64).min(self.left()) as usize;
         if target > have {

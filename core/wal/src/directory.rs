@@ -45,8 +45,10 @@ pub fn segment_sizes(disk: &dyn Disk, dir: &Path) -> io::Result<Vec<SegmentSize>
 pub fn move_segments(disk: &dyn Disk, from: &Path, to: &Path) -> io::Result<()> {
     disk.create_dir_all(to)?;
     disk::ancestors::sync(disk, to, 1)?;
+
     for name in segment_names(disk, from)? {
         disk.rename(&from.join(&name), &to.join(&name))?;
+        // Sync the new name first, so that a crash cannot leave the segment in neither directory.
         disk.sync_dir(to)?;
         disk.sync_dir(from)?;
     }

@@ -26,9 +26,9 @@ pub(crate) const ALIGN_BYTES: usize = 8;
 pub(crate) const PAD_FLAG: u8 = 0x80;
 
 /// Protobuf tag (field number and wire type) of `walpb.Record.type`.
-const TAG_TYPE: u8 = 0x08;
+pub(crate) const TAG_TYPE: u8 = 0x08;
 /// Protobuf tag of `walpb.Record.crc`.
-const TAG_CRC: u8 = 0x10;
+pub(crate) const TAG_CRC: u8 = 0x10;
 /// Protobuf tag of `walpb.Record.data`.
 const TAG_DATA: u8 = 0x1a;
 /// Maximum bytes of a 32-bit CRC encoded as a varint.
@@ -126,6 +126,7 @@ impl Encoder {
         self.pending.resize(start + PREFIX_MAX, 0);
         let prefix = self.prefix(start, Kind::Crc);
         self.pending.truncate(start + FRAME_BYTES + prefix);
+
         self.pending.extend_from_slice(&[TAG_DATA, size_of::<u64>() as u8]);
         self.pending.extend_from_slice(&offset.to_le_bytes());
         self.frame(start, self.pending.len() - start - FRAME_BYTES);
@@ -149,10 +150,12 @@ impl Encoder {
             data_at + data_len,
             "a message's encoding must have its announced length"
         );
+
         self.crc = crc32c::crc32c_append(self.crc, &self.pending[data_at..]);
         let prefix = self.prefix(start, kind);
         self.pending[start + FRAME_BYTES + prefix] = TAG_DATA;
         let tag = 1 + put_varint(&mut self.pending[start + FRAME_BYTES + prefix + 1..], data_len as u64);
+
         let data_to = start + FRAME_BYTES + prefix + tag;
         if data_to < data_at {
             self.pending.copy_within(data_at.., data_to);
@@ -177,8 +180,10 @@ impl Encoder {
             field[7] = PAD_FLAG | pad as u8;
         }
         self.pending[start..start + FRAME_BYTES].copy_from_slice(&field);
+
         self.pending.truncate(start + FRAME_BYTES + len);
         self.pending.resize(start + FRAME_BYTES + len + pad, 0);
+
         self.written.records += 1;
         self.written.bytes += (FRAME_BYTES + len + pad) as u64;
     }

@@ -74,6 +74,7 @@ impl Follower {
             Err(error) if is_missing(&error) => return Ok(Followed::Lost),
             names => names?,
         };
+
         let mut bytes_left = bytes_max;
         loop {
             let next = names.iter().find(|name| Some(name.seq) == self.segment.seq.checked_add(1));
@@ -100,6 +101,9 @@ impl Follower {
         let segments = [Segment { name: self.segment, file }];
         let start = self.last.unwrap_or(Bookmark { offset: 0, crc: self.crc });
         let mut decoder = Decoder::resume(&segments, start.offset, start.crc)?;
+
+        // The first record must continue the previous read: it is that read's last record, or the CRC record that
+        // begins a segment.
         match decoder.next_of_any_kind() {
             Ok(Some(_)) if self.last.is_some() && decoder.crc() == self.crc => {}
             Ok(Some(record)) if self.last.is_none() => {
@@ -110,6 +114,7 @@ impl Follower {
             Err(Stop::Fault(error @ Error::Io(_))) => return Err(error),
             _ => return Ok(Followed::Lost),
         }
+
         while *bytes_left > 0 {
             let bookmark = Bookmark { offset: decoder.offset(), crc: self.crc };
             match decoder.next_of_any_kind() {
@@ -117,6 +122,7 @@ impl Follower {
                 Ok(None) | Err(Stop::Torn(_)) => return Ok(Followed::ToEnd),
                 Err(Stop::Fault(error)) => return Err(error),
             }
+
             *bytes_left = bytes_left.saturating_sub((decoder.offset() - bookmark.offset) as usize);
             self.last = Some(bookmark);
             self.crc = decoder.crc();

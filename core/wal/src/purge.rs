@@ -61,12 +61,14 @@ fn delete(disk: &dyn Disk, dir: &Path, names: &[String], keep: usize, is_log: bo
             }
             locked => locked,
         };
+
         let file = match file.and_then(|file| disk.remove_file(&path).map(|()| file)).inspect_err(warn) {
             Ok(file) => file,
             // A log with a missing segment cannot be opened.
             Err(_) if is_log => break,
             Err(_) => continue,
         };
+
         // Sync after each removal, so that a power loss cannot undo an earlier removal and keep a later one.
         disk.sync_dir(dir)?;
         if let Some(file) = file {

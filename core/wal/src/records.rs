@@ -34,6 +34,7 @@ pub fn visit_records<E: From<Error>>(
     let names = segment::list(disk, dir)?;
     segment::check_sequence(&names)?;
     let segments = open_for_reading(disk, dir, names)?;
+
     let mut decoder = Decoder::new(&segments).map_err(Error::from)?;
     loop {
         let record = match decoder.next_of_any_kind() {
@@ -50,6 +51,7 @@ pub(crate) fn typed(record: decoder::Record, crc: u32) -> Result<Record> {
     let Some(kind) = Kind::from_wire(record.kind) else {
         return Err(Error::Corrupt(format!("unexpected block type {}", record.kind)));
     };
+
     Ok(match kind {
         Kind::Metadata => Record::Metadata(parse(kind, record.data)?),
         Kind::Entry => Record::Entry(parse(kind, record.data)?),
@@ -64,6 +66,9 @@ pub fn find_metadata(disk: &dyn Disk, dir: &Path) -> Option<etcdserverpb::Metada
     segment::list(disk, dir).ok()?.into_iter().rev().find_map(|name| {
         let segments = open_for_reading(disk, dir, vec![name]).ok()?;
         let record = Decoder::new(&segments).ok()?.next().ok()??;
-        parse(Kind::Metadata, record.data).ok().filter(|_| record.kind == Kind::Metadata as i64)
+        if record.kind != Kind::Metadata as i64 {
+            return None;
+        }
+        parse(Kind::Metadata, record.data).ok()
     })
 }

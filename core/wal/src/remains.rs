@@ -6,7 +6,7 @@
 use crate::{
     Error, Place, Result,
     decoder::frame_size,
-    encoder::{ALIGN_BYTES, FRAME_BYTES, Kind},
+    encoder::{ALIGN_BYTES, FRAME_BYTES, Kind, TAG_CRC, TAG_TYPE},
     segment::CHUNK_BYTES,
 };
 use disk::File;
@@ -28,36 +28,45 @@ pub enum Remains {
     Records,
 }
 
+/// The end of a parsed record. A record that begins there is intact if it continues the CRC.
+#[derive(Clone, Copy)]
+struct RecordEnd {
+    at: usize,
+    crc: u32,
+}
+
 /// Examines `file` from `end` on. Fails if the bytes there show that the log went on.
 pub(crate) fn examine(file: &dyn File, end: &Place) -> Result<Remains> {
     let bytes = read_used(file, end.offset)?;
     let mut remains = if bytes.is_empty() { Remains::Nothing } else { Remains::Fragments };
-    // The offset at which the previous record ends, and the running CRC there.
-    let mut chain = None;
+
+    let mut previous: Option<RecordEnd> = None;
     let mut at = 0;
     while at < bytes.len() {
         let Some((record, frame_bytes)) = parse_frame(&bytes[at..]) else {
             at += ALIGN_BYTES;
             continue;
         };
+
         let offset = end.offset + at as u64;
         let is_sync_point = record.r#type() == Kind::Crc as i64 && record.data() == offset.to_le_bytes();
-        let is_intact = chain.is_some_and(|(next, crc)| {
-            next == at && crc32c::crc32c_append(crc, record.data()) == record.crc()
+        let is_intact = previous.is_some_and(|previous| {
+            previous.at == at && crc32c::crc32c_append(previous.crc, record.data()) == record.crc()
         });
-        if at > 0 && (is_sync_point || is_intact && at as u64 > WRITE_BYTES_MAX) {
+        let is_later_write = is_sync_point || is_intact && at as u64 > WRITE_BYTES_MAX;
+        if at > 0 && is_later_write {
             let reason = format!("a hole, followed by a later write at position {offset}");
             return Err(Error::Corrupt(reason).at(end.clone()));
         }
         if is_intact {
             remains = Remains::Records;
         }
+
+        // A frame inside the previous record may be only a part of that record's data.
+        if previous.is_none_or(|previous| previous.at <= at) {
+            previous = Some(RecordEnd { at: at + frame_bytes, crc: record.crc() });
+        }
         // Skip only a verified record. The length of any other may be wrong, and hide the records after it.
-        chain = if chain.is_some_and(|(next, _)| next > at) {
-            chain
-        } else {
-            Some((at + frame_bytes, record.crc()))
-        };
         at += if is_intact { frame_bytes } else { ALIGN_BYTES };
     }
     Ok(remains)
@@ -68,11 +77,13 @@ fn parse_frame(bytes: &[u8]) -> Option<(walpb::Record, usize)> {
     let (len, pad) = frame_size(u64::from_le_bytes(*bytes.first_chunk()?));
     let frame_bytes = usize::try_from(FRAME_BYTES as u64 + len + pad).ok()?;
     let body = bytes.get(FRAME_BYTES..frame_bytes - pad as usize)?;
+
     let starts_with_type =
-        matches!(body, [0x08, kind, 0x10, ..] if Kind::from_wire((*kind).into()).is_some());
-    let record =
-        (starts_with_type && frame_bytes.is_multiple_of(ALIGN_BYTES)).then(|| walpb::Record::decode(body));
-    Some((record?.ok()?, frame_bytes))
+        matches!(body, [TAG_TYPE, kind, TAG_CRC, ..] if Kind::from_wire((*kind).into()).is_some());
+    if !starts_with_type || !frame_bytes.is_multiple_of(ALIGN_BYTES) {
+        return None;
+    }
+    Some((walpb::Record::decode(body).ok()?, frame_bytes))
 }
 
 /// Reads from `from` to the end of the last chunk that is not all zero, and one chunk more, in which a record may end.
@@ -80,6 +91,7 @@ fn read_used(file: &dyn File, from: u64) -> Result<Vec<u8>> {
     let len = file.len()?;
     let zeroes = vec![0; CHUNK_BYTES.min(len.saturating_sub(from) as usize)];
     let mut chunk = zeroes.clone();
+
     let mut offset = from;
     let mut used_end = from;
     while let count @ 1.. = file.read_at(&mut chunk, offset)? {
@@ -88,6 +100,7 @@ fn read_used(file: &dyn File, from: u64) -> Result<Vec<u8>> {
             used_end = len.min(offset + CHUNK_BYTES as u64);
         }
     }
+
     let mut bytes = vec![0; used_end.saturating_sub(from) as usize];
     let count = file.read_at(&mut bytes, from)?;
     bytes.truncate(count);

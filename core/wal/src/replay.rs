@@ -84,12 +84,14 @@ impl<'a> Replayer<'a> {
                 Err(Stop::Fault(error)) => return Err(error),
             }
         }
+
         let last = segments.last().expect("selection is never empty");
         let end = Place { file: last.name.to_string(), offset: decoder.offset() };
         // A segment gets its name only after its first records are durable.
         if end.offset == 0 && last.name.seq > 0 {
             return Err(Error::Corrupt("the segment has lost its first records".into()).at(end));
         }
+
         self.replay.remains = remains::examine(&*last.file, &end)?;
         self.replay.end = end;
         self.synced_offset = decoder.synced_offset();
@@ -109,6 +111,7 @@ impl<'a> Replayer<'a> {
         let Some(kind) = Kind::from_wire(record.kind) else {
             return Err(Error::Corrupt(format!("unexpected block type {}", record.kind)));
         };
+
         match kind {
             Kind::Metadata => self.metadata(record.data),
             Kind::Entry => self.entry(parse(kind, record.data)?),
@@ -137,12 +140,14 @@ impl<'a> Replayer<'a> {
         check_entry_type(&entry)?;
         let index = entry.index();
         self.last_index = index;
+
         if index <= self.start.index() {
             // This entry overwrites all entries from its index on.
             self.replay.entries.clear();
             self.start_term = (index == self.start.index()).then(|| entry.term());
             return Ok(());
         }
+
         let slot = index - self.start.index() - 1;
         if slot > self.replay.entries.len() as u64 {
             return Err(Error::SliceOutOfRange);
@@ -154,11 +159,13 @@ impl<'a> Replayer<'a> {
 
     fn snapshot(&mut self, snapshot: &walpb::Snapshot) -> Result<()> {
         self.last_index = self.last_index.max(snapshot.index());
+
         if snapshot.index() == self.start.index() {
             if snapshot.term() != self.start.term() {
                 return Err(Error::SnapshotMismatch);
             }
             self.matched = true;
+
             // If the log has no entry with the snapshot's index and term, the snapshot came from a leader, and replaced
             // the entries read so far.
             if self.start_term != Some(self.start.term()) {
@@ -215,6 +222,8 @@ fn read_once(disk: &dyn Disk, dir: &Path, snapshot: &walpb::Snapshot) -> Result<
     let names = segment::select(segment::list(disk, dir)?, snapshot.index())?;
     let mut replayer = Replayer::new(snapshot);
     replayer.read(&open_for_reading(disk, dir, names)?)?;
+
+    // A torn last write was only left out, not erased.
     replayer.replay.repaired = false;
     if !replayer.matched {
         return Err(Error::SnapshotNotFound);
@@ -236,12 +245,14 @@ pub(crate) fn newest_snapshot(disk: &dyn Disk, dir: &Path) -> Result<Option<walp
     let mut commit = None;
     for segment in all_segments(disk, dir)?.into_iter().rev() {
         let (snapshots, state) = markers(&[segment])?;
+        // The segments come newest first, so the first hard state found is the log's last.
         commit = commit.or(state.map(|state| state.commit()));
         later.splice(0..0, snapshots);
         if let Some(at) = later.iter().rposition(|snapshot| Some(snapshot.index()) <= commit) {
             return Ok(Some(later.swap_remove(at)));
         }
     }
+
     // A log without a hard state has commit index 0.
     let commit = commit.unwrap_or(0);
     Ok(later.into_iter().rfind(|snapshot| snapshot.index() <= commit))
@@ -258,6 +269,7 @@ fn markers(segments: &[Segment]) -> Result<(Vec<walpb::Snapshot>, Option<raftpb:
     let mut decoder = Decoder::new(segments)?;
     let mut snapshots = Vec::new();
     let mut state = None;
+
     loop {
         let record = match decoder.next() {
             Ok(Some(record)) => record,

@@ -68,6 +68,7 @@ fn list_with(disk: &dyn Disk, dir: &Path, on_foreign: fn(&str)) -> Result<Vec<Se
             None => on_foreign(&name),
         }
     }
+
     if segments.is_empty() {
         return Err(Error::FileNotFound);
     }

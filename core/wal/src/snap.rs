@@ -35,6 +35,7 @@ pub fn save_encoded(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot, co
     if index == 0 {
         return Ok(());
     }
+
     let path = dir.join(file_name(term, index));
     if let Err(error) = write(disk, &path, content) {
         log::warn!(path:% = path.display(), error:% = error; "failed to write a snap file");
@@ -43,6 +44,7 @@ pub fn save_encoded(disk: &dyn Disk, dir: &Path, snapshot: &raftpb::Snapshot, co
         }
         return Err(error.into());
     }
+
     disk.sync_dir(dir)?;
     Ok(())
 }
@@ -65,16 +67,18 @@ pub fn load_newest(
 ) -> Result<Option<raftpb::Snapshot>> {
     let mut names = disk.list(dir)?;
     names.retain(|name| is_numbered(name, SUFFIX));
+
     for name in names.iter().rev() {
         let path = dir.join(name);
         let decoded = match read_file(disk, &path) {
             Ok(bytes) => decode(bytes),
-            // The file may be intact, as when the error passes, or when the file belongs to another user.
+            // The file may be intact, as when the error is transient, or when the file belongs to another user.
             Err(error) if records.iter().any(|record| file_name(record.term(), record.index()) == *name) => {
                 return Err(error.into());
             }
             Err(_) => continue,
         };
+
         match decoded {
             Ok(snapshot) => {
                 let (term, index) = position(&snapshot);
@@ -112,9 +116,11 @@ fn decode(bytes: Vec<u8>) -> Result<raftpb::Snapshot, Broken> {
     if bytes.is_empty() {
         return Err(Broken::Empty);
     }
+
     let guarded = snappb::Snapshot::decode(bytes::Bytes::from(bytes))?;
     let crc = guarded.crc();
     let data = guarded.data.unwrap_or_default();
+
     if data.is_empty() || crc == 0 {
         return Err(Broken::Empty);
     }

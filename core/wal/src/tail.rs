@@ -20,6 +20,7 @@ pub(crate) fn repair(
     let path = dir.join(segment.name.to_string());
     let broken = dir.join(format!("{}.broken", segment.name));
     log::info!(path:% = path.display(); "repairing");
+
     match copy(&*segment.file, &*disk.open(&broken, OpenMode::Truncate)?) {
         Err(error) if error.kind() == io::ErrorKind::StorageFull => {
             log::warn!(path:% = broken.display(), error:% = error; "no room to keep a copy of the broken WAL file");
@@ -28,6 +29,8 @@ pub(crate) fn repair(
         outcome => outcome?,
     }
     disk.sync_dir(dir)?;
+
+    // Erase only now that the copy, if there is one, is durable.
     zero(&*segment.file, end, segment_bytes)?;
     log::info!(path:% = path.display(), error = "unexpected EOF"; "repaired");
     Ok(())
@@ -69,6 +72,7 @@ fn each_dirty_chunk(
         if count == 0 {
             break;
         }
+
         if buffer[..count].iter().any(|byte| *byte != 0) {
             visit(&buffer[..count], offset)?;
         }

@@ -50,7 +50,14 @@ pub struct Wal {
     /// True until [`Wal::reserve_spare`] has been tried for the next segment.
     wants_spare: bool,
     /// The first failure, after which the state on disk is unknown.
-    failure: Option<(io::ErrorKind, String)>,
+    failure: Option<Failure>,
+}
+
+/// The parts of an `io::Error`, which cannot be cloned.
+#[derive(Debug)]
+struct Failure {
+    kind: io::ErrorKind,
+    message: String,
 }
 
 impl Wal {
@@ -93,20 +100,25 @@ impl Wal {
         for name in names {
             segments.push(lock(&*disk, &dir.join(name.to_string()), name)?);
         }
+
         // Remove an earlier process's spare segments, which may occupy the last free space on the disk.
         remove_spares(&*disk, dir)?;
+
         let mut replayer = Replayer::new(snapshot);
         let crc = replayer.read(&segments)?;
         replayer.check()?;
         accept(&replayer.replay)?;
+
         let last = segments.last().expect("selection is never empty");
         let offset = replayer.replay.end.offset;
+        // Intact records behind the end are a torn write too, so a copy is kept before they are erased.
         replayer.replay.repaired |= replayer.replay.remains == Remains::Records;
         if replayer.replay.repaired {
             tail::repair(&*disk, dir, last, offset, segment_bytes)?;
         } else if replayer.replay.remains != Remains::Nothing || last.file.len()? < segment_bytes {
             tail::zero(&*last.file, offset, segment_bytes)?;
         }
+
         // An earlier process may have left unsynced file names, and records that are unsynced or whose sync has failed.
         // Make them durable before relying on them.
         disk::rewrite(&*last.file, replayer.synced_offset..offset)?;
@@ -114,6 +126,7 @@ impl Wal {
         last.file.sync_data().inspect_err(|_| _ = last.file.uncache())?;
         disk.sync_dir(dir)?;
         disk::ancestors::sync(&*disk, dir, 1)?;
+
         let zeroing = Zeroing::new(&*last.file, offset)?;
         let wal = Wal {
             disk,
@@ -193,6 +206,7 @@ impl Wal {
         self.encoder.message(Kind::Snapshot, snapshot);
         self.last_index = self.last_index.max(snapshot.index());
         self.spill();
+
         // A restart ignores snapshot records above the logged commit index. The snapshot covers only committed entries,
         // but raft may not have emitted a hard state with that commit index yet, so log such a state here.
         let state = self.state;
@@ -206,9 +220,10 @@ impl Wal {
     /// # Errors
     /// Any I/O error. The log is unusable afterwards.
     pub fn sync(&mut self) -> Result<()> {
-        if let Some((kind, message)) = &self.failure {
+        if let Some(Failure { kind, message }) = &self.failure {
             return Err(Error::Io(io::Error::new(*kind, message.clone())));
         }
+
         let outcome = self.write_and_sync();
         if let Err(error) = &outcome {
             self.fail(error);
@@ -234,10 +249,10 @@ impl Wal {
         if !std::mem::take(&mut self.wants_spare) {
             return;
         }
+
         let path = self.dir.join(TEMPORARY_NAMES[0]);
-        if let Err(error) =
-            self.disk.open(&path, OpenMode::Truncate).and_then(|file| file.allocate(self.segment_bytes))
-        {
+        let spare = self.disk.open(&path, OpenMode::Truncate);
+        if let Err(error) = spare.and_then(|file| file.allocate(self.segment_bytes)) {
             log::error!(size = self.segment_bytes, error:%; "failed to preallocate space when creating a new WAL");
             _ = self.disk.remove_file(&path);
         }
@@ -267,7 +282,8 @@ impl Wal {
             Error::Io(error) => error.kind(),
             _ => io::ErrorKind::Other,
         };
-        self.failure = Some((kind, format!("an earlier write of the log failed: {error}")));
+        self.failure =
+            Some(Failure { kind, message: format!("an earlier write of the log failed: {error}") });
     }
 
     /// Writes the pending buffer out when it is full. If the write fails, the next [`Wal::sync`] returns the error.
@@ -285,12 +301,14 @@ impl Wal {
         if pending.is_empty() {
             return Ok(());
         }
+
         let end = self.offset + pending.len() as u64;
         // Write a new page whole. For a partial write, the kernel would first read the page's zeroes from the disk.
         if end > self.offset.next_multiple_of(PAGE_BYTES) {
             let page_end = end.next_multiple_of(PAGE_BYTES).min(self.segment_bytes);
             self.encoder.pad(page_end.saturating_sub(end) as usize);
         }
+
         self.tail().file.write_at(self.encoder.pending(), self.offset)?;
         self.offset = end;
         self.encoder.clear();
@@ -299,6 +317,7 @@ impl Wal {
 
     fn write_and_sync(&mut self) -> Result<()> {
         self.write()?;
+
         if self.synced_offset < self.offset {
             let file = self.tail().file.clone();
             self.zeroing.before_sync(&*file, self.synced_offset..self.offset)?;
@@ -306,12 +325,14 @@ impl Wal {
             self.synced_offset = self.offset;
             self.zeroing.after_sync(&*file);
         }
+
         if self.offset >= self.segment_bytes { self.cut() } else { Ok(()) }
     }
 
     /// Truncates the current segment to its exact length and starts the next.
     fn cut(&mut self) -> Result<()> {
         assert!(self.is_synced(), "a segment is cut after a sync");
+
         let old = self.tail();
         let is_longer = old.file.len()? != self.offset;
         // XFS allocates ahead when a file grows, and keeps that space until a truncation, even to the same length.
@@ -319,6 +340,7 @@ impl Wal {
         if is_longer {
             old.file.sync_data()?;
         }
+
         let name = SegmentName { seq: old.name.seq + 1, index: self.last_index + 1 };
         let temporary = self.dir.join(TEMPORARY_NAMES[0]);
         // A file of this name is the spare, which holds only zeroes.
@@ -332,11 +354,13 @@ impl Wal {
         }
         new.file.write_at(self.encoder.pending(), 0)?;
         new.file.sync_data()?;
+
         self.offset = self.encoder.pending().len() as u64;
         self.synced_offset = self.offset;
         self.zeroing = Zeroing::new(&*new.file, self.offset)?;
         self.encoder.clear();
 
+        // Rename only now: a replay takes a segment without its first records for damage.
         let path = self.dir.join(name.to_string());
         self.disk.rename(&temporary, &path)?;
         self.disk.sync_dir(&self.dir)?;

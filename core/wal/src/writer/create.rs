@@ -46,15 +46,18 @@ impl Wal {
         segment_bytes: u64,
     ) -> Result<Wal> {
         refuse_existing(&*disk, dir)?;
+
         let metadata = Bytes::from(metadata.encode_to_vec());
         let mut encoder = Encoder::new(0);
         encoder.crc_mark();
         encoder.bytes(Kind::Metadata, &metadata);
         let nothing = walpb::Snapshot { index: Some(0), term: Some(0), conf_state: None };
         encoder.message(Kind::Snapshot, &nothing);
+
         let first = write_first(&*disk, dir, encoder.pending(), segment_bytes)?;
         let offset = encoder.pending().len() as u64;
         encoder.clear();
+
         Ok(Wal {
             disk,
             dir: dir.to_path_buf(),
@@ -87,11 +90,14 @@ fn write_first(disk: &dyn Disk, dir: &Path, records: &[u8], segment_bytes: u64) 
     disk.open(&temporary, OpenMode::Create)?;
     // Lock the file before emptying it, because another process may have been given the same directory.
     let first = lock(disk, &temporary, FIRST)?;
+
     let publish = || -> Result<()> {
         first.file.set_len(0)?;
         reserve(&*first.file, segment_bytes)?;
         first.file.write_at(records, 0)?;
         first.file.sync_data()?;
+
+        // Another process may have created a log since the first check, and the rename would replace it.
         refuse_existing(disk, dir)?;
         remove_spares(disk, dir)?;
         Ok(disk.rename(&temporary, &dir.join(FIRST.to_string()))?)
@@ -100,6 +106,7 @@ fn write_first(disk: &dyn Disk, dir: &Path, records: &[u8], segment_bytes: u64) 
         // Free the space, but report the first error.
         _ = disk.remove_file(&temporary);
     })?;
+
     disk.sync_dir(dir)?;
     disk::ancestors::sync(disk, dir, 1)?;
     Ok(first)

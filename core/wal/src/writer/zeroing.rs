@@ -43,7 +43,9 @@ impl Zeroing {
         let has_new_page = start > self.piece.end.max(written.start.next_multiple_of(PAGE_BYTES));
         // Records and zeroes together are one operation.
         let end = self.limit.min(written.start / PAGE_BYTES * PAGE_BYTES + PIECE_BYTES);
-        if has_new_page && written.end - written.start <= SMALL_BYTES_MAX && start < end {
+        let is_small = written.end - written.start <= SMALL_BYTES_MAX;
+
+        if has_new_page && is_small && start < end {
             file.write_at(&ZEROES[..(end - start) as usize], start)?;
             self.piece = start..end;
             self.is_cached = true;
