@@ -123,8 +123,13 @@ impl CommittedEntries {
 
     /// Takes the next committed entry, if it is ready and its index is at most `index_max`.
     pub fn take(&mut self, index_max: u64) -> Option<Entry> {
-        self.ready.front().filter(|entry| entry.index() <= index_max)?;
-        self.ready.pop_front().inspect(|entry| self.ready_bytes -= weight(entry))
+        if self.ready.front()?.index() > index_max {
+            return None;
+        }
+
+        let entry = self.ready.pop_front()?;
+        self.ready_bytes -= weight(&entry);
+        Some(entry)
     }
 
     /// Takes the next record. After an error, no further entry may be taken as committed.
@@ -146,7 +151,9 @@ impl CommittedEntries {
     }
 
     fn on_entry(&mut self, entry: Entry) -> Result<(), Gap> {
-        match (entry.index().checked_sub(self.committed.index + 1), &mut self.search) {
+        // The entry's place in `uncommitted`; `None` if it is at or before `committed`.
+        let slot = entry.index().checked_sub(self.committed.index + 1);
+        match (slot, &mut self.search) {
             // Only a forced start overwrites a committed entry.
             (None, None) => return Err(Gap::Diverged(self.committed.index)),
             (None, Some(search)) => {
@@ -154,6 +161,7 @@ impl CommittedEntries {
                 search.on_entry(entry, &mut self.start);
                 self.committed = self.start;
             }
+            // The log does not hold the start so far, but a later record may still write it.
             (Some(_), Some(Search { is_present: false, .. })) => {}
             (Some(slot), _) if slot > self.uncommitted.len() as u64 => {
                 return Err(Gap::Skipped(self.committed.index));
@@ -190,11 +198,16 @@ impl CommittedEntries {
 
         // The log can go on from the snapshot only if that is the start.
         let snapshot = Position { index, term, request: 0 };
-        let is_start = |search: &&mut Search| match search.sought {
+        let Some(search) = &mut self.search else { return Err(Gap::Skipped(self.committed.index)) };
+        let is_start = match search.sought {
             Sought::Index => index == self.start.index,
             Sought::Entry { .. } => snapshot == self.start,
         };
-        self.search.as_mut().filter(is_start).ok_or(Gap::Skipped(self.committed.index))?.is_present = true;
+        if !is_start {
+            return Err(Gap::Skipped(self.committed.index));
+        }
+
+        search.is_present = true;
         self.start = snapshot;
         self.committed = snapshot;
         self.uncommitted.clear();

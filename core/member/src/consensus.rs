@@ -114,7 +114,7 @@ pub struct Consensus {
 impl Consensus {
     /// `contexts` generates the IDs of ReadIndex requests, which must be unique across members and restarts.
     pub fn new(node: Node, contexts: RequestIds) -> Self {
-        let standing = node.status();
+        let status = node.status();
         Consensus {
             node,
             proposals: Proposals::default(),
@@ -125,7 +125,7 @@ impl Consensus {
             waiting_reads: Vec::new(),
             round: None,
             contexts,
-            status: standing,
+            status,
             committed_in_term: false,
             now_ms: 0,
             stall_ms: u64::MAX,
@@ -239,10 +239,11 @@ impl Consensus {
     /// Records whether a peer honors term tags. Only the proposals to such a leader are tagged and can be made again. The
     /// record may be outdated, so the transport must keep tagged proposals away from a process that ignores the tag.
     pub fn set_honors_tags(&mut self, peer: u64, honors: bool) {
-        match honors {
-            true => self.proposals.honoring.insert(peer),
-            false => self.proposals.honoring.remove(&peer),
-        };
+        if honors {
+            self.proposals.honoring.insert(peer);
+        } else {
+            self.proposals.honoring.remove(&peer);
+        }
     }
 
     /// True if the peer is known to honor term tags, which Go etcd does not.
@@ -279,6 +280,7 @@ impl Consensus {
 
     fn may_propose(&self) -> bool {
         let has_room = !self.held && self.node.uncommitted_bytes() < self.bytes_max;
+        // A new proposal must not overtake one of an earlier term, which may have to be made again.
         has_room && self.has_open_leader() && !self.proposals.in_flight.has_earlier_than(self.status().term)
     }
 
@@ -312,9 +314,11 @@ impl Consensus {
         let mut turn = Turn::default();
         self.set_time(now_ms);
         self.submit(&mut turn);
+
         let overdue = self.round.as_ref().filter(|round| now_ms >= round.retry_at_ms);
         turn.retried = overdue.and_then(|round| round.contexts.last().copied());
         self.begin_round(now_ms);
+
         loop {
             while let Some(output) = self.node.poll() {
                 self.proposals.observe(&output);
@@ -326,12 +330,15 @@ impl Consensus {
                 self.end_round(&output.reads, &mut turn);
             }
             self.track_status(&mut turn);
+
             // Run raft again if a read round can start. That happens when reads were waiting for the previous round to
             // end, or when the first entry of the term is committed. Before that commit, a leader ignores read
             // requests.
             if !self.committed_in_term && self.node.committed_in_term() {
                 self.committed_in_term = true;
-                self.round.iter_mut().for_each(|round| round.retry_at_ms = now_ms);
+                if let Some(round) = &mut self.round {
+                    round.retry_at_ms = now_ms;
+                }
             }
             if !self.begin_round(now_ms) {
                 return turn;
@@ -343,14 +350,17 @@ impl Consensus {
         if !self.has_open_leader() {
             return;
         }
+
         if self.has_proposals() && self.may_propose() {
             self.proposals.submit(&mut self.node, self.queued_bytes_max, turn);
         }
+
         // A lost change is not proposed again: the check that it keeps the quorum counted the leader that is now gone.
         for change in std::mem::take(&mut self.changes) {
-            let is_accepted = match self.proposals.can_tag(&self.node) {
-                true => self.node.propose_conf_change_tagged(&change),
-                false => self.node.propose_conf_change(&change),
+            let is_accepted = if self.proposals.can_tag(&self.node) {
+                self.node.propose_conf_change_tagged(&change)
+            } else {
+                self.node.propose_conf_change(&change)
             };
             if !is_accepted {
                 turn.dropped.push(change.id());
@@ -372,6 +382,7 @@ impl Consensus {
                     Some(Round { tokens, contexts: Vec::new(), retry_at_ms, ends_stall: self.stalled });
             }
         }
+
         let context = self.contexts.draw();
         let round = self.round.as_mut().expect("a round was just set");
         round.contexts.push(context);
@@ -381,9 +392,10 @@ impl Consensus {
 
     fn end_round(&mut self, reads: &[ReadIndex], turn: &mut Turn) {
         for read in reads {
-            if self.round.as_ref().is_some_and(|r| r.contexts.contains(&read.context)) {
-                let round = self.round.take().expect("checked above");
-                self.stalled &= !round.ends_stall;
+            if let Some(round) = self.round.take_if(|round| round.contexts.contains(&read.context)) {
+                if round.ends_stall {
+                    self.stalled = false;
+                }
                 turn.rounds.push(ReadRound { index: read.index, tokens: round.tokens });
             }
         }
@@ -396,9 +408,11 @@ impl Consensus {
         if (now.role, now.term, now.leader) == (before.role, before.term, before.leader) {
             return;
         }
+
         turn.changed.push((before, now));
         self.committed_in_term = false;
         self.stalled = false;
+
         // A read that was sent to one leader must not be confirmed by another.
         if now.leader != before.leader
             && before.leader != 0
@@ -435,10 +449,11 @@ impl Consensus {
 
     /// Request IDs of the proposals that raft has never had, and that are queued because there is no leader.
     pub fn unproposed(&self) -> impl Iterator<Item = u64> {
-        let leaderless = self.status().leader == 0;
-        let proposals = self.proposals.queue.own().iter().filter(|proposal| !proposal.is_repeat);
-        let ids = proposals.map(|proposal| proposal.request_id);
-        ids.chain(self.changes.iter().map(|change| change.id())).filter(move |_| leaderless)
+        let (proposals, changes): (&[Proposal], &[raftpb::ConfChange]) =
+            if self.status().leader == 0 { (self.proposals.queue.own(), &self.changes) } else { (&[], &[]) };
+
+        let first_attempts = proposals.iter().filter(|proposal| !proposal.is_repeat);
+        first_attempts.map(|proposal| proposal.request_id).chain(changes.iter().map(|change| change.id()))
     }
 
     pub fn is_leader(&self) -> bool {

@@ -125,8 +125,8 @@ impl LogReader {
             let Some(start) = cursor.entries.start() else { continue };
             let Some(survey) = &mut self.survey else { return Ok(cursor.take_entries().collect()) };
 
-            // Founders and restores write the first term themselves, with or without keys. So its entries do not show
-            // that the follower has the keys of a restore.
+            // A bootstrap or a restore writes the entries of term 1 locally, with or without keys. So those entries do
+            // not show that the follower has the keys of a restore.
             if start.term <= EntryId::FIRST.term {
                 return Err(SnapshotCause::Empty);
             }
@@ -135,6 +135,7 @@ impl LogReader {
             let bytes: usize = cursor.take_entries().map(|entry| entry.encoded_len()).sum();
             survey.bytes_left = survey.bytes_left.checked_sub(bytes as u64).ok_or(SnapshotCause::Larger)?;
             if cursor.has_reached(through) {
+                // The log has passed. Rewind, and read the entries again to send them.
                 std::mem::swap(cursor, beginning);
                 self.survey = None;
             }

@@ -80,6 +80,7 @@ impl LogWriter {
         encode: &mut dyn FnMut(&raftpb::Snapshot) -> Vec<u8>,
     ) -> wal::Result<Pending> {
         self.wal.append_sync_point();
+
         let mut persisted = None;
         let mut saved = None;
         for job in jobs {
@@ -95,15 +96,17 @@ impl LogWriter {
                 }
             }
         }
+
         Ok(Pending { persisted, saved })
     }
 
     /// The second half of [`LogWriter::handle`]: syncs, and returns the completed jobs.
     pub fn finish(&mut self, pending: Pending) -> wal::Result<Vec<LogDone>> {
         let Pending { persisted, saved } = pending;
-        let mut done = Vec::new();
         self.wal.sync()?;
         self.wal.reserve_spare();
+
+        let mut done = Vec::new();
         if let Some(index) = saved {
             self.wal.release_to(index)?;
             done.push(LogDone::SnapshotSaved { index });
@@ -116,9 +119,11 @@ impl LogWriter {
         if let Some(snapshot) = &job.snapshot {
             self.append_snapshot(snapshot, &wal::snap::encode(snapshot))?;
         }
+
         for entry in &job.entries {
             self.wal.append_entry(entry);
         }
+        // The hard state comes last, so that a torn write cannot leave a commit index without its entries.
         if let Some(state) = &job.hard_state {
             self.wal.append_state(state);
         }

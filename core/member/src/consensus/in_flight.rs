@@ -47,14 +47,18 @@ impl InFlight {
     /// limits, which equal those of the queue, the oldest copies are discarded.
     pub fn keep(&mut self, proposal: Proposal, term: u64, bytes_max: u64) {
         debug_assert_eq!(request_id(&proposal.data), Some(proposal.request_id));
+
         // Request IDs can wrap around.
         if term != self.term || proposal.request_id <= self.newest_id {
             self.clear();
         }
+
         self.term = term;
         self.newest_id = proposal.request_id;
         self.bytes += proposal.data.len() as u64;
         self.copies.push_back(proposal);
+
+        // Like the queue, keep a single proposal of any size.
         while self.copies.len() > PROPOSALS_QUEUED_MAX || self.bytes > bytes_max && self.copies.len() > 1 {
             self.discard_oldest();
         }
@@ -70,6 +74,7 @@ impl InFlight {
                 self.bytes = 0;
                 return std::mem::take(&mut self.copies).into();
             }
+
             // The ID of another member lies below all copies or above the newest, unless the two members draw from one
             // range. Copies are then discarded needlessly, which is safe.
             let id = request_id(entry.data()).filter(|id| *id <= self.newest_id);
@@ -98,6 +103,8 @@ impl InFlight {
     }
 
     fn discard_oldest(&mut self) {
-        self.bytes -= self.copies.pop_front().map_or(0, |oldest| oldest.data.len() as u64);
+        if let Some(oldest) = self.copies.pop_front() {
+            self.bytes -= oldest.data.len() as u64;
+        }
     }
 }

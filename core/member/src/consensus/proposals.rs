@@ -37,31 +37,38 @@ impl Proposals {
         let status = node.status();
         let is_tagged = self.can_tag(node);
         let led_term = (status.role == Role::Leader).then_some(status.term);
+
         // A sole voter's entries need no other member to be committed.
         let keeps_copies = is_tagged && !node.leads_alone();
         if !keeps_copies {
             // The following proposals could overtake a copy unnoticed.
             self.in_flight.clear();
         }
+
         let (forwarded, mut own) = self.queue.drain();
         for message in forwarded {
             // Invalid messages are dropped silently.
             let _ = step_forwarded(node, &message);
         }
+
         let is_outdated = |proposal: &Proposal| proposal.term.is_some() && proposal.term != led_term;
         while own.len() > 0 {
+            // A leader appends the batch itself, so the limit on a forwarded message does not apply.
             let count = if led_term.is_some() { own.len() } else { one_message(own.as_slice()) };
             let mut batch = Vec::with_capacity(count);
             let current = own.as_slice()[..count].iter().filter(|proposal| !is_outdated(proposal));
             batch.extend(current.map(|proposal| proposal.data.clone()));
             let is_accepted =
                 !batch.is_empty() && if is_tagged { node.propose_tagged(batch) } else { node.propose(batch) };
+
             for proposal in own.by_ref().take(count) {
                 if !is_accepted || is_outdated(&proposal) {
                     turn.dropped.push(proposal.request_id);
                     continue;
                 }
+
                 self.repeated += u64::from(proposal.is_repeat);
+                // A proposal that is tied to this term is never made again.
                 if keeps_copies && proposal.term.is_none() {
                     self.in_flight.keep(proposal, status.term, bytes_max);
                 }
@@ -72,8 +79,10 @@ impl Proposals {
     /// Must see every output of raft, in order.
     pub fn observe(&mut self, output: &Output) {
         if output.persist.as_ref().is_some_and(|job| job.snapshot.is_some()) {
+            // The snapshot hides committed entries, among which the proposals in flight may be.
             self.in_flight.clear();
         }
+
         let lost = self.in_flight.observe(&output.committed);
         if !lost.is_empty() {
             self.queue.put_back(lost);

@@ -18,11 +18,18 @@ pub(super) struct Proposal {
     pub is_repeat: bool,
 }
 
+/// A proposal that another member has forwarded to this one.
+#[derive(Debug)]
+struct Forwarded {
+    arrived_ms: u64,
+    message: raftpb::Message,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     own: Vec<Proposal>,
-    /// Proposals that other members have forwarded to this member, each with its time of arrival.
-    forwarded: Vec<(u64, raftpb::Message)>,
+    /// In the order of arrival.
+    forwarded: Vec<Forwarded>,
     /// Total size of `own` and `forwarded`.
     bytes: u64,
 }
@@ -52,14 +59,16 @@ impl Queue {
     /// Drops the message if the queue is full.
     pub fn push_forwarded(&mut self, message: &raftpb::Message, now_ms: u64, bytes_max: u64) {
         if self.reserve(message.entry_bytes() as u64, bytes_max) {
-            self.forwarded.push((now_ms, message.clone()));
+            self.forwarded.push(Forwarded { arrived_ms: now_ms, message: message.clone() });
         }
     }
 
     /// Reserves space, or returns false if there is none. An empty queue accepts a proposal of any size.
     fn reserve(&mut self, bytes: u64, bytes_max: u64) -> bool {
         let fits = self.is_empty() || self.len() < PROPOSALS_QUEUED_MAX && self.bytes + bytes <= bytes_max;
-        self.bytes += if fits { bytes } else { 0 };
+        if fits {
+            self.bytes += bytes;
+        }
         fits
     }
 
@@ -72,7 +81,7 @@ impl Queue {
     /// Empties the queue. Returns the forwarded proposals, and moves the member's own to the caller as they are read.
     pub fn drain(&mut self) -> (impl Iterator<Item = raftpb::Message>, std::vec::Drain<'_, Proposal>) {
         self.bytes = 0;
-        (self.forwarded.drain(..).map(|(_, message)| message), self.own.drain(..))
+        (self.forwarded.drain(..).map(|forwarded| forwarded.message), self.own.drain(..))
     }
 
     pub fn forget(&mut self, gone: impl Fn(u64) -> bool) {
@@ -82,8 +91,9 @@ impl Queue {
 
     /// Drops the forwarded proposals that arrived before `cutoff_ms`.
     pub fn expire_forwarded(&mut self, cutoff_ms: u64) {
-        let expired = self.forwarded.partition_point(|(since_ms, _)| *since_ms < cutoff_ms);
-        self.bytes -=
-            self.forwarded.drain(..expired).map(|(_, message)| message.entry_bytes() as u64).sum::<u64>();
+        let count = self.forwarded.partition_point(|forwarded| forwarded.arrived_ms < cutoff_ms);
+        for expired in self.forwarded.drain(..count) {
+            self.bytes -= expired.message.entry_bytes() as u64;
+        }
     }
 }

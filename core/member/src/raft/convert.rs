@@ -40,13 +40,14 @@ pub enum Refused {
 /// Converts a configuration change to its equivalent in the raft crate.
 pub fn conf_change_in(change: &raftpb::ConfChange) -> eraftpb::ConfChange {
     use raftpb::ConfChangeType as T;
-    let mut out = eraftpb::ConfChange::default();
     let (kind, node) = match change.r#type() {
         T::ConfChangeAddNode => (eraftpb::ConfChangeType::AddNode, change.node_id()),
         T::ConfChangeRemoveNode => (eraftpb::ConfChangeType::RemoveNode, change.node_id()),
         T::ConfChangeUpdateNode => (eraftpb::ConfChangeType::AddNode, NO_NODE),
         T::ConfChangeAddLearnerNode => (eraftpb::ConfChangeType::AddLearnerNode, change.node_id()),
     };
+
+    let mut out = eraftpb::ConfChange::default();
     out.set_change_type(kind);
     out.node_id = node;
     out
@@ -56,6 +57,7 @@ pub fn conf_change_in(change: &raftpb::ConfChange) -> eraftpb::ConfChange {
 pub fn entry_in(entry: &raftpb::Entry) -> Result<eraftpb::Entry, Refused> {
     let mut out = eraftpb::Entry { term: entry.term(), index: entry.index(), ..Default::default() };
     let data = entry.data.clone().unwrap_or_default();
+    // Match the raw number, because prost's accessor reads an unknown type as a normal entry.
     match entry.r#type.unwrap_or(0) {
         0 => out.data = data,
         1 => {
@@ -92,6 +94,7 @@ pub fn message_in(message: &raftpb::Message) -> Result<eraftpb::Message, Refused
     if kind > NETWORK_TYPE_MAX || LOCAL_TYPES.contains(&kind) {
         return Err(Refused::Type(kind));
     }
+
     let mut out = eraftpb::Message {
         msg_type: protobuf::ProtobufEnum::from_i32(kind).ok_or(Refused::Type(kind))?,
         to: message.to(),
@@ -105,11 +108,13 @@ pub fn message_in(message: &raftpb::Message) -> Result<eraftpb::Message, Refused
         context: message.context.clone().unwrap_or_default(),
         ..Default::default()
     };
+
     let mut entries = Vec::with_capacity(message.entries.len());
     for entry in &message.entries {
         entries.push(entry_in(entry)?);
     }
     out.entries = entries.into();
+
     if kind == raftpb::MessageType::MsgSnap as i32
         && let Some(snapshot) = &message.snapshot
     {

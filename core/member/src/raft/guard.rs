@@ -5,7 +5,7 @@
 
 use super::convert::{self, Refused};
 use proto::raftpb;
-use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
+use raft::eraftpb::{ConfState, Message, MessageType, Snapshot};
 
 /// A message's term may exceed the local term by at most this much. This keeps a message from raising the term to
 /// `u64::MAX`, after which no election would be possible.
@@ -42,11 +42,13 @@ fn examine(message: &Message, local: &LocalState) -> Result<(), &'static str> {
     let kind = message.get_msg_type();
     // These messages carry no term, and a former leader may forward them back to their sender.
     let forwarded = matches!(kind, T::MsgPropose | T::MsgReadIndex);
+
     ensure(message.from != 0, "no sender")?;
     ensure(forwarded || message.from != local.id, "sent in this member's own name")?;
     ensure(forwarded == (message.term == 0), "a term where none belongs, or none where one does")?;
     ensure(message.term <= local.term.saturating_add(TERMS_AHEAD_MAX), "a term out of reach")?;
     ensure(message.index <= INDEX_MAX, "an index out of reach")?;
+
     match kind {
         T::MsgPropose => ensure(!message.entries.is_empty(), "nothing proposed"),
         T::MsgReadIndex => {
@@ -70,14 +72,16 @@ fn ensure(holds: bool, otherwise: &'static str) -> Result<(), &'static str> {
 /// Checks that indexes are consecutive and terms never decrease.
 fn examine_append(message: &Message) -> Result<(), &'static str> {
     ensure((message.index == 0) == (message.log_term == 0), "an index without its term")?;
+
     let mut index = message.index;
     let mut term = message.log_term;
-    for Entry { index: next, term: its, .. } in &message.entries {
-        ensure(*next == index + 1, "entries with a gap")?;
-        ensure(*its >= term && *its > 0, "entries whose terms fall")?;
-        index = *next;
-        term = *its;
+    for entry in &message.entries {
+        ensure(entry.index == index + 1, "entries with a gap")?;
+        ensure(entry.term >= term && entry.term > 0, "entries whose terms fall")?;
+        index = entry.index;
+        term = entry.term;
     }
+
     ensure(term <= message.term, "entries of a later term")
 }
 
@@ -87,6 +91,7 @@ fn examine_snapshot(snapshot: &Snapshot) -> Result<(), &'static str> {
     // Do not compare the snapshot's term with the message's. The snapshot is attached after raft creates the message,
     // and a deposed leader may have applied entries of a newer term in between.
     ensure(metadata.term > 0, "a snapshot of no term")?;
+
     let ConfState { voters, learners, .. } = metadata.get_conf_state();
     ensure(!voters.is_empty(), "a configuration without voters")?;
     let mut ids: Vec<u64> = voters.iter().chain(learners).copied().collect();
@@ -100,6 +105,7 @@ fn examine_snapshot(snapshot: &Snapshot) -> Result<(), &'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use raft::eraftpb::Entry;
 
     const LOCAL: LocalState = LocalState { id: 1, term: 5, last_index: 20, leads: true };
 

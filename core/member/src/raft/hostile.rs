@@ -66,6 +66,7 @@ fn spec() -> impl Strategy<Value = MessageSpec> {
     let ids = || vec(0..5u64, 0..4);
     let numbers = [number(), number(), number(), number(), number()];
     let kind = prop_oneof![6 => 2..19i32, 1 => -1..25i32];
+
     (kind, 0..5u64, numbers, vec(entry, 0..4), any::<bool>(), ids(), ids()).prop_map(
         |(kind, from, numbers, entries, reject, voters, learners)| MessageSpec {
             kind,
@@ -117,6 +118,7 @@ impl Harness {
             ..NodeLog::default()
         };
         let conf_state = log.conf_state.clone();
+
         let config = NodeConfig { id: LOCAL, election_ticks: 10, pre_vote: true, seed: 3 };
         let node = Node::new(&config, log).unwrap();
         Harness {
@@ -144,6 +146,7 @@ impl Harness {
     fn message(&self, spec: &MessageSpec) -> raftpb::Message {
         let [term, log_term, index, commit, hint] = spec.numbers.map(|number| self.resolve(number));
         let forwarded = [2, 15].contains(&spec.kind);
+
         let mut at = index;
         let mut in_term = log_term;
         let entries = spec.entries.iter().map(|(change, index_step, term_step)| {
@@ -157,6 +160,7 @@ impl Harness {
                 data.into(),
             )
         });
+
         let metadata = raftpb::SnapshotMetadata {
             conf_state: Some(raftpb::ConfState::simple(spec.voters.clone(), spec.learners.clone())),
             index: Some(index),
@@ -245,6 +249,7 @@ impl Harness {
             self.applied = index;
             self.node.applied(index);
         }
+
         for entry in std::mem::take(&mut self.committed) {
             assert!(entry.index() > self.applied, "applied twice");
             self.applied = entry.index();
@@ -255,6 +260,7 @@ impl Harness {
             }
         }
         self.node.applied(self.applied);
+
         if forget && self.applied > 0 && self.received.is_none() {
             let term = self.node.term_of(self.applied);
             let metadata = raftpb::SnapshotMetadata {

@@ -46,6 +46,7 @@ impl LogWindow {
         snapshot.mut_metadata().index = index;
         snapshot.mut_metadata().term = term;
         snapshot.mut_metadata().set_conf_state(conf_state.clone());
+
         assert!(entries.first().is_none_or(|e| e.index == index + 1), "log window starts with a gap");
         let mut window = LogWindow {
             entries: VecDeque::new(),
@@ -67,8 +68,10 @@ impl LogWindow {
         assert!(head.index >= self.first, "append below the window");
         let keep = (head.index - self.first) as usize;
         assert!(keep <= self.entries.len(), "append leaves a gap");
+
         self.entries.truncate(keep);
         self.ends.truncate(keep);
+
         let mut end = self.ends.back().copied().unwrap_or(self.compacted_end);
         self.ends.extend(entries.iter().map(|entry| {
             end += bytes(entry);
@@ -82,6 +85,7 @@ impl LogWindow {
         if index < self.first {
             return;
         }
+
         let term = self.term_of(index).expect("compaction point lies in the window");
         self.compacted_end = self.end_of(index);
         self.entries.drain(..=(index - self.first) as usize);
@@ -166,8 +170,10 @@ impl Storage for LogWindow {
         if high > self.last() + 1 {
             return Err(StorageError::Unavailable.into());
         }
+
         let range = self.entries.range((low - self.first) as usize..(high - self.first) as usize);
         let Some(max) = max_size.into() else { return Ok(range.map(convert::clone_entry).collect()) };
+
         // Estimate sizes, because computing an entry's encoded size costs more than cloning it.
         let mut size = 0;
         let mut count = 0;
@@ -178,6 +184,7 @@ impl Storage for LogWindow {
             size += bytes(entry);
             count += 1;
         }
+
         let mut entries: Vec<_> = range.take(count).map(convert::clone_entry).collect();
         if size + count as u64 * ENTRY_OVERHEAD_MAX > max {
             // Near the limit, let the raft crate truncate by exact sizes.

@@ -29,6 +29,7 @@ use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use crate::log_reader::LogFiles;
 use election::Election;
 use lateness::Lateness;
+use messages::log::EntryId;
 use pace::Pace;
 use proto::raftpb;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, StateRole, eraftpb};
@@ -134,7 +135,7 @@ pub struct PeerProgress {
 struct Doubts {
     abstains: bool,
     /// See [`Node::set_vote_floor`].
-    vote_floor: (u64, u64),
+    vote_floor: EntryId,
     lost_entries: Option<LostEntries>,
     conflict: Option<Conflict>,
 }
@@ -145,12 +146,17 @@ struct LoggedTerm {
     job: u64,
 }
 
+/// Messages that may be sent once the log job with the number `job` is durable.
+struct HeldMessages {
+    job: u64,
+    messages: Vec<raftpb::Message>,
+}
+
 pub struct Node {
     raw: RawNode<LogWindow>,
     election: Election,
     votes: Votes,
-    /// Messages that wait for the disk, by the number of the job they wait for.
-    held: VecDeque<(u64, Vec<raftpb::Message>)>,
+    held: VecDeque<HeldMessages>,
     /// The [`Persist`] jobs that are not durable yet.
     pace: Pace,
     /// The last committed entry that [`Node::poll`] has returned, or that a snapshot covers.
@@ -178,6 +184,7 @@ impl Node {
     pub fn new(config: &NodeConfig, log: NodeLog) -> Result<Node, convert::Refused> {
         let entries: Result<Vec<_>, _> = log.entries.iter().map(convert::entry_in).collect();
         let window = LogWindow::new(log.index, log.term, &log.hard_state, &log.conf_state, entries?);
+
         let settings = Config {
             id: config.id,
             election_tick: config.election_ticks,
@@ -192,6 +199,7 @@ impl Node {
         };
         let raw =
             RawNode::new(&settings, window, &slog_bridge::logger()).expect("a valid raft configuration");
+
         let mut node = Node {
             raw,
             election: Election::new(config),
@@ -217,13 +225,17 @@ impl Node {
         self.tick_pace();
         self.election.tick();
         self.lateness.tick();
-        self.doubts.conflict.iter_mut().for_each(Conflict::tick);
+        if let Some(conflict) = &mut self.doubts.conflict {
+            conflict.tick();
+        }
+
         if self.raw.raft.state == StateRole::Leader {
             self.probe_inactive_peers();
             self.raw.tick();
         } else {
             self.tick_election();
         }
+
         self.tick_returns();
         self.redraw_election_timeout();
     }
@@ -233,11 +245,13 @@ impl Node {
         if self.step_read(message) {
             return Ok(());
         }
+
         let mut message = convert::message_in(message)?;
         guard::check(&message, &self.local_state())?;
         if self.shuns(&message) {
             return Ok(());
         }
+
         self.observe_lateness(&message);
         self.observe_return(&message);
         let ignored = match message.msg_type {
@@ -263,9 +277,12 @@ impl Node {
         if ignored || !self.passes_election(&message) {
             return Ok(());
         }
+
         self.adopt_commit_of_candidate(&mut message);
         self.overlap_next_append(&mut message);
         self.number_read(&mut message);
+
+        // Raft consumes the message, and queues its response, if any, at this position.
         let response = self.raw.raft.msgs.len();
         let repeats_probe = self.repeats_probe(&message);
         let candidate_process = votes::asking_process(&message);
@@ -276,6 +293,7 @@ impl Node {
         if let Some((vote, process)) = self.raw.raft.msgs.get_mut(response).zip(candidate_process) {
             vote.reject_hint = process;
         }
+
         self.redraw_election_timeout();
         Ok(())
     }
@@ -286,6 +304,7 @@ impl Node {
         let committed = self.raw.raft.raft_log.committed;
         // Ignore errors, which mean an unknown peer or a dropped proposal. The sender simply gets no response.
         let _ = self.raw.step(message);
+
         // An append that only raises the commit index needs no response. If an earlier acknowledgement was lost, the
         // leader repeats the append after each heartbeat. The commit index cannot rise past the append's position, so
         // a repetition is answered.
@@ -331,10 +350,12 @@ impl Node {
         if !self.leads_as_removed() {
             self.raw.on_persist_ready(number);
         }
-        while self.held.front().is_some_and(|(n, _)| *n <= number) {
-            let (_, messages) = self.held.pop_front().expect("front was there");
-            self.released.extend(messages);
+
+        while self.held.front().is_some_and(|held| held.job <= number) {
+            let held = self.held.pop_front().expect("front was there");
+            self.released.extend(held.messages);
         }
+
         self.report_applied();
         self.count_early_votes();
     }
@@ -391,6 +412,7 @@ impl Node {
         if !has_ready && !self.has_own_output() {
             return None;
         }
+
         let messages = take(&mut self.released);
         let reads = take(&mut self.reads.results);
         let mut output = Output { messages, reads, ..Output::default() };
@@ -416,11 +438,13 @@ impl Node {
         if !ready.snapshot().is_empty() {
             self.returns.on_restored();
         }
+
         output.committed = self.hand_out(ready.take_committed_entries());
         output.reads.extend(ready.take_read_states().into_iter().filter_map(|state| {
             let context = u64::from_be_bytes(state.request_ctx.try_into().ok()?);
             Some(ReadIndex { context, index: state.index })
         }));
+
         let mut after_sync = Vec::new();
         // Hold back a leader's messages until its term is durable. This matters for a sole voter, which becomes the
         // leader before its term is on disk. After a crash it could reuse the term for different entries, and a learner
@@ -428,14 +452,16 @@ impl Node {
         let as_leader = if self.is_term_durable(number) { &mut output.messages } else { &mut after_sync };
         as_leader.extend(ready.take_messages().into_iter().map(|message| self.outgoing(message)));
         for message in ready.take_persisted_messages().into_iter().map(|message| self.outgoing(message)) {
-            match self.needs_durability(&message) {
-                true => after_sync.push(message),
-                false => output.messages.push(message),
+            if self.needs_durability(&message) {
+                after_sync.push(message);
+            } else {
+                output.messages.push(message);
             }
         }
         self.election.announce(&mut output.messages);
         self.election.announce(&mut after_sync);
         self.lateness.announce(&mut output.messages);
+
         let hard_state = ready.hs().map(convert::hard_state_out);
         let sync = ready.must_sync();
         let snapshot = (!ready.snapshot().is_empty()).then(|| ready.snapshot().clone());
@@ -443,6 +469,7 @@ impl Node {
             self.raw.mut_store().restore(snapshot);
             self.handed = snapshot.get_metadata().index;
         }
+
         let fresh = ready.take_entries();
         let entries: Vec<_> = fresh.iter().map(convert::clone_entry).map(convert::entry_out).collect();
         self.raw.mut_store().append(fresh);
@@ -455,9 +482,11 @@ impl Node {
             let snapshot = snapshot.as_ref().map(convert::snapshot_out);
             output.persist = Some(Persist { number, entries, hard_state: self.lazy_state.take(), snapshot });
         }
+
+        // Even without a job of their own, the messages may depend on an earlier job that is not durable yet.
         match self.pace.newest() {
             Some(_) if after_sync.is_empty() => {}
-            Some(last_job) => self.held.push_back((last_job, after_sync)),
+            Some(job) => self.held.push_back(HeldMessages { job, messages: after_sync }),
             None => {
                 if !self.leads_as_removed() {
                     self.raw.on_persist_ready(number);
@@ -514,6 +543,7 @@ impl Node {
         if self.raw.raft.state != StateRole::Leader {
             return Vec::new();
         }
+
         let mut peers: Vec<_> = self
             .raw
             .raft
@@ -530,6 +560,7 @@ impl Node {
                 },
             })
             .collect();
+
         peers.sort_by_key(|p| p.id);
         peers
     }

@@ -133,7 +133,9 @@ impl Drain for Bridge {
         if !log::log_enabled!(target: "raft", level) {
             return Ok(());
         }
+
         let mut found = Values::default();
+        // Collecting the values cannot fail.
         let _ = slog::KV::serialize(&record.kv(), record, &mut found);
         let _ = slog::KV::serialize(values, record, &mut found);
         for line in lines(&record.msg().to_string(), &found) {
@@ -168,6 +170,7 @@ fn fill(template: &str, Values(values): &Values) -> Option<String> {
         let (place, after) = part.split_once('}')?;
         let (name, form) = place.split_once(':').unwrap_or((place, ""));
         let value = values.get(name)?;
+
         match form {
             "x" => line.push_str(&hex(value)),
             "m" => line.push_str(&message(value)),

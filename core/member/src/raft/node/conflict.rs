@@ -47,6 +47,7 @@ impl Node {
         let ticks = self.election_ticks();
         let leader = message.from;
         let term = message.term;
+
         if let Some(conflict) = self.doubts.conflict.as_mut().filter(|conflict| conflict.leader == leader) {
             match message.msg_type {
                 MessageType::MsgRequestVote | MessageType::MsgRequestPreVote => {
@@ -61,10 +62,11 @@ impl Node {
                 return true;
             }
         }
-        let is_current_append = message.msg_type == MessageType::MsgAppend && term >= self.raw.raft.term;
-        let Some(index) = is_current_append.then(|| self.contradicted_index(message)).flatten() else {
+
+        if message.msg_type != MessageType::MsgAppend || term < self.raw.raft.term {
             return false;
-        };
+        }
+        let Some(index) = self.contradicted_index(message) else { return false };
         self.shun(leader, term, index);
         true
     }
@@ -74,6 +76,7 @@ impl Node {
         if self.doubts.conflict.is_some_and(|known| (known.leader, known.term) == (leader, term)) {
             return;
         }
+
         log::error!(
             "leader-member-id":% = notation::hex(leader), term, index, see = "docs/recovery.md";
             "the leader's log contradicts a committed entry of this member; ignoring that leader"
@@ -82,7 +85,7 @@ impl Node {
     }
 
     /// Makes a leader go back a little further than a follower's first rejection asks for, so that the follower can compare
-    /// its last committed entries. Two pasts often have the same terms. Go etcd compares nothing, and tells no commit index.
+    /// its last committed entries. Diverged logs often have the same terms. Go etcd compares nothing, and sends no commit index.
     pub(super) fn overlap_next_append(&self, response: &mut Message) {
         if response.reject
             && response.msg_type == MessageType::MsgAppendResponse
@@ -94,7 +97,7 @@ impl Node {
         }
     }
 
-    /// True if an overlap would reach an entry that differs between any two pasts.
+    /// True if an overlap would reach an entry that differs between any two diverged logs.
     pub(super) fn can_compare(&self) -> bool {
         let committed = self.raw.raft.raft_log.committed;
         let overlap = committed.saturating_sub(OVERLAP_ENTRIES) + 1..=committed;
@@ -115,16 +118,18 @@ impl Node {
         if append.index > log.committed {
             return None;
         }
+
         let has_other_term = |index: u64, term: u64| match log.term(index) {
             Ok(own @ 1..) => own != term,
             // The entry has left the memory, but its term was at most that of a later one.
             _ => log.term(log.committed).is_ok_and(|last| last > 0 && term > last),
         };
-        // Each founder writes the entries of term 1 itself.
+        // Each initial member writes the entries of term 1 itself, so their data may differ.
         let has_other_data = |entry: &Entry| {
             let own = self.own_entry(entry.index).filter(|own| own.term == entry.term && own.term > 1);
             own.is_some_and(|own| own.data != entry.data)
         };
+
         if has_other_term(append.index, append.log_term) {
             return Some(append.index);
         }

@@ -15,6 +15,7 @@
 //! `tests/models/succession.pml` and `tests/models/elections.pml` check these rules.
 
 use super::{Node, NodeConfig};
+use messages::log::EntryId;
 use proto::raftpb;
 use raft::{
     INVALID_ID, ProgressState, StateRole,
@@ -63,6 +64,22 @@ impl Reluctance {
     }
 }
 
+/// A request for a pre-vote that arrived while this node still had a leader.
+#[derive(Debug)]
+struct RecentRequest {
+    request: Message,
+    is_from_last_tick: bool,
+}
+
+/// A candidate's claim to succeed a dead leader. The greatest wins, and the fields are compared in this order.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank {
+    /// Comes first, because raft elects only a candidate whose log is up to date.
+    last_entry: EntryId,
+    timeout_ms: Reverse<u64>,
+    id: Reverse<u64>,
+}
+
 #[derive(Debug)]
 pub struct Election {
     /// The minimum election timeout.
@@ -72,7 +89,7 @@ pub struct Election {
     /// The term and role for which the current election timeout was chosen.
     jitter_for: Option<(u64, StateRole)>,
     /// Requests for a pre-vote that arrived in this tick or the last. Their senders may have noticed a death first.
-    recent_requests: BTreeMap<u64, (Message, bool)>,
+    recent_requests: BTreeMap<u64, RecentRequest>,
     /// The ticks for which rivals are still compared after the leader's death.
     succession_ticks: usize,
     /// The ticks for which the node neither campaigns nor votes. See [`Node::postpone_elections`].
@@ -101,7 +118,11 @@ impl Election {
     pub fn tick(&mut self) {
         self.succession_ticks = self.succession_ticks.saturating_sub(1);
         self.postponed_ticks = self.postponed_ticks.saturating_sub(1);
-        self.recent_requests.retain(|_, (_, is_old)| !std::mem::replace(is_old, true));
+
+        self.recent_requests.retain(|_, recent| !recent.is_from_last_tick);
+        for recent in self.recent_requests.values_mut() {
+            recent.is_from_last_tick = true;
+        }
     }
 
     /// Adds this member's reluctance and timeout to the messages that carry them.
@@ -116,6 +137,7 @@ impl Election {
     }
 
     fn announced_timeout_ms(&self) -> u64 {
+        // The longest timeout ranks a reluctant member last among equal logs.
         if self.reluctance == Reluctance::None { self.timeout_ms } else { u64::MAX }
     }
 }
@@ -157,6 +179,7 @@ impl Node {
                 && peer.state == ProgressState::Replicate
                 && peer.matched >= raft.raft_log.committed
         });
+
         let mut fit: Vec<_> =
             fit.map(|(id, peer)| (self.reluctance_of(*id), Reverse(peer.matched), *id)).collect();
         fit.sort_unstable();
@@ -170,17 +193,22 @@ impl Node {
         if raft.state != StateRole::Follower || raft.leader_id != peer || !raft.pre_vote {
             return;
         }
+
         log::info!(
             "local-member-id":% = notation::hex(raft.id), "leader-member-id":% = notation::hex(peer);
             "the leader has closed its connections and refuses new ones; not waiting for the election timeout"
         );
         raft.leader_id = INVALID_ID;
         self.election.succession_ticks = self.election.ticks;
+
         if self.raw.raft.promotable() && self.may_campaign() && self.election.reluctance != Reluctance::Unfit
         {
             self.campaign();
         }
-        for (request, _) in std::mem::take(&mut self.election.recent_requests).into_values() {
+
+        // Raft has ignored these requests, because it still had a leader when they arrived.
+        for RecentRequest { request, .. } in std::mem::take(&mut self.election.recent_requests).into_values()
+        {
             if !self.withholds_vote(&request) && self.passes_election(&request) {
                 self.step_validated(request);
                 self.redraw_election_timeout();
@@ -207,6 +235,7 @@ impl Node {
         if raft.leader_id != INVALID_ID {
             self.election.postponed_ticks = 0;
         }
+
         let is_member = || raft.prs().get(message.from).is_some();
         match message.msg_type {
             MessageType::MsgHeartbeatResponse if is_member() => {
@@ -216,7 +245,8 @@ impl Node {
             }
             MessageType::MsgRequestPreVote if raft.leader_id != INVALID_ID && is_member() => {
                 let request = Message { entries: Default::default(), ..message.clone() };
-                self.election.recent_requests.insert(message.from, (request, false));
+                let recent = RecentRequest { request, is_from_last_tick: false };
+                self.election.recent_requests.insert(message.from, recent);
             }
             MessageType::MsgRequestPreVote | MessageType::MsgRequestVote
                 if self.election.postponed_ticks > 0 =>
@@ -236,14 +266,24 @@ impl Node {
 
     /// Ends this node's own campaign if the rival comes first.
     fn gives_way_to(&mut self, request: &Message) -> bool {
-        let raft = &mut self.raw.raft;
         let own_ms = self.election.announced_timeout_ms();
         // A rival that names no timeout compares only the IDs, and both must come to the same result.
         let rival_ms = if request.reject_hint == 0 { own_ms } else { request.reject_hint };
-        let own = (raft.raft_log.last_term(), raft.raft_log.last_index(), Reverse((own_ms, raft.id)));
-        let gives_way = (request.log_term, request.index, Reverse((rival_ms, request.from))) > own;
+
+        let own = Rank {
+            last_entry: self.last_entry(),
+            timeout_ms: Reverse(own_ms),
+            id: Reverse(self.raw.raft.id),
+        };
+        let rival = Rank {
+            last_entry: EntryId { term: request.log_term, index: request.index },
+            timeout_ms: Reverse(rival_ms),
+            id: Reverse(request.from),
+        };
+
+        let gives_way = rival > own;
         if gives_way {
-            raft.become_follower(raft.term, INVALID_ID);
+            self.raw.raft.become_follower(self.raw.raft.term, INVALID_ID);
         }
         gives_way
     }
@@ -255,9 +295,12 @@ impl Node {
             // Raft votes only after a timeout without a leader's message.
             self.raw.raft.election_elapsed += 1;
         }
-        if !self.may_campaign() || is_leaderless && self.pace.oldest().is_some() {
+
+        let waits_for_own_sync = is_leaderless && self.pace.oldest().is_some();
+        if !self.may_campaign() || waits_for_own_sync {
             return;
         }
+
         let ticks = self.election.ticks;
         // A voter may have to finish another sync before it can begin that of its vote.
         let for_voters = if is_leaderless { 2 * self.sync_ticks() as usize } else { 0 };
@@ -265,6 +308,8 @@ impl Node {
         let raft = &mut self.raw.raft;
         let timeout =
             raft.randomized_election_timeout() + for_voters.min(SLOW_TIMEOUTS_MAX * ticks) + for_others;
+
+        // Raft's own tick would campaign at its shorter timeout, so it runs only once this one is over.
         if raft.election_elapsed + 1 < timeout {
             raft.election_elapsed += 1;
         } else if self.election.postponed_ticks == 0 {
@@ -281,8 +326,10 @@ impl Node {
 
     /// Campaigns immediately. The raft crate ignores this while a committed configuration change is unapplied.
     pub fn campaign(&mut self) {
-        // An error only means that no campaign started.
-        let _ = (!self.is_barred()).then(|| self.raw.campaign());
+        if !self.is_barred() {
+            // An error only means that no campaign started.
+            let _ = self.raw.campaign();
+        }
         self.redraw_election_timeout();
     }
 
@@ -303,6 +350,7 @@ impl Node {
         if now == election.jitter_for {
             return;
         }
+
         election.jitter_for = now;
         let ticks = election.ticks + election.jitter.below(election.ticks as u64) as usize;
         raft.set_randomized_election_timeout(ticks);

@@ -83,7 +83,7 @@ impl Node {
 
     fn follower(&self, id: u64) -> Option<&Follower> {
         let is_current = self.raw.raft.state == StateRole::Leader && self.lateness.term == self.raw.raft.term;
-        self.lateness.followers.get(&id).filter(|_| is_current)
+        if is_current { self.lateness.followers.get(&id) } else { None }
     }
 
     /// The ticks in which a majority answers this leader's heartbeats. A voter that echoes no tick counts as prompt.
@@ -117,6 +117,7 @@ impl Node {
     /// leader would run out of time. The entries are on their way, and `to` loses the election if it lacks too many.
     pub fn transfer_leader_at_once(&mut self, to: u64) {
         self.raw.transfer_leader(to);
+
         let is_sent = |message: &Message| message.msg_type == MessageType::MsgTimeoutNow;
         if self.transferee() == Some(to) && !self.raw.raft.msgs.iter().any(is_sent) {
             self.raw.raft.send_timeout_now(to);

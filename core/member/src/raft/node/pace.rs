@@ -23,8 +23,9 @@ pub struct Pace {
     now: u64,
     /// The duration of a sync says something about the next one for this long.
     memory: u64,
-    /// How long the last finished job waited, and when it finished.
-    last_wait: (u64, u64),
+    /// How long the last finished job waited.
+    last_wait: u64,
+    last_finished_at: u64,
     /// The ticks in which a job was outrun, since the last job that finished in time.
     outrun_ticks: u64,
 }
@@ -46,7 +47,9 @@ impl Pace {
 
     /// The job with this number, and all before it, are durable.
     pub fn finish(&mut self, number: u64) {
-        self.last_wait = (self.wait(), self.now);
+        self.last_wait = self.wait();
+        self.last_finished_at = self.now;
+
         if self.outrun_ticks > 0 && self.is_outrun() == Some(false) {
             self.outrun_ticks = 0;
         }
@@ -60,6 +63,7 @@ impl Pace {
         for job in self.jobs.iter_mut().filter(|job| job.first_index.is_some_and(|index| index <= commit)) {
             job.committed_at.get_or_insert(self.now);
         }
+
         self.now += 1;
         self.outrun_ticks += u64::from(self.is_outrun() == Some(true));
     }
@@ -75,6 +79,7 @@ impl Pace {
     /// Judges the oldest job that has entries, by the time at which others had them.
     fn is_behind(&self, stored_at: fn(&Job) -> Option<u64>) -> Option<bool> {
         let job = self.jobs.iter().find(|job| job.first_index.is_some())?;
+        // Round the time of the others up, since it is often less than a tick.
         Some(stored_at(job).is_some_and(|at| self.now - job.since >= OUTRUN_FACTOR * (at - job.since + 1)))
     }
 
@@ -97,8 +102,8 @@ impl Pace {
 
     /// The whole ticks that a job takes at present.
     pub fn sync_ticks(&self) -> u64 {
-        let (last, at) = self.last_wait;
-        let recent = if self.now - at <= self.memory { last } else { 0 };
+        let recent = if self.now - self.last_finished_at <= self.memory { self.last_wait } else { 0 };
+        // Even the fastest sync can span the boundary between two ticks.
         recent.max(self.wait()).saturating_sub(1)
     }
 }

@@ -21,9 +21,12 @@ impl Node {
         if raft.election_elapsed + 1 < self.election_ticks() {
             return;
         }
+
         let silent = raft.prs().iter().filter(|(id, peer)| **id != raft.id && !peer.recent_active);
         let silent: Vec<u64> = silent.map(|(id, _)| *id).collect();
-        silent.into_iter().for_each(|id| self.raw.report_unreachable(id));
+        for id in silent {
+            self.raw.report_unreachable(id);
+        }
     }
 
     /// True for the rejection of an entry that the peer has acknowledged since. The raft crate would go back behind that
@@ -53,9 +56,11 @@ impl Node {
             return;
         };
         let Some(peer) = raft.prs().get(probe.to) else { return };
+
         let compared =
             if peer.matched == 0 { peer.committed_index.min(probe.index + OVERLAP_ENTRIES) } else { 0 };
         let needed = compared.max(peer.matched + 1);
+
         let mut bytes = 0;
         let kept = probe.entries.iter().take_while(|entry| {
             bytes += entry.data.len();

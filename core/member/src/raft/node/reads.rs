@@ -101,6 +101,7 @@ impl Node {
         let raft = &self.raw.raft;
         let index = response.index();
         let Ok(context) = context.try_into().map(u64::from_be_bytes) else { return false };
+
         let accepts = raft.state == StateRole::Follower
             && raft.leader_id != INVALID_ID
             && (response.from(), response.term()) == (raft.leader_id, raft.term)

@@ -3,6 +3,7 @@
 //! `tests/models/barrier.pml` checks these rules.
 
 use super::Node;
+use messages::log::EntryId;
 use raft::eraftpb::{Message, MessageType};
 
 /// A heartbeat that commits more entries than the log holds. A leader commits only entries that this member has
@@ -22,20 +23,20 @@ impl Node {
     }
 
     /// Lets the node vote only for a log whose last entry has at least this term and index. That includes its own log.
-    pub fn set_vote_floor(&mut self, floor: (u64, u64)) {
-        self.doubts.vote_floor = floor;
+    pub fn set_vote_floor(&mut self, (term, index): (u64, u64)) {
+        self.doubts.vote_floor = EntryId { term, index };
     }
 
     /// True if the node must not campaign.
     pub(super) fn is_barred(&self) -> bool {
-        self.doubts.abstains
-            || self.doubts.vote_floor > (0, 0)
-                && (self.raw.raft.raft_log.last_term(), self.last_index()) < self.doubts.vote_floor
+        let has_floor = self.doubts.vote_floor != EntryId::default();
+        self.doubts.abstains || has_floor && self.last_entry() < self.doubts.vote_floor
     }
 
     /// True if raft must not see this request for a vote or a pre-vote.
     pub(super) fn withholds_vote(&self, request: &Message) -> bool {
-        self.doubts.abstains || (request.log_term, request.index) < self.doubts.vote_floor
+        let last_entry = EntryId { term: request.log_term, index: request.index };
+        self.doubts.abstains || last_entry < self.doubts.vote_floor
     }
 
     #[inline]
@@ -54,6 +55,7 @@ impl Node {
         let is_proof = message.msg_type == MessageType::MsgHeartbeat
             && message.term >= self.raw.raft.term
             && message.commit > last_index;
+
         if is_proof {
             let Message { from: leader, term, commit, .. } = *message;
             self.doubts.abstains = true;
@@ -64,10 +66,13 @@ impl Node {
 
     /// Makes a leader forget which entries `peer` has acknowledged, as a new term would.
     pub fn forget_progress(&mut self, peer: u64) {
-        let own = self.raw.raft.id;
         let next = self.last_index() + 1;
         let is_returning = self.restart_return(peer);
-        if let Some(progress) = self.raw.raft.mut_prs().get_mut(peer).filter(|_| peer != own) {
+
+        if peer != self.raw.raft.id
+            && let Some(progress) = self.raw.raft.mut_prs().get_mut(peer)
+        {
+            // Raft must stay paused for a follower that `returns.rs` serves.
             if !is_returning {
                 progress.become_probe();
             }

@@ -103,6 +103,8 @@ impl Node {
         let Some(progress) = self.led_mut(id).filter(|peer| peer.state == ProgressState::Snapshot) else {
             return;
         };
+
+        // No acknowledgement reaches this index, so raft sends no appends until the follower is handed back.
         progress.become_snapshot(u64::MAX);
         self.ask(id);
     }
@@ -110,10 +112,6 @@ impl Node {
     fn ask(&mut self, id: u64) {
         self.returns.peers.entry(id).or_default().step = Step::Asking { since: self.last_index() };
         self.send_question(id, self.last_entry());
-    }
-
-    fn last_entry(&self) -> EntryId {
-        EntryId { term: self.raw.raft.raft_log.last_term(), index: self.last_index() }
     }
 
     fn send_question(&mut self, to: u64, after: EntryId) {
@@ -136,15 +134,18 @@ impl Node {
         raft.msgs.push(message);
     }
 
+    /// Raft's record of a member's progress, if this node leads.
     fn led_mut(&mut self, id: u64) -> Option<&mut Progress> {
-        let leads = self.raw.raft.state == StateRole::Leader;
-        self.raw.raft.mut_prs().get_mut(id).filter(|_| leads)
+        if self.raw.raft.state != StateRole::Leader {
+            return None;
+        }
+        self.raw.raft.mut_prs().get_mut(id)
     }
 
     fn drop_stale_returns(&mut self) {
         let raft = &self.raw.raft;
-        let is_current =
-            mem::replace(&mut self.returns.term, raft.term) == raft.term && raft.state == StateRole::Leader;
+        let is_current = self.returns.term == raft.term && raft.state == StateRole::Leader;
+        self.returns.term = raft.term;
         self.returns.peers.retain(|id, _| is_current && raft.prs().get(*id).is_some());
     }
 
@@ -168,7 +169,9 @@ impl Node {
                 self.observe_response(message)
             }
             MessageType::MsgHeartbeatResponse if self.has_returns() => {
-                self.returns.peers.entry(message.from).and_modify(|peer| peer.silent_ticks = 0);
+                if let Some(peer) = self.returns.peers.get_mut(&message.from) {
+                    peer.silent_ticks = 0;
+                }
             }
             _ => {}
         }
@@ -176,11 +179,10 @@ impl Node {
 
     fn observe_response(&mut self, response: &Message) {
         self.drop_stale_returns();
-        let is_current = response.term == self.raw.raft.term;
-        let Some(matched) = self.led_mut(response.from).filter(|_| is_current).map(|peer| peer.matched)
-        else {
+        if response.term != self.raw.raft.term {
             return;
-        };
+        }
+        let Some(matched) = self.led_mut(response.from).map(|peer| peer.matched) else { return };
 
         let peer = self.returns.peers.entry(response.from).or_default();
         peer.silent_ticks = 0;
@@ -252,7 +254,9 @@ impl Node {
             let shared = self.returns.shared.get(&id).map_or(matched, |index| matched.max(*index));
             let start = peer.choose_start(answer, shared, compacted);
             // The answer has shown that the snapshot arrived. The next one may not, if acknowledgements are lost meanwhile.
-            self.returns.shared.extend(peer.snapshot.map(|index| (id, index.max(shared))));
+            if let Some(index) = peer.snapshot {
+                self.returns.shared.insert(id, index.max(shared));
+            }
 
             if start >= compacted {
                 self.resume_probing(id, peer, start);
@@ -283,6 +287,7 @@ impl Node {
         let index = self.applied_index();
         let through = EntryId { term: self.term_of(index)?, index };
         let number = self.returns.reads_begun + 1;
+
         match mem::replace(reading, Reading::Running { number, through: index }) {
             Reading::Idle(reader) => {
                 self.returns.reads_begun = number;
@@ -320,6 +325,7 @@ impl Node {
         peer.step = Step::InRaft;
         let index = index.min(self.last_index());
         if let Some(progress) = self.led_mut(id) {
+            // Coming from the snapshot state, raft probes after the snapshot's index rather than after `matched`.
             progress.become_snapshot(index);
             progress.become_probe();
         }
@@ -344,6 +350,7 @@ impl Node {
     pub(super) fn restart_return(&mut self, id: u64) -> bool {
         self.drop_stale_returns();
         self.returns.shared.remove(&id);
+
         match self.returns.peers.get(&id).map(|peer| &peer.step) {
             None | Some(Step::InRaft) => return false,
             Some(Step::Transferring) => {}
@@ -367,6 +374,7 @@ impl Node {
     /// Records the end of a transfer, which may also be an offer or of an earlier term.
     pub fn report_snapshot(&mut self, id: u64, delivered: bool) {
         self.drop_stale_returns();
+
         match self.returns.peers.get_mut(&id) {
             None | Some(Peer { step: Step::InRaft, .. }) => {
                 self.raw.report_snapshot(
@@ -425,6 +433,7 @@ impl Node {
                 Step::InRaft => return None,
                 Step::Asking { .. } | Step::Answered(_) | Step::Sending(_) => ReturnStage::FromLog,
             };
+
             let position = self.raw.raft.prs().get(*id)?.matched.max(peer.position);
             Some(Return { peer: *id, stage, missing_entries: self.status().commit.saturating_sub(position) })
         })

@@ -94,6 +94,8 @@ impl Node {
         {
             return None;
         }
+
+        // A membership change waits for the log.
         self.raw.store().entry(self.handed + 1).filter(|entry| entry.entry_type == EntryType::EntryNormal)
     }
 

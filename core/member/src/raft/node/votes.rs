@@ -45,6 +45,7 @@ impl Node {
         if self.ignores_votes() || self.votes.answers_earlier_process(vote) {
             return false;
         }
+
         let is_early = self.is_syncing_own_vote(vote.term) && self.raw.raft.prs().get(vote.from).is_some();
         if is_early {
             self.votes.early.insert(vote.from, vote.clone());
@@ -64,6 +65,7 @@ impl Node {
         if self.votes.early.is_empty() || self.is_syncing_own_vote(self.raw.raft.term) {
             return;
         }
+
         for vote in std::mem::take(&mut self.votes.early).into_values() {
             if !self.ignores_votes() {
                 self.step_validated(vote);

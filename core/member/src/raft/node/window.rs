@@ -1,6 +1,7 @@
 //! The member's access to the log in memory: its entries, their sizes, and trimming.
 
 use super::{Node, convert};
+use messages::log::EntryId;
 use proto::raftpb;
 
 impl Node {
@@ -14,6 +15,10 @@ impl Node {
     /// Last index of the log.
     pub fn last_index(&self) -> u64 {
         self.raw.raft.raft_log.last_index()
+    }
+
+    pub(super) fn last_entry(&self) -> EntryId {
+        EntryId { term: self.raw.raft.raft_log.last_term(), index: self.last_index() }
     }
 
     /// An entry that is still in memory.

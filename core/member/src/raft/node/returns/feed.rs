@@ -87,7 +87,9 @@ impl Feed {
     /// True if more should be read. The entries after `compacted` are in memory anyway.
     pub fn wants_entries(&self, compacted: u64) -> bool {
         let has_room = self.bytes < CHUNKS_AHEAD * self.chunk_bytes;
-        self.last_read() < if has_room { compacted } else { self.compared }
+        // Even without room, the first message needs all entries up to `compared`.
+        let wanted = if has_room { compacted } else { self.compared };
+        self.last_read() < wanted
     }
 
     pub fn extend(&mut self, start_term: u64, entries: Vec<Entry>) {
@@ -138,9 +140,8 @@ impl Feed {
     /// The follower lacks the entry at `index`. Sending starts over at the next tick.
     pub fn on_rejected(&mut self, index: u64) {
         let has_lost_first = !self.has_matched() && self.has_asked;
-        if self.sent == 0
-            || !(has_lost_first || (self.before.index..=self.last_sent().index).contains(&index))
-        {
+        let is_in_flight = (self.before.index..=self.last_sent().index).contains(&index);
+        if self.sent == 0 || !(has_lost_first || is_in_flight) {
             return;
         }
 

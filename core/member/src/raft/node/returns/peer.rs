@@ -96,7 +96,8 @@ impl Peer {
         let remarks = Remarks::of(response);
         self.absorbs_snapshot |= remarks.absorbs_snapshot;
         if response.reject {
-            return self.on_rejection(response, matched);
+            self.on_rejection(response, matched);
+            return;
         }
 
         self.position = self.position.max(response.index);
@@ -119,7 +120,7 @@ impl Peer {
                 self.position = response.reject_hint;
                 self.step = Step::Answered(Answer {
                     last: response.reject_hint,
-                    commit: remarks.room.map(|_| response.commit),
+                    commit: remarks.room.is_some().then_some(response.commit),
                     remarks,
                 });
             }
@@ -144,7 +145,7 @@ impl Peer {
         let start = match answer.commit {
             Some(commit) if commit > compacted => commit.saturating_sub(OVERLAP_ENTRIES).max(compacted),
             Some(commit) => commit.saturating_sub(OVERLAP_ENTRIES),
-            // Go etcd compares no entries, and two pasts often have the same terms. So its own word is not enough.
+            // Go etcd compares no entries, and diverged logs often have the same terms. So its answer is not enough.
             None if answer.last < shared => 0,
             None => shared.min(compacted.saturating_sub(1)),
         };
