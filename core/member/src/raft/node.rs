@@ -248,7 +248,7 @@ impl Node {
 
         let mut message = convert::message_in(message)?;
         guard::check(&message, &self.local_state())?;
-        if self.shuns(&message) {
+        if self.ignores_for_conflict(&message) {
             return Ok(());
         }
 

@@ -43,7 +43,7 @@ impl Server {
         // write.
         if self.upkeep.repair().is_none() && self.is_of_other_past(message, driver) {
             let index = self.member.state().consistent_index();
-            self.member.node_mut().shun(message.from(), message.term(), index);
+            self.member.node_mut().ignore_leader(message.from(), message.term(), index);
             return text_error(SNAPSHOT_UNWANTED, HAS_OTHER_DATA);
         }
 

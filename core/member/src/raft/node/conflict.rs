@@ -43,7 +43,7 @@ impl Node {
     }
 
     /// Returns true if raft must not see this validated message.
-    pub(super) fn shuns(&mut self, message: &Message) -> bool {
+    pub(super) fn ignores_for_conflict(&mut self, message: &Message) -> bool {
         let ticks = self.election_ticks();
         let leader = message.from;
         let term = message.term;
@@ -67,21 +67,21 @@ impl Node {
             return false;
         }
         let Some(index) = self.contradicted_index(message) else { return false };
-        self.shun(leader, term, index);
+        self.ignore_leader(leader, term, index);
         true
     }
 
-    /// Ignores the leader of this term from now on, because it contradicts what this node has committed up to `index`.
-    pub fn shun(&mut self, leader: u64, term: u64, index: u64) {
+    /// Ignores the leader of this term from now on, because it contradicts this node's log up to the index `committed`.
+    pub fn ignore_leader(&mut self, leader: u64, term: u64, committed: u64) {
         if self.doubts.conflict.is_some_and(|known| (known.leader, known.term) == (leader, term)) {
             return;
         }
 
         log::error!(
-            "leader-member-id":% = notation::hex(leader), term, index, see = "docs/recovery.md";
+            "leader-member-id":% = notation::hex(leader), term, index = committed, see = "docs/recovery.md";
             "the leader's log contradicts a committed entry of this member; ignoring that leader"
         );
-        self.doubts.conflict = Some(Conflict { leader, index, term, age: 0, age_at_heartbeat: 0 });
+        self.doubts.conflict = Some(Conflict { leader, index: committed, term, age: 0, age_at_heartbeat: 0 });
     }
 
     /// Makes a leader go back a little further than a follower's first rejection asks for, so that the follower can compare
