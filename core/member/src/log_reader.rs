@@ -1,6 +1,6 @@
 //! Reads committed entries back from the WAL, for a follower that is behind the log in memory. It runs on reader threads.
 //!
-//! A *survey* comes first. It reads from the follower's position to the present, and sends nothing. So no entry leaves unless
+//! A *dry run* comes first. It reads from the follower's position to the present, and sends nothing. So no entry leaves unless
 //! the log after it is intact, has no gap, and is short enough. No failure here harms this member, whose own start does
 //! not need old segments. The follower then gets a snapshot.
 
@@ -58,7 +58,7 @@ struct Cursor {
 }
 
 #[derive(Debug)]
-struct Survey {
+struct DryRun {
     bytes_left: u64,
     /// The cursor as it was when it had found the start. Sending begins there.
     beginning: Option<Cursor>,
@@ -71,7 +71,7 @@ pub struct LogReader {
     start: u64,
     chunk_bytes: usize,
     cursor: Option<Cursor>,
-    survey: Option<Survey>,
+    dry_run: Option<DryRun>,
 }
 
 /// A job that advances a reader, but not far beyond `through`. That entry must be committed, and durable here.
@@ -87,7 +87,7 @@ pub struct LogRead {
 pub struct LogChunk {
     pub number: u64,
     pub reader: LogReader,
-    /// The next entries. There are none while the reader still searches or surveys.
+    /// The next entries. There are none while the reader still searches or makes its dry run.
     pub entries: Result<Vec<Entry>, SnapshotCause>,
 }
 
@@ -99,11 +99,11 @@ impl LogRead {
 }
 
 impl LogReader {
-    /// The survey fails if the entries after `start` exceed `survey_bytes_max`. `None` skips it, for a follower whose data
+    /// The dry run fails if the entries after `start` exceed `dry_run_bytes_max`. `None` skips it, for a follower whose data
     /// at `start` came from this member.
-    pub fn new(files: LogFiles, start: u64, chunk_bytes: usize, survey_bytes_max: Option<u64>) -> LogReader {
-        let survey = survey_bytes_max.map(|bytes_left| Survey { bytes_left, beginning: None });
-        LogReader { files, start, chunk_bytes, cursor: None, survey }
+    pub fn new(files: LogFiles, start: u64, chunk_bytes: usize, dry_run_bytes_max: Option<u64>) -> LogReader {
+        let dry_run = dry_run_bytes_max.map(|bytes_left| DryRun { bytes_left, beginning: None });
+        LogReader { files, start, chunk_bytes, cursor: None, dry_run }
     }
 
     /// The term of the entry at the start, once it is found.
@@ -123,7 +123,7 @@ impl LogReader {
             }
 
             let Some(start) = cursor.entries.start() else { continue };
-            let Some(survey) = &mut self.survey else { return Ok(cursor.take_entries().collect()) };
+            let Some(dry_run) = &mut self.dry_run else { return Ok(cursor.take_entries().collect()) };
 
             // A bootstrap or a restore writes the entries of term 1 locally, with or without keys. So those entries do
             // not show that the follower has the keys of a restore.
@@ -131,13 +131,13 @@ impl LogReader {
                 return Err(SnapshotCause::Empty);
             }
 
-            let beginning = survey.beginning.get_or_insert_with(|| cursor.clone());
+            let beginning = dry_run.beginning.get_or_insert_with(|| cursor.clone());
             let bytes: usize = cursor.take_entries().map(|entry| entry.encoded_len()).sum();
-            survey.bytes_left = survey.bytes_left.checked_sub(bytes as u64).ok_or(SnapshotCause::Larger)?;
+            dry_run.bytes_left = dry_run.bytes_left.checked_sub(bytes as u64).ok_or(SnapshotCause::Larger)?;
             if cursor.has_reached(through) {
                 // The log has passed. Rewind, and read the entries again to send them.
                 std::mem::swap(cursor, beginning);
-                self.survey = None;
+                self.dry_run = None;
             }
         }
         Ok(Vec::new())

@@ -160,7 +160,7 @@ impl Peer {
         files: Option<&LogFiles>,
         policy: WalPolicy,
     ) -> Result<Step, SnapshotCause> {
-        let survey_bytes_max = if self.snapshot.is_some() {
+        let dry_run_bytes_max = if self.snapshot.is_some() {
             None
         } else if answer.last == 0 {
             return Err(SnapshotCause::Empty);
@@ -175,7 +175,7 @@ impl Peer {
         };
 
         let files = files.ok_or(SnapshotCause::Purged)?.clone();
-        let reader = LogReader::new(files, start, policy.chunk_bytes, survey_bytes_max);
+        let reader = LogReader::new(files, start, policy.chunk_bytes, dry_run_bytes_max);
         let feed = Feed::new(start, answer.commit.unwrap_or(0), policy.chunk_bytes);
         Ok(Step::Sending(Box::new(Sending { answer, feed, reading: Reading::Idle(Box::new(reader)) })))
     }
