@@ -8,6 +8,7 @@
 
 mod conflict;
 mod election;
+mod extension;
 mod lateness;
 mod pace;
 mod probes;
@@ -21,13 +22,14 @@ mod votes;
 mod window;
 
 pub use conflict::Conflict;
-pub use election::Reluctance;
+pub use extension::Reluctance;
 pub use repair::LostEntries;
 pub use returns::{Return, ReturnStage, WalPolicy};
 
 use super::{convert, guard, log_window::LogWindow, slog_bridge};
 use crate::log_reader::LogFiles;
 use election::Election;
+use extension::Extension;
 use lateness::Lateness;
 use messages::log::EntryId;
 use pace::Pace;
@@ -291,7 +293,7 @@ impl Node {
             self.shorten_probe(response);
         }
         if let Some((vote, process)) = self.raw.raft.msgs.get_mut(response).zip(candidate_process) {
-            vote.reject_hint = process;
+            Extension::CandidateProcess(process).write(vote);
         }
 
         self.redraw_election_timeout();
@@ -458,9 +460,8 @@ impl Node {
                 output.messages.push(message);
             }
         }
-        self.election.announce(&mut output.messages);
-        self.election.announce(&mut after_sync);
-        self.lateness.announce(&mut output.messages);
+        self.announce(&mut output.messages, Some(&self.lateness));
+        self.announce(&mut after_sync, None);
 
         let hard_state = ready.hs().map(convert::hard_state_out);
         let sync = ready.must_sync();
@@ -508,12 +509,32 @@ impl Node {
 
     fn outgoing(&self, mut message: eraftpb::Message) -> raftpb::Message {
         match message.msg_type {
-            eraftpb::MessageType::MsgRequestVote => message.reject_hint = self.votes.process,
-            eraftpb::MessageType::MsgReadIndexResp => reads::remove_number(&mut message),
+            eraftpb::MessageType::MsgRequestVote => {
+                Extension::CandidateProcess(self.votes.process).write(&mut message)
+            }
+            eraftpb::MessageType::MsgReadIndexResp => extension::remove_read_number(&mut message),
             eraftpb::MessageType::MsgAppendResponse => self.add_remarks(&mut message),
             _ => {}
         }
         convert::message_out(message)
+    }
+
+    /// Writes the extensions that tell this member's present state. `lateness` is `None` for messages that wait for the
+    /// disk, which get no tick.
+    fn announce(&self, messages: &mut [raftpb::Message], lateness: Option<&Lateness>) {
+        use raftpb::MessageType as T;
+        for message in messages {
+            let extension = match message.r#type() {
+                T::MsgPreVote => Extension::ElectionTimeoutMs(self.election.announced_timeout_ms()),
+                T::MsgHeartbeat => Extension::Heartbeat(lateness.map(Lateness::ping).unwrap_or_default()),
+                T::MsgHeartbeatResp => Extension::HeartbeatResponse {
+                    echo: lateness.map(Lateness::echo).unwrap_or_default(),
+                    reluctance: self.election.reluctance,
+                },
+                _ => continue,
+            };
+            extension.write(message);
+        }
     }
 
     pub fn status(&self) -> RaftStatus {

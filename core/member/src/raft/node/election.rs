@@ -7,16 +7,18 @@
 //! pre-votes at once. Members that still hear the leader ignore it, so the election needs a majority with such proof. No
 //! read depends on a leader's lease. All followers learn of the death together, so each gives way to a rival with a
 //! longer log. Between equal logs, the shorter election timeout decides, and then the lower ID. A request for a pre-vote
-//! has that timeout in `reject_hint`.
+//! carries that timeout as an [`Extension`].
 //!
 //! **Reluctance.** A member that would be a poor leader campaigns only after the others have had their chance. Its
-//! heartbeat responses have its [`Reluctance`] in `reject_hint`. Go ignores that field in both messages.
+//! heartbeat responses carry its [`Reluctance`].
 //!
 //! `tests/models/succession.pml` and `tests/models/elections.pml` check these rules.
 
-use super::{Node, NodeConfig};
+use super::{
+    Node, NodeConfig,
+    extension::{Extension, Reluctance},
+};
 use messages::log::EntryId;
-use proto::raftpb;
 use raft::{
     INVALID_ID, ProgressState, StateRole,
     eraftpb::{Message, MessageType},
@@ -27,17 +29,6 @@ use std::{cmp::Reverse, collections::BTreeMap};
 /// Slow syncs lengthen the election timeout by at most this many times its configured value.
 const SLOW_TIMEOUTS_MAX: usize = 5;
 
-/// How strongly a member prefers that another one leads.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Reluctance {
-    #[default]
-    None,
-    /// The operator prefers the others.
-    Avoids,
-    /// Its disk or its data is in trouble.
-    Unfit,
-}
-
 impl Reluctance {
     /// The election timeouts that the member waits longer than others.
     fn timeouts(self) -> usize {
@@ -46,21 +37,6 @@ impl Reluctance {
             Reluctance::Avoids => 1,
             Reluctance::Unfit => 2,
         }
-    }
-
-    fn to_hint(self) -> u64 {
-        match self {
-            Reluctance::None => 0,
-            Reluctance::Unfit => 1,
-            Reluctance::Avoids => 2,
-        }
-    }
-
-    fn from_hint(hint: u64) -> Reluctance {
-        [Reluctance::Avoids, Reluctance::Unfit]
-            .into_iter()
-            .find(|known| known.to_hint() == hint)
-            .unwrap_or_default()
     }
 }
 
@@ -96,7 +72,7 @@ pub struct Election {
     postponed_ticks: usize,
     /// The configured election timeout in milliseconds, since the members' ticks may differ. 0 if it is unknown.
     timeout_ms: u64,
-    reluctance: Reluctance,
+    pub reluctance: Reluctance,
     reluctance_of_peers: BTreeMap<u64, Reluctance>,
 }
 
@@ -125,18 +101,7 @@ impl Election {
         }
     }
 
-    /// Adds this member's reluctance and timeout to the messages that carry them.
-    pub fn announce(&self, messages: &mut [raftpb::Message]) {
-        for message in messages {
-            message.reject_hint = Some(match message.r#type() {
-                raftpb::MessageType::MsgHeartbeatResp => self.reluctance.to_hint(),
-                raftpb::MessageType::MsgPreVote => self.announced_timeout_ms(),
-                _ => continue,
-            });
-        }
-    }
-
-    fn announced_timeout_ms(&self) -> u64 {
+    pub fn announced_timeout_ms(&self) -> u64 {
         // The longest timeout ranks a reluctant member last among equal logs.
         if self.reluctance == Reluctance::None { self.timeout_ms } else { u64::MAX }
     }
@@ -239,9 +204,9 @@ impl Node {
         let is_member = || raft.prs().get(message.from).is_some();
         match message.msg_type {
             MessageType::MsgHeartbeatResponse if is_member() => {
-                self.election
-                    .reluctance_of_peers
-                    .insert(message.from, Reluctance::from_hint(message.reject_hint));
+                if let Some(Extension::HeartbeatResponse { reluctance, .. }) = Extension::read(message) {
+                    self.election.reluctance_of_peers.insert(message.from, reluctance);
+                }
             }
             MessageType::MsgRequestPreVote if raft.leader_id != INVALID_ID && is_member() => {
                 let request = Message { entries: Default::default(), ..message.clone() };
@@ -267,8 +232,11 @@ impl Node {
     /// Ends this node's own campaign if the rival comes first.
     fn gives_way_to(&mut self, request: &Message) -> bool {
         let own_ms = self.election.announced_timeout_ms();
-        // A rival that names no timeout compares only the IDs, and both must come to the same result.
-        let rival_ms = if request.reject_hint == 0 { own_ms } else { request.reject_hint };
+        let rival_ms = match Extension::read(request) {
+            Some(Extension::ElectionTimeoutMs(timeout_ms)) => timeout_ms,
+            // A rival that names no timeout compares only the IDs, and both must come to the same result.
+            _ => own_ms,
+        };
 
         let own = Rank {
             last_entry: self.last_entry(),

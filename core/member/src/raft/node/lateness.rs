@@ -1,14 +1,11 @@
 //! Measures how late a leader hears its majority, and finds the voters that would not be late.
 //!
-//! The facts travel in two fields that Go etcd and earlier builds ignore in these messages, and leave at 0:
-//!
-//! | message | `index` | `reject` |
-//! |---|---|---|
-//! | heartbeat | the leader's tick | the leader is late |
-//! | its response | that tick again | the follower reaches a majority quickly |
+//! Each heartbeat carries a [`Ping`], and its response an [`Echo`]. Go etcd and earlier builds leave both at 0.
 
-use super::Node;
-use proto::raftpb;
+use super::{
+    Node,
+    extension::{Echo, Extension, Ping},
+};
 use raft::{
     StateRole,
     eraftpb::{Message, MessageType},
@@ -29,9 +26,8 @@ pub struct Lateness {
     followers: BTreeMap<u64, Follower>,
     term: u64,
     is_late: bool,
-    /// The fields of the last heartbeat.
-    leader_tick: u64,
-    is_leader_late: bool,
+    /// The ping in the last heartbeat that this node has received.
+    last_ping: Ping,
     is_well_connected: bool,
 }
 
@@ -40,17 +36,14 @@ impl Lateness {
         self.now += 1;
     }
 
-    pub fn announce(&self, messages: &mut [raftpb::Message]) {
-        for message in messages {
-            let (tick, flag) = match message.r#type() {
-                raftpb::MessageType::MsgHeartbeat => (self.now, self.is_late),
-                raftpb::MessageType::MsgHeartbeatResp => {
-                    (self.leader_tick, self.is_leader_late && self.is_well_connected)
-                }
-                _ => continue,
-            };
-            message.index = Some(tick);
-            message.reject = Some(flag);
+    pub fn ping(&self) -> Ping {
+        Ping { tick: self.now, is_late: self.is_late }
+    }
+
+    pub fn echo(&self) -> Echo {
+        Echo {
+            tick: self.last_ping.tick,
+            is_well_connected: self.last_ping.is_late && self.is_well_connected,
         }
     }
 }
@@ -59,23 +52,18 @@ impl Node {
     pub(super) fn observe_lateness(&mut self, message: &Message) {
         let raft = &self.raw.raft;
         let lateness = &mut self.lateness;
-        match message.msg_type {
-            MessageType::MsgHeartbeat if message.term >= raft.term => {
-                lateness.leader_tick = message.index;
-                lateness.is_leader_late = message.reject;
-            }
-            MessageType::MsgHeartbeatResponse
-                if message.term == raft.term
-                    && message.index > 0
-                    && raft.prs().get(message.from).is_some() =>
+        match Extension::read(message) {
+            Some(Extension::Heartbeat(ping)) if message.term >= raft.term => lateness.last_ping = ping,
+            Some(Extension::HeartbeatResponse { echo: Echo { tick, is_well_connected }, .. })
+                if message.term == raft.term && tick > 0 && raft.prs().get(message.from).is_some() =>
             {
-                if std::mem::replace(&mut lateness.term, raft.term) != raft.term {
+                if lateness.term != raft.term {
+                    lateness.term = raft.term;
                     lateness.followers.clear();
                 }
-                let delay = lateness.now.saturating_sub(message.index);
-                lateness
-                    .followers
-                    .insert(message.from, Follower { delay, is_well_connected: message.reject });
+
+                let delay = lateness.now.saturating_sub(tick);
+                lateness.followers.insert(message.from, Follower { delay, is_well_connected });
             }
             _ => {}
         }
@@ -101,7 +89,7 @@ impl Node {
     }
 
     pub fn is_leader_late(&self) -> bool {
-        self.lateness.is_leader_late && self.hears_leader()
+        self.lateness.last_ping.is_late && self.hears_leader()
     }
 
     /// Tells a late leader whether this follower reaches a majority quickly.

@@ -2,45 +2,45 @@
 //!
 //! Each function returns false if raft drops the whole proposal, for example because there is no leader.
 
-use super::Node;
+use super::{Node, extension::Extension};
 use crate::raft::convert;
 use bytes::Bytes;
 use proto::raftpb;
 use raft::eraftpb;
 
-/// The tag of a proposal that the leader of any term may append.
-const NO_TAG: u64 = 0;
-
 impl Node {
     /// Proposes a batch of normal entries.
     pub fn propose(&mut self, batch: Vec<Bytes>) -> bool {
-        self.step_proposal(normal_entries(batch), NO_TAG)
+        self.step_proposal(normal_entries(batch), None)
     }
 
     /// Like [`Node::propose`], but only the leader of the current term may append the entries.
     pub fn propose_tagged(&mut self, batch: Vec<Bytes>) -> bool {
-        self.step_proposal(normal_entries(batch), self.raw.raft.term)
+        self.step_proposal(normal_entries(batch), Some(self.raw.raft.term))
     }
 
     pub fn propose_conf_change(&mut self, change: &raftpb::ConfChange) -> bool {
-        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], NO_TAG))
+        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], None))
     }
 
     /// Like [`Node::propose_conf_change`], but only the leader of the current term may append the change.
     pub fn propose_conf_change_tagged(&mut self, change: &raftpb::ConfChange) -> bool {
-        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], self.raw.raft.term))
+        change_entry(change).is_some_and(|entry| self.step_proposal(vec![entry], Some(self.raw.raft.term)))
     }
 
     /// A leader appends the entries at once. A follower passes the message on with all its fields.
-    fn step_proposal(&mut self, entries: Vec<eraftpb::Entry>, tag: u64) -> bool {
+    fn step_proposal(&mut self, entries: Vec<eraftpb::Entry>, tag: Option<u64>) -> bool {
         let raft = &mut self.raw.raft;
-        let message = eraftpb::Message {
+        let mut message = eraftpb::Message {
             msg_type: eraftpb::MessageType::MsgPropose,
             from: raft.id,
-            log_term: tag,
             entries: entries.into(),
             ..Default::default()
         };
+        if let Some(term) = tag {
+            Extension::TermTag(term).write(&mut message);
+        }
+
         raft.step(message).is_ok()
     }
 }

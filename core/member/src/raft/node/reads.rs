@@ -9,7 +9,7 @@
 //!
 //! `tests/models/reads.pml` checks these rules.
 
-use super::{Node, ReadIndex};
+use super::{Node, ReadIndex, extension};
 use bytes::Bytes;
 use proto::raftpb::{Entry, Message, MessageType};
 use raft::{INVALID_ID, StateRole, eraftpb};
@@ -20,12 +20,6 @@ pub struct Reads {
     pub results: Vec<ReadIndex>,
     /// The number of other members' requests that this node has passed to the raft crate as their leader.
     numbered: u64,
-}
-
-/// Undoes [`Node::number_read`] in a response of the raft crate.
-pub fn remove_number(response: &mut eraftpb::Message) {
-    let context = &mut response.entries[0].data;
-    context.truncate(context.len() - size_of::<u64>());
 }
 
 impl Node {
@@ -63,8 +57,7 @@ impl Node {
             && request.from != raft.id
         {
             self.reads.numbered += 1;
-            let context = &mut request.entries[0].data;
-            *context = [&context[..], &self.reads.numbered.to_be_bytes()].concat().into();
+            extension::append_read_number(request, self.reads.numbered);
         }
     }
 

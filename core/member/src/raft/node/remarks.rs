@@ -1,52 +1,20 @@
-//! A follower's remarks to its leader. They travel in the context of an append's response. Go etcd ignores that field.
-//!
-//! The context is a byte of flags. In a rejection, the room follows in eight bytes, big-endian. Further bytes are ignored.
+//! Makes the [`Remarks`] that a follower adds to its append responses.
 
-use super::Node;
+use super::{
+    Node,
+    extension::{Extension, Remarks},
+};
 use raft::eraftpb::Message;
-
-const ABSORBS_SNAPSHOT: u8 = 1;
-const CANNOT_COMPARE: u8 = 2;
-
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Remarks {
-    /// The follower has taken a snapshot, and has not yet applied what was written meanwhile. It may have acknowledged every
-    /// entry so far, and still stop taking more when its memory is full.
-    pub absorbs_snapshot: bool,
-    /// The follower has none of its last writes in memory, so entries could not show it that the leader has another past.
-    pub cannot_compare: bool,
-    /// The bytes by which the follower's database may grow until it reaches its quota.
-    pub room: Option<u64>,
-}
-
-impl Remarks {
-    pub fn of(response: &Message) -> Remarks {
-        let bits = response.context.first().copied().unwrap_or(0);
-        let room = response.context.get(1..).and_then(|rest| rest.first_chunk());
-        Remarks {
-            absorbs_snapshot: bits & ABSORBS_SNAPSHOT != 0,
-            cannot_compare: bits & CANNOT_COMPARE != 0,
-            room: room.map(|bytes| u64::from_be_bytes(*bytes)),
-        }
-    }
-}
 
 impl Node {
     #[inline]
     pub(super) fn add_remarks(&self, response: &mut Message) {
-        let mut bits = 0;
-        if self.returns.absorbs_until.is_some() {
-            bits |= ABSORBS_SNAPSHOT;
-        }
-        if response.reject && !self.can_compare() {
-            bits |= CANNOT_COMPARE;
-        }
-
-        if response.reject {
-            response.context = [&[bits][..], &self.returns.room.to_be_bytes()].concat().into();
-        } else if bits != 0 {
-            response.context = vec![bits].into();
-        }
+        let remarks = Remarks {
+            absorbs_snapshot: self.returns.absorbs_until.is_some(),
+            cannot_compare: response.reject && !self.can_compare(),
+            room: response.reject.then_some(self.returns.room),
+        };
+        Extension::AppendResponse(remarks).write(response);
     }
 
     /// True while this node has not applied what was written during the transfer of its snapshot.

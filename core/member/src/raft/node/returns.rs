@@ -12,7 +12,7 @@ mod peer;
 
 pub use peer::WalPolicy;
 
-use super::{Node, conflict::OVERLAP_ENTRIES, convert};
+use super::{Node, conflict::OVERLAP_ENTRIES, convert, extension::Extension};
 use crate::log_reader::{LogChunk, LogFiles, LogRead, SnapshotCause};
 use feed::Append;
 use messages::log::EntryId;
@@ -165,7 +165,7 @@ impl Node {
     pub(super) fn observe_return(&mut self, message: &Message) {
         match message.msg_type {
             MessageType::MsgAppend => self.observe_leaders_commit(message.commit),
-            MessageType::MsgAppendResponse if self.has_returns() || !message.context.is_empty() => {
+            MessageType::MsgAppendResponse if self.has_returns() || Extension::read(message).is_some() => {
                 self.observe_response(message)
             }
             MessageType::MsgHeartbeatResponse if self.has_returns() => {

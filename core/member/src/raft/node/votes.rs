@@ -5,11 +5,11 @@
 //!
 //! After a power cut, a candidate may therefore campaign for the same term again. A vote from the first campaign must not
 //! count then: its voter may have lost its log meanwhile, and been admitted to the earlier term. So a request has the number of
-//! its process in `reject_hint`, and the vote repeats it. Go etcd and earlier builds leave 0 there, and their votes count.
+//! its process as an [`Extension`], and the vote repeats it. Go etcd and earlier builds do not, and their votes count.
 //!
 //! `tests/models/elections.pml`, `tests/models/barrier.pml` and `tests/models/replacement.pml` check these rules.
 
-use super::{Node, NodeConfig};
+use super::{Node, NodeConfig, extension::Extension};
 use raft::{
     StateRole,
     eraftpb::{Message, MessageType},
@@ -30,13 +30,18 @@ impl Votes {
     }
 
     fn answers_earlier_process(&self, vote: &Message) -> bool {
-        ![0, self.process].contains(&vote.reject_hint)
+        matches!(Extension::read(vote), Some(Extension::CandidateProcess(process)) if process != self.process)
     }
 }
 
 /// The number that the response must repeat, if the message is a vote request.
 pub fn asking_process(message: &Message) -> Option<u64> {
-    (message.msg_type == MessageType::MsgRequestVote).then_some(message.reject_hint)
+    if message.msg_type == MessageType::MsgRequestVote
+        && let Some(Extension::CandidateProcess(process)) = Extension::read(message)
+    {
+        return Some(process);
+    }
+    None
 }
 
 impl Node {

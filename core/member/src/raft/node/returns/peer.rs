@@ -3,7 +3,10 @@
 use super::feed::Feed;
 use crate::{
     log_reader::{LogFiles, LogReader, SnapshotCause},
-    raft::node::{conflict::OVERLAP_ENTRIES, remarks::Remarks},
+    raft::node::{
+        conflict::OVERLAP_ENTRIES,
+        extension::{Extension, Remarks},
+    },
 };
 use raft::eraftpb::Message;
 
@@ -93,10 +96,13 @@ impl Peer {
 
     /// `matched` is raft's record from before this response, and `compacted` the last entry that has left the memory.
     pub fn on_response(&mut self, response: &Message, matched: u64, compacted: u64) {
-        let remarks = Remarks::of(response);
+        let remarks = match Extension::read(response) {
+            Some(Extension::AppendResponse(remarks)) => remarks,
+            _ => Remarks::default(),
+        };
         self.absorbs_snapshot |= remarks.absorbs_snapshot;
         if response.reject {
-            self.on_rejection(response, matched);
+            self.on_rejection(response, remarks, matched);
             return;
         }
 
@@ -112,11 +118,10 @@ impl Peer {
         }
     }
 
-    fn on_rejection(&mut self, response: &Message, matched: u64) {
+    fn on_rejection(&mut self, response: &Message, remarks: Remarks, matched: u64) {
         match &mut self.step {
             // An answer from before the follower's last acknowledgement is out of date.
             Step::Asking { since } if response.index >= *since && response.reject_hint >= matched => {
-                let remarks = Remarks::of(response);
                 self.position = response.reject_hint;
                 self.step = Step::Answered(Answer {
                     last: response.reject_hint,
