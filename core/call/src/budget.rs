@@ -65,7 +65,7 @@ impl Purpose {
 /// The work that can wait for memory. Writes and short responses never wait.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Work {
-    /// Streams whose clients read less than they ask for. They are the cause.
+    /// Streams whose clients read less than they ask for. They cause a shortage, so they are the first to wait.
     SlowClients,
     /// All events, while another thread lags behind the main loop. A watcher then catches up from history.
     Watchers,
@@ -213,6 +213,7 @@ impl Charge {
         if bytes == self.bytes {
             return;
         }
+
         let used = &self.budget.0.used[self.purpose as usize];
         if bytes > self.bytes {
             used.fetch_add(bytes - self.bytes, Relaxed);

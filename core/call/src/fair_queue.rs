@@ -58,6 +58,7 @@ impl<T> FairQueue<T> {
                 return item;
             }
         }
+
         None
     }
 

@@ -51,11 +51,13 @@ impl From<Vec<Header>> for Headers {
         if headers.is_empty() {
             return Headers::default();
         }
+
         if is_common(&headers) {
             let mut common = INTERNED.lock().unwrap_or_else(PoisonError::into_inner);
             if let Some(same) = common.iter().find(|known| ***known == headers[..]) {
                 return Headers(Storage::Interned(same));
             }
+
             if common.len() < INTERNED_MAX {
                 // Copy the bytes: as slices they could keep a large request buffer alive.
                 let copy =
@@ -65,6 +67,7 @@ impl From<Vec<Header>> for Headers {
                 return Headers(Storage::Interned(kept));
             }
         }
+
         Headers(Storage::Shared(headers.into()))
     }
 }

@@ -37,7 +37,8 @@ pub fn sniffed_text(body: String) -> HttpResponse {
 
 /// A plain-text response that forbids content sniffing.
 pub fn declared_text(status: u16, body: String) -> HttpResponse {
-    with_headers(plain(status, TEXT, body), vec![(NO_SNIFF.0, NO_SNIFF.1.to_string())])
+    let (name, value) = NO_SNIFF;
+    with_headers(plain(status, TEXT, body), vec![(name, value.to_string())])
 }
 
 /// An error response as Go's `http.Error` writes it: the message and a newline.
@@ -66,16 +67,19 @@ pub fn json_text(value: &impl Serialize) -> String {
 pub fn redirect(request: &HttpRequest, clean: &str) -> HttpResponse {
     let query = if request.query.is_empty() { String::new() } else { format!("?{}", request.query) };
     let location = format!("{clean}{query}");
+
     let mut headers = vec![("Location", location.clone())];
-    let mut body = String::new();
     if matches!(request.method.as_str(), "GET" | "HEAD") {
         headers.push(("Content-Type", "text/html; charset=utf-8".to_string()));
     }
+
+    let mut body = String::new();
     if request.method == "GET" {
         let shown = location.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
         let shown = shown.replace('"', "&#34;").replace('\'', "&#39;");
         body = format!("<a href=\"{shown}\">Temporary Redirect</a>.\n\n");
     }
+
     with_headers(HttpResponse { status: 307, headers: Vec::new(), body: body.into() }, headers)
 }
 

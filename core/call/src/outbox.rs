@@ -166,6 +166,7 @@ impl Outbox {
     }
 
     fn batch(&mut self, id: CallId) -> &mut Batch {
+        // `CallId::INTERNAL_WORKER` is beyond the workers' batches.
         self.batches.get_mut(id.worker()).unwrap_or(&mut self.internal)
     }
 
@@ -231,6 +232,7 @@ impl Batch {
             each(id, part, &self.bytes[at..at + len]);
             at += len;
         }
+
         if self.bytes.capacity() > KEPT_BYTES_MAX {
             self.bytes = BytesMut::new();
         }
