@@ -5,8 +5,25 @@
 
 use serde::{Deserialize, Serialize};
 
-/// For each minor release of etcd 3, the first patch release of each variant after [`ApplyChecks::AnyGrant`].
-const FIRST_PATCHES: [(u64, [u64; 4]); 3] = [(4, [25, 27, 42, 44]), (5, [8, 10, 28, 30]), (6, [0, 0, 9, 11])];
+/// The patch releases in which a minor release of etcd 3 has changed its checks.
+struct MinorRelease {
+    minor: u64,
+    /// The first patch release of each variant after [`ApplyChecks::AnyGrant`].
+    first_patches: [u64; 4],
+}
+
+const MINOR_RELEASES: [MinorRelease; 3] = [
+    MinorRelease { minor: 4, first_patches: [25, 27, 42, 44] },
+    MinorRelease { minor: 5, first_patches: [8, 10, 28, 30] },
+    MinorRelease { minor: 6, first_patches: [0, 0, 9, 11] },
+];
+
+impl MinorRelease {
+    /// The oldest listed release from `minor` on. Returns `None` from 3.7 on, where every patch has all checks.
+    fn at_least(minor: u64) -> Option<&'static MinorRelease> {
+        MINOR_RELEASES.iter().find(|release| release.minor >= minor)
+    }
+}
 
 /// Each variant differs from the one before as its comment says.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -28,13 +45,15 @@ pub enum ApplyChecks {
 impl ApplyChecks {
     /// The checks of a version of Go etcd, such as `3.5.16`.
     pub fn of_go(version: &str) -> Option<ApplyChecks> {
-        let (minor, patch) = minor_and_patch(version)?;
         use ApplyChecks::{All, AnyGrant, CurrentRoot, Nested, Outer};
-        let Some((of, patches)) = FIRST_PATCHES.iter().find(|(of, _)| *of >= minor) else { return Some(All) };
-        Some(
-            [AnyGrant, CurrentRoot, Outer, Nested, All]
-                [patches.partition_point(|first| (*of, *first) <= (minor, patch))],
-        )
+
+        let (minor, patch) = minor_and_patch(version)?;
+        let Some(release) = MinorRelease::at_least(minor) else { return Some(All) };
+
+        // The minor numbers differ for a version before 3.4, which has none of the changes.
+        let changes =
+            release.first_patches.partition_point(|first| (release.minor, *first) <= (minor, patch));
+        Some([AnyGrant, CurrentRoot, Outer, Nested, All][changes])
     }
 
     pub fn is_all(&self) -> bool {
@@ -47,25 +66,35 @@ fn minor_and_patch(version: &str) -> Option<(u64, u64)> {
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
 }
 
+struct GoMember<'a> {
+    name: &'a str,
+    version: &'a str,
+    checks: ApplyChecks,
+}
+
 /// Takes the names and versions of the Go members. If their checks of transactions differ, says which release to install
 /// where. Only root can meet the other differences.
 pub fn conflict<'a>(members: impl IntoIterator<Item = (&'a str, &'a str)>) -> Option<String> {
     let members: Vec<_> = members
         .into_iter()
         .filter_map(|(name, version)| {
-            Some((name, version, ApplyChecks::of_go(version)?.max(ApplyChecks::Outer)))
+            // The variants up to `Outer` check transactions alike.
+            let checks = ApplyChecks::of_go(version)?.max(ApplyChecks::Outer);
+            Some(GoMember { name, version, checks })
         })
         .collect();
-    if members.iter().all(|(.., checks)| *checks == members[0].2) {
+    if members.iter().all(|member| member.checks == members[0].checks) {
         return None;
     }
-    let step = |(name, version, _): &(&str, &str, ApplyChecks)| {
+
+    let step = |GoMember { name, version, .. }: &GoMember<'_>| {
         let (minor, _) = minor_and_patch(version)?;
-        let (minor, [.., patch]) = FIRST_PATCHES.iter().find(|(of, ..)| *of >= minor)?;
+        let MinorRelease { minor, first_patches: [.., patch] } = MinorRelease::at_least(minor)?;
         Some(format!("3.{minor}.{patch} or later on {name} (now {version})"))
     };
     let steps: Vec<String> =
-        members.iter().filter(|(.., checks)| !checks.is_all()).filter_map(step).collect();
+        members.iter().filter(|member| !member.checks.is_all()).filter_map(step).collect();
+
     Some(format!(
         "the Go members check different permissions in a transaction, so with authentication their keys can come to \
          differ; first install etcd {}",
