@@ -104,6 +104,7 @@ impl NewCluster {
             is_learner: false,
             attributes: state::member::Attributes { name: initial.name.clone(), ..Default::default() },
         };
+
         let mut members: Vec<_> = self.members.iter().map(member).collect();
         members.sort_by_key(|member| member.id);
         members
@@ -225,10 +226,10 @@ pub fn open(
     beginning: impl FnOnce() -> Result<Bootstrap, Error>,
 ) -> Result<Opened, Error> {
     open_with(disk, layout, bolt, options, beginning, |opened, end| {
-        let others = force_new_cluster::members_at_end(opened)?
+        let has_other_voters = force_new_cluster::members_at_end(opened)?
             .into_iter()
-            .any(|(id, voter)| voter && id != opened.member_id);
-        check_end(opened, end, others)
+            .any(|(id, is_voter)| is_voter && id != opened.member_id);
+        check_end(opened, end, has_other_voters)
     })
 }
 
@@ -255,17 +256,23 @@ fn open_with(
     beginning: impl FnOnce() -> Result<Bootstrap, Error>,
     resumed: impl FnOnce(&mut Opened, wal::Place) -> Result<(), Error>,
 ) -> Result<Opened, Error> {
+    // An interrupted recovery leaves a mix of old and new files, so it must be finished before any is read.
     recover::finish(&**disk, layout)?;
     check_release(&**disk, layout)?;
+
     disk.create_dir_all(&layout.snap_dir)?;
     strays::remove(&**disk, &layout.snap_dir)?;
+
     let had_wal = Wal::exists(&**disk, &layout.wal_dir)?;
     let found = peek(&**disk, layout)?;
     let is_foreign = found.as_ref().is_some_and(|read_tx| !read_tx.is_last_commit_checksummed());
     let has_applied = found.is_some_and(|read_tx| consistent_index(&read_tx).is_ok_and(|index| index > 0));
-    let [data, log] = [&layout.snap_dir, &layout.wal_dir].map(|dir| dir.display().to_string());
+
+    let data = layout.snap_dir.display().to_string();
+    let log = layout.wal_dir.display().to_string();
     let is_split = layout.wal_dir != layout.snap_dir.with_file_name("wal");
-    // A log without a snapshot can fill a new database.
+    // With `--wal-dir`, an empty directory may be a volume that is not mounted. But a log without a snapshot has all
+    // entries, and can fill a new database.
     if is_split
         && had_wal
         && disk.list(&layout.snap_dir)?.is_empty()
@@ -273,12 +280,14 @@ fn open_with(
     {
         return Err(Error::VolumeMissing { empty: data, other: log });
     }
+
     let log_missing = || {
         if is_split { Error::VolumeMissing { empty: log, other: data } } else { Error::LogMissing { data } }
     };
     if !had_wal && (has_applied || disk.list(&layout.snap_dir)?.iter().any(|name| name.ends_with(".snap"))) {
         return Err(log_missing());
     }
+
     // Evaluate the bootstrap flags before opening the backend, so that a wrong flag leaves no database behind.
     let beginning = if had_wal { None } else { Some(beginning()?) };
     let had_backend = disk.exists(&layout.backend())?;
@@ -286,18 +295,16 @@ fn open_with(
     if !had_wal && consistent_index(&committer.reader())? > 0 {
         return Err(log_missing());
     }
+
     match beginning {
         Some(Bootstrap::NewCluster(cluster)) => bootstrap(disk, layout, committer, options, &cluster, false),
         Some(Bootstrap::NewAutoCluster(cluster)) => {
             bootstrap(disk, layout, committer, options, &cluster, true)
         }
-        Some(Bootstrap::Join { member_id, cluster_id }) => create(
-            disk,
-            layout,
-            committer,
-            options,
-            InitialLog { member_id, cluster_id, ..InitialLog::default() },
-        ),
+        Some(Bootstrap::Join { member_id, cluster_id }) => {
+            let first = InitialLog { member_id, cluster_id, ..InitialLog::default() };
+            create(disk, layout, committer, options, first)
+        }
         None => {
             let backend = FoundBackend { committer, rows, existed: had_backend, is_foreign };
             let (mut opened, end) = resume(disk, layout, backend, bolt, options)?;
@@ -351,7 +358,10 @@ fn bootstrap(
     is_auto: bool,
 ) -> Result<Opened, Error> {
     let mut members = cluster.members();
-    members.iter_mut().for_each(|member| member.attributes.is_auto = is_auto);
+    for member in &mut members {
+        member.attributes.is_auto = is_auto;
+    }
+
     let ids: Vec<u64> = members.iter().map(|member| member.id).collect();
     let cluster_id = state::member::cluster_id(&ids);
     let member_id = cluster.local_id()?;
@@ -360,13 +370,9 @@ fn bootstrap(
         (1..).zip(&members).map(|(index, member)| change_entry(1, index, &add_change(member))).collect();
     let hard_state = raftpb::HardState::new(1, 0, entries.len() as u64);
     let conf_state = raftpb::ConfState::simple(ids, Vec::new());
-    create(
-        disk,
-        layout,
-        committer,
-        options,
-        InitialLog { member_id, cluster_id, hard_state, conf_state, entries },
-    )
+
+    let first = InitialLog { member_id, cluster_id, hard_state, conf_state, entries };
+    create(disk, layout, committer, options, first)
 }
 
 /// Creates the log at the member's first start.
@@ -379,13 +385,17 @@ fn create(
 ) -> Result<Opened, Error> {
     let InitialLog { member_id, cluster_id, hard_state, conf_state, entries } = first;
     let metadata = etcdserverpb::Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
+
     let mut wal = Wal::create_sized(disk.clone(), &layout.wal_dir, &metadata, layout.segment_bytes)?;
-    entries.iter().for_each(|entry| wal.append_entry(entry));
+    for entry in &entries {
+        wal.append_entry(entry);
+    }
     if !entries.is_empty() {
         wal.append_state(&hard_state);
     }
     wal.sync()?;
     sync_directories(&**disk, layout)?;
+
     let state = State::open(committer.reader(), options)?;
     let log = NodeLog { index: 0, term: 0, hard_state, conf_state, entries, files: layout.log_files(disk) };
     Ok(Opened {
@@ -452,18 +462,21 @@ fn resume(
 ) -> Result<(Opened, wal::Place), Error> {
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &committer.reader())?;
     old_restore::complete(&**disk, layout, &snapshot, &mut committer)?;
+
+    // A crash may have come between logging a received snapshot and installing its database.
     let index = consistent_index(&committer.reader())?;
-    let indices = (snapshot.index() > 0).then_some((snapshot.index(), index));
     if snapshot.index() > index {
         // Drop the old key index first, so that two are never in memory together.
         drop(std::mem::take(&mut rows));
         received::take(disk, layout, committer, snapshot.index(), false)?;
         (committer, rows) = open_backend(disk, layout, bolt, options.spawn_thread)?;
     }
+
     sync_directories(&**disk, layout)?;
     let check =
-        |replay: &_| ahead::check(&**disk, layout, (&committer.reader(), is_foreign), &snapshot, replay);
+        |replay: &_| ahead::check(&**disk, layout, &committer.reader(), is_foreign, &snapshot, replay);
     let (wal, replay) = Wal::open_if(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes, check)?;
+
     let options = state::Options { replay_from: snapshot.index(), v2_store, ..options };
     let state = State::open_with(committer.reader(), rows, options)?;
     if !existed && snapshot.index() <= index && state.members().version().is_some() {
@@ -473,12 +486,14 @@ fn resume(
     if learners > state.options().learners_max {
         return Err(Error::TooManyLearners);
     }
+
     // The last applied entry is committed, so the commit index can be raised to it. Compare the term too: Go etcd may
     // apply an entry before logging it, so the log may hold a different entry at that index.
     let applied = (state.consistent_index(), state.consistent_term());
     let applied = replay.entries.iter().find(|entry| (entry.index(), entry.term()) == applied);
     let known = implied_commit(&replay.entries).max(applied.map_or(0, |entry| entry.index()));
     let commit = replay.hard_state.commit().max(known);
+
     let log = NodeLog {
         index: snapshot.index(),
         term: snapshot.term(),
@@ -497,7 +512,7 @@ fn resume(
         state,
         repaired: replay.repaired,
         forced: None,
-        snapshot: indices,
+        snapshot: (snapshot.index() > 0).then_some((snapshot.index(), index)),
     };
     Ok((opened, replay.end))
 }
@@ -520,18 +535,21 @@ fn implied_commit(entries: &[raftpb::Entry]) -> u64 {
 
 /// Refuses a truncated log. The log must always contain all committed entries.
 ///
-/// `others` is true if the cluster has other voters. Applied entries may then be missing: Go etcd may apply an entry
-/// just before logging it, and the other voters can resend it. A sole voter must have all applied entries. Without them
-/// it would lead, but skip new entries until its log reached the old length.
-fn check_end(opened: &Opened, end: wal::Place, others: bool) -> Result<(), Error> {
+/// If the cluster has other voters, applied entries may be missing: Go etcd may apply an entry just before logging it,
+/// and the other voters can resend it. A sole voter must have all applied entries. Without them it would lead, but skip
+/// new entries until its log reached the old length.
+fn check_end(opened: &Opened, end: wal::Place, has_other_voters: bool) -> Result<(), Error> {
     let last = opened.log.index + opened.log.entries.len() as u64;
     let committed = opened.log.hard_state.commit();
     let applied = opened.state.consistent_index();
-    let (needed, what) = if committed > last { (committed, "committed") } else { (applied, "applied") };
-    if needed <= last || (others && committed <= last) {
-        return Ok(());
+
+    if committed > last {
+        return Err(Error::LogEndsEarly { last, needed: committed, what: "committed", end });
     }
-    Err(Error::LogEndsEarly { last, needed, what, end })
+    if applied > last && !has_other_voters {
+        return Err(Error::LogEndsEarly { last, needed: applied, what: "applied", end });
+    }
+    Ok(())
 }
 
 /// Returns the log's newest snapshot marker. For data of etcd 3.5 or older, only markers with a readable `.snap` file
@@ -545,10 +563,12 @@ fn choose_snapshot(
     if !state::is_legacy(read_tx)? || newest.index() == 0 {
         return Ok((newest, None));
     }
+
     let records = Wal::valid_snapshots(&**disk, &layout.wal_dir)?;
     let Some(found) = wal::snap::load_newest(&**disk, &layout.snap_dir, &records)? else {
         return Ok((walpb::Snapshot::default(), None));
     };
+
     let metadata = found.metadata.unwrap_or_default();
     let record =
         walpb::Snapshot { index: metadata.index, term: metadata.term, conf_state: metadata.conf_state };

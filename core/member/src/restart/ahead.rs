@@ -29,23 +29,30 @@ fn allowed(disk: &dyn Disk, layout: &Layout) -> io::Result<Option<u64>> {
 pub(super) fn check(
     disk: &dyn Disk,
     layout: &Layout,
-    (read_tx, is_foreign): (&ReadTx, bool),
+    read_tx: &ReadTx,
+    is_foreign: bool,
     snapshot: &walpb::Snapshot,
     replay: &Replay,
 ) -> Result<(), Error> {
     let applied = consistent_index(read_tx)?;
     let term = meta::number(read_tx, meta::TERM)?;
     let last = snapshot.index() + replay.entries.len() as u64;
+
+    // An entry of an older term at that index is not the one that was applied.
     let is_overruled = replay.entries.iter().any(|entry| entry.index() == applied && entry.term() < term);
     if applied <= last && !is_overruled {
         return Ok(small_file::remove(disk, &note_path(layout))?);
     }
-    if allowed(disk, layout)? >= Some(applied) {
+
+    if allowed(disk, layout)?.is_some_and(|index| index >= applied) {
         return Ok(());
     }
-    // Intact records behind the end show a hole that lacks a sync point to prove it.
+
+    // Go etcd may have applied an entry before logging it. But intact records after the log's end show a hole in the
+    // log, even if no sync point proves it.
     if is_foreign && replay.remains != Remains::Records {
         return Ok(allow(disk, layout, applied)?);
     }
+
     Err(Error::LogEndsEarly { last, needed: applied, what: "applied", end: replay.end.clone() })
 }

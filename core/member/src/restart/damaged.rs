@@ -27,6 +27,7 @@ pub fn salvage(disk: &dyn Disk, layout: &Layout) -> Salvage {
     let read_tx = bolt::Store::read(disk, &layout.backend(), PEEK_CACHE_BYTES).ok();
     let members =
         read_tx.and_then(|read_tx| Membership::restore(&read_tx, usize::MAX).ok()).unwrap_or_default();
+
     let ids = wal::find_metadata(disk, &layout.wal_dir).map(|ids| (ids.node_id(), ids.cluster_id()));
     Salvage { ids, members: members.iter().cloned().collect() }
 }
@@ -56,6 +57,8 @@ fn empty_database(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Committer, Er
     remove_stand_in(&**disk, layout)?;
     let stand_in = stand_in(layout);
     disk.create_dir_all(&stand_in.snap_dir)?;
+
+    // No later start reads this file, so it need not survive a crash.
     let options = bolt::Options { no_sync: true, ..bolt::Options::default() };
     Ok(Committer::open(disk.clone(), &stand_in.backend(), options)?)
 }
@@ -83,23 +86,26 @@ pub fn open_without_database(
     let snapshot = Wal::newest_snapshot(&**disk, &layout.wal_dir)?.unwrap_or_default();
     let v2_store = match snapshot.index() {
         0 => None,
-        _ => wal::snap::load_newest(&**disk, &layout.snap_dir, std::slice::from_ref(&snapshot))?
-            .and_then(|file| file.data)
-            .map(Some)
-            .ok_or(wal::Error::SnapshotNotFound)?,
+        _ => {
+            let file = wal::snap::load_newest(&**disk, &layout.snap_dir, std::slice::from_ref(&snapshot))?;
+            Some(file.and_then(|file| file.data).ok_or(wal::Error::SnapshotNotFound)?)
+        }
     };
+
     let (wal, replay) = Wal::open_sized(disk.clone(), &layout.wal_dir, &snapshot, layout.segment_bytes)?;
     let last = snapshot.index() + replay.entries.len() as u64;
     let needed = replay.hard_state.commit();
     if needed > last {
         return Err(Error::LogEndsEarly { last, needed, what: "committed", end: replay.end });
     }
+
     let committer = empty_database(disk, layout)?;
     let options = state::Options { replay_from: snapshot.index(), v2_store, ..options };
     let state = State::open(committer.reader(), options)?;
     if snapshot.index() > 0 && state.members().is_empty() {
         return Err(wal::Error::SnapshotNotFound.into());
     }
+
     let commit = Some(needed.max(implied_commit(&replay.entries)));
     let log = NodeLog {
         files: layout.log_files(disk),
@@ -131,7 +137,8 @@ pub fn is_sole_voter(opened: &Opened) -> Result<bool, Error> {
 
 /// Deletes the files that an earlier repair has kept.
 pub fn remove_copies(disk: &dyn Disk, layout: &Layout) -> io::Result<()> {
-    [&layout.wal_dir, &layout.snap_dir].iter().try_for_each(|dir| remove_dir(disk, &dir.join(DAMAGED_DIR)))
+    remove_dir(disk, &layout.wal_dir.join(DAMAGED_DIR))?;
+    remove_dir(disk, &layout.snap_dir.join(DAMAGED_DIR))
 }
 
 /// Moves the log, the database and the snapshots aside. It can be repeated after a crash.
@@ -148,6 +155,7 @@ pub(super) fn set_database_aside(disk: &dyn Disk, layout: &Layout) -> io::Result
     if !disk.exists(&layout.backend())? {
         return Ok(());
     }
+
     remove_copies(disk, layout)?;
     set_aside(disk, &layout.snap_dir, |name| name == "db")
 }
@@ -156,9 +164,11 @@ fn set_aside(disk: &dyn Disk, dir: &Path, is_moved: impl Fn(&str) -> bool) -> io
     let aside = dir.join(DAMAGED_DIR);
     disk.create_dir_all(&aside)?;
     disk.sync_dir(dir)?;
+
     for name in disk.list(dir)?.iter().filter(|name| is_moved(name)) {
         disk.rename(&dir.join(name), &aside.join(name))?;
     }
+
     disk.sync_dir(&aside)?;
     disk.sync_dir(dir)
 }

@@ -24,6 +24,7 @@ pub struct Forced {
 pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     let before = hard_state.commit();
+
     // Keep all applied entries. A commit index that the database has recorded may be missing from the log.
     let mut commit = before.max(opened.state.consistent_index());
     let kept = entries.iter().take_while(|entry| entry.index() <= commit).count();
@@ -36,6 +37,7 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
         Some(false) => Some(promote_change(opened.member_id)),
         None => Some(add_own_change(opened)?),
     };
+
     let NodeLog { hard_state, entries, .. } = &mut opened.log;
     for change in first.into_iter().chain(others.into_keys().map(remove_change)) {
         commit += 1;
@@ -43,9 +45,11 @@ pub(super) fn drop_others(opened: &mut Opened) -> Result<(), Error> {
         opened.wal.append_entry(&entry);
         entries.push(entry);
     }
+
     *hard_state = raftpb::HardState::new(hard_state.term(), hard_state.vote(), commit);
     opened.wal.append_state(hard_state);
     opened.wal.sync()?;
+
     opened.forced = Some(Forced { commit: before, discarded });
     Ok(())
 }
@@ -61,6 +65,7 @@ fn promote_change(id: u64) -> raftpb::ConfChange {
 fn add_own_change(opened: &Opened) -> Result<raftpb::ConfChange, Error> {
     let own =
         Member { id: opened.member_id, peer_urls: vec![DEFAULT_PEER_URL.to_owned()], ..Member::default() };
+
     let entries =
         opened.log.entries.iter().filter(|entry| entry.r#type() == raftpb::EntryType::EntryConfChange);
     let mut changes =
@@ -72,6 +77,7 @@ fn add_own_change(opened: &Opened) -> Result<raftpb::ConfChange, Error> {
         }
         Change::Promote(_) => false,
     };
+
     if opened.state.members().validate(&Change::Add(own.clone())).is_err() || changes.any(is_in_the_way) {
         return Err(Error::NotMember);
     }
@@ -82,9 +88,11 @@ fn add_own_change(opened: &Opened) -> Result<raftpb::ConfChange, Error> {
 pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Error> {
     let mut members: BTreeMap<u64, bool> =
         opened.state.members().iter().map(|member| (member.id, !member.is_learner)).collect();
+
     for entry in opened.log.entries.iter().filter(|e| e.r#type() == raftpb::EntryType::EntryConfChange) {
         let change = raftpb::ConfChange::decode(entry.data.clone().unwrap_or_default());
         let change = change.map_err(|reason| Error::ConfChange { index: entry.index(), reason })?;
+
         match change.r#type() {
             raftpb::ConfChangeType::ConfChangeRemoveNode => members.remove(&change.node_id()),
             raftpb::ConfChangeType::ConfChangeUpdateNode => None,
@@ -92,6 +100,7 @@ pub(super) fn members_at_end(opened: &Opened) -> Result<BTreeMap<u64, bool>, Err
             raftpb::ConfChangeType::ConfChangeAddLearnerNode => members.insert(change.node_id(), false),
         };
     }
+
     Ok(members)
 }
 

@@ -14,6 +14,7 @@ const VERSION_ROWS: [(Bucket, &[u8]); 2] =
 /// Fails if the database names a storage or cluster version above this program's.
 pub fn check_release(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
     let Some(read_tx) = peek(disk, layout)? else { return Ok(()) };
+
     for (bucket, key) in VERSION_ROWS {
         let row = read_tx.get(bucket.name(), key)?.unwrap_or_default();
         if let Ok(version) = Version::parse(&String::from_utf8_lossy(&row))
@@ -22,5 +23,6 @@ pub fn check_release(disk: &dyn Disk, layout: &Layout) -> Result<(), Error> {
             return Err(Error::NewerData(version.short()));
         }
     }
+
     Ok(())
 }

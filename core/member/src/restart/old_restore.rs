@@ -19,8 +19,8 @@ pub(super) fn complete(
     snapshot: &walpb::Snapshot,
     committer: &mut Committer,
 ) -> Result<(), Error> {
-    // Only etcd 3.4 writes markers without a configuration, and only later releases store a term.
     let read_tx = committer.reader();
+    // Only etcd 3.4 writes markers without a configuration, and only later releases store a term.
     if snapshot.conf_state.is_some()
         || snapshot.term() != EntryId::FIRST.term
         || meta::number(&read_tx, meta::CONSISTENT_INDEX)? != snapshot.index()
@@ -38,6 +38,7 @@ pub(super) fn complete(
     restored::put_position(&mut buffer, EntryId { term: snapshot.term(), index: snapshot.index() });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
     committer.commit(&batch)?;
+
     log::info!(members = members.len(); "completed a restore that etcdctl 3.4 has made");
     Ok(())
 }

@@ -9,9 +9,10 @@ fn path(layout: &Layout) -> PathBuf {
 }
 
 pub fn set(disk: &dyn Disk, layout: &Layout, is_outvoted: bool) -> io::Result<()> {
-    match is_outvoted {
-        true => small_file::replace(disk, &path(layout), b""),
-        false => small_file::remove(disk, &path(layout)),
+    if is_outvoted {
+        small_file::replace(disk, &path(layout), b"")
+    } else {
+        small_file::remove(disk, &path(layout))
     }
 }
 

@@ -21,6 +21,7 @@ pub fn go_data(disk: &dyn Disk, layout: &Layout) -> Result<Option<GoData>, Error
     let Some(read_tx) = peek(disk, layout)?.filter(|read_tx| !read_tx.is_last_commit_checksummed()) else {
         return Ok(None);
     };
+
     let own = own_id(disk, layout)?;
     let members = Membership::restore(&read_tx, usize::MAX)?;
     let others = members.iter().filter(|member| member.id != own).cloned().collect();
@@ -32,11 +33,13 @@ pub fn other_voters(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Member>, Err
     let read_tx =
         peek(disk, layout)?.ok_or_else(|| Error::BackendMissing(layout.backend().display().to_string()))?;
     let mut members: Vec<Member> = Membership::restore(&read_tx, usize::MAX)?.iter().cloned().collect();
+
     let applied = consistent_index(&read_tx)?;
     let snapshot = Wal::newest_snapshot(disk, &layout.wal_dir)?.unwrap_or_default();
     if applied < snapshot.index() {
         return Err(Error::NoSnapshotDatabase);
     }
+
     let entries = Wal::read(disk, &layout.wal_dir, &snapshot)?.entries;
     let is_pending = |entry: &&raftpb::Entry| {
         entry.index() > applied && entry.r#type() == raftpb::EntryType::EntryConfChange
@@ -44,14 +47,17 @@ pub fn other_voters(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Member>, Err
     for entry in entries.iter().filter(is_pending) {
         let change = raftpb::ConfChange::decode(entry.data());
         let change = change.map_err(|reason| Error::ConfChange { index: entry.index(), reason })?;
+
         let changed = members.iter_mut().find(|member| member.id == change.node_id());
         match (Change::read(&change), changed) {
             (Ok(Change::Add(member)), None) => members.push(member),
             (Ok(Change::Promote(_)), Some(member)) => member.is_learner = false,
+            // The change may not be committed, so the old URLs stay listed too.
             (Ok(Change::Update { peer_urls, .. }), Some(member)) => member.peer_urls.extend(peer_urls),
             _ => {}
         }
     }
+
     let own = own_id(disk, layout)?;
     members.retain(|member| !member.is_learner && member.id != own);
     Ok(members)

@@ -55,6 +55,7 @@ pub fn check_received(
     {
         return wrong(format!("bucket {} is missing", missing.name().escape_ascii()));
     }
+
     let index = consistent_index(&read_tx)?;
     let term = meta::number(&read_tx, meta::TERM)?;
     if expected == 0 || index < expected {
@@ -75,9 +76,11 @@ pub fn lacks_newest_write(disk: &dyn Disk, layout: &Layout, index: u64, own: &Re
     if index <= consistent_index(own)? {
         return Ok(false);
     }
+
     let mut rows = own.cursor(Bucket::Key.name())?;
     rows.seek_last()?;
     let Some((key, row)) = rows.next()? else { return Ok(false) };
+
     let received = bolt::Store::read(disk, &layout.received(index), PEEK_CACHE_BYTES)?;
     Ok(match received.get(Bucket::Key.name(), &key)? {
         Some(other) => other != row,
@@ -107,6 +110,7 @@ pub(super) fn take(
         return Err(Error::NoSnapshotDatabase);
     }
     drop(old);
+
     let applied = consistent_index(&bolt::Store::read(&**disk, received, PEEK_CACHE_BYTES)?)?;
     if applied < index {
         return Err(Error::BackendMismatch {
@@ -115,6 +119,7 @@ pub(super) fn take(
             snapshot: index,
         });
     }
+
     if keeps_old {
         damaged::set_database_aside(&**disk, layout)?;
     }
@@ -122,6 +127,7 @@ pub(super) fn take(
     if applied > index {
         ahead::allow(&**disk, layout, applied)?;
     }
+
     disk.rename(received, &layout.backend())?;
     disk.sync_dir(&layout.snap_dir)?;
     Ok(())

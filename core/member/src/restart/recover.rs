@@ -149,17 +149,20 @@ pub fn prepare_from(
     let old_revision = old.state.revision();
     assert!(revision > old_revision, "watchers must notice the recovery");
 
-    let Survivor { cluster_id, last, .. } = old.survivor;
-    let member_id = state::member::member_id(&peer_urls, &format!("{cluster_id:x} {random:x}"), None);
+    let Survivor { cluster_id: old_cluster_id, last, .. } = old.survivor;
+    let member_id = state::member::member_id(&peer_urls, &format!("{old_cluster_id:x} {random:x}"), None);
     let cluster_id = state::member::cluster_id(&[member_id]);
     let attributes = Attributes { name, ..Attributes::default() };
     let members = [Member { id: member_id, peer_urls, is_learner: false, attributes }];
-    // A backup's writer takes the first name as proof that the new data continues the old.
+
+    // The backup's writer takes a directory named `before-recovery-…` as proof that the new data continues the old.
     let cause =
         if label.is_none() && old.database.starts_with(&layout.snap_dir) { "recovery" } else { "restore" };
+
     stage(disk, layout, |paths, new| {
         switch::copy(&**disk, &old.database, &new.backend())?;
         let mut committer = Committer::open(disk.clone(), &new.backend(), bolt::Options::default())?;
+        // The old log was applied only in memory so far.
         if let Some(batch) = old.state.seal() {
             committer.commit(&batch)?;
         }
@@ -177,10 +180,12 @@ pub fn prepare_from(
         // The last row is older than the revision if a compaction has removed the newest rows.
         let bump = revision - restored::latest_revision(&committer.reader())?;
         drop((rows, committer));
+
         let first = EntryId { term: old.term + 1, index: last.index + 1 };
         restored::write_database(disk, &new.backend(), &members, first, bump).map_err(Error::Database)?;
         let log = Log { dir: &new.wal_dir, snap_dir: &new.snap_dir, segment_bytes: new.segment_bytes, first };
         log.write(disk, &members, member_id)?;
+
         let aside = paths.seal(&**disk, Some(&origin), &format!("before-{cause}-{cluster_id:x}"))?;
         Ok(Recovered { cluster_id, member_id, old_revision, revision, aside })
     })
@@ -191,20 +196,26 @@ pub fn prepare_from(
 pub fn prepare_joined(disk: &Arc<dyn Disk>, layout: &Layout, snapshot: &Remains) -> Result<Prepared, Error> {
     let Survivor { cluster_id, member_id, last, revision, .. } = snapshot.survivor;
     let members = snapshot.state.members();
-    members.get(member_id).ok_or(Error::NotMember)?;
+    if members.get(member_id).is_none() {
+        return Err(Error::NotMember);
+    }
+
     stage(disk, layout, |paths, new| {
         switch::copy(&**disk, &snapshot.database, &new.backend())?;
+
         let metadata = etcdserverpb::Metadata { node_id: Some(member_id), cluster_id: Some(cluster_id) };
         let mut log = Wal::create_sized(disk.clone(), &new.wal_dir, &metadata, new.segment_bytes)?;
         restored::log_snapshot(
             &**disk,
             &new.snap_dir,
             &mut log,
-            (members.conf_state(), members.to_v2()),
+            members.conf_state(),
+            members.to_v2(),
             last,
         )?;
         log.append_state(&raftpb::HardState::new(last.term, 0, last.index));
         log.close()?;
+
         let aside = paths.seal(&**disk, None, &format!("before-join-{member_id:x}"))?;
         Ok(Recovered { cluster_id, member_id, old_revision: revision, revision, aside })
     })
@@ -218,6 +229,7 @@ fn stage(
 ) -> Result<Prepared, Error> {
     let locks = lock(&**disk, layout)?;
     let paths = Paths::new(layout);
+
     let written = paths.begin(&**disk).map_err(Error::from).and_then(|new| write(&paths, &new));
     let recovered = written.inspect_err(|_| {
         // Free the space, but report the first error.
@@ -229,6 +241,7 @@ fn stage(
 /// Locks the backend and the last segment, if they exist. Only the second lock excludes another recovery.
 fn lock(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Arc<dyn File>>, Error> {
     remains::check_unused(disk, layout)?;
+
     let mut files = Vec::new();
     if disk.exists(&layout.backend())? {
         files.push((disk.open(&layout.backend(), OpenMode::Read)?, LockKind::SharedFlock));
@@ -239,6 +252,7 @@ fn lock(disk: &dyn Disk, layout: &Layout) -> Result<Vec<Arc<dyn File>>, Error> {
             LockKind::OpenFileDescription,
         ));
     }
+
     files
         .into_iter()
         .map(|(file, kind)| if file.try_lock(kind)? { Ok(file) } else { Err(Error::InUse) })

@@ -4,14 +4,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::change_entry;
+use super::{add_change, change_entry};
 use backend::{Bucket, Buffer, Committer, ReadTx, meta, row_key::RowKey};
 use bytes::Bytes;
 use disk::Disk;
 use messages::log::EntryId;
 use notation::hex;
 use proto::{etcdserverpb, raftpb, walpb};
-use state::member::{Member, Membership, add_context, cluster_id};
+use state::member::{Member, Membership, cluster_id};
 use wal::{Wal, snap};
 
 /// Ends the refusal of a damaged database.
@@ -59,9 +59,11 @@ pub fn write_database(
         Committer::open(disk.clone(), path, bolt::Options::default()).map_err(Error::of_database)?;
     let read_tx = backend.reader();
     let mut buffer = Buffer::new(read_tx.clone());
+
     if bump > 0 {
         bump_revision(&read_tx, &mut buffer, bump)?;
     }
+
     Membership::initial(members.iter().cloned()).overwrite_rows(&read_tx, &mut buffer)?;
     let cluster = cluster_id(&ids(members));
     for member in members {
@@ -71,6 +73,7 @@ pub fn write_database(
             "added member"
         );
     }
+
     put_position(&mut buffer, EntryId { term: first.term, index: last_index(first, members) });
     let Some(batch) = buffer.seal() else { unreachable!("it holds changes") };
     backend.commit_unlogged(&batch).map_err(Error::of_database)
@@ -89,11 +92,13 @@ pub(super) fn put_position(buffer: &mut Buffer, applied: EntryId) {
 fn bump_revision(read_tx: &ReadTx, buffer: &mut Buffer, by: i64) -> Result<(), Error> {
     let latest = latest_revision(read_tx).map_err(Error::Database)?;
     let bumped = latest.checked_add(by).ok_or(Error::RevisionTooLarge)?;
+
     log::info!(
         "latest-revision" = latest, "bump-amount" = by, "new-latest-revision" = bumped;
         "bumping latest revision"
     );
     buffer.put_row(RowKey { main: bumped, sub: 0, tombstone: false }, Bytes::new());
+
     log::info!(revision = bumped; "marking revision compacted");
     meta::put_compaction_mark(buffer, meta::SCHEDULED_COMPACT, bumped);
     Ok(())
@@ -127,27 +132,16 @@ impl Log<'_> {
         let last = last_index(self.first, members);
         let metadata = etcdserverpb::Metadata { node_id: Some(id), cluster_id: Some(cluster_id(&ids)) };
         let mut log = Wal::create_sized(disk.clone(), self.dir, &metadata, self.segment_bytes)?;
+
         for (index, member) in (self.first.index..).zip(members) {
-            let change = raftpb::ConfChange {
-                id: None,
-                r#type: Some(raftpb::ConfChangeType::ConfChangeAddNode as i32),
-                node_id: Some(member.id),
-                context: Some(add_context(member)),
-            };
-            log.append_entry(&change_entry(term, index, &change));
+            log.append_entry(&change_entry(term, index, &add_change(member)));
         }
         log.append_state(&raftpb::HardState::new(term, ids[0], last));
         log.sync()?;
 
         let conf_state = raftpb::ConfState { voters: ids, ..raftpb::ConfState::default() };
         let v2_store = Membership::initial(members.iter().cloned()).to_v2();
-        log_snapshot(
-            &**disk,
-            self.snap_dir,
-            &mut log,
-            (conf_state, v2_store),
-            EntryId { term, index: last },
-        )?;
+        log_snapshot(&**disk, self.snap_dir, &mut log, conf_state, v2_store, EntryId { term, index: last })?;
         log.close()
     }
 }
@@ -157,12 +151,14 @@ pub(super) fn log_snapshot(
     disk: &dyn Disk,
     snap_dir: &Path,
     log: &mut Wal,
-    (conf_state, v2_store): (raftpb::ConfState, Bytes),
+    conf_state: raftpb::ConfState,
+    v2_store: Bytes,
     at: EntryId,
 ) -> wal::Result<()> {
     let index = Some(at.index);
     let term = Some(at.term);
     let conf_state = Some(conf_state);
+
     let metadata = raftpb::SnapshotMetadata { conf_state: conf_state.clone(), index, term };
     snap::save(disk, snap_dir, &raftpb::Snapshot { data: Some(v2_store), metadata: Some(metadata) })?;
     log.append_snapshot(&walpb::Snapshot { index, term, conf_state });

@@ -72,8 +72,8 @@ impl RecoveryPoint {
         }
     }
 
-    /// True if most of these are still members at this point. One is not enough: after `--force-new-cluster`, or a second
-    /// `etcdutl snapshot restore` with the same flags, two pasts share the IDs of the cluster and of one member.
+    /// True if a majority of `member_ids` are members at this point. One is not enough: after `--force-new-cluster`, or a
+    /// second `etcdutl snapshot restore` with the same flags, two histories share the IDs of the cluster and of one member.
     pub fn knows(&self, member_ids: &[u64]) -> bool {
         2 * member_ids.iter().filter(|id| self.member_ids.contains(id)).count() > member_ids.len()
     }

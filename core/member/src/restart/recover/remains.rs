@@ -43,10 +43,11 @@ impl Remains {
         if self.survivor.members.is_empty() {
             return None;
         }
+
         let row = self.state.read_tx().get(Bucket::Meta.name(), ORIGIN_KEY).ok()??;
         let mut origin: Origin = serde_json::from_slice(&row).ok()?;
 
-        // Earlier releases have listed the members only once.
+        // A record of an earlier release lists the members only in `origin.members`.
         if origin.point.member_ids.is_empty() {
             origin.point.member_ids = origin.members.iter().map(|peer| peer.id).collect();
         }
@@ -75,6 +76,7 @@ pub fn read_file(disk: &dyn Disk, path: &Path) -> Result<Remains, Error> {
     // Any `replay_from` but 0 keeps the member rows of etcd 3.5.
     let options = state::Options { replay_from: 1, learners_max: usize::MAX, ..Default::default() };
     let mut state = State::open(read_tx.clone(), options)?;
+
     let last = EntryId { term: state.consistent_term(), index: state.consistent_index() };
     let survivor = Survivor { last, commit: last.index, ..survivor::from_state(&state, std::iter::empty()) };
     // etcd 3.4 stores no term.
@@ -114,14 +116,17 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
         return Err(Error::NoLog(layout.wal_dir.clone()));
     }
     restart::check_release(&**disk, layout)?;
+
     let backend = read_database(&**disk, &layout.backend())?;
     let (snapshot, v2_store) = choose_snapshot(disk, layout, &backend)?;
     let mut database = layout.backend();
     let mut read_tx = backend.clone();
+    // The member may have stopped between logging a received snapshot and installing its database.
     if consistent_index(&read_tx)? < snapshot.index() {
         database = layout.received(snapshot.index());
         read_tx = read_database(&**disk, &database)?;
     }
+
     let wal::Replay { metadata, hard_state, mut entries, end, .. } =
         Wal::read(&**disk, &layout.wal_dir, &snapshot)?;
     let options = state::Options {
@@ -137,6 +142,7 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     if entries.iter().any(|entry| entry.index() == applied.index && entry.term() < applied.term) {
         entries.retain(|entry| entry.index() < applied.index);
     }
+
     let (term, index) = entries.last().map_or((snapshot.term(), snapshot.index()), |e| (e.term(), e.index()));
     let last = EntryId { term: term.max(applied.term), index: index.max(applied.index) };
     if hard_state.commit() > last.index {
@@ -148,6 +154,8 @@ pub fn read_member(disk: &Arc<dyn Disk>, layout: &Layout) -> Result<Remains, Err
     let (committed, rest) = entries.split_at(entries.partition_point(|entry| entry.index() <= commit));
     let context = apply_context(&**disk, layout);
     let mut disputed = apply(&mut state, committed, &context)?;
+
+    // A survivor reports its revision and members as of the commit index, so describe it before the rest is applied.
     let survivor = Survivor {
         cluster_id: metadata.cluster_id(),
         member_id: metadata.node_id(),
@@ -198,6 +206,7 @@ fn apply(state: &mut State, entries: &[raftpb::Entry], context: &state::Context)
             }
         };
 
+        // No client will read these ranges, so release the revision that they pin.
         if let Ok(state::Reply::Deferred(ranges)) = applied.result {
             state.discard_deferred(&ranges);
         }

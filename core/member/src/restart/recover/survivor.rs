@@ -13,6 +13,7 @@ pub fn describe_running(cluster_id: u64, member_id: u64, node: &Node, state: &St
     let status = node.status();
     let index = node.last_index();
     let unapplied = (state.consistent_index() + 1..=index).filter_map(|index| node.entry(index));
+
     Survivor {
         cluster_id,
         member_id,
@@ -38,14 +39,17 @@ pub(super) fn from_state(state: &State, unapplied: impl Iterator<Item = raftpb::
         suspects: state.alarms().list(AlarmType::Corrupt as i32).iter().map(|it| it.member_id).collect(),
         ..Survivor::default()
     };
+
     for entry in unapplied.filter(|entry| entry.r#type() == raftpb::EntryType::EntryConfChange) {
         survivor.has_pending_change = true;
         if let Ok(change) = raftpb::ConfChange::decode(entry.data())
             && let Ok(Change::Add(member)) = Change::read(&change)
             && survivor.peer(member.id).is_none()
         {
+            // The addition is not known to be committed.
             survivor.members.push(Peer { is_voter: false, ..peer(&member) });
         }
     }
+
     survivor
 }

@@ -77,9 +77,11 @@ impl Paths {
         self.remove_staging(disk)?;
         disk.create_dir_all(&self.layout.snap_dir)?;
         disk.create_dir_all(&self.layout.wal_dir)?;
+
         // This rename proves before the commit that directories can be moved between `member` and `aside`.
         disk.create_dir_all(&self.aside.join(STAGING))?;
         rename(disk, &self.aside.join(STAGING), &self.staging)?;
+
         let wal_dir = self.wal_staging.join("wal");
         let snap_dir = self.staging.join("snap");
         disk.create_dir_all(&snap_dir)?;
@@ -100,6 +102,7 @@ impl Paths {
         for name in segments(disk, &self.layout.wal_dir)? {
             copy_by(disk, &self.layout.wal_dir.join(&name), &old_wal.join(&name), read_what_is_left)?;
         }
+
         for name in RECORDS.into_iter().chain(VERDICTS) {
             if disk.exists(&self.member.join(name))? {
                 copy(disk, &self.member.join(name), &old_wal.with_file_name(name))?;
@@ -133,6 +136,7 @@ impl Paths {
         for dir in staged.chain([&self.wal_staging, &self.layout.wal_dir, parent(&self.aside)]) {
             disk.sync_dir(dir)?;
         }
+
         Ok(self.aside.join(name))
     }
 
@@ -143,20 +147,24 @@ impl Paths {
 
     fn finish(&self, disk: &dyn Disk) -> io::Result<()> {
         let Layout { wal_dir, snap_dir, .. } = &self.layout;
-        let name = disk.open(&self.fence.join(ASIDE_NAME), OpenMode::ReadWrite)?;
-        if !name.try_lock(LockKind::Flock)? {
+        let name_file = disk.open(&self.fence.join(ASIDE_NAME), OpenMode::ReadWrite)?;
+        if !name_file.try_lock(LockKind::Flock)? {
             return Err(io::Error::other(
                 "another process is finishing the recovery of this member; try again",
             ));
         }
+
         // Make the commit durable, and any step that a killed process has left unsynced.
         for dir in [wal_dir, &self.member, &self.staging, &self.aside] {
             disk.sync_dir(dir)?;
         }
-        let aside = self.aside.join(read(&*name)?);
+
+        // Each step checks that its source is still there, because an interrupted run may have done it already.
+        let aside = self.aside.join(read(&*name_file)?);
         if disk.exists(&self.staging.join("old"))? {
             rename(disk, &self.staging.join("old"), &aside)?;
         }
+
         if disk.exists(&self.staging.join("snap"))? {
             if !disk.exists(&aside.join("member/snap"))? {
                 rename(disk, snap_dir, &aside.join("member/snap"))?;
@@ -165,26 +173,33 @@ impl Paths {
             remove(disk, snap_dir)?;
             rename(disk, &self.staging.join("snap"), snap_dir)?;
         }
+
         for name in RECORDS {
             if disk.exists(&self.staging.join(name))? {
                 rename(disk, &self.staging.join(name), &self.member.join(name))?;
             }
         }
+
         // The new log has a single segment.
         if let Some(new) = segments(disk, &self.fence.join("wal"))?.pop() {
+            // `seal` has copied the old segments, and the copies are in `aside` by now.
             for copied in segments(disk, wal_dir)? {
                 disk.remove_file(&wal_dir.join(copied))?;
             }
             disk.sync_dir(wal_dir)?;
             rename(disk, &self.fence.join("wal").join(&new), &wal_dir.join(&new))?;
         }
+
+        // These files describe the old data, and must not apply to the new.
         disk::small_file::remove(disk, &self.layout.damage_mark())?;
         for name in VERDICTS {
             disk::small_file::remove(disk, &self.member.join(name))?;
         }
+
+        // One rename removes the fence, so that no start finds it half deleted.
         rename(disk, &self.fence, &self.wal_staging)?;
         // NFS cannot remove a directory that holds an open file.
-        drop(name);
+        drop(name_file);
         self.remove_staging(disk)
     }
 }
@@ -224,15 +239,17 @@ fn copy_by(
     let from = disk.open(from, OpenMode::Read)?;
     let to = disk.open(to, OpenMode::Truncate)?;
     let len = from.len()?;
+    to.set_len(len)?;
+
     let mut chunk = vec![0; CHUNK_BYTES];
     let zeroes = vec![0; CHUNK_BYTES];
-    to.set_len(len)?;
     for offset in (0..len).step_by(CHUNK_BYTES) {
         let count = read(&*from, &mut chunk, offset)?;
         if chunk[..count] != zeroes[..count] {
             to.write_at(&chunk[..count], offset)?;
         }
     }
+
     to.sync_data()
 }
 

@@ -22,22 +22,33 @@ pub enum Likeness {
     SameState,
 }
 
-type Row = (RowKey, Bytes);
+/// A row of the key bucket: one put or delete.
+#[derive(PartialEq)]
+struct Row {
+    key: RowKey,
+    value: Bytes,
+}
+
+impl Row {
+    fn revision(&self) -> Revision {
+        Revision::from(self.key)
+    }
+}
 
 /// Skips the empty row with which a restore raises the revision.
 fn next_write(rows: &mut RowCursor) -> backend::Result<Option<Row>> {
-    loop {
-        match rows.next()? {
-            Some((_, value)) if value.is_empty() => {}
-            row => return Ok(row),
+    while let Some((key, value)) = rows.next()? {
+        if !value.is_empty() {
+            return Ok(Some(Row { key, value }));
         }
     }
+    Ok(None)
 }
 
 impl Remains {
     /// Compares the writes up to `revision`, which both sources must have reached.
     pub fn compare(&self, older: &Remains, revision: i64) -> backend::Result<Likeness> {
-        // The versions that were current here must be in both sources. The other rows up to here may be compacted.
+        // The versions that were current at `floor` must be in both sources. The other rows up to it may be compacted.
         let floor = self.compacted().max(older.compacted().min(revision));
         let is_exact = floor <= revision;
         let mut proof = is_exact.then_some(Likeness::SameState);
@@ -47,17 +58,18 @@ impl Remains {
         let mut old_rows = older.view.rows(0, 0)?;
         let mut new = next_write(&mut new_rows)?;
         let mut old = next_write(&mut old_rows)?;
-        while let Some(at) = new.iter().chain(&old).map(|(at, _)| Revision::from(*at)).min()
+        while let Some(at) = new.iter().chain(&old).map(Row::revision).min()
             && at.main <= revision
         {
-            let is_here = |(key, _): &mut Row| Revision::from(*key) == at;
+            let is_here = |row: &mut Row| row.revision() == at;
+            // A row that only one source has must be one that a compaction can have removed from the other.
             let fits = match (new.take_if(is_here), old.take_if(is_here)) {
                 (Some(new), None) => at.main <= older.compacted() && !self.is_current(&new, floor)?,
                 (None, Some(old)) => {
                     let is_current = older.is_current(&old, floor.min(revision))?;
                     let kept = self.version(&old, floor)?;
                     let is_undeleted =
-                        old.0.tombstone && kept.is_some() && older.version(&old, revision)?.is_none();
+                        old.key.tombstone && kept.is_some() && older.version(&old, revision)?.is_none();
                     missing += u64::from(is_current || is_undeleted);
 
                     // A source that still has an earlier version of the key has never had this write.
@@ -85,8 +97,8 @@ impl Remains {
         }
 
         // A key that was overwritten since still tells when it was created.
-        while !is_exact && let Some((_, row)) = new {
-            let KeyValueRef { key, create_revision, .. } = KeyValueRef::decode(&row)?;
+        while !is_exact && let Some(row) = new {
+            let KeyValueRef { key, create_revision, .. } = KeyValueRef::decode(&row.value)?;
             let earlier = older.state.mvcc().find(key, revision.max(older.compacted()));
             if (1..=revision).contains(&create_revision)
                 && earlier.is_none_or(|earlier| earlier.created.main != create_revision)
@@ -95,6 +107,7 @@ impl Remains {
             }
             new = next_write(&mut new_rows)?;
         }
+
         Ok(proof.unwrap_or(Likeness::Hidden(missing)))
     }
 
@@ -104,13 +117,16 @@ impl Remains {
         let mut rows = self.view.rows(0, 0)?;
         while let Some(row) = next_write(&mut rows)? {
             if self.is_current(&row, self.state.revision())? {
-                hash.update(&row.1);
+                hash.update(&row.value);
             }
         }
 
         let mut leases: Vec<i64> = self.state.leases().iter().map(|lease| lease.id).collect();
         leases.sort_unstable();
-        leases.iter().for_each(|id| hash.update(id.to_be_bytes()));
+        for id in leases {
+            hash.update(id.to_be_bytes());
+        }
+
         hash.update(self.state.auth().revision().to_be_bytes());
         hash.update([u8::from(self.state.auth().is_enabled())]);
 
@@ -122,11 +138,12 @@ impl Remains {
     }
 
     /// The version of the row's key at `revision`, or else at the oldest revision that can be read.
-    fn version(&self, (_, row): &Row, revision: i64) -> backend::Result<Option<Revision>> {
-        Ok(self.state.mvcc().row(KeyValueRef::decode(row)?.key, revision.max(self.compacted())))
+    fn version(&self, row: &Row, revision: i64) -> backend::Result<Option<Revision>> {
+        let key = KeyValueRef::decode(&row.value)?.key;
+        Ok(self.state.mvcc().row(key, revision.max(self.compacted())))
     }
 
     fn is_current(&self, row: &Row, revision: i64) -> backend::Result<bool> {
-        Ok(self.version(row, revision)? == Some(Revision::from(row.0)))
+        Ok(self.version(row, revision)? == Some(row.revision()))
     }
 }
