@@ -54,6 +54,7 @@ impl AutoCompaction {
         if now_ms < self.next_sample_ms {
             return None;
         }
+
         match self.policy {
             Policy::Revision { retention } => {
                 self.next_sample_ms = now_ms + REVISION_INTERVAL_MS;
@@ -64,6 +65,7 @@ impl AutoCompaction {
                 let interval = retention_ms.min(HOUR_MS);
                 let step = (interval / SAMPLES_PER_INTERVAL).max(1);
                 self.next_sample_ms = now_ms + step;
+
                 if self.samples.is_empty() {
                     // The retention period starts at the first sample, so that a slow startup does not shorten it.
                     self.last_success_ms = now_ms;
@@ -73,6 +75,7 @@ impl AutoCompaction {
                 while self.samples.len() > window {
                     self.samples.pop_front();
                 }
+
                 let wait = if self.first_done { interval } else { retention_ms };
                 let revision = *self.samples.front()?;
                 let due = now_ms.saturating_sub(self.last_success_ms) >= wait;

@@ -35,7 +35,7 @@ use apply_queue::{ApplyQueue, Rows};
 use batches::Batches;
 use compaction::Compaction;
 use expiry::Expiry;
-use internal::Proposer;
+use internal::{PendingProposal, Proposer};
 use markers::Markers;
 use snapshots::Snapshots;
 use stats::{EntryCost, Stats};
@@ -129,28 +129,36 @@ impl Member {
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
+
     pub fn consensus(&self) -> &Consensus {
         &self.consensus
     }
+
     pub fn state(&self) -> &State {
         &self.state
     }
+
     /// Returns the state for reads, which need mutable access because they pin revisions against compaction.
     pub fn state_mut(&mut self) -> &mut State {
         &mut self.state
     }
+
     pub fn hub_mut(&mut self) -> &mut Hub {
         &mut self.hub
     }
+
     pub fn hub(&self) -> &Hub {
         &self.hub
     }
+
     pub fn deadlines(&self) -> &Deadlines {
         &self.expiry.deadlines
     }
+
     pub fn totals(&self) -> Totals {
         self.stats.totals
     }
+
     pub fn applied_index(&self) -> u64 {
         self.queue.applied_index
     }
@@ -191,10 +199,12 @@ impl Member {
             }
             return Err(crate::raft::Refused::Proposal { from: message.from(), reason });
         }
+
         if without_database::is_offer(message) {
             self.take_offer(message);
             return Ok(());
         }
+
         self.consensus.step(message)
     }
 
@@ -218,10 +228,12 @@ impl Member {
         if self.is_overloaded(&payload) {
             return Err(Refused::TooManyRequests);
         }
+
         let (id, data) = self.proposer.encode(caller, payload);
         if data.len() > self.settings.request_bytes_max {
             return Err(Refused::TooLarge);
         }
+
         if !queue(&mut self.consensus, id, data) {
             return Err(Refused::TooManyRequests);
         }
@@ -268,8 +280,10 @@ impl Member {
     /// Drops queued work whose callers no longer wait. Proposals that raft already has may still be applied.
     pub fn forget(&mut self, gone_reads: impl Fn(u64) -> bool, gone_requests: impl Fn(u64) -> bool) {
         let confirmations = &self.expiry.confirmations;
+        // The round that confirms lease renewals, like the internal proposals below, has no caller that could be gone.
         self.consensus.forget_reads(|token| !confirmations.owns(token) && gone_reads(token));
         self.queue.forget_reads(&gone_reads);
+
         let internal = &self.proposer.internal;
         self.consensus.forget_proposals(|id| !internal.contains_key(&id) && gone_requests(id));
     }
@@ -319,22 +333,29 @@ impl Member {
         if self.lacks_database() {
             return self.turn_without_database(out);
         }
+
+        // The duties come before raft's turn, so that their proposals and read rounds go out with it.
         self.release_batches(out);
         self.leader_duties(out);
         self.begin_confirmation();
         self.advance_returns(out);
+
         self.consensus.hold(self.batches.is_backlogged());
         let turn = self.consensus.turn(now_ms);
         self.take_turn(turn, out);
+
         self.apply(out)?;
         self.maybe_snapshot(out);
+
         if self.queue.campaigns_once_applied && self.queue.applied_index >= self.consensus.status().commit {
             self.queue.campaigns_once_applied = false;
             self.consensus.node_mut().campaign();
             let turn = self.consensus.turn(now_ms);
             self.take_turn(turn, out);
         }
+
         self.queue.release_reads(&mut out.readable);
+
         self.compact(out);
         self.backend_duties(out);
         self.log_commit_index(out);
@@ -350,6 +371,7 @@ impl Member {
         if self.lacks_database() {
             return (self.consensus.has_queued() || self.may_skip_entry()).then_some(self.now_ms);
         }
+
         let queued = self.consensus.has_queued()
             || self.consensus.node().has_wal_entries_to_send()
             || self.expiry.has_more()
@@ -357,16 +379,23 @@ impl Member {
             || watches::has_work(&self.hub)
             || self.may_apply()
             || self.queue.may_read();
-        let queued = queued.then_some(self.now_ms);
+        let queued_ms = queued.then_some(self.now_ms);
+
         // Batches and compaction wait while a snapshot is installed. Their overdue times would make the main loop spin.
-        let backend = [self.seal_due_ms(), self.compaction.wake_ms()]
-            .into_iter()
-            .filter(|_| !self.snapshots.installing());
-        backend.chain([queued, self.expiry.wake_ms(), self.batches.log_commit_ms]).flatten().min()
+        let backend = if self.snapshots.installing() {
+            [None, None]
+        } else {
+            [self.seal_due_ms(), self.compaction.wake_ms()]
+        };
+
+        let others = [queued_ms, self.expiry.wake_ms(), self.batches.log_commit_ms];
+        backend.into_iter().chain(others).flatten().min()
     }
 
+    /// Passes raft's output on to the driver and the apply queue.
     fn take_turn(&mut self, mut turn: Turn, out: &mut Outputs) {
         self.expiry.confirmations.observe(&mut turn);
+
         for job in turn.persist {
             if let Some(snapshot) = &job.snapshot {
                 self.begin_install(job.number, snapshot);
@@ -378,25 +407,35 @@ impl Member {
             self.batches.log_commit_ms = None;
             out.log.push(LogJob::Persist(job));
         }
+
+        // Raft's snapshot messages are not sent: the follower may be able to catch up from the WAL instead.
         let is_snapshot = |message: &raftpb::Message| message.r#type() == raftpb::MessageType::MsgSnap;
         while let Some(index) = turn.messages.iter().position(is_snapshot) {
             self.begin_return(turn.messages.remove(index).to());
         }
         append(&mut out.messages, turn.messages);
+
         if let Some(last) = turn.committed.last() {
             self.stats.timeline.committed(last.index(), self.now_ms);
         }
         self.queue.entries.extend(turn.committed);
+
         self.queue.rounds.extend(turn.rounds);
-        self.stats.totals.reads_cut_off += u64::from(!turn.cut_off.is_empty());
+        if !turn.cut_off.is_empty() {
+            self.stats.totals.reads_cut_off += 1;
+        }
         out.cut_off.extend(turn.cut_off);
-        out.notices.extend(turn.retried.map(|round| Notice::ReadRetried { round }));
+        if let Some(round) = turn.retried {
+            out.notices.push(Notice::ReadRetried { round });
+        }
+
         for id in turn.dropped {
             match self.proposer.internal.remove(&id) {
-                Some((internal, _)) => self.internal_done(internal, None, out),
+                Some(pending) => self.internal_done(pending.kind, None, out),
                 None => out.dropped.push(id),
             }
         }
+
         for (before, now) in turn.changed {
             if before.role == Role::Leader {
                 self.forget_leader_proposals();
@@ -409,8 +448,7 @@ impl Member {
     }
 
     fn may_apply(&self) -> bool {
-        let free = !self.snapshots.installing() && self.batches.have_room();
-        free && self.queue.has_ready_entry()
+        !self.snapshots.installing() && self.batches.have_room() && self.queue.has_ready_entry()
     }
 
     fn apply(&mut self, out: &mut Outputs) -> Result<(), state::Error> {
@@ -418,6 +456,7 @@ impl Member {
         if !self.queue.entries.is_empty() {
             self.stats.heaviest = EntryCost::default();
         }
+
         let mut done = 0;
         while done < APPLIED_PER_TURN && self.may_apply() {
             let Some(entry) = self.queue.entries.pop_front() else { break };
@@ -449,11 +488,13 @@ impl Member {
                     }
                 },
             };
+
             watches::notify(&mut self.hub, &mut self.state);
             let changes = self.state.changes().len();
             done += changes.max(1);
             self.entry_applied(&entry, applied, changes, out);
         }
+
         if self.queue.applied_index > before {
             self.applied_to(out);
         }
@@ -488,30 +529,39 @@ impl Member {
         out: &mut Outputs,
     ) {
         self.queue.applied_index = entry.index();
+        // A leader begins its term with an empty entry.
         if entry.data().is_empty() && entry.r#type() == raftpb::EntryType::EntryNormal {
             self.reached_term(entry.term());
         }
-        let weight = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
-        self.stats.heaviest = self.stats.heaviest.max(weight);
+
+        let cost = EntryCost { rows: changes, bytes: entry.data().len(), index: entry.index() };
+        self.stats.heaviest = self.stats.heaviest.max(cost);
         self.compaction.count_written(changes);
         if let Some(op) = applied.op {
-            self.queue.apply_rule.changes += u64::from(op == Op::ClusterMemberAttrSet);
+            // A member publishes its attributes at each start, so it may now run another release.
+            if op == Op::ClusterMemberAttrSet {
+                self.queue.apply_rule.changes += 1;
+            }
             self.stats.times.applied(op, matches!(applied.result, Ok(_) | Err(Reject::Compacted)));
         }
+
         if let Some(event) = &applied.lease {
             self.stats.totals.lease(event);
             self.expiry.deadlines.observe(event, self.state.leases(), self.expiry.clock.now_ms());
         }
+
         let mut waits_for_compaction = false;
         match applied.effect.take() {
             None => {}
             Some(Effect::RaiseNoSpace) => self.raise_no_space(out),
             Some(Effect::ConfChange(change)) => self.changed_members(change, out),
             Some(Effect::ClusterVersion { from, to }) => {
+                // After a downgrade, a restart must not replay the entries that name the higher version.
                 let version = |text: &String| Version::parse(text).ok();
                 if from.as_ref().and_then(version) > version(&to) {
                     self.markers.force();
                 }
+
                 out.notices.push(Notice::ClusterVersion { from, to });
                 self.follow_cluster_version(out);
             }
@@ -523,10 +573,13 @@ impl Member {
                     .push(Notice::CompactionScheduled { revision: self.state.mvcc().compact_revision() });
             }
         }
+
+        // No caller waits for an entry with the request ID 0.
         if applied.request_id != 0 {
             self.proposer.journal.add(|| crate::journal::Record::of(&applied, changes));
             self.respond(applied, waits_for_compaction, out);
         }
+
         self.seal_if_full(entry.data().len(), out);
     }
 
@@ -540,11 +593,11 @@ impl Member {
     #[inline]
     fn respond(&mut self, applied: Applied, waits_for_compaction: bool, out: &mut Outputs) {
         match self.proposer.internal.remove(&applied.request_id) {
-            Some((internal, since_ms)) => {
+            Some(PendingProposal { kind, proposed_ms }) => {
                 if let Some(op) = applied.op {
-                    self.stats.times.requested(op, true, self.now_ms.saturating_sub(since_ms));
+                    self.stats.times.requested(op, true, self.now_ms.saturating_sub(proposed_ms));
                 }
-                self.internal_done(internal, Some(&applied.result), out);
+                self.internal_done(kind, Some(&applied.result), out);
             }
             None if waits_for_compaction => self.await_compaction(applied.request_id, applied.result),
             None => out.replies.push((applied.request_id, applied.result)),
@@ -554,9 +607,9 @@ impl Member {
     /// Starts a new leader's lease and version duties when its state has reached its term, by the term's empty entry or
     /// by a snapshot. Only then does the state include all entries of earlier terms.
     fn reached_term(&mut self, term: u64) {
-        let standing = self.consensus.status();
+        let status = self.consensus.status();
         // A later empty entry must not revive the leases whose revocation is under way.
-        if standing.role == Role::Leader && standing.term == term && !self.expiry.deadlines.is_primary() {
+        if status.role == Role::Leader && status.term == term && !self.expiry.deadlines.is_primary() {
             self.take_over_leases();
             self.versions.check_now();
         }

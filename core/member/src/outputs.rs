@@ -127,6 +127,7 @@ impl Totals {
                 let ttl = ttl.unsigned_abs();
                 self.leases_granted += 1;
                 self.lease_seconds = self.lease_seconds.saturating_add(ttl);
+
                 let bucket = ttl.checked_next_power_of_two().map_or(64, u64::trailing_zeros) as usize;
                 self.lease_ttls[bucket.min(self.lease_ttls.len() - 1)] += 1;
             }

@@ -74,6 +74,7 @@ impl<'a> Payload<'a> {
 pub fn encode(request_id: u64, caller: &Caller, payload: Payload<'_>, writer: &mut SharedWriter) -> Bytes {
     let (field, body) = payload.field();
     let field_len = |field, len| key_len(field) + encoded_len_varint(len as u64) + len;
+
     let mut header_len = key_len(HEADER_ID) + encoded_len_varint(request_id);
     if !caller.name.is_empty() {
         header_len += field_len(HEADER_USER, caller.name.len());
@@ -81,10 +82,12 @@ pub fn encode(request_id: u64, caller: &Caller, payload: Payload<'_>, writer: &m
     if caller.revision != 0 {
         header_len += key_len(HEADER_AUTH_REVISION) + encoded_len_varint(caller.revision);
     }
+
     writer.write(field_len(field, body.len()) + field_len(HEADER, header_len), |out| {
         encode_key(field, WireType::LengthDelimited, out);
         put_varint(body.len() as u64, out);
         out.put_slice(&body);
+
         encode_key(HEADER, WireType::LengthDelimited, out);
         put_varint(header_len as u64, out);
         encode_key(HEADER_ID, WireType::Varint, out);

@@ -257,6 +257,7 @@ impl ImageReader {
         if first.len() == IMAGE_CHUNK_BYTES || self.image.remaining() == 0 {
             return Ok(first);
         }
+
         let mut chunk = BytesMut::with_capacity(IMAGE_CHUNK_BYTES);
         chunk.extend_from_slice(&first);
         while chunk.len() < IMAGE_CHUNK_BYTES && self.image.remaining() > 0 {
@@ -269,12 +270,14 @@ impl ImageReader {
         if self.finished {
             return Ok(None);
         }
+
         let bytes = self.fill()?;
         if bytes.is_empty() {
             self.finished = true;
             let digest = std::mem::take(&mut self.hash).finalize();
             return Ok(Some(Chunk { remaining: 0, bytes: Bytes::copy_from_slice(&digest) }));
         }
+
         self.hash.update(&bytes);
         Ok(Some(Chunk { remaining: self.image.remaining(), bytes }))
     }

@@ -42,6 +42,7 @@ impl Retention {
     ) -> wal::Result<Vec<String>> {
         let first_spared = self.first_spared(disk, layout);
         let mut gone = wal::purge_before(disk, &layout.wal_dir, "wal", wals_max, first_spared.as_deref())?;
+
         // Each torn write leaves a copy of its segment, which only serves a diagnosis.
         gone.extend(wal::purge(disk, &layout.wal_dir, "wal.broken", 1)?);
 
@@ -57,7 +58,7 @@ impl Retention {
     /// True if segments are spared that this disk may have no room for. They should not wait for the next regular purge.
     pub fn is_pressed(&self, log: Option<Space>, database: Option<Space>) -> bool {
         let lacks = Lacks::new(log, database, self.database_bytes);
-        self.for_absent && lacks.for_absent > 0 || self.for_receiver.is_some() && lacks.for_receiver > 0
+        (self.for_absent && lacks.for_absent > 0) || (self.for_receiver.is_some() && lacks.for_receiver > 0)
     }
 
     /// The name of the oldest segment that should stay. A count would not do, because the log may grow meanwhile.
@@ -82,14 +83,17 @@ impl Retention {
         let mut freed_bytes = 0;
         for (position, segment) in closed.iter().enumerate() {
             later_bytes -= segment.bytes;
+
             let serves_absent = self.for_absent && later_bytes < self.database_bytes;
-            if serves_absent && freed_bytes >= lacks.for_absent
-                || first_needed == Some(position) && freed_bytes >= lacks.for_receiver
-            {
+            let stays_for_absent = serves_absent && freed_bytes >= lacks.for_absent;
+            let stays_for_receiver = first_needed == Some(position) && freed_bytes >= lacks.for_receiver;
+            if stays_for_absent || stays_for_receiver {
                 return Some(position);
             }
+
             freed_bytes += segment.bytes;
         }
+
         Some(closed.len())
     }
 }

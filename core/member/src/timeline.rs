@@ -16,11 +16,17 @@ struct Logged {
     durable_ms: Option<u64>,
 }
 
+/// A commit index, and the time at which this member learned of it.
+#[derive(Clone, Copy, Debug)]
+struct Committed {
+    last_index: u64,
+    at_ms: u64,
+}
+
 #[derive(Debug, Default)]
 pub struct Timeline {
     logged: VecDeque<Logged>,
-    /// Pairs of a commit index and the time in milliseconds at which this member learned of it.
-    committed: VecDeque<(u64, u64)>,
+    committed: VecDeque<Committed>,
 }
 
 /// The duration of each step. Their sum is the request's latency.
@@ -54,18 +60,20 @@ impl Timeline {
     }
 
     pub fn committed(&mut self, last_index: u64, now_ms: u64) {
-        record(&mut self.committed, (last_index, now_ms), |last| last.1 == now_ms);
+        record(&mut self.committed, Committed { last_index, at_ms: now_ms }, |last| last.at_ms == now_ms);
     }
 
     /// Returns the latency breakdown of an applied entry that was requested at `since_ms`.
     pub fn steps(&self, index: u64, since_ms: u64, now_ms: u64) -> Option<Steps> {
         let logged = find(&self.logged, |logged| logged.last_index >= index)?;
-        let (_, committed_ms) = *find(&self.committed, |(last, _)| *last >= index)?;
+        let committed_ms = find(&self.committed, |committed| committed.last_index >= index)?.at_ms;
+
         let handed = logged.handed_ms.clamp(since_ms, now_ms);
         // A quorum of other members may commit the entry before it is durable here. The sync step then ends at the
         // commit.
         let durable = logged.durable_ms.unwrap_or(now_ms).min(committed_ms).clamp(handed, now_ms);
         let committed = committed_ms.clamp(durable, now_ms);
+
         Some(Steps {
             queue_ms: handed - since_ms,
             sync_ms: durable - handed,

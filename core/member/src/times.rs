@@ -46,6 +46,14 @@ fn by_op<T: Default + Copy>() -> ByOp<T> {
     vec![[T::default(); 2]; Op::ALL.len()].into()
 }
 
+/// The number of applied entries of one kind and outcome.
+#[derive(Debug)]
+struct AppliedCount {
+    op: Op,
+    good: bool,
+    entries: u64,
+}
+
 /// Client work since the last call of [`Times::serving_took`].
 #[derive(Clone, Copy, Debug, Default)]
 struct Served {
@@ -76,8 +84,8 @@ pub struct Times {
     requests: ByOp<Wait>,
     ranges: [Work; 2],
     watches: WatchTimes,
-    /// Counts of applied entries that are not timed yet, by kind and success.
-    applied: Vec<(Op, bool, u64)>,
+    /// The applied entries that are not timed yet.
+    applied: Vec<AppliedCount>,
     served: Served,
     compacted: bool,
 }
@@ -99,16 +107,16 @@ impl Default for Times {
 impl Times {
     /// Counts an applied entry. `good` is true if it succeeded.
     pub(crate) fn applied(&mut self, op: Op, good: bool) {
-        match self.applied.iter_mut().find(|row| (row.0, row.1) == (op, good)) {
-            Some(row) => row.2 += 1,
-            None => self.applied.push((op, good, 1)),
+        match self.applied.iter_mut().find(|row| row.op == op && row.good == good) {
+            Some(row) => row.entries += 1,
+            None => self.applied.push(AppliedCount { op, good, entries: 1 }),
         }
     }
 
     /// Divides `us` microseconds evenly among the entries applied since the last call. Returns the number of entries.
     pub fn applying_took(&mut self, us: u64) -> u64 {
-        let count: u64 = self.applied.iter().map(|row| row.2).sum();
-        for (op, good, entries) in self.applied.drain(..) {
+        let count: u64 = self.applied.iter().map(|row| row.entries).sum();
+        for AppliedCount { op, good, entries } in self.applied.drain(..) {
             self.applies[op as usize][usize::from(good)].observe(us / count, entries);
         }
         count
@@ -128,7 +136,11 @@ impl Times {
     /// Counts a watch response. One without events is a control response.
     pub fn watched(&mut self, events: usize) {
         self.served.events += events as u64;
-        *(if events > 0 { &mut self.served.responses } else { &mut self.served.controls }) += 1;
+        if events > 0 {
+            self.served.responses += 1;
+        } else {
+            self.served.controls += 1;
+        }
     }
 
     /// Counts a scan for watch streams that are due a progress notification.
@@ -142,6 +154,7 @@ impl Times {
         for (times, count) in self.ranges.iter_mut().zip(ranges) {
             times.observe(us_each, count);
         }
+
         self.watches.responses.observe(us_each, responses);
         self.watches.events.observe(us_each * responses / events.max(1), responses);
         self.watches.controls.observe(us_each, controls);

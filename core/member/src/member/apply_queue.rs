@@ -45,7 +45,9 @@ impl ApplyQueue {
     }
 
     pub fn tick(&mut self) {
-        self.loading_ticks += u64::from(self.rows == Rows::Loading);
+        if self.rows == Rows::Loading {
+            self.loading_ticks += 1;
+        }
     }
 
     pub fn rows_loaded(&mut self) {
@@ -65,6 +67,7 @@ impl ApplyQueue {
         self.entries.clear();
         self.long_entry_next = false;
         self.apply_rule.holds_entry = false;
+        // The snapshot may cover the start of a peer with another release.
         self.apply_rule.changes += 1;
     }
 
@@ -74,7 +77,8 @@ impl ApplyQueue {
 
     pub fn release_reads(&mut self, readable: &mut Vec<u64>) {
         while readable.len() < READS_PER_TURN
-            && let Some(round) = self.rounds.front_mut().filter(|round| round.index <= self.applied_index)
+            && let Some(round) = self.rounds.front_mut()
+            && round.index <= self.applied_index
         {
             let room = READS_PER_TURN - readable.len();
             readable.extend(round.tokens.drain(..room.min(round.tokens.len())));

@@ -35,6 +35,7 @@ impl Member {
         let applied = earlier.map_or(0, |earlier| self.queue.applied_index.saturating_sub(*earlier));
 
         let goes_first = self.settings.revokes_go_first && matches!(payload, Payload::LeaseRevoke(_));
-        applied.clamp(BACKLOG_MAX, FAST_BACKLOG_MAX) + if goes_first { REVOKE_EXTRA } else { 0 }
+        let extra = if goes_first { REVOKE_EXTRA } else { 0 };
+        applied.clamp(BACKLOG_MAX, FAST_BACKLOG_MAX) + extra
     }
 }

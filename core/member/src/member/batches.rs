@@ -23,7 +23,8 @@ use std::collections::VecDeque;
 /// The default time between two commits. The value is etcd's.
 const INTERVAL_MS: u64 = 100;
 
-/// That time for a *light* batch. Every commit writes several branches and syncs twice, however little has changed.
+/// The time between two commits of *light* batches. Every commit writes several branches and syncs twice, however
+/// little has changed.
 const LIGHT_INTERVAL_MS: u64 = 1000;
 
 /// A batch is light below this size of its entries, and this number of changes. A larger one would keep a small volume
@@ -87,7 +88,10 @@ impl Batches {
     }
 
     pub fn tick(&mut self) {
-        self.wait_ticks += u64::from(self.in_flight() > self.unlogged.len() as u64);
+        // The committer has not received the batches that wait for the log.
+        if self.in_flight() > self.unlogged.len() as u64 {
+            self.wait_ticks += 1;
+        }
     }
 }
 
@@ -96,13 +100,17 @@ impl Member {
     pub fn committed(&mut self, read_tx: ReadTx, out: &mut Outputs) {
         let node = self.consensus.node();
         let batches = &mut self.batches;
+
         // A batch that is slow only because it shares a slow disk with the log does not count.
         let was_slow =
             batches.wait_ticks >= node.election_ticks() as u64 + SYNCS_PER_SLOW_BATCH * node.sync_ticks();
         let ticks = batches.stalled_ticks + std::mem::take(&mut batches.wait_ticks);
         batches.stalled_ticks = if was_slow && batches.is_backlogged() { ticks } else { 0 };
+
         batches.committed += 1;
         self.state.committed(read_tx);
+
+        // A disk snapshot, or a snapshot for a peer, may have waited for this batch.
         self.write_marker(out);
         self.send_snapshots(out);
     }
@@ -124,6 +132,7 @@ impl Member {
         if self.snapshots.installing() {
             return;
         }
+
         if let Some(batch) = self.state.seal() {
             self.batches.sealed += 1;
             self.batches.unlogged.push_back((self.queue.applied_index, batch));
@@ -153,6 +162,7 @@ impl Member {
     /// Counts the size of an applied entry, and seals the open batch if it is full.
     pub(super) fn seal_if_full(&mut self, bytes: usize, out: &mut Outputs) {
         self.batches.open_bytes += bytes;
+
         let changes = self.state.buffer_pending();
         if changes >= self.settings.batch_changes_max
             || self.batches.open_bytes >= self.settings.batch_bytes_max
@@ -163,8 +173,8 @@ impl Member {
 
     /// The time at which to seal a partly filled batch.
     pub(super) fn seal_due_ms(&self) -> Option<u64> {
-        let may_be = self.state.buffer_pending() > 0 && self.batches.in_flight() < IN_FLIGHT_PARTIAL;
-        may_be.then(|| self.batches.last_seal_ms + self.batch_interval_ms())
+        let may_seal = self.state.buffer_pending() > 0 && self.batches.in_flight() < IN_FLIGHT_PARTIAL;
+        may_seal.then(|| self.batches.last_seal_ms + self.batch_interval_ms())
     }
 
     fn batch_interval_ms(&self) -> u64 {
@@ -173,6 +183,7 @@ impl Member {
             && self.state.buffer().urgency() == Urgency::Routine
             // The quota sees only committed changes.
             && self.space.has_room(2 * LIGHT_BYTES as u64, self.state.read_tx().size());
+
         self.settings.batch_interval_ms.unwrap_or(if is_light { LIGHT_INTERVAL_MS } else { INTERVAL_MS })
     }
 
@@ -196,6 +207,7 @@ impl Member {
         if self.snapshots.installing() {
             return;
         }
+
         let Some(due_ms) = self.seal_due_ms() else { return };
         let idle = self.batches.in_flight() == 0;
         if self.now_ms >= due_ms || (idle && self.state.buffer().urgency() == Urgency::Immediate) {

@@ -31,8 +31,26 @@ const READS_AHEAD_MAX: usize = 4;
 /// until the next one. A higher pace would take more from the clients at once.
 const PACE_PERCENT: u64 = 150;
 
-/// A request ID and its result.
-type Response = (u64, Result<Reply, Reject>);
+/// The response to a physical compaction request, which waits until the rows up to `revision` are removed.
+#[derive(Debug)]
+struct Waiter {
+    revision: i64,
+    request_id: u64,
+    result: Result<Reply, Reject>,
+}
+
+impl Waiter {
+    fn into_reply(self) -> (u64, Result<Reply, Reject>) {
+        (self.request_id, self.result)
+    }
+}
+
+/// The moment at which a scan of rows was handed to a reader thread.
+#[derive(Debug)]
+struct ReadStart {
+    at_ms: u64,
+    applied_index: u64,
+}
 
 #[derive(Debug)]
 pub(super) struct Compaction {
@@ -50,10 +68,10 @@ pub(super) struct Compaction {
     needs_batch: Option<u64>,
     /// For each of the latest reads, the number of committed batches that includes its deletes.
     deleting: VecDeque<u64>,
-    /// While a reader thread scans rows: the time and the applied index at its start.
-    reading: Option<(u64, u64)>,
-    /// Responses, each after the revision whose compaction it waits for.
-    waiters: Vec<(i64, Response)>,
+    /// Set while a reader thread scans rows.
+    reading: Option<ReadStart>,
+    /// In ascending order of revision.
+    waiters: Vec<Waiter>,
 }
 
 impl Compaction {
@@ -80,6 +98,7 @@ impl Compaction {
             self.written_rows = 0;
             self.removed_rows = 0;
         }
+
         self.active = true;
         self.wake_ms = now_ms;
     }
@@ -110,11 +129,11 @@ impl Member {
     /// Runs one step if it is due.
     pub(super) fn compact(&mut self, out: &mut Outputs) {
         self.compaction.needs_batch.take_if(|batch| *batch <= self.batches.committed());
-        if self.compaction.wake_ms().is_none_or(|wake_ms| self.now_ms < wake_ms)
-            || self.snapshots.installing()
-        {
+        let is_due = self.compaction.wake_ms().is_some_and(|wake_ms| self.now_ms >= wake_ms);
+        if !is_due || self.snapshots.installing() {
             return;
         }
+
         let step = self.state.compaction_step();
         self.stats.times.compacted();
         self.compaction_stepped(&step, out);
@@ -125,11 +144,14 @@ impl Member {
         let reading = self.compaction.reading.take();
         self.compaction.removed_rows += read.removed_rows() as u64;
         let step = self.state.compaction_walked(read);
+
+        // Deleting a row makes the open batch urgent. That batch is not counted as sealed yet.
         let has_deleted = self.state.buffer().urgency() == Urgency::Immediate;
         self.compaction.deleting.push_back(self.batches.sealed() + u64::from(has_deleted));
         if self.compaction.deleting.len() == READS_AHEAD_MAX {
             self.compaction.needs_batch = self.compaction.deleting.pop_front();
         }
+
         self.compaction_stepped(&step, out);
 
         if self.compaction.is_behind() {
@@ -139,32 +161,35 @@ impl Member {
             return;
         }
 
-        // A compaction for which a client or the next compaction waits does not rest. Rests thus add no more than one to the queue.
+        // A compaction rests only if entries were applied during the read. It does not rest while a client or the next
+        // compaction waits for it, so rests let at most one more compaction queue up.
         let is_awaited = !self.compaction.waiters.is_empty() || self.state.mvcc().compactions_queued() > 1;
-        if let Some((since_ms, _)) =
-            reading.filter(|(_, index)| *index < self.queue.applied_index && !is_awaited)
+        if let Some(start) = reading
+            && start.applied_index < self.queue.applied_index
+            && !is_awaited
         {
-            let rest_ms = (self.now_ms.saturating_sub(since_ms) * REST_FACTOR).min(REST_MS_MAX);
+            let rest_ms = (self.now_ms.saturating_sub(start.at_ms) * REST_FACTOR).min(REST_MS_MAX);
             self.compaction.wake_ms = self.compaction.wake_ms.max(self.now_ms + rest_ms);
         }
     }
 
     /// After a snapshot replaced the state, releases the waiting responses and resumes the new state's compaction.
     pub(super) fn restart_compaction(&mut self, out: &mut Outputs) {
-        out.replies.extend(self.compaction.waiters.drain(..).map(|(_, response)| response));
+        out.replies.extend(self.compaction.waiters.drain(..).map(Waiter::into_reply));
         self.compaction = Compaction::new(self.compaction.auto.take());
     }
 
     /// Holds a response until the compactions that are queued now have finished. Later ones may never end.
     pub(super) fn await_compaction(&mut self, request_id: u64, result: Result<Reply, Reject>) {
-        self.compaction.waiters.push((self.state.mvcc().compact_revision(), (request_id, result)));
+        let revision = self.state.mvcc().compact_revision();
+        self.compaction.waiters.push(Waiter { revision, request_id, result });
     }
 
     fn release_waiters(&mut self, finished: i64, out: &mut Outputs) {
-        let count = self.compaction.waiters.partition_point(|(revision, _)| *revision <= finished);
+        let count = self.compaction.waiters.partition_point(|waiter| waiter.revision <= finished);
         if count > 0 {
             self.force_commit(out);
-            out.replies.extend(self.compaction.waiters.drain(..count).map(|(_, response)| response));
+            out.replies.extend(self.compaction.waiters.drain(..count).map(Waiter::into_reply));
         }
     }
 
@@ -176,13 +201,15 @@ impl Member {
             }
             CompactionStep::NeedsCommit => self.compaction.needs_batch = Some(self.force_commit(out)),
             CompactionStep::Read => {
-                self.compaction.reading = Some((self.now_ms, self.queue.applied_index));
+                self.compaction.reading =
+                    Some(ReadStart { at_ms: self.now_ms, applied_index: self.queue.applied_index });
                 out.reads.extend(self.state.compaction_read().map(ReadJob::Compaction));
             }
             CompactionStep::Finished { revision, removed, hash } => {
                 let took_ms = self.now_ms.saturating_sub(self.compaction.begun_ms);
                 self.compaction.begun_ms = self.now_ms;
                 self.compaction.finished = revision;
+
                 out.notices.push(Notice::CompactionFinished { revision, removed, hash, took_ms });
                 self.release_waiters(revision, out);
             }

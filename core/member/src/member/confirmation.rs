@@ -60,12 +60,16 @@ impl Confirmations {
 
     /// The age of the round in flight, or 0 without one.
     pub fn waited_ms(&self, now_ms: u64) -> u64 {
-        self.token.map_or(0, |_| now_ms.saturating_sub(self.begun_ms))
+        if self.token.is_some() { now_ms.saturating_sub(self.begun_ms) } else { 0 }
     }
 
-    /// Asks for a further round, unless `round` has succeeded or one in flight stands for it.
+    /// Asks for a further round, unless `round` or a later one has succeeded or is in flight.
     fn request(&mut self, round: u64) {
-        self.is_wanted |= round > self.confirmed.number && (round > self.begun || self.token.is_none());
+        let has_succeeded = round <= self.confirmed.number;
+        let is_in_flight = round <= self.begun && self.token.is_some();
+        if !has_succeeded && !is_in_flight {
+            self.is_wanted = true;
+        }
     }
 
     fn observe_applied(&mut self, index: u64) {
@@ -79,6 +83,7 @@ impl Confirmations {
     pub fn observe(&mut self, turn: &mut Turn) {
         let Some(token) = self.token else { return };
         let take = |tokens: &mut Vec<u64>| tokens.extract_if(.., |other| *other == token).next().is_some();
+
         let read_index =
             turn.rounds.iter_mut().find_map(|round| take(&mut round.tokens).then_some(round.index));
         if let Some(read_index) = read_index {
@@ -112,6 +117,7 @@ impl Member {
         {
             return false;
         }
+
         rounds.request(round);
         true
     }
@@ -147,7 +153,7 @@ impl Member {
         let rounds = &mut self.expiry.confirmations;
         if rounds.is_due() {
             let token = self.proposer.ids.draw();
-            rounds.begun = rounds.begun + 1;
+            rounds.begun += 1;
             rounds.token = Some(token);
             rounds.is_wanted = false;
             rounds.begun_ms = self.now_ms;

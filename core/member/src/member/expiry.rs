@@ -99,7 +99,9 @@ impl Member {
     /// It holds against other leaders only once [`Member::awaits_confirmation`] is false.
     pub fn renew(&mut self, lease: i64) -> Renewal {
         let renewal = self.expiry.deadlines.renew(self.state.leases(), lease, self.expiry.clock.now_ms());
-        self.stats.totals.leases_renewed += u64::from(matches!(renewal, Renewal::Renewed { .. }));
+        if matches!(renewal, Renewal::Renewed { .. }) {
+            self.stats.totals.leases_renewed += 1;
+        }
         renewal
     }
 
@@ -132,13 +134,12 @@ impl Member {
             self.expiry.next_ms = self.now_ms + INTERVAL_MS;
             self.check_deadlines(out);
         }
+
         while self.expiry.has_more()
             && let Some(id) = self.expiry.to_revoke.pop_front()
         {
-            if self.propose_internal(
-                InternalProposal::Revoke,
-                Payload::LeaseRevoke(&pb::LeaseRevokeRequest { id }),
-            ) {
+            let request = pb::LeaseRevokeRequest { id };
+            if self.propose_internal(InternalProposal::Revoke, Payload::LeaseRevoke(&request)) {
                 self.expiry.in_flight += 1;
             }
         }
@@ -152,6 +153,7 @@ impl Member {
                 out.notices.push(Notice::LeasesExpired { count: to_revoke.len() });
             }
         }
+
         let due = deadlines.checkpoints_due(self.state.leases(), clock.now_ms());
         if !due.is_empty() {
             let checkpoints = due

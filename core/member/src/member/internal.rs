@@ -52,14 +52,21 @@ impl InternalProposal {
     }
 }
 
+/// An internal proposal that is neither applied nor dropped yet.
+#[derive(Debug)]
+pub(super) struct PendingProposal {
+    pub kind: InternalProposal,
+    pub proposed_ms: u64,
+}
+
 /// Assigns request IDs, encodes proposals, and tracks the internal ones.
 #[derive(Debug)]
 pub(super) struct Proposer {
     pub ids: RequestIds,
     /// The buffer into which the data of proposed entries is encoded.
     envelopes: SharedWriter,
-    /// Internal proposals in flight, by request ID, with the time at which each was proposed.
-    pub internal: FxHashMap<u64, (InternalProposal, u64)>,
+    /// Internal proposals in flight, by request ID.
+    pub internal: FxHashMap<u64, PendingProposal>,
     pub journal: Journal<Record>,
 }
 
@@ -83,10 +90,12 @@ impl Proposer {
 impl Member {
     pub(super) fn leader_duties(&mut self, out: &mut Outputs) {
         self.version_duties(out);
+
         let leads = self.consensus.is_leader();
         if leads {
             self.expire_leases(out);
         }
+
         // Followers sample revisions too: a new leader must know which revision is one retention period old.
         if let Some(auto) = &mut self.compaction.auto
             && let Some(revision) = auto.poll(self.now_ms, self.state.revision(), leads)
@@ -100,14 +109,16 @@ impl Member {
         }
     }
 
+    /// Returns false if the proposal is refused.
     pub(super) fn propose_internal(&mut self, kind: InternalProposal, payload: Payload<'_>) -> bool {
-        let itself = self.state.auth().internal_caller();
-        let expired = if let Payload::LeaseRevoke(request) = payload { Some(request.id) } else { None };
-        let Ok(request_id) = self.propose_with(kind.enqueue(), &itself, payload) else { return false };
-        if let Some(lease) = expired {
-            self.proposer.journal.add(|| Record::Expiring { request_id, lease });
+        let caller = self.state.auth().internal_caller();
+        let Ok(request_id) = self.propose_with(kind.enqueue(), &caller, payload) else { return false };
+
+        if let Payload::LeaseRevoke(request) = payload {
+            self.proposer.journal.add(|| Record::Expiring { request_id, lease: request.id });
         }
-        self.proposer.internal.insert(request_id, (kind, self.now_ms)).is_none()
+        let pending = PendingProposal { kind, proposed_ms: self.now_ms };
+        self.proposer.internal.insert(request_id, pending).is_none()
     }
 
     pub fn journal_mut(&mut self) -> &mut Journal<Record> {
@@ -133,7 +144,7 @@ impl Member {
             InternalProposal::Alarm => self.space.end_alarm(),
             InternalProposal::AutoCompaction { revision } => {
                 let compacted = matches!(result, Some(Ok(_) | Err(Reject::Compacted)));
-                if let (true, Some(auto)) = (compacted, &mut self.compaction.auto) {
+                if compacted && let Some(auto) = &mut self.compaction.auto {
                     auto.done(revision, self.now_ms);
                 }
             }
@@ -144,7 +155,7 @@ impl Member {
     pub(super) fn forget_leader_proposals(&mut self) {
         self.expiry.demote();
         self.cancel_confirmation();
-        self.proposer.internal.retain(|_, (kind, _)| !kind.needs_leader());
+        self.proposer.internal.retain(|_, pending| !pending.kind.needs_leader());
     }
 
     /// Proposes the NOSPACE alarm for this member, unless one is in flight. A learner proposes none: it takes no writes
@@ -154,6 +165,7 @@ impl Member {
         if !is_voter || !self.space.begin_alarm() {
             return;
         }
+
         out.notices.push(Notice::QuotaExceeded);
         let request = pb::AlarmRequest {
             action: pb::alarm_request::AlarmAction::Activate as i32,
@@ -172,6 +184,7 @@ impl Member {
             member_id,
             alarm: pb::AlarmType::Nospace as i32,
         };
+
         let is_own = member_id == self.settings.member_id;
         let kind = if is_own { InternalProposal::Disarm } else { InternalProposal::LeaderDecision };
         self.propose_internal(kind, Payload::Alarm(&request));

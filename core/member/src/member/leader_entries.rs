@@ -18,14 +18,15 @@ impl Member {
     }
 
     pub fn append_attributes(&mut self, member_id: u64, attributes: Attributes) -> Option<u64> {
-        let data = match self.speaks_v2()? {
-            true => RequestV2::attributes(self.next_id(), member_id, &attributes).encode_to_vec().into(),
-            false => {
-                let caller = self.state.auth().internal_caller();
-                let request = attributes.into_request(member_id);
-                self.proposer.encode(&caller, Payload::MemberAttributes(&request)).1
-            }
+        let data = if self.speaks_v2()? {
+            RequestV2::attributes(self.next_id(), member_id, &attributes).encode_to_vec().into()
+        } else {
+            let caller = self.state.auth().internal_caller();
+            let request = attributes.into_request(member_id);
+            let (_, data) = self.proposer.encode(&caller, Payload::MemberAttributes(&request));
+            data
         };
+
         self.append(|node| node.propose(vec![data]))
     }
 

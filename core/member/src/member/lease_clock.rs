@@ -49,10 +49,14 @@ impl LeaseClock {
         self.updated_ms += elapsed_ms;
         self.skipped_ms += elapsed_ms - counted_ms;
         self.left_ms -= counted_ms;
-        if applied_index >= self.awaited_index
-            && unconfirmed_ms <= self.step_ms
-            && (take(&mut self.has_applied_long_entry) || member_ms >= self.followers_busy_until_ms)
-        {
+
+        let may_renewals_wait = applied_index < self.awaited_index || unconfirmed_ms > self.step_ms;
+        if may_renewals_wait {
+            return;
+        }
+
+        // Each long entry begins a step even while followers are busy, or a series of them would stop the clock.
+        if take(&mut self.has_applied_long_entry) || member_ms >= self.followers_busy_until_ms {
             self.awaited_index = commit;
             self.left_ms = self.step_ms;
         }

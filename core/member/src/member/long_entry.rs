@@ -38,6 +38,7 @@ impl LongEntry<'_> {
         let LongEntry { state, hub, entry, context, started_ms } = self;
         let applied = state.apply(&entry, &context)?;
         super::watches::notify(hub, state);
+
         let changes = state.changes().len();
         // Freeing the changes is also slow, so do it on this thread.
         state.clear_changes();
@@ -88,6 +89,8 @@ impl RaftHalf<'_> {
     /// Runs raft and outputs log jobs and messages. Other output is deferred until the entry is applied.
     pub fn turn(&mut self, now_ms: u64, out: &mut Outputs) {
         let mut turn = self.consensus.turn(now_ms);
+
+        // Installing or sending a snapshot needs the state, so those jobs and messages stay in `turn`.
         for job in turn.persist.extract_if(.., |job| job.snapshot.is_none()) {
             if let Some(last) = job.entries.last() {
                 self.timeline.handed(job.number, last.index(), now_ms);
@@ -95,6 +98,7 @@ impl RaftHalf<'_> {
             out.log.push(LogJob::Persist(job));
         }
         out.messages.extend(turn.messages.extract_if(.., |message| message.r#type() != MessageType::MsgSnap));
+
         self.deferred.append(turn);
     }
 }
@@ -109,15 +113,15 @@ impl Member {
         if !self.queue.long_entry_next {
             return None;
         }
+
         let entry = self.queue.entries.pop_front()?;
         let context = self.context();
         let started_ms = self.now_ms;
+
         let Member { state, hub, consensus, stats, queue, .. } = self;
-        let timeline = &mut stats.timeline;
-        let deferred = &mut queue.deferred;
         Some((
             LongEntry { state, hub, entry, context, started_ms },
-            RaftHalf { consensus, timeline, deferred },
+            RaftHalf { consensus, timeline: &mut stats.timeline, deferred: &mut queue.deferred },
         ))
     }
 
@@ -127,8 +131,10 @@ impl Member {
         if self.state.members().len() > 1 {
             self.expiry.clock.wait_for_followers(self.now_ms.saturating_sub(started_ms));
         }
+
         self.queue.long_entry_next = false;
         self.entry_applied(&entry, applied, changes, out);
+
         let deferred = std::mem::take(&mut self.queue.deferred);
         self.take_turn(deferred, out);
         self.applied_to(out);

@@ -38,7 +38,7 @@ pub(super) struct Markers {
     held_at: Option<u64>,
     /// The applied index when the in-memory log was last trimmed.
     trimmed_at: u64,
-    /// The last entry that has met a state without any user or role so far, or with a cluster version below 3.7.
+    /// The last entry that was applied before the first user or role existed, or at a cluster version below 3.7.
     unsettled_at: u64,
 }
 
@@ -96,6 +96,7 @@ impl Member {
             self.markers.unsettled_at = index + 1;
         }
 
+        // Index 0 has a term only while the log in memory still begins with the first entry.
         if self.state.auth().was_changed() && index > 0 && self.consensus.node().term_of(0).is_some() {
             let snapshot = self.snapshot_at(index);
             self.consensus.node_mut().compact(1, &snapshot);
@@ -114,11 +115,13 @@ impl Member {
 
     /// Trims the in-memory log and starts a disk snapshot, if either is due.
     pub(super) fn maybe_snapshot(&mut self, out: &mut Outputs) {
-        let index = self.queue.applied_index;
         if self.snapshots.installing() {
             return;
         }
+
         self.prevent_replay();
+
+        let index = self.queue.applied_index;
         let bytes = self.consensus.node().log_bytes(index);
         let bytes_max = self.settings.log_bytes_max;
         if self.kept_bytes() > bytes_max
@@ -126,22 +129,29 @@ impl Member {
         {
             self.trim_window();
         }
+
         // A forced snapshot waits until the replay has finished, because replayed entries may also name the higher
         // cluster version.
         let forced =
             self.markers.forced && index >= self.state.consistent_index() && index != self.markers.index;
         let due = index.saturating_sub(self.markers.index) > self.settings.snapshot_entries
             || bytes.saturating_sub(self.markers.bytes) > bytes_max;
-        if !(due || forced) || self.markers.held_at.is_some() || self.markers.pending.is_some() {
+        let is_blocked = self.markers.held_at.is_some() || self.markers.pending.is_some();
+        if is_blocked || !(due || forced) {
             return;
         }
+
         out.notices.push(Notice::SnapshotTriggered { applied: index, last: self.markers.index, forced });
-        self.markers.forced &= !forced;
+        if forced {
+            self.markers.forced = false;
+        }
+
         let snapshot = self.snapshot_at(index);
         let after_batch = self.force_commit(out);
         self.markers.index = index;
         self.markers.bytes = bytes;
         self.markers.pending = Some(Pending { after_batch, snapshot });
+        // If no batch is in flight, no commit will follow to write the marker.
         self.write_marker(out);
     }
 
@@ -150,6 +160,7 @@ impl Member {
         let committed = self.batches.committed();
         let ready = self.markers.pending.take_if(|pending| pending.after_batch <= committed);
         let Some(Pending { snapshot, .. }) = ready else { return };
+
         // The marker releases the log before it. A row that cannot be read is left to the scrub.
         let index = snapshot.metadata.as_ref().map_or(0, raftpb::SnapshotMetadata::index);
         if let Ok(stored) = meta::number(self.state.read_tx(), meta::CONSISTENT_INDEX) {
@@ -158,6 +169,7 @@ impl Member {
                 "the database ends at entry {stored}, so the log up to {index} must stay"
             );
         }
+
         out.log.push(LogJob::Snapshot(snapshot));
     }
 
@@ -185,6 +197,7 @@ impl Member {
         let by_count = self.queue.applied_index.saturating_sub(self.settings.catchup_entries);
         // Trim to half the limit, so that the next trim is not due immediately.
         let by_size = node.within(self.settings.log_bytes_max / 2, self.queue.applied_index);
+        // A running read of the WAL must connect to the log in memory, but the limit on bytes takes precedence.
         let keep_from = by_count.min(node.read_limit().unwrap_or(u64::MAX)).max(by_size);
 
         self.markers.trimmed_at = self.queue.applied_index;

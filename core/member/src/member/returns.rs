@@ -16,9 +16,10 @@ impl Member {
     /// Handles raft's wish to send a snapshot to `peer`.
     pub(super) fn begin_return(&mut self, peer: u64) {
         // Without its state, the member cannot tell which entries are safe to replay either.
-        match self.lacks_database() {
-            true => self.consensus.node_mut().report_snapshot(peer, false),
-            false => self.consensus.node_mut().begin_return(peer),
+        if self.lacks_database() {
+            self.consensus.node_mut().report_snapshot(peer, false);
+        } else {
+            self.consensus.node_mut().begin_return(peer);
         }
     }
 
@@ -37,6 +38,7 @@ impl Member {
         out.reads.extend(reads.into_iter().map(|read| ReadJob::Log(Box::new(read))));
     }
 
+    /// Tells the raft node by how many bytes the database may grow until it reaches its quota.
     pub(super) fn report_room(&mut self) {
         // One short entry can delete all keys, so the size of the missed entries says nothing about their tombstones.
         let read_tx = self.state.read_tx();

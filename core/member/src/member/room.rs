@@ -34,7 +34,7 @@ impl Member {
     fn next_deferral(&self, deferral: Deferral, file: FileState) -> Option<Deferral> {
         let has_caught_up = self.is_published() && !self.consensus.node().is_behind_after_snapshot();
         match deferral {
-            // One member always guards the quota.
+            // A leader never defers the alarm, so that one member always guards the quota.
             _ if self.consensus.is_leader() => None,
             Deferral::Replaying if !has_caught_up => Some(deferral),
             _ if !self.space.expects_room(file) => None,
@@ -57,14 +57,17 @@ impl Member {
 
     /// Takes the result of a defragmentation job, and returns it without the read transaction.
     pub fn defragmentation_ended(&mut self, result: Result<ReadTx, Abandoned>) -> Result<(), Abandoned> {
-        // One attempt ends the deferral, unless it has come too early to tell.
-        self.space.deferral.take_if(|deferral| {
-            result.is_err()
-                || matches!(*deferral, Deferral::MakingRoom { revision } if self.compaction.has_finished(revision))
-        });
+        // One attempt ends the deferral, unless it has succeeded before the compaction could free the space.
+        let has_compacted = match self.space.deferral {
+            Some(Deferral::MakingRoom { revision }) => self.compaction.has_finished(revision),
+            _ => false,
+        };
+        if result.is_err() || has_compacted {
+            self.space.deferral = None;
+        }
 
-        self.space
-            .end_defragmentation(result.as_ref().map_or(0, |read_tx| read_tx.size() - read_tx.size_in_use()));
+        let free_bytes = result.as_ref().map_or(0, |read_tx| read_tx.size() - read_tx.size_in_use());
+        self.space.end_defragmentation(free_bytes);
         result.map(|read_tx| self.defragmented(read_tx))
     }
 }

@@ -36,6 +36,7 @@ impl SnapshotPauses {
     pub fn add(&mut self, peer: u64, is_offer: bool, now_ms: u64, election_ms: u64) -> u64 {
         let before = self.count(peer);
         let pause_ms = 2u64.saturating_pow(before).min(PAUSE_TIMEOUTS_MAX) * election_ms;
+
         let count = before.saturating_add(1);
         self.by_peer.insert(
             peer,
@@ -68,7 +69,7 @@ impl SnapshotPauses {
     ) {
         self.by_peer.retain(|peer, transfers| {
             let is_recent = now_ms < transfers.last_end_ms + MEMORY_TIMEOUTS * election_ms;
-            is_served(*peer) || is_recent && (transfers.is_offer || is_behind(*peer))
+            is_served(*peer) || (is_recent && (transfers.is_offer || is_behind(*peer)))
         });
     }
 }

@@ -37,12 +37,19 @@ struct Received {
     install: Option<InstallJob>,
 }
 
+/// A snapshot message that waits until its state is committed to the backend.
+#[derive(Debug)]
+struct Outgoing {
+    /// The count of committed batches to wait for.
+    after_batch: u64,
+    message: raftpb::Message,
+}
+
 #[derive(Debug, Default)]
 pub(super) struct Snapshots {
     /// Snapshot messages that have no state attached yet.
     wanted: VecDeque<raftpb::Message>,
-    /// Messages that wait for the backend, each with the count of committed batches that it needs.
-    waiting: Vec<(u64, raftpb::Message)>,
+    waiting: Vec<Outgoing>,
     /// Peers with a snapshot in flight, each with true if that is an offer.
     sending: BTreeMap<u64, bool>,
     pub(super) pauses: SnapshotPauses,
@@ -76,7 +83,7 @@ impl Member {
 
     fn cancel_queued_snapshots(&mut self, out: &mut Outputs) {
         let mut queued = std::mem::take(&mut self.snapshots.wanted);
-        queued.extend(self.snapshots.waiting.drain(..).map(|(_, message)| message));
+        queued.extend(self.snapshots.waiting.drain(..).map(|outgoing| outgoing.message));
         queued.extend(out.snapshots.drain(..).map(|job| job.message));
 
         for message in queued {
@@ -101,6 +108,7 @@ impl Member {
             context,
             ..Default::default()
         };
+
         self.snapshots.sending.insert(peer, is_offer(&message));
         self.snapshots.wanted.push_back(message);
     }
@@ -124,12 +132,15 @@ impl Member {
         if self.snapshots.wanted.is_empty() || self.snapshots.installing() {
             return;
         }
+
         let snapshot = self.snapshot_at(self.queue.applied_index);
         let after_batch = self.force_commit(out);
         for mut message in std::mem::take(&mut self.snapshots.wanted) {
             message.snapshot = Some(Box::new(snapshot.clone()));
-            self.snapshots.waiting.push((after_batch, message));
+            self.snapshots.waiting.push(Outgoing { after_batch, message });
         }
+
+        // If no batch is in flight, no commit will follow to send them.
         self.send_snapshots(out);
     }
 
@@ -137,11 +148,12 @@ impl Member {
     /// with a message contains no later batch.
     pub(super) fn send_snapshots(&mut self, out: &mut Outputs) {
         let committed = self.batches.committed();
-        for (after_batch, message) in std::mem::take(&mut self.snapshots.waiting) {
-            if after_batch > committed {
-                self.snapshots.waiting.push((after_batch, message));
+        for outgoing in std::mem::take(&mut self.snapshots.waiting) {
+            if outgoing.after_batch > committed {
+                self.snapshots.waiting.push(outgoing);
             } else {
-                out.snapshots.push(SnapshotJob { message, read_tx: self.state.read_tx().clone() });
+                let read_tx = self.state.read_tx().clone();
+                out.snapshots.push(SnapshotJob { message: outgoing.message, read_tx });
             }
         }
     }
@@ -164,6 +176,7 @@ impl Member {
         let was_offer = self.snapshots.sending.remove(&peer).unwrap_or(false);
         let pauses = &mut self.snapshots.pauses;
         let pause_ms = pauses.add(peer, was_offer, self.now_ms, self.settings.election_ms);
+
         if !delivered {
             log::warn!(
                 "remote-peer-id":% = notation::hex(peer), failures = pauses.count(peer), "pause-ms" = pause_ms,
@@ -193,7 +206,7 @@ impl Member {
         pauses.expire(|peer| node.is_behind_memory(peer), is_served, self.now_ms, self.settings.election_ms);
     }
 
-    /// Handles a snapshot message, whose database is durable and has given `checked`.
+    /// Handles a snapshot message whose database is durable. `checked` is the result of [`restart::check_received`].
     pub fn step_snapshot(
         &mut self,
         message: &raftpb::Message,
@@ -219,11 +232,14 @@ impl Member {
     pub(super) fn queue_install(&mut self, job: u64, snapshot: &raftpb::Snapshot) {
         let index = snapshot.metadata.as_ref().map_or(0, |m| m.index());
         let options = restart::of_snapshot(self.state.options(), snapshot);
+        // Only the first installation replaces the damaged file.
         let keeps_old = self.lacks_database() && !self.snapshots.installing();
+
         if let Some(lack) = &mut self.snapshots.lack {
             lack.offer = None;
         }
         self.markers.received();
+
         let checked = self.snapshots.checked.take().filter(|checked| checked.index == index);
         let install = InstallJob { index, options, keeps_old, checked };
         self.snapshots.received.push_back(Received { job, index, install: Some(install) });
@@ -238,24 +254,30 @@ impl Member {
     /// Switches to the state opened from a received database.
     pub fn installed(&mut self, state: State, out: &mut Outputs) {
         let received = self.snapshots.received.pop_front().expect("a snapshot was being installed");
-        let seen = self.state.revision();
+
+        // The snapshot may skip the deletion of a user or a change of password, so no token can be trusted.
         if state.auth().revision() != self.state.auth().revision() {
             out.logins.push(state::auth::Event::AllLoggedOut);
         }
         self.stats.totals.operations = self.operations();
+
+        let old_revision = self.state.revision();
         self.state = state;
         self.snapshots.lack = None;
         self.queue.applied_index = received.index;
         self.snapshots.installed += 1;
         self.markers.installed(received.index, self.consensus.node().log_bytes(received.index));
+
         self.restart_compaction(out);
         self.defer_alarm();
-        self.hub.fall_behind(seen);
+        self.hub.fall_behind(old_revision);
+
         self.consensus.node_mut().applied(received.index);
         // A member that won an election without a database has skipped the first entry of its term.
         if let Some(term) = self.consensus.node().term_of(received.index) {
             self.reached_term(term);
         }
+
         // The snapshot may cover the entry with the attributes, whose result then never arrives.
         self.versions.publish_again();
         out.notices.push(Notice::SnapshotInstalled { index: received.index });

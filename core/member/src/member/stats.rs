@@ -33,21 +33,26 @@ impl Member {
     pub fn operations(&self) -> mvcc::Operations {
         self.stats.totals.operations + self.state.mvcc().operations()
     }
+
     pub fn times(&self) -> &Times {
         &self.stats.times
     }
+
     pub fn times_mut(&mut self) -> &mut Times {
         &mut self.stats.times
     }
+
     /// Returns the costliest entry of the most recent turn in which entries were applied.
     pub fn heaviest_entry(&self) -> Option<raftpb::Entry> {
         self.consensus.node().entry(self.stats.heaviest.index)
     }
+
     /// Returns the entry of a recently applied request, and a breakdown of its latency since `since_ms`.
     pub fn trace_request(&self, request_id: u64, since_ms: u64) -> Option<(raftpb::Entry, Option<Steps>)> {
         let newest = (0..ENTRIES_SEARCHED_MAX).map_while(|back| self.queue.applied_index.checked_sub(back));
         let mut entries = newest.map_while(|index| self.consensus.node().entry(index));
         let entry = entries.find(|entry| state::command::request_id(entry.data()) == Some(request_id))?;
+
         let steps = self.stats.timeline.steps(entry.index(), since_ms, self.now_ms);
         Some((entry, steps))
     }

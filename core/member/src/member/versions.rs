@@ -4,7 +4,10 @@
 //! understands. The storage schema follows the cluster version. The leader decides the cluster version and ends
 //! downgrades, based on the peer versions that the driver fetches.
 
-use super::{Member, internal::InternalProposal};
+use super::{
+    Member,
+    internal::{InternalProposal, PendingProposal},
+};
 use crate::{
     outputs::{Notice, Outputs},
     proposal::Payload,
@@ -45,7 +48,8 @@ impl Versions {
 
     /// Records that the member's attributes were applied, which may happen more than once.
     pub(super) fn published(&mut self, out: &mut Outputs) {
-        if !std::mem::replace(&mut self.published, true) {
+        if !self.published {
+            self.published = true;
             out.notices.push(Notice::Published);
         }
     }
@@ -73,24 +77,29 @@ impl Member {
             self.versions.next_ms = self.now_ms + INTERVAL_MS;
             self.follow_cluster_version(out);
         }
-        let standing = self.consensus.status();
+
+        let status = self.consensus.status();
+        let is_leader = status.role == Role::Leader;
         // A leader has applied all entries of earlier terms once it has applied one of its own term.
-        let caught_up = standing.role != Role::Leader || self.state.applied_term() == standing.term;
-        if standing.leader == 0 || !caught_up {
+        let caught_up = !is_leader || self.state.applied_term() == status.term;
+        if status.leader == 0 || !caught_up {
             return;
         }
+
         // Check the version before publishing, so that a new cluster's version is proposed just before the first
         // attributes.
-        if standing.role == Role::Leader && (self.downgrade_due() || due) {
+        if is_leader && (self.downgrade_due() || due) {
             if self.is_alone() {
                 self.decide_version();
             } else {
                 self.ask_versions(out);
             }
         }
-        // Data that is still as restored takes its own published attributes for the sign of another past.
-        if !self.versions.published && self.now_ms >= self.versions.publish_again_ms && !self.is_as_restored()
-        {
+
+        // A restored member publishes only after it has logged a leader's entry. Until then, it takes its client URLs in a
+        // peer's member list as a sign that the peer has another history.
+        let is_publish_due = !self.versions.published && self.now_ms >= self.versions.publish_again_ms;
+        if is_publish_due && !self.is_as_restored() {
             match self.speaks_v2() {
                 Some(v2) => self.publish(v2),
                 None => self.ask_versions(out),
@@ -105,6 +114,7 @@ impl Member {
         if self.now_ms < self.versions.next_downgrade_ms {
             return false;
         }
+
         self.versions.next_downgrade_ms = self.now_ms + interval_ms;
         self.versions.may_end_downgrade = self.state.members().downgrade().enabled;
         self.versions.may_end_downgrade
@@ -114,7 +124,7 @@ impl Member {
     pub fn versions_known(&mut self, others: BTreeMap<u64, Option<Version>>) {
         self.versions.asking = false;
         self.versions.others = Some(others);
-        if self.consensus.is_leader() && self.state.applied_term() == self.consensus.status().term {
+        if self.is_settled_leader() {
             self.decide_version();
         }
     }
@@ -125,7 +135,10 @@ impl Member {
     }
 
     fn ask_versions(&mut self, out: &mut Outputs) {
-        out.ask_versions |= !std::mem::replace(&mut self.versions.asking, true);
+        if !self.versions.asking {
+            self.versions.asking = true;
+            out.ask_versions = true;
+        }
     }
 
     /// Whether member attributes and the cluster version must be proposed as v2 requests, because a member below 3.5
@@ -134,6 +147,7 @@ impl Member {
         match self.state.members().version() {
             Some(cluster) if cluster >= V3_5 => Some(false),
             Some(cluster) if cluster > UNDECIDED => Some(true),
+            // Until the cluster version is decided, the oldest release among the members that responded counts.
             _ => {
                 let nobody = BTreeMap::new();
                 let others = if self.is_alone() { &nobody } else { self.versions.others.as_ref()? };
@@ -145,11 +159,13 @@ impl Member {
 
     fn publish(&mut self, v2: bool) {
         self.versions.publish_again_ms = self.now_ms + self.settings.request_timeout_ms;
+
         let member_id = self.settings.member_id;
         let name = self.settings.name.clone();
         let client_urls = self.settings.client_urls.clone();
         let attributes =
             Attributes { name, client_urls, is_auto: self.versions.publishes_auto, stop_reservation: 0 };
+
         if v2 {
             self.propose_v2(InternalProposal::Publish, |id| {
                 RequestV2::attributes(id, member_id, &attributes)
@@ -165,6 +181,7 @@ impl Member {
         if self.snapshots.installing() {
             return;
         }
+
         if let Some(target) = self.state.storage_target()
             && self.state.migrate_storage(target, None).is_ok()
         {
@@ -176,19 +193,20 @@ impl Member {
     fn decide_version(&mut self) {
         // Decide nothing while a version proposal is in flight. A second decision would start from the old version and
         // could undo the first. The proposal's result triggers a new poll anyway.
-        if self.proposer.internal.values().any(|(own, _)| matches!(own, InternalProposal::ClusterVersion)) {
+        let mut in_flight = self.proposer.internal.values();
+        if in_flight.any(|pending| matches!(pending.kind, InternalProposal::ClusterVersion)) {
             return;
         }
-        let own = self.settings.member_id;
-        let servers: Vec<Option<Version>> = self
-            .state
-            .members()
-            .iter()
-            .map(|member| match member.id == own {
-                true => Some(self.settings.release),
-                false => self.versions.others.as_ref().and_then(|others| *others.get(&member.id)?),
-            })
-            .collect();
+
+        let version_of = |id: u64| {
+            if id == self.settings.member_id {
+                Some(self.settings.release)
+            } else {
+                *self.versions.others.as_ref()?.get(&id)?
+            }
+        };
+        let servers: Vec<_> = self.state.members().iter().map(|member| version_of(member.id)).collect();
+
         if let Ok(Some(version)) = self.state.members().decide_version(&servers) {
             let ver = version.to_string();
             if self.speaks_v2() == Some(true) {
@@ -205,10 +223,11 @@ impl Member {
         }
     }
 
-    fn propose_v2(&mut self, own: InternalProposal, request: impl FnOnce(u64) -> RequestV2) {
+    fn propose_v2(&mut self, kind: InternalProposal, request: impl FnOnce(u64) -> RequestV2) {
         let id = self.proposer.ids.draw();
-        if own.enqueue()(&mut self.consensus, id, request(id).encode_to_vec().into()) {
-            self.proposer.internal.insert(id, (own, self.now_ms));
+        let enqueue = kind.enqueue();
+        if enqueue(&mut self.consensus, id, request(id).encode_to_vec().into()) {
+            self.proposer.internal.insert(id, PendingProposal { kind, proposed_ms: self.now_ms });
         }
     }
 }

@@ -60,18 +60,26 @@ impl Member {
     }
 
     pub(super) fn take_offer(&mut self, message: &raftpb::Message) {
-        let is_usable = |snapshot: &&raftpb::Snapshot| index_of(snapshot) >= self.queue.applied_index;
-        if let Some(snapshot) = message.snapshot.as_deref().filter(is_usable).filter(|_| self.needs_offer()) {
+        if let Some(snapshot) = message.snapshot.as_deref()
+            && index_of(snapshot) >= self.queue.applied_index
+            && self.needs_offer()
+        {
             self.snapshots.lack = Some(Lack { offer: Some(snapshot.clone()), is_logging: false });
         }
     }
 
     pub(super) fn may_skip_entry(&self) -> bool {
-        let Some(lack) = self.snapshots.lack.as_ref().filter(|_| !self.snapshots.installing()) else {
+        let Some(lack) = &self.snapshots.lack else { return false };
+        if self.snapshots.installing() {
             return false;
+        }
+
+        let limit = match lack.offer_index() {
+            Some(index) => index,
+            None if self.consensus.node().hears_leader() => 0,
+            // Raft needs the current membership to campaign or to lead.
+            None => u64::MAX,
         };
-        let follows = self.consensus.node().hears_leader();
-        let limit = lack.offer.as_ref().map_or(if follows { 0 } else { u64::MAX }, index_of);
         self.queue.entries.front().is_some_and(|entry| entry.index() <= limit)
     }
 
@@ -80,6 +88,7 @@ impl Member {
         self.consensus.hold(true);
         let turn = self.consensus.turn(self.now_ms);
         self.take_turn(turn, out);
+
         let before = self.queue.applied_index;
         while self.queue.applied_index < before + APPLIED_PER_TURN as u64 && self.may_skip_entry() {
             let Some(entry) = self.queue.entries.pop_front() else { break };
@@ -88,6 +97,7 @@ impl Member {
         if self.queue.applied_index > before {
             self.applied_to(out);
         }
+
         self.accept_offer(out);
         Ok(())
     }
@@ -97,6 +107,7 @@ impl Member {
         if entry.r#type.unwrap_or(0) == raftpb::EntryType::EntryNormal as i32 {
             entry.data = None;
         }
+
         let applied = self.state.apply(&entry, &self.context())?;
         self.queue.applied_index = entry.index();
         if let Some(state::Effect::ConfChange(change)) = applied.effect {
@@ -108,27 +119,27 @@ impl Member {
     /// Logs the offer's marker once all entries up to it are committed and skipped. A restart then begins there.
     fn accept_offer(&mut self, out: &mut Outputs) {
         let index = self.queue.applied_index;
-        let Some(Lack { offer: Some(offer), is_logging: is_logging @ false, .. }) = &mut self.snapshots.lack
-        else {
-            return;
-        };
-        if index_of(offer) != index {
+        let Some(Lack { offer: Some(offer), is_logging }) = &mut self.snapshots.lack else { return };
+        if *is_logging || index_of(offer) != index {
             return;
         }
         *is_logging = true;
-        // A replay takes a second marker without its entry for a leader's snapshot, and drops the entries after it.
-        match index == self.markers.index() {
-            true => self.marker_saved(index, out),
-            false => out.log.push(LogJob::Snapshot(offer.clone())),
+
+        // A marker is not logged twice. A replay would take the second one for a leader's snapshot, since its entry is
+        // missing, and would drop the entries after it.
+        if index == self.markers.index() {
+            self.marker_saved(index, out);
+        } else {
+            out.log.push(LogJob::Snapshot(offer.clone()));
         }
     }
 
     /// Installs the offered database if its marker has become durable.
     pub(super) fn marker_saved(&mut self, index: u64, out: &mut Outputs) {
-        let lack = self.snapshots.lack.as_mut().filter(|lack| lack.is_logging);
-        if let Some(Lack { offer, .. }) = lack
+        if let Some(Lack { offer, is_logging: true }) = &mut self.snapshots.lack
             && let Some(offer) = offer.take_if(|offer| index_of(offer) == index)
         {
+            // The marker is durable already, so the installation waits for no persist job.
             self.queue_install(0, &offer);
             self.open_received(0, out);
         }
